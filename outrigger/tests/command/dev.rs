@@ -4,98 +4,14 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
-use tempfile::TempDir;
 
-/// Time for anything to happen on a busy machine.
-const PATIENCE: Duration = Duration::from_mins(1);
-
-/// A cluster, which ends with the test.
-struct Cluster {
-    directory: TempDir,
-    port_base: String,
-}
-
-impl Cluster {
-    /// `number` gives each test its own ports. The ports are below the range that the system uses
-    /// for outgoing connections.
-    fn new(number: u32) -> Self {
-        let port_base = (20_000 + std::process::id() % 27 * 450 + number * 50).to_string();
-        Self { directory: tempfile::tempdir().unwrap(), port_base }
-    }
-
-    fn data(&self) -> String {
-        self.directory.path().join("data").to_str().unwrap().to_owned()
-    }
-
-    fn start(&self, more: &[&str]) -> String {
-        let data = self.data();
-        let dev = ["dev", "--detach", "--data", &data, "--port-base", &self.port_base];
-        succeed(&[&dev, more].concat())
-    }
-
-    /// Runs a command for the processes of this cluster.
-    fn control(&self, words: &[&str]) -> String {
-        succeed(&[words, &["--data", &self.data()]].concat())
-    }
-
-    /// Runs a command of the client.
-    fn client(&self, words: &[&str]) -> String {
-        let base: u32 = self.port_base.parse().unwrap();
-        let endpoints = [4, 14, 24].map(|offset| format!("127.0.0.1:{}", base + offset)).join(",");
-        succeed(&[&["--endpoints", &endpoints], words].concat())
-    }
-
-    fn pids(&self) -> Vec<u32> {
-        pids(&self.control(&["ps"]))
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        drop(run(&["stop", "--data", &self.data()]));
-    }
-}
-
-fn run(words: &[&str]) -> (bool, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_outrigger")).args(words).output().unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.success(), String::from_utf8_lossy(&text).into_owned())
-}
-
-fn succeed(words: &[&str]) -> String {
-    let (succeeded, text) = run(words);
-    assert!(succeeded, "{words:?}: {text}");
-    text
-}
-
-/// Returns the process ids in the output of `ps`.
-fn pids(table: &str) -> Vec<u32> {
-    let words = table.split([' ', ')', '\n']);
-    words.filter_map(|word| word.parse().ok()).collect()
-}
-
-#[allow(clippy::disallowed_methods, reason = "it checks a condition, until a deadline")]
-fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
-        sleep(Duration::from_millis(10));
-    }
-}
-
-fn is_alive(pid: u32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // A zombie has ended.
-    stat.rsplit_once(") ").is_some_and(|(_, state)| !state.starts_with('Z'))
-}
+use crate::harness::{Cluster, is_alive, run, succeed, wait_until};
 
 #[test]
 fn cluster_survives_the_loss_of_its_leader_and_grows() {
-    let cluster = Cluster::new(0);
+    let cluster = Cluster::new();
     let greeting = cluster.start(&[]);
     assert!(greeting.starts_with("3 nodes, with a key-value store. Leader: node"), "{greeting}");
     cluster.client(&["put", "color", "blue"]);
@@ -123,7 +39,7 @@ fn cluster_survives_the_loss_of_its_leader_and_grows() {
 
 #[test]
 fn commands_work_after_directories_are_deleted() {
-    let cluster = Cluster::new(1);
+    let cluster = Cluster::new();
     cluster.start(&[]);
     cluster.client(&["put", "color", "blue"]);
     fs::remove_dir_all(cluster.data()).unwrap();
@@ -138,7 +54,7 @@ fn commands_work_after_directories_are_deleted() {
 
 #[test]
 fn used_ports_are_explained() {
-    let cluster = Cluster::new(2);
+    let cluster = Cluster::new();
     cluster.start(&["--nodes", "1"]);
     let (succeeded, text) = run(&["dev", "--nodes", "1", "--port-base", &cluster.port_base]);
     assert!(!succeeded);
@@ -148,7 +64,7 @@ fn used_ports_are_explained() {
 
 #[test]
 fn upgrade_restarts_all_nodes_and_a_saved_state_begins_a_new_cluster() {
-    let cluster = Cluster::new(4);
+    let cluster = Cluster::new();
     cluster.start(&[]);
     cluster.client(&["put", "color", "blue"]);
     let before = cluster.pids();
@@ -160,7 +76,7 @@ fn upgrade_restarts_all_nodes_and_a_saved_state_begins_a_new_cluster() {
     cluster.control(&["save", file]);
     cluster.control(&["stop"]);
 
-    let other = Cluster::new(6);
+    let other = Cluster::new();
     other.start(&["--load", file]);
     assert_eq!(other.client(&["get", "color"]), "blue\n");
     other.control(&["stop"]);
@@ -193,7 +109,7 @@ fn node_without_its_program_does_not_start() {
 fn saved_state_is_loaded_only_once() {
     const PROGRAM: &str =
         concat!(env!("CARGO_MANIFEST_DIR"), "/../client/tests/cluster/harness/fragile.sh");
-    let (first, second) = (Cluster::new(7), Cluster::new(8));
+    let (first, second) = (Cluster::new(), Cluster::new());
     let file = first.directory.path().join("state");
     let file = file.to_str().unwrap();
     first.start(&["--nodes", "1", "--", "sh", PROGRAM]);
@@ -233,7 +149,7 @@ fn only_directory(directory: &Path) -> PathBuf {
 
 #[test]
 fn temporary_data_is_kept_if_the_next_start_names_it() {
-    let cluster = Cluster::new(5);
+    let cluster = Cluster::new();
     let (mut dev, _line) = start_in_foreground(&cluster.port_base, cluster.directory.path());
     let data = only_directory(cluster.directory.path());
     let data = data.to_str().unwrap();
@@ -251,7 +167,7 @@ fn temporary_data_is_kept_if_the_next_start_names_it() {
 
 #[test]
 fn nothing_is_left_when_the_foreground_process_is_killed() {
-    let cluster = Cluster::new(3);
+    let cluster = Cluster::new();
     let directory = cluster.directory.path();
     let (mut dev, line) = start_in_foreground(&cluster.port_base, directory);
     assert!(line.contains("Data is temporary"), "{line}");

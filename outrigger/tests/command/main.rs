@@ -4,3 +4,4 @@
 
 mod check;
 mod dev;
+mod harness;
