@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::{Cluster, is_alive, run, succeed, wait_until};
+use crate::harness::{Cluster, is_alive, pids, run, succeed, wait_until};
 
 #[test]
 fn cluster_survives_the_loss_of_its_leader_and_grows() {
