@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use protocol::client::{Answer, Outcome, QueryError, SubmitError, Submitted};
+use tokio::sync::watch;
 
 use crate::consensus::BatchNo;
 use crate::pipeline::Tickets;
@@ -86,6 +87,8 @@ pub struct Metrics {
     pub snapshots_taken: Counter,
     /// Snapshots that failed.
     pub snapshots_failed: Counter,
+    /// Why the last snapshot failed. `None` if it succeeded.
+    pub snapshot_failure: watch::Sender<Option<String>>,
     /// Snapshots of the leader that replaced the log.
     pub snapshots_installed: Counter,
     /// Bytes of snapshots sent to peers.
@@ -121,6 +124,7 @@ impl Default for Metrics {
             log_grown_bytes: AtomicU64::new(0),
             snapshots_taken: Counter::default(),
             snapshots_failed: Counter::default(),
+            snapshot_failure: watch::Sender::new(None),
             snapshots_installed: Counter::default(),
             snapshot_bytes_sent: Counter::default(),
             snapshot_bytes_received: Counter::default(),

@@ -117,6 +117,7 @@ impl Snapshotter {
                 }
             }
             let answer = taken.map_err(|error| error.to_string());
+            self.metrics.snapshot_failure.send_replace(answer.as_ref().err().cloned());
             requests.drain(..).for_each(|request| drop(request.send(answer.clone())));
         }
     }
