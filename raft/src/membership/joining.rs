@@ -31,7 +31,8 @@ pub async fn cluster_keys(config: &Config) -> Result<ClusterKeys, KeyFileError> 
     let file = &config.key_file;
     let is_new = !identity::exists(&config.data_dir.join("raft"));
     let keys = match &config.join_token {
-        Some(token) if is_new => {
+        // Directories of format 1 have no cluster key.
+        Some(token) if is_new || !file.path().exists() => {
             let (keys, seeds) = request_keys(token).await;
             // Write this file first: when the member daemon finds the key file, it reads the peers.
             write_peers(&config.data_dir.join("member"), &seeds)
