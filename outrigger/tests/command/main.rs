@@ -5,3 +5,5 @@
 mod check;
 mod dev;
 mod harness;
+mod http;
+mod stopping;

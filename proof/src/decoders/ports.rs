@@ -59,6 +59,8 @@ struct Ports {
     _dir: tempfile::TempDir,
 }
 
+/// Without a sender, the node would count as stopping.
+static COMMITTED: LazyLock<watch::Sender<Index>> = LazyLock::new(|| watch::Sender::new(Index(3)));
 static PORTS: LazyLock<Mutex<Ports>> = LazyLock::new(|| Mutex::new(Ports::open()));
 
 impl Ports {
@@ -144,7 +146,7 @@ fn shared(dir: &tempfile::TempDir) -> Shared {
         machine: watch::channel(KnownMachine::default()).1,
         gossip_view: watch::channel(GossipView::default()).1,
         leader: watch::channel(None).1,
-        committed: watch::channel(Index(3)).1,
+        committed: COMMITTED.subscribe(),
         leaving: Arc::default(),
         election_timeout: Duration::ZERO,
         tick: Duration::from_millis(10),

@@ -5,13 +5,13 @@ mod client_service;
 mod operations;
 mod peer_service;
 mod requests;
+mod stopping;
 mod waiting;
 
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use protocol::client;
 use protocol::keys::KeyFile;
 use protocol::token::Role;
 use protocol::warning_throttle::WarningThrottle;
@@ -40,6 +40,7 @@ use crate::snapshots::capture;
 use crate::snapshots::transfer::Receiver;
 pub(crate) use client_service::ClientServer;
 use peer_service::PeerServer;
+use stopping::UntilStopping;
 
 /// Maximum number of sessions that clients open at the same time. Further requests for sessions
 /// wait, so that they leave room for commands.
@@ -219,7 +220,7 @@ impl Server {
         let address = tcp_address(&io);
         let client = address.clone().unwrap_or_else(|| "this machine".to_owned());
         let server = ClientServer::of_connection(self.shared.clone()).for_client(role, client);
-        let end = client::serve(io, server).await;
+        let end = wire::serve_connection(io, UntilStopping(server)).await;
         if !wire::closed_by_peer(&end)
             && let Err(error) = end
         {

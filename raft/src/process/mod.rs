@@ -2,6 +2,7 @@
 
 mod bootstrap;
 pub mod counters;
+mod drain;
 mod error;
 mod load;
 mod main;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::consensus::{
     BatchNo, Envelope, Event, HardState, Index, LogId, MachineState, Message, NodeId, RoleName,
@@ -20,6 +20,7 @@ use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, DigestCommits
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, FetchFor};
 use crate::pipeline::{FromCommits, ToCommits};
 use crate::process::counters::Metrics;
+use crate::process::drain::{Drain, Unfinished};
 use crate::snapshots::storage::SnapshotDamage;
 use crate::snapshots::transfer::Senders;
 use crate::wal::{ReadError, WalEvent, WriteError, Writer};
@@ -32,8 +33,6 @@ const BATCH_EVENTS: usize = 1024;
 
 /// Time between two looks at the data directory.
 const DIRECTORY_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest time that a stopping process finishes requests.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An error of this node's files that ends the running process.
 #[derive(Debug, thiserror::Error)]
@@ -196,21 +195,22 @@ pub struct EntriesTask {
 }
 
 impl EntriesTask {
-    /// Runs until `stop`. Then it finishes requests for up to 3 s, and syncs the log.
+    /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
-        let mut drained_by = None;
+        let mut drain: Option<Drain> = None;
         let mut ticks = interval(self.tick);
         // After a stall, many ticks at once would look like a silent leader.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut events = Vec::with_capacity(BATCH_EVENTS);
         let mut overflow = VecDeque::new();
         self.peers.follow_membership(self.stage.raft().status().membership);
-        while !drained_by.is_some_and(|limit| self.stage.is_drained() || Instant::now() > limit) {
+        while !drain.as_mut().is_some_and(|drain| drain.is_over(self.unfinished(), Instant::now()))
+        {
             let mut synced = false;
             tokio::select! {
                 biased;
-                _ = stop.wait_for(|stop| *stop), if drained_by.is_none() => {
-                    drained_by = Some(Instant::now() + DRAIN_TIMEOUT);
+                _ = stop.wait_for(|stop| *stop), if drain.is_none() => {
+                    drain = Some(Drain::new(Instant::now()));
                     events.push(EntriesEvent::Drain);
                     self.committed = watch::Sender::default();
                 }
@@ -237,6 +237,21 @@ impl EntriesTask {
         let closed = spawn_blocking(move || self.log.close()).await;
         if let Err(panic) = closed {
             tracing::error!(%panic, "the log thread panicked");
+        }
+    }
+
+    /// The stage does not know forwarded requests, but they need the connections of this task.
+    fn unfinished(&self) -> Unfinished {
+        let requests_wait = self.metrics.requests_waiting.outstanding() > 0;
+        let status = self.stage.raft().status();
+        if requests_wait && status.leader.is_some_and(|leader| leader != status.id) {
+            Unfinished::Forwarded
+        } else if requests_wait || self.metrics.http_connections.outstanding() > 0 {
+            Unfinished::Clients
+        } else if self.stage.is_drained() {
+            Unfinished::Nothing
+        } else {
+            Unfinished::Stage
         }
     }
 

@@ -4,11 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use axum::http::HeaderValue;
+use axum::http::header::CONNECTION;
+use futures_util::TryFutureExt;
 use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::sync::{oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 
 use protocol::wire::Io;
@@ -24,6 +28,9 @@ const MAX_HEADERS: usize = 64;
 /// Maximum size of a request's head, in bytes. The longest key needs 12 KiB if every byte is
 /// percent-encoded.
 const MAX_HEAD_BYTES: usize = 32 * 1024;
+/// How long an idle connection stays open at shutdown. A request may be on its way, and its client
+/// could not know whether a closed connection has carried it.
+const IDLE_GRACE: Duration = Duration::from_millis(250);
 /// Longest wait for connections to finish at shutdown.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 const BUSY_RESPONSE: &[u8] =
@@ -39,7 +46,7 @@ pub struct Connections {
 
 impl Connections {
     /// Starts without connections. When `stopping` becomes true, each connection ends after its
-    /// present request.
+    /// next response, or soon if it is idle.
     pub fn new(stopping: watch::Receiver<bool>) -> Self {
         Self { tracker: TaskTracker::new(), stopping, head_timeout: HEAD_TIMEOUT }
     }
@@ -76,13 +83,13 @@ impl Connections {
         mut evicted: oneshot::Receiver<()>,
         held: T,
     ) {
-        let (mut stopping, head_timeout) = (self.stopping(), self.head_timeout);
+        let (stopping, head_timeout) = (self.stopping(), self.head_timeout);
         close_if_unread(&io, WRITE_TIMEOUT_MS);
         self.tracker.spawn(async move {
             let accepted = tokio::select! {
                 accepted = timeout(head_timeout, routers.accept(io)) => accepted,
                 _ = &mut evicted => return,
-                _ = stopping.wait_for(|stop| *stop) => return,
+                () = end_of_grace(stopping.clone()) => return,
             };
             drop(evicted);
             match accepted {
@@ -102,21 +109,36 @@ impl Connections {
 async fn serve(
     io: Io,
     router: Router,
-    mut stopping: watch::Receiver<bool>,
+    stopping: watch::Receiver<bool>,
     head_timeout: Duration,
 ) -> Result<(), hyper::Error> {
+    let routes = TowerToHyperService::new(router);
+    let service = service_fn(|request| {
+        routes.call(request).map_ok(|mut response| {
+            if *stopping.borrow() {
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            }
+            response
+        })
+    });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(head_timeout)
         .max_headers(MAX_HEADERS)
         .max_buf_size(MAX_HEAD_BYTES)
-        .serve_connection(TokioIo::new(io), TowerToHyperService::new(router));
+        .serve_connection(TokioIo::new(io), service);
     tokio::pin!(connection);
     tokio::select! {
+        biased;
         end = connection.as_mut() => return end,
-        _ = stopping.wait_for(|stop| *stop) => connection.as_mut().graceful_shutdown(),
+        () = end_of_grace(stopping.clone()) => connection.as_mut().graceful_shutdown(),
     }
     connection.await
+}
+
+async fn end_of_grace(mut stopping: watch::Receiver<bool>) {
+    drop(stopping.wait_for(|stop| *stop).await);
+    sleep(IDLE_GRACE).await;
 }
 
 /// Answers 503 without waiting, and closes the connection.

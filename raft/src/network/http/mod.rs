@@ -39,15 +39,22 @@ mod tests;
 mod watch;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use protocol::wire::Listener;
 use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
 
 pub use self::connection::Connections;
 
 use self::routes::Routers;
 use crate::network::connection_limits::{SilentConnections, accept};
 use crate::network::server::Shared;
+
+/// A stopping process closes the port when no client has connected for this time.
+const CLOSE_PAUSE: Duration = Duration::from_millis(20);
+/// Longest wait for such a pause.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Accepts connections until the process stops. Then it closes the port, and requests in progress
 /// are finished.
@@ -63,18 +70,37 @@ pub async fn run(
     // At most half of the connections may be silent. The rest is for clients that send requests.
     let mut silent = SilentConnections::new(max_connections.div_ceil(2));
     let mut stopping = connections.stopping();
+    let admit = |io| {
+        if let Ok(slot) = Arc::clone(&slots).try_acquire_owned() {
+            return Some((io, (slot, metrics.http_connections.issue())));
+        }
+        metrics.http_turned_away.inc();
+        connection::refuse(io);
+        None
+    };
     loop {
         let io = tokio::select! {
             biased;
-            _ = stopping.wait_for(|stop| *stop) => return,
+            _ = stopping.wait_for(|stop| *stop) => break,
             io = accept(&listener) => io,
         };
-        if let Ok(slot) = Arc::clone(&slots).try_acquire_owned() {
-            let held = (slot, metrics.http_connections.issue());
+        if let Some((io, held)) = admit(io) {
             connections.spawn(io, Arc::clone(&routers), silent.add(), held);
-        } else {
-            metrics.http_turned_away.inc();
-            connection::refuse(io);
         }
     }
+    // Closing the port resets the connections in its queue, whose clients may have sent a command.
+    // So the port is closed in a pause. The last clients are served only then, because they would
+    // connect again.
+    let (mut last, closes_by) = (Vec::new(), Instant::now() + CLOSE_TIMEOUT);
+    while Instant::now() < closes_by
+        && let Ok(io) = timeout(CLOSE_PAUSE, accept(&listener)).await
+    {
+        last.extend(admit(io));
+    }
+    drop(listener);
+    for (io, held) in last {
+        connections.spawn(io, Arc::clone(&routers), silent.add(), held);
+    }
+    // Dropping `silent` earlier would end the connections whose request has not arrived yet.
+    connections.finish().await;
 }

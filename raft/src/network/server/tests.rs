@@ -5,7 +5,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures_util::future::poll_immediate;
 use futures_util::{SinkExt, StreamExt};
-use protocol::client::{ClientServiceRequest, ClientServiceResponse};
+use protocol::client::{self, ClientServiceRequest, ClientServiceResponse};
 use protocol::keys::{ClusterKeys, KEY_FILE};
 use protocol::token::Token;
 use protocol::wire::{Credentials, Endpoint};
@@ -171,7 +171,8 @@ async fn client_that_stops_reading_is_disconnected() {
             drop(reply.send(Ok(client::Answer { read_index: 1, outcome })));
         }
     };
-    let server = Server::new(shared, 1);
+    let (_not_stopping, committed) = watch::channel(Index(0));
+    let server = Server::new(Shared { committed, ..shared }, 1);
     let serving = async {
         tokio::select! {
             () = server.serve_client(io.unwrap(), Role::Write, 1) => {}

@@ -106,3 +106,28 @@ async fn shutdown_closes_http_port_and_idle_connections() {
     read_all(&mut idle).await;
     assert!(TcpStream::connect(served.address).await.is_err(), "the port is closed");
 }
+
+/// As in nodejs/node issue 60617: a request is on its way while the server begins to stop.
+#[tokio::test]
+async fn write_that_crosses_the_shutdown_is_answered() {
+    let served = serve(Script::default()).await;
+    let (silent, idle) = (served.connect().await, served.keep_alive().await);
+    // The server shares this thread, so it cannot accept this connection before it stops.
+    let queued = std::net::TcpStream::connect(served.address).unwrap();
+    served.stop.send_replace(true);
+    queued.set_nonblocking(true).unwrap();
+    tokio::task::yield_now().await;
+    let mut streams = [idle, silent, TcpStream::from_std(queued).unwrap()];
+    for stream in &mut streams {
+        let request = b"POST /v1/submit HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx";
+        stream.write_all(request).await.unwrap();
+    }
+    for stream in &mut streams {
+        let answer = String::from_utf8(read_all(stream).await).unwrap();
+        assert!(
+            answer.contains("HTTP/1.1 200") && answer.contains("connection: close"),
+            "{answer}"
+        );
+    }
+    assert_eq!(served.commands.lock().unwrap().len(), 3);
+}
