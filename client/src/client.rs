@@ -151,7 +151,9 @@ impl Client {
     /// returns no entries: [`WatchResponse::next`] is then the index of the next new entry.
     ///
     /// # Errors
-    /// [`Refusal::Compacted`]: the node that answered has deleted the entry at `from`.
+    /// [`Refusal::Compacted`]: the node that answered has deleted the entry at `from`, or `from` is
+    /// from before a restore. If `from` is beyond the next index of the cluster, each node says so,
+    /// and the call fails at its timeout.
     pub async fn watch(&self, from: u64) -> Result<WatchResponse, Error> {
         let hedging_delay = self.retrier.options.hedging_delay;
         let ask = |client: ClientServiceClient, mut context: Context| async move {

@@ -21,6 +21,12 @@ pub(super) async fn print(
 ) -> Result<Report, CliError> {
     let end = client.watch(0).await?.next;
     let mut index = from.unwrap_or(if follow { end } else { 1 });
+    if index > end
+        && let Some((_, leader)) = client.leader().await
+        && index - 1 > leader.last_index
+    {
+        return Err(CliError::NoSuchEntry { index, last: leader.commit_index });
+    }
     let mut starts_anywhere = from.is_none() && !follow;
     loop {
         let WatchResponse { mut entries, next } = match client.watch(index).await {

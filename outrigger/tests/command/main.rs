@@ -6,4 +6,5 @@ mod check;
 mod dev;
 mod harness;
 mod http;
+mod restore;
 mod stopping;

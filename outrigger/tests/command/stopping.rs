@@ -9,7 +9,7 @@ use std::thread;
 use protocol::client::{self, Submit, SubmitError};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::{Cluster, PATIENCE, is_alive, wait_until};
+use crate::harness::{Cluster, PATIENCE, is_alive, succeed, wait_until};
 use crate::http::{Http, ask};
 
 const COMMAND: &str = "INCR count";
@@ -162,6 +162,6 @@ fn follower_that_leaves_fails_no_write() {
     let cluster = Cluster::new();
     cluster.start(&[]);
     cluster.start(&["--nodes", "4"]);
-    let leave = |_| drop(cluster.control(&["leave", "node2"]));
+    let leave = |_| drop(succeed(&["--data", &cluster.data(), "leave", "node2"]));
     no_write_fails(&cluster, 2, || end_raft(&cluster, 2, leave));
 }

@@ -17,6 +17,7 @@
 //! decodes it. Neither holds more than one chunk in memory.
 
 use std::io::{self, Read};
+use std::ops::Range;
 
 use thiserror::Error;
 
@@ -27,6 +28,8 @@ pub const SNAPSHOT_VERSION: u16 = 1;
 
 const MAGIC: &[u8; 8] = b"OUTRSNAP";
 const HEAD_BYTES: usize = 27;
+/// Place of the last included entry in the header.
+const APPLIED: Range<usize> = 10..26;
 const TAIL_BYTES: usize = 12;
 
 fn encode_head(name: &str, applied: LogId) -> Vec<u8> {
@@ -123,6 +126,46 @@ impl SnapshotReader {
 impl std::fmt::Debug for SnapshotReader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("SnapshotReader").field("sum", &self.sum).finish_non_exhaustive()
+    }
+}
+
+/// Copies a stream, with another last included entry. A damaged stream stays damaged, and a stream
+/// of another format is not changed.
+#[derive(Debug)]
+pub struct Relabel {
+    applied: LogId,
+    /// Received bytes that can still be header or trailer.
+    held: Vec<u8>,
+    old: Sum,
+    new: Sum,
+}
+
+impl Relabel {
+    /// `applied`: the last included entry of the copy.
+    pub fn new(applied: LogId) -> Relabel {
+        Relabel { applied, held: Vec::new(), old: Sum::default(), new: Sum::default() }
+    }
+
+    /// Adds bytes, split anywhere. Returns the next part of the copy.
+    pub fn push(&mut self, bytes: &[u8]) -> Vec<u8> {
+        self.held.extend_from_slice(bytes);
+        let (is_first, ready) = (self.old.bytes == 0, self.held.len().saturating_sub(TAIL_BYTES));
+        if is_first && ready < HEAD_BYTES {
+            return Vec::new();
+        }
+        let mut part: Vec<u8> = self.held.drain(..ready).collect();
+        self.old.add(&part);
+        let head = encode_head("", self.applied);
+        if is_first && part.starts_with(&head[..APPLIED.start]) {
+            part[APPLIED].copy_from_slice(&head[APPLIED]);
+        }
+        self.new.add(&part);
+        part
+    }
+
+    /// Returns the end of the copy.
+    pub fn finish(self) -> Vec<u8> {
+        if self.held == self.old.tail() { self.new.tail() } else { self.held }
     }
 }
 
@@ -302,5 +345,26 @@ mod tests {
         );
         let expected = LogId { term: 3, index: 78 };
         assert_eq!(refusal("kv", expected), ParseError::OtherPlace { expected, got: APPLIED });
+    }
+
+    #[test]
+    fn relabelled_stream_is_valid_only_if_the_original_was() {
+        let (old, new) = (LogId { term: 2, index: 7 }, LogId { term: 3, index: 1 << 51 });
+        let at =
+            |last| SnapshotReader::new("kv", last, Box::new(&b"body"[..])).next_piece(99).unwrap();
+        let copy = |stream: &[u8], piece_bytes| {
+            let mut relabel = Relabel::new(new);
+            let parts = stream.chunks(piece_bytes).flat_map(|piece| relabel.push(piece));
+            [parts.collect(), relabel.finish()].concat()
+        };
+        let mut damaged = at(old);
+        damaged[HEAD_BYTES + 3] ^= 1;
+        for piece_bytes in 1..50 {
+            assert_eq!(copy(&at(old), piece_bytes), at(new));
+            assert_eq!(copy(&[7; 60], piece_bytes), [7; 60], "another format");
+            let mut parser = SnapshotParser::new("kv", new);
+            parser.push(&copy(&damaged, piece_bytes)).unwrap();
+            assert!(parser.finish().is_err());
+        }
     }
 }

@@ -1,9 +1,10 @@
 //! `--load`: a new cluster that begins with a saved state, or with the data of a node whose cluster
-//! has lost most of its nodes.
+//! has lost most of its nodes. The copy has the old indexes, until its log [jumps](super::jump).
 
 use std::path::Path;
 use std::sync::Arc;
 
+use super::jump::Jump;
 use super::stored::Stored;
 use super::{RunError, StorageOptions};
 use crate::consensus::{
@@ -84,7 +85,10 @@ pub(super) fn load(
         nodes: [(identity.node, info)].into(),
         ..Membership::default()
     };
+    let origin = saved.origin;
+    store.set_origin(origin);
     let last = saved.write(log, &store, cluster, &membership)?;
+    Jump { after: last.index, origin }.write(data_dir, &**disk)?;
     data_dir.finish_bootstrap()?;
     tracing::info!(
         source = %source.display(), cluster = format_args!("{cluster:032x}"), %last,
@@ -100,6 +104,8 @@ struct Saved {
     log: Option<(Wal, DataDir)>,
     /// The new cluster continues the terms of the old one.
     term: Term,
+    /// See [`Store::origin`].
+    origin: u128,
 }
 
 struct SavedSnapshot {
@@ -127,8 +133,9 @@ impl Saved {
         // Without the sessions: the table can be newer than the state in this file.
         let session_table = table.without_sessions(last.index);
         let state = open()?;
+        let origin = state.origin();
         let snapshot = Some(SavedSnapshot { last, session_table, state });
-        Ok(Self { snapshot, log: None, term: last.term })
+        Ok(Self { snapshot, log: None, term: last.term, origin })
     }
 
     /// Opens the data of a stopped node.
@@ -145,6 +152,8 @@ impl Saved {
         if wal.last() == LogId::default() {
             return Err(RunError::NothingToLoad);
         }
+        let origin = Jump::read(&data_dir)?.map(|jump| jump.origin).or(store.origin());
+        let origin = origin.or(options.cluster).ok_or(RunError::NothingToLoad)?;
         let snapshot = match store.newest().zip(session_table) {
             Some((newest, session_table)) => Some(SavedSnapshot {
                 last: newest.meta.last,
@@ -154,7 +163,7 @@ impl Saved {
             }),
             None => None,
         };
-        Ok(Self { snapshot, term: wal.hard_state().term, log: Some((wal, data_dir)) })
+        Ok(Self { snapshot, term: wal.hard_state().term, log: Some((wal, data_dir)), origin })
     }
 
     /// Writes the snapshot, and the entries after it, for a cluster with this membership. Returns
@@ -220,6 +229,7 @@ mod tests {
     use super::*;
     use crate::consensus::{Entry, Index, NodeId};
     use crate::pipeline::session::Sessions;
+    use crate::process::jump;
     use crate::wal::RealDisk;
 
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -288,6 +298,33 @@ mod tests {
             for membership in memberships.chain(snapshots) {
                 assert_eq!(membership.voters, [us].into());
             }
+        }
+    }
+
+    #[test]
+    fn log_jumps_when_a_snapshot_has_all_old_entries() {
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+        let root = tempfile::tempdir().unwrap();
+        let (old, new) = (root.path().join("old"), root.path().join("new"));
+        write_node(&old, &disk, Some(5));
+        let config = config(&new);
+        let mut data_dir = DataDir::open(&new.join("raft")).unwrap();
+        load(&config, &old, NodeInfo::default(), &mut data_dir, &disk).unwrap();
+        let due = Jump { after: Index(8), origin: 7 };
+        assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), Some(due));
+        let options = StorageOptions::of(&config, &data_dir);
+        let store = options.open_snapshots(&disk).unwrap();
+        let meta = SnapshotMeta { last: id(8), ..store.newest().unwrap().meta };
+        let sessions = Sessions::after(Index(8)).session_table().encode();
+        store.take(&meta, options.cluster.unwrap(), &sessions).unwrap().finish().unwrap();
+        // The second time is a repetition after a crash.
+        for _ in 0..2 {
+            due.write(&data_dir, &*disk).unwrap();
+            assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), None);
+            assert_eq!(Jump::read(&data_dir).unwrap(), None);
+            let Stored { wal, store, .. } = Stored::open(&disk, &options).unwrap();
+            assert!(wal.first_index() > Index(1 << 50));
+            assert_eq!((store.all().len(), store.origin()), (1, Some(7)));
         }
     }
 

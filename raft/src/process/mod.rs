@@ -4,8 +4,10 @@ mod bootstrap;
 pub mod counters;
 mod drain;
 mod error;
+mod jump;
 mod load;
 mod main;
+mod replay;
 mod start;
 mod stored;
 pub mod tasks;
@@ -13,6 +15,7 @@ pub mod tasks;
 use std::sync::Arc;
 use std::time::Duration;
 
+use protocol::keys::ClusterKeys;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{self, JoinSet};
 
@@ -20,7 +23,7 @@ pub use self::error::RunError;
 pub use self::main::main;
 pub use self::stored::{StorageOptions, Stored};
 
-use self::start::{Opened, announce};
+use self::start::Opened;
 use self::tasks::FatalError;
 use crate::membership::joining;
 use crate::membership::leaving::Leaving;
@@ -54,8 +57,17 @@ pub async fn run(config: Config, mode: watch::Receiver<RunMode>) -> Result<(), R
 }
 
 /// A replica whose tasks run in the present tokio runtime.
-pub struct Running {
-    tasks: JoinSet<()>,
+pub struct Running(Phase);
+
+enum Phase {
+    /// The loaded entries need the state machine, which the caller may not have started yet.
+    Replay(Box<(Config, ClusterKeys)>, watch::Receiver<RunMode>),
+    Serving(Tasks),
+}
+
+/// The tasks of a node.
+struct Tasks {
+    all: JoinSet<()>,
     /// The task of the first stage. It ends last at shutdown.
     draining: task::Id,
     failures: mpsc::Receiver<FatalError>,
@@ -78,10 +90,10 @@ impl Running {
             _ = stopped.wait_for(|mode| *mode != RunMode::Run) => return Ok(None),
         };
         let opened = Opened::open(config, &keys).await?;
-        let (config, ports) = (opened.config.clone(), opened.ports);
-        let running = opened.start(mode)?;
-        announce(&config, ports)?;
-        Ok(Some(running))
+        Ok(Some(Self(match opened.jump {
+            Some(_) => Phase::Replay(Box::new((opened.config, keys)), mode),
+            None => Phase::Serving(opened.serve(mode)?),
+        })))
     }
 
     /// Waits until `mode` or an operator ends the process. Then finishes requests and syncs the
@@ -89,14 +101,23 @@ impl Running {
     ///
     /// # Errors
     /// See [`RunError`]. No error loses an acknowledged write.
-    pub async fn wait(mut self) -> Result<(), RunError> {
+    pub async fn wait(self) -> Result<(), RunError> {
+        match self.0 {
+            Phase::Replay(node, mode) => Box::pin(replay::run(node.0, node.1, mode)).await,
+            Phase::Serving(tasks) => tasks.wait().await,
+        }
+    }
+}
+
+impl Tasks {
+    async fn wait(mut self) -> Result<(), RunError> {
         loop {
             tokio::select! {
                 // If the last sync fails, the failure arrives before the first stage ends. Then
                 // both branches are ready, and the failure must win.
                 biased;
                 Some(failure) = self.failures.recv() => return Err(failure.into()),
-                Some(ended) = self.tasks.join_next_with_id() => match ended {
+                Some(ended) = self.all.join_next_with_id() => match ended {
                     Ok((task, ())) if task == self.draining => break,
                     Ok(_) => {}
                     Err(error) if error.is_panic() => {
@@ -106,7 +127,7 @@ impl Running {
                 },
             }
         }
-        drop(self.tasks);
+        drop(self.all);
         self.connections.finish().await;
         Ok(())
     }
@@ -155,7 +176,6 @@ mod tests {
     use std::io;
     use std::path::Path;
 
-    use protocol::keys::ClusterKeys;
     use protocol::settings;
 
     use super::bootstrap::existing_cluster;
@@ -173,12 +193,12 @@ mod tests {
         draining: impl Future<Output = ()> + Send + 'static,
         other: impl Future<Output = ()> + Send + 'static,
         failures: mpsc::Receiver<FatalError>,
-    ) -> Running {
+    ) -> Tasks {
         let mut tasks = JoinSet::new();
         let draining = tasks.spawn(draining).id();
         tasks.spawn(other);
         let connections = http::Connections::new(watch::channel(false).1);
-        Running { tasks, draining, failures, connections }
+        Tasks { all: tasks, draining, failures, connections }
     }
 
     #[tokio::test]

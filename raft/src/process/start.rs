@@ -12,7 +12,9 @@ use protocol::wire::{Endpoint, Listener};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::{RunError, RunMode, Running, StorageOptions, Stored, bootstrap, load, wait_for_stop};
+use super::jump::{self, Jump};
+use super::replay::Replay;
+use super::{RunError, RunMode, StorageOptions, Stored, Tasks, bootstrap, load, wait_for_stop};
 use crate::consensus::{self, HardState, Index, LogId, NodeInfo, Raft, Restored};
 use crate::in_ticks;
 use crate::membership::autopilot::{self, Autopilot, Policy};
@@ -70,7 +72,9 @@ pub(super) struct Opened {
     http_listener: Listener,
     /// Socket for clients in the same program.
     local_listener: Option<Listener>,
-    pub(super) ports: Ports,
+    ports: Ports,
+    /// Set if the node must first apply the entries that `--load` has copied.
+    pub(super) jump: Option<Jump>,
 }
 
 impl Opened {
@@ -85,8 +89,12 @@ impl Opened {
         } else {
             load::check_finished(&data_dir)?;
         }
+        let jump = jump::attempt(&config, &data_dir, &disk)?;
         let Stored { wal, restored, store, session_table } =
             Stored::open(&disk, &StorageOptions::of(&config, &data_dir))?;
+        if let Some(jump) = jump {
+            store.set_origin(jump.origin);
+        }
         let is_blank =
             restored.last == LogId::default() && restored.hard_state == HardState::default();
         data_dir.begin_boot(is_blank)?;
@@ -118,11 +126,20 @@ impl Opened {
             http_listener,
             local_listener,
             ports,
+            jump,
         })
     }
 
+    /// Starts the tasks, and announces the ports.
+    pub(super) fn serve(self, mode: watch::Receiver<RunMode>) -> Result<Tasks, RunError> {
+        let (config, ports) = (self.config.clone(), self.ports);
+        let tasks = self.start(mode)?;
+        announce(&config, ports)?;
+        Ok(tasks)
+    }
+
     /// Starts the tasks and connects them as in the diagram of the crate documentation.
-    pub(super) fn start(self, mode: watch::Receiver<RunMode>) -> io::Result<Running> {
+    pub(super) fn start(self, mode: watch::Receiver<RunMode>) -> io::Result<Tasks> {
         let Self { config, node, founding, wal, restored, store, session_table, .. } = self;
         let Self { listener, http_listener, local_listener, .. } = self;
         let (failed, failures) = mpsc::channel(1);
@@ -130,7 +147,7 @@ impl Opened {
         let known = restored.snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
         metrics.log_grown_bytes.store(wal.bytes_after(known), Ordering::Relaxed);
         metrics.log_bytes.store(wal.disk_bytes(), Ordering::Relaxed);
-        let (inbox, inbox_events) = mpsc::channel(QUEUE_EVENTS);
+        let (inbox, mut inbox_events) = mpsc::channel(QUEUE_EVENTS);
         let (commits, commits_events) = mpsc::channel(QUEUE_EVENTS);
         let (calls, calls_queue) = mpsc::channel(QUEUE_CALLS);
         let (synced, synced_seen) = watch::channel(Synced::default());
@@ -159,7 +176,13 @@ impl Opened {
         let stage = entries_stage(&config, &node, restored, first).after_time(log_time_ms);
         let second_stage = DigestCommits::new(first, session_table)
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick));
-        let (status, commits_status) = watch::channel(second_stage.status());
+        let (status, mut commits_status) = watch::channel(second_stage.status());
+        let mut tasks = JoinSet::new();
+        if let Some(Jump { after: last, .. }) = self.jump {
+            let (snapshot_requests, stop) = (snapshot_requests.clone(), stop.clone());
+            let replay = Replay { last, snapshot_requests, stop };
+            replay.spawn(&mut tasks, &mut inbox_events, &mut commits_status);
+        }
         let peers = Peers::new(Arc::clone(&node), inbox.clone(), Arc::clone(&metrics));
         let shared = Shared {
             session_openings: Arc::new(Semaphore::new(MAX_SESSION_OPENINGS)),
@@ -233,7 +256,6 @@ impl Opened {
             status,
         };
 
-        let mut tasks = JoinSet::new();
         let draining = tasks.spawn(entries_task.run(stopping)).id();
         tasks.spawn(wait_for_stop(mode, Arc::clone(&leaving), stop));
         tasks.spawn(
@@ -252,6 +274,7 @@ impl Opened {
         tasks.spawn(feed_machine(
             config.state_machine.clone(),
             Arc::clone(&node),
+            empty.then(|| shared.committed.clone()),
             local_snapshots,
             machine_info,
             commits,
@@ -296,7 +319,7 @@ impl Opened {
                 bootstrap::bootstrap(config, node, founding, gossip_view, synced, inbox, failed);
             tasks.spawn(creation);
         }
-        Ok(Running { tasks, draining, failures, connections })
+        Ok(Tasks { all: tasks, draining, failures, connections })
     }
 }
 
@@ -381,24 +404,32 @@ fn entries_stage(config: &Config, node: &Node, restored: Restored, first: Index)
         .with_tick_ms(u64::try_from(config.tick.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Connects to the state machine once this node knows its cluster, because the state machine checks
-/// the cluster id.
+/// Connects to the state machine once this node knows the [origin](Store::origin) of the state,
+/// because the state machine stores that id. A node with an empty log knows it at its `first_commit`:
+/// a loaded cluster begins with a snapshot.
 async fn feed_machine(
     machine: Endpoint,
     node: Arc<Node>,
+    first_commit: Option<watch::Receiver<Index>>,
     local_snapshots: LocalSnapshots,
     machine_info: watch::Sender<KnownMachine>,
     commits: mpsc::Sender<CommitsEvent>,
     calls: mpsc::Receiver<MachineCall>,
 ) {
-    let feeder =
-        RaftIdentity { cluster: node.known_cluster().await, node: node.id, boot: node.boot };
+    let ours = node.known_cluster().await;
+    if let Some(mut committed) = first_commit
+        && committed.wait_for(|index| *index > Index(0)).await.is_err()
+    {
+        return;
+    }
+    let cluster = local_snapshots.store().origin().unwrap_or(ours);
+    let feeder = RaftIdentity { cluster, node: node.id, boot: node.boot };
     machine_link::run(machine, feeder, Arc::new(local_snapshots), machine_info, commits, calls)
         .await;
 }
 
 /// Logs the addresses, and writes them to the ready file.
-pub(super) fn announce(config: &Config, ports: Ports) -> Result<(), RunError> {
+fn announce(config: &Config, ports: Ports) -> Result<(), RunError> {
     let address = SocketAddr::new(config.bind, ports.raft);
     let http = SocketAddr::new(config.bind, ports.http);
     tracing::info!(%address, %http, advertise = config.advertise, "serving peers and clients");

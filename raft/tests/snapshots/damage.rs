@@ -144,13 +144,13 @@ fn snapshot_of_another_cluster_is_refused_and_untouched() {
 #[test]
 fn newer_snapshot_version_is_refused_and_untouched() {
     let (disk, _, path, mut file) = disk_with(&small(1));
-    file[17] = 2;
+    file[17] = 3;
     reseal(&mut file, 0);
     disk.overwrite(&path, file.clone());
     let Err(SnapshotError::UnknownVersion { file: named, found, .. }) = try_open(&disk) else {
         panic!("the store was opened")
     };
-    assert_eq!((named, found), (path.clone(), 2));
+    assert_eq!((named, found), (path.clone(), 3));
     assert_eq!(disk.files(""), [(path, file)]);
 }
 

@@ -47,9 +47,9 @@ pub(super) async fn list(State(api): State<Api>, request: Request) -> Result<Res
 pub(super) async fn read(api: &Api, from: Option<NonZeroU64>) -> Result<WatchResponse, Problem> {
     let due = Instant::now() + api.shared().election_timeout.min(MAX_WAIT);
     let page = with_timeout(async {
-        match api.server.watch_until(due, from.map_or(1, NonZeroU64::get)).await {
+        match api.server.entries_until(due, from.map_or(1, NonZeroU64::get)).await {
             Err(WatchError::Compacted { first }) if from.is_none() => {
-                api.server.watch_until(due, first).await
+                api.server.entries_until(due, first).await
             }
             page => page,
         }

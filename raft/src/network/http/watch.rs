@@ -17,8 +17,9 @@ use serde_json::json;
 use super::access::bearer_token;
 use super::api::{Api, parameters};
 use super::headers::single_value;
-use super::problem::Problem;
+use super::problem::{Kind, Problem};
 use crate::network::backlog::Backlog;
+use crate::network::server::ClientServer;
 
 /// After this time without a command, a heartbeat is sent.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
@@ -40,6 +41,11 @@ pub(super) async fn watch(State(api): State<Api>, request: Request) -> Result<Re
         Some(id) => after_event(id)?,
         None => from.map_or(0, NonZeroU64::get),
     };
+    let due = Instant::now() + HEARTBEAT_INTERVAL;
+    if let Some(last) = api.server.end_of_log_before(due, from.saturating_sub(1)).await {
+        let problem = Problem::new(Kind::NoSuchEntry, ClientServer::beyond_the_log(from, last));
+        return Err(problem.with("commit_index", api.shared().committed.borrow().0));
+    }
     let token = bearer_token(&head.headers);
     let events = stream::unfold(Some(from), move |from| {
         let (api, token) = (api.clone(), token.clone());

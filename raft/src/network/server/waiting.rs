@@ -3,12 +3,13 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use protocol::client::{CommittedEntry, EntryKind, WatchError, WatchResponse};
+use protocol::client::{self, CommittedEntry, EntryKind, WatchError, WatchResponse};
 use tokio::sync::oneshot;
-use tokio::time::{timeout, timeout_at};
+use tokio::time::{sleep, timeout_at};
 
 use super::client_service::ClientServer;
 use crate::consensus::{Entry, Index, LogId, Payload};
+use crate::deadline;
 use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::session::{public_session_id, session_id};
@@ -18,17 +19,76 @@ impl ClientServer {
     /// `due`, even if there is an election.
     ///
     /// Only the read itself needs the leader. So a change of the leader does not end the wait.
+    ///
+    /// Does not wait for an index beyond the cluster's log: the client would miss all changes
+    /// before it.
     pub(super) async fn wait_for_change(&self, due: Instant, index: u64) {
         let time = due.saturating_duration_since(Instant::now());
         let reserved = (time / 4).min(self.shared.election_timeout);
+        let until = Instant::now() + time.saturating_sub(reserved);
+        if self.end_of_log_before(until, index).await.is_some() {
+            return;
+        }
         let mut committed = self.shared.committed.clone();
         let changed = committed.wait_for(|committed| committed.0 > index);
         // At the deadline, and when this node stops, the client gets the present state.
-        drop(timeout(time.saturating_sub(reserved), changed).await);
+        drop(timeout_at(until.into(), changed).await);
+    }
+
+    /// Returns the last index of the leader's log, if it is lower than `seen`. The client then has
+    /// this index from another cluster. `None` also if the leader does not answer until `due`.
+    pub(crate) async fn end_of_log_before(&self, due: Instant, seen: u64) -> Option<u64> {
+        let mut committed = self.shared.committed.clone();
+        let ask_leader = async {
+            // In this time, a follower usually catches up, and a replaced leader steps down.
+            let half = due.saturating_duration_since(Instant::now()) / 2;
+            sleep(half.min(self.shared.election_timeout)).await;
+            // Boxed, so that this rare case does not make every read larger.
+            timeout_at(due.into(), Box::pin(self.last_index_of_leader(due))).await.ok()?
+        };
+        tokio::select! {
+            biased;
+            _ = committed.wait_for(|committed| committed.0 >= seen) => None,
+            last = ask_leader => last.filter(|last| *last < seen),
+        }
+    }
+
+    async fn last_index_of_leader(&self, due: Instant) -> Option<u64> {
+        let (node, leader) = (&self.shared.node, *self.shared.leader.borrow());
+        if leader == Some(node.id) {
+            let status = self.core_status().await?;
+            return (status.leader == leader).then_some(status.last.index.0);
+        }
+        let endpoint = self.hint(leader)?.address.parse().ok()?;
+        let (credentials, cluster) = (node.credentials(), node.cluster()?);
+        let limit = due.saturating_duration_since(Instant::now());
+        let leader = client::connect(&endpoint, Some(&credentials), cluster, limit).await.ok()?;
+        let status = leader.client.status(deadline(limit)).await.ok()?;
+        (status.role == "leader").then_some(status.last_index)
+    }
+
+    /// Like [`Self::entries_until`], but refuses a position beyond the cluster's log.
+    pub(crate) async fn watch_until(
+        &self,
+        due: Instant,
+        from: u64,
+    ) -> Result<WatchResponse, WatchError> {
+        match self.end_of_log_before(due, from.saturating_sub(1)).await {
+            Some(last) => Err(unavailable(&Self::beyond_the_log(from, last))),
+            None => self.entries_until(due, from).await,
+        }
+    }
+
+    /// Explains why a watch cannot begin at `from`.
+    pub(crate) fn beyond_the_log(from: u64, last: u64) -> String {
+        format!(
+            "there is no entry {from}: the log of this cluster ends at index {last}. Read the data \
+             again, and continue after the index of that answer"
+        )
     }
 
     /// Returns committed entries from `from` on. Waits for them until `due`.
-    pub(crate) async fn watch_until(
+    pub(crate) async fn entries_until(
         &self,
         due: Instant,
         from: u64,

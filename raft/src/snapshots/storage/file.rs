@@ -38,6 +38,11 @@ impl SnapshotReader {
         Ok(Self { file, path: path.to_owned(), bytes, progress, head })
     }
 
+    /// Returns the id of the cluster in which this state began.
+    pub(crate) fn origin(&self) -> u128 {
+        self.head.origin
+    }
+
     /// Returns the next piece of the state machine's data, of at most
     /// [`PIECE_BYTES`](super::PIECE_BYTES). `None` means that the whole file was read and is valid.
     /// Until then, the pieces may be passed on, but no state machine may rely on them.

@@ -11,7 +11,7 @@
 //!
 //! | kind | frame | how often, in this order | payload: fields with their sizes in bytes |
 //! |---:|---|---|---|
-//! | 1 | head | once | magic 8, version 4, id 16, cluster 16, postcard of [`SnapshotMeta`] |
+//! | 1 | head | once | magic 8, version 4, id 16, cluster 16, origin 16 (only in version 2), postcard of [`SnapshotMeta`] |
 //! | 2 | session table | any number | 1 byte to 256 KiB |
 //! | 3 | machine | any number | 1 byte to 256 KiB |
 //! | 4 | end | once | frames before it 8, bytes before it 8, CRC32C of their checksums 4 |
@@ -27,7 +27,9 @@ use crate::wal::{decode_meta, encode_meta};
 
 use super::SnapshotId;
 
-pub(crate) const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 2;
+/// Version of the files whose origin is their own cluster.
+const WITHOUT_ORIGIN: u32 = 1;
 const MAGIC: [u8; 8] = *b"OUTRRAFT";
 
 /// Length of a frame without its payload.
@@ -58,6 +60,8 @@ pub(super) enum Kind {
 pub(super) struct Head {
     pub(super) id: SnapshotId,
     pub(super) cluster: u128,
+    /// See [`Store::origin`](super::Store::origin).
+    pub(super) origin: u128,
     pub(super) meta: SnapshotMeta,
 }
 
@@ -79,21 +83,28 @@ impl From<&str> for FrameError {
 impl Head {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut payload = MAGIC.to_vec();
-        payload.extend(VERSION.to_le_bytes());
+        let version = if self.origin == self.cluster { WITHOUT_ORIGIN } else { VERSION };
+        payload.extend(version.to_le_bytes());
         payload.extend(self.id.0.to_le_bytes());
         payload.extend(self.cluster.to_le_bytes());
+        if version != WITHOUT_ORIGIN {
+            payload.extend(self.origin.to_le_bytes());
+        }
         payload.extend(encode_meta(&self.meta));
         payload
     }
 
     fn decode(payload: &[u8]) -> Result<Self, FrameError> {
         let (id, version) = id_and_version(payload)?;
-        if version != VERSION {
+        if !(WITHOUT_ORIGIN..=VERSION).contains(&version) {
             return Err(FrameError::Version(version));
         }
-        let meta = payload.get(HEAD_FIXED_BYTES..).ok_or("the head is too short")?;
-        let meta = decode_meta(meta).map_err(|error| FrameError::Damage(error.to_string()))?;
-        Ok(Self { id, cluster: (&payload[28..]).get_u128_le(), meta })
+        let mut rest = &payload[28..];
+        let mut next_id = || rest.try_get_u128_le().map_err(|_end| "the head is too short");
+        let cluster = next_id()?;
+        let origin = if version == WITHOUT_ORIGIN { cluster } else { next_id()? };
+        let meta = decode_meta(rest).map_err(|error| FrameError::Damage(error.to_string()))?;
+        Ok(Self { id, cluster, origin, meta })
     }
 }
 
@@ -247,7 +258,16 @@ mod tests {
         let membership = Membership { voters: [NodeId(7)].into(), ..Membership::default() };
         let last = LogId::new(Term(3), Index(9));
         let meta = SnapshotMeta { last, membership, membership_index: Index(4) };
-        Head { id: ID, cluster: 1 << 64 | 2, meta }
+        Head { id: ID, cluster: 1 << 64 | 2, origin: 1 << 64 | 2, meta }
+    }
+
+    #[test]
+    fn head_of_a_loaded_cluster_has_its_origin() {
+        let loaded = Head { origin: 9, ..head() };
+        let bytes = loaded.encode();
+        assert_eq!((bytes[8], &bytes[44..60]), (2, &9_u128.to_le_bytes()[..]));
+        assert_eq!(Head::decode(&bytes), Ok(loaded));
+        assert!((0..bytes.len()).all(|end| Head::decode(&bytes[..end]).is_err()));
     }
 
     fn sealed(progress: &mut Progress, kind: Kind, payload: &[u8]) -> Vec<u8> {

@@ -27,8 +27,12 @@ impl IncomingSnapshot {
         cluster: u128,
     ) -> Result<Self, SnapshotError> {
         let guard = BusyGuard::receiving(&store)?;
-        let wanted = Head { id: offered.id, cluster, meta: offered.meta.clone() };
-        let found = store.open_part()?.filter(|part| part.head == wanted);
+        let wanted = (offered.id, cluster, &offered.meta);
+        let is_wanted = |head: &Head| (head.id, head.cluster, &head.meta) == wanted;
+        let found = store.open_part()?.filter(|part| is_wanted(&part.head));
+        if let Some(part) = &found {
+            store.note_origin(&part.head);
+        }
         let (output, progress) = match found {
             Some(part) => resume(part).inspect_err(|_| store.discard(&store.part_path()))?,
             None => (store.begin_receiving()?, Progress::default()),
@@ -147,7 +151,9 @@ impl IncomingSnapshot {
         admitted.map_err(|flaw| rejected(flaw, &self.output.path, at))?;
         if is_head {
             let head = head_of(&self.partial);
-            self.check_head(&head.map_err(|flaw| rejected(flaw, &self.output.path, at))?)?;
+            let head = head.map_err(|flaw| rejected(flaw, &self.output.path, at))?;
+            self.check_head(&head)?;
+            self.store.note_origin(&head);
         }
         self.output.write(&self.partial, at)?;
         self.partial.clear();

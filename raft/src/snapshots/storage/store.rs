@@ -3,10 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use protocol::machine::{self, snapshot::Relabel};
 use rand::rngs::ChaCha12Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::file::AppendFile;
+use super::frame::Head;
 use super::names::{self, PART, TAKING};
 use super::{
     IncomingSnapshot, NewSnapshot, SnapshotDamage, SnapshotError, SnapshotId, SnapshotReader,
@@ -33,6 +35,7 @@ struct State {
     snapshots: Vec<StoredSnapshot>,
     /// Seeded generator of ids, for simulations. `None`: ids are random.
     ids: Option<ChaCha12Rng>,
+    origin: Option<u128>,
     is_taking: bool,
     is_receiving: bool,
 }
@@ -97,6 +100,24 @@ impl Store {
         self
     }
 
+    /// In a cluster that began with `--load`, returns the id of the first cluster that had the
+    /// state. State machines get this id, because they seed random numbers with it. Snapshots carry
+    /// it to other nodes and into backups.
+    pub fn origin(&self) -> Option<u128> {
+        self.state().origin
+    }
+
+    /// Sets the origin for new snapshots.
+    pub(crate) fn set_origin(&self, origin: u128) {
+        self.state().origin = Some(origin);
+    }
+
+    pub(super) fn note_origin(&self, head: &Head) {
+        if head.origin != head.cluster {
+            self.set_origin(head.origin);
+        }
+    }
+
     /// Returns the newest snapshot.
     pub fn newest(&self) -> Option<StoredSnapshot> {
         self.state().snapshots.last().cloned()
@@ -123,7 +144,7 @@ impl Store {
     }
 
     /// Writes a snapshot with another head and session table. Copies the state machine's data from
-    /// another snapshot.
+    /// another snapshot, and labels it with the last entry of `meta`.
     ///
     /// # Errors
     /// `state` is damaged or cannot be read, or the disk fails. The store has no new snapshot.
@@ -135,9 +156,12 @@ impl Store {
         session_table: &[u8],
     ) -> Result<StoredSnapshot, SnapshotError> {
         let mut copy = self.take(meta, cluster, session_table)?;
+        let last = machine::LogId { term: meta.last.term.0, index: meta.last.index.0 };
+        let mut relabel = Relabel::new(last);
         while let Some(piece) = state.next_piece()? {
-            copy.push(&piece)?;
+            copy.push(&relabel.push(&piece))?;
         }
+        copy.push(&relabel.finish())?;
         copy.finish()
     }
 
@@ -223,6 +247,7 @@ impl Store {
         }
         reader.check_name()?;
         reader.check_end()?;
+        self.note_origin(head);
         Ok(StoredSnapshot { id: head.id, meta: head.meta.clone(), bytes: reader.bytes })
     }
 

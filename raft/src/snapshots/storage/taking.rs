@@ -32,7 +32,8 @@ impl NewSnapshot {
         session_table: &[u8],
     ) -> Result<Self, SnapshotError> {
         let guard = BusyGuard::taking(&store)?;
-        let head = Head { id: store.fresh_id(), cluster, meta: meta.clone() };
+        let origin = store.origin().unwrap_or(cluster);
+        let head = Head { id: store.fresh_id(), cluster, origin, meta: meta.clone() };
         let payload = head.encode();
         limited("the head", payload.len() as u64, MAX_HEAD_BYTES as u64)?;
         limited("the session table", session_table.len() as u64, MAX_SESSION_TABLE_BYTES)?;

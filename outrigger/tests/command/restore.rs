@@ -1,0 +1,228 @@
+//! Clusters that begin with `--load`, and clients that knew the old cluster.
+
+use std::fs;
+use std::process::{Command, Stdio};
+
+use raft_client::{Client, Options};
+
+use crate::check::is_installed;
+use crate::harness::{Cluster, run, succeed, wait_until};
+use crate::http::{Reply, ask};
+
+const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python");
+/// Its state depends on all that an entry says. `fail` breaks it.
+const DICE: &str = r#"from outrigger import Machine, run
+
+class Dice(Machine):
+    state = []
+
+    def apply(self, command, entry):
+        assert command != "fail"
+        self.state.append([entry.index, entry.time_ms, entry.random.random()])
+
+    def query(self, query):
+        return [self.cluster, self.state]
+
+run(Dice())
+"#;
+
+fn path(cluster: &Cluster, name: &str) -> String {
+    cluster.directory.path().join(name).to_str().unwrap().to_owned()
+}
+
+fn write_dice(cluster: &Cluster) -> String {
+    fs::copy(format!("{EXAMPLES}/outrigger.py"), path(cluster, "outrigger.py")).unwrap();
+    fs::write(path(cluster, "dice.py"), DICE).unwrap();
+    path(cluster, "dice.py")
+}
+
+fn started(arguments: &[&str]) -> Cluster {
+    let cluster = Cluster::new();
+    cluster.start(arguments);
+    cluster
+}
+
+fn save(cluster: &Cluster) -> String {
+    cluster.control(&["save", &path(cluster, "backup")]);
+    path(cluster, "backup")
+}
+
+/// Returns the directory of a node.
+fn stop(cluster: &Cluster) -> String {
+    cluster.control(&["stop"]);
+    path(cluster, "data/node1")
+}
+
+fn get(cluster: &Cluster, route: &str) -> Reply {
+    ask(cluster, 1, &format!("GET {route}"), &[], "")
+}
+
+fn put(cluster: &Cluster, if_match: Option<u64>, value: &str) -> Reply {
+    let condition = if_match.map(|index| format!("If-Match: \"{index}\""));
+    ask(cluster, 1, "PUT /v1/kv/owner", condition.as_deref().as_slice(), value)
+}
+
+fn index(reply: &Reply) -> u64 {
+    reply.headers["outrigger-index"].parse().unwrap()
+}
+
+/// Only the state machine of the leader answers queries.
+fn lead(cluster: &Cluster, node: &str) {
+    wait_until("the node leads", || {
+        let (succeeded, text) = run(&["--data", &cluster.data(), "transfer", node]);
+        succeeded || text.contains("already")
+    });
+}
+
+#[test]
+fn etag_from_before_a_restore_matches_only_the_same_value() {
+    let old = started(&["--nodes", "1"]);
+    let saved = index(&put(&old, None, "saved"));
+    let backup = save(&old);
+    let mut lost: Vec<_> = (0..8).map(|_| index(&put(&old, None, "lost"))).collect();
+    // The second cluster must not use the indexes of the first either.
+    for _ in 0..2 {
+        let new = started(&["--nodes", "1", "--load", &backup]);
+        let written = put(&new, Some(saved), "somebody else");
+        assert_eq!(written.status, 204);
+        for etag in &lost {
+            assert_eq!(put(&new, Some(*etag), "mine").status, 412);
+            assert!((etag + 1..1 << 53).contains(&index(&written)), "{etag}: {written:?}");
+        }
+        lost.push(index(&written));
+    }
+}
+
+/// As in etcd-io/etcd issue 14303: a watcher is ahead of the restored cluster, and hears nothing.
+#[test]
+fn watcher_from_before_a_restore_is_told_to_read_again() {
+    let old = started(&["--nodes", "1"]);
+    put(&old, None, "saved");
+    let backup = save(&old);
+    let seen = (0..20).map(|_| index(&put(&old, None, "lost"))).max().unwrap();
+    let new = started(&["--nodes", "1", "--load", &backup]);
+    let watched = ask(&new, 1, "GET /v1/watch", &[&format!("Last-Event-ID: {seen}")], "");
+    assert!(watched.body.starts_with("event: compacted"), "{watched:?}");
+    assert_eq!(get(&new, &format!("/v1/log?from={seen}")).status, 410);
+    let read = get(&new, &format!("/v1/kv/owner?after_index={seen}"));
+    assert!(read.body == "saved" && index(&read) > seen, "{read:?}");
+    let next = index(&put(&new, None, "next"));
+    let watched = get(&new, &format!("/v1/watch?from={next}"));
+    assert!(watched.body.starts_with(&format!("id: {next}\n")), "{watched:?}");
+    assert!(new.client(&["log"]).contains("PUT owner next"));
+}
+
+#[tokio::test]
+async fn position_beyond_the_log_gets_an_answer() {
+    // A read that waits would outlast the patience of its client.
+    let cluster = started(&["--raft-flags", "--request-timeout-ms 600000"]);
+    let beyond = index(&put(&cluster, None, "value")) + 1_000;
+    for node in [1, 2] {
+        let get = |route| ask(&cluster, node, &format!("GET {route}={beyond}"), &[], "");
+        for refused in [get("/v1/watch?from"), get("/v1/log?from")] {
+            assert!(refused.status == 404 && refused.body.contains("no-such-entry"), "{refused:?}");
+        }
+        assert_eq!(get("/v1/kv/owner?after_index").body, "value");
+    }
+    let from = beyond.to_string();
+    let (_, text) = run(&["--data", &cluster.data(), "log", "--follow", &from]);
+    assert!(text.contains("there is no entry"), "{text}");
+    let endpoint = format!("127.0.0.1:{}", cluster.port_base.parse::<u16>().unwrap() + 4);
+    let client = Client::new(Options::new(vec![endpoint.parse().unwrap()]));
+    let text = client.watch(beyond).await.unwrap_err().to_string();
+    assert!(text.contains("there is no entry"), "{text}");
+}
+
+#[test]
+fn loaded_directory_keeps_conditional_writes_and_sessions() {
+    let old = started(&["--nodes", "1"]);
+    save(&old);
+    let first = index(&put(&old, None, "first"));
+    let second = index(&put(&old, Some(first), "second"));
+    assert_eq!(put(&old, Some(first), "refused").status, 412);
+    let session = &ask(&old, 1, "POST /v1/sessions", &[], "").headers["outrigger-session"];
+    let id = [&format!("Outrigger-Session: {session}"), "Outrigger-Sequence: 1"];
+    let count = |cluster| ask(cluster, 1, "POST /v1/submit", &id, "INCR count").body;
+    assert_eq!([count(&old), count(&old)], ["1", "1"]);
+    let new = started(&["--load", &stop(&old)]);
+    for node in ["node1", "node3"] {
+        lead(&new, node);
+        let read = get(&new, "/v1/kv/owner");
+        assert_eq!((&*read.body, &read.headers["etag"]), ("second", &format!("\"{second}\"")));
+        assert!(index(&read) > 1 << 50, "{read:?}");
+        assert_eq!([count(&new), get(&new, "/v1/kv/count").body], ["1", "1"]);
+    }
+}
+
+/// Loads a directory without a snapshot, then one with a snapshot, then a file.
+fn state_survives_three_restores(program: &str, first: &str, command: &str, query: &str) {
+    if !is_installed("python3") {
+        return;
+    }
+    let start = |flags: &[&str]| started(&[flags, &["--", "python3", "-B", program]].concat());
+    let state = |cluster: &Cluster| cluster.client(&["query", query]);
+    let mut old = start(&["--nodes", "1"]);
+    old.client(&["submit", first]);
+    for (source, nodes) in [(stop as fn(&Cluster) -> String, "1"), (stop, "1"), (save, "3")] {
+        old.client(&["submit", command]);
+        let expected = state(&old);
+        old = start(&["--nodes", nodes, "--load", &source(&old)]);
+        assert_eq!(state(&old), expected);
+    }
+    old.client(&["submit", command]);
+    let expected = state(&old);
+    lead(&old, "node2");
+    assert_eq!(state(&old), expected, "a node that joined later");
+    succeed(&["--data", &old.data(), "snapshot", "node3"]);
+    stop(&old);
+    old.start(&[]);
+    lead(&old, "node3");
+    assert_eq!(state(&old), expected, "after a restart from its own snapshot");
+}
+
+#[test]
+fn program_keeps_indexes_and_random_numbers_across_restores() {
+    let files = Cluster::new();
+    state_survives_three_restores(&write_dice(&files), "roll", "roll", "all");
+}
+
+#[test]
+fn durable_program_keeps_random_numbers_across_restores() {
+    let (create, insert) = ("CREATE TABLE t (a)", "INSERT INTO t VALUES (random())");
+    let program = format!("{EXAMPLES}/sqlite.py");
+    state_survives_three_restores(&program, create, insert, "SELECT a FROM t");
+}
+
+#[test]
+fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
+    if !is_installed("python3") {
+        return;
+    }
+    let (old, new) = (Cluster::new(), Cluster::new());
+    let dice = write_dice(&old);
+    old.start(&["--nodes", "1", "--", "python3", &dice]);
+    old.client(&["submit", "roll"]);
+    let expected = old.client(&["query", "all"]);
+    let poison = index(&ask(&old, 1, "POST /v1/submit", &[], "fail")).to_string();
+    let data = new.data();
+    let start = |flags: &[&str]| {
+        let mut node = Command::new(env!("CARGO_BIN_EXE_outrigger"));
+        node.args(["node", &data, "--port-base", &new.port_base]).args(flags);
+        node.args(["--", "python3", &dice]).stderr(Stdio::null()).spawn().unwrap()
+    };
+    let shows =
+        |text: &str| wait_until(text, || run(&["--data", &data, "status"]).1.contains(text));
+    let mut node = start(&["--load", &stop(&old)]);
+    shows("AssertionError");
+    stop(&new);
+    assert!(node.wait().unwrap().success());
+    let mut node = start(&[]);
+    shows(&format!("outrigger quarantine {poison}"));
+    assert_eq!(ask(&new, 1, "POST /v1/submit", &[], "roll").status, 503);
+    assert_eq!(get(&new, "/readyz").status, 503);
+    succeed(&["--data", &data, "quarantine", &poison]);
+    assert_eq!(new.client(&["--timeout-ms", "60000", "query", "all"]), expected);
+    assert!(index(&ask(&new, 1, "POST /v1/submit", &[], "roll")) > 1 << 50);
+    stop(&new);
+    assert!(node.wait().unwrap().success());
+}

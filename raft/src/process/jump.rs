@@ -1,0 +1,152 @@
+//! Moves the log of a loaded cluster to indexes that no client has seen.
+//!
+//! The old cluster may have continued after its state was saved. Its clients then hold indexes
+//! (`ETag`s, positions of watches) that must not get another meaning. A log has no gaps, so the jump
+//! is a snapshot of the whole loaded state, under a new index.
+//!
+//! The file `jump` exists from `--load` until the jump. Integers are little-endian:
+//!
+//! | offset | bytes | content |
+//! |---|---|---|
+//! | 0 | 8 | last index of the old cluster |
+//! | 8 | 16 | origin |
+//! | 24 | 4 | CRC32C of the above |
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use super::tasks::FatalError;
+use super::{RunError, StorageOptions, Stored};
+use crate::consensus::{Index, LogId, SnapshotMeta};
+use crate::membership::identity::{DataDir, IdentityError};
+use crate::pipeline::session::Sessions;
+use crate::settings::Config;
+use crate::wal::Disk;
+
+const FILE: &str = "jump";
+/// Indexes stay below 2^53, so that they are exact in JavaScript. This is in the year 2184, and
+/// leaves room for 2^51 entries.
+const MAX_CLOCK_US: u64 = 3 << 51;
+
+/// A jump that has not happened yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Jump {
+    /// Last entry of the old cluster. The jump needs a snapshot that contains it.
+    pub(super) after: Index,
+    /// See [`Store::origin`](crate::snapshots::storage::Store::origin).
+    pub(super) origin: u128,
+}
+
+impl Jump {
+    pub(super) fn read(data_dir: &DataDir) -> Result<Option<Self>, IdentityError> {
+        let path = data_dir.path().join(FILE);
+        match fs::read(&path).map(|bytes| Self::decode(&bytes)) {
+            Ok(Some(jump)) => Ok(Some(jump)),
+            Ok(None) => Err(IdentityError::Damaged { path, what: "wrong checksum".to_owned() }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(source) => Err(IdentityError::Io { path, source }),
+        }
+    }
+
+    /// Not atomic: after a crash, `--load` begins again.
+    pub(super) fn write(self, data_dir: &DataDir, disk: &dyn Disk) -> Result<(), IdentityError> {
+        let path = data_dir.path().join(FILE);
+        let written = File::create(&path).and_then(|mut file| {
+            file.write_all(&self.encode())?;
+            file.sync_all()?;
+            disk.sync_dir(data_dir.path())
+        });
+        written.map_err(|source| IdentityError::Io { path, source })
+    }
+
+    fn encode(self) -> Vec<u8> {
+        let mut bytes = [&self.after.0.to_le_bytes()[..], &self.origin.to_le_bytes()].concat();
+        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+        bytes
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (after, rest) = bytes.split_first_chunk()?;
+        let origin = u128::from_le_bytes(*rest.first_chunk()?);
+        let jump = Self { after: Index(u64::from_le_bytes(*after)), origin };
+        (jump.encode() == bytes).then_some(jump)
+    }
+}
+
+/// Makes a jump that is due. Returns it instead if no snapshot contains all old entries yet. After
+/// a crash in the middle, the log jumps once more.
+///
+/// # Errors
+/// The data directory cannot be used.
+pub(super) fn attempt(
+    config: &Config,
+    data_dir: &DataDir,
+    disk: &Arc<dyn Disk>,
+) -> Result<Option<Jump>, RunError> {
+    let Some((jump, cluster)) = Jump::read(data_dir)?.zip(data_dir.identity().cluster) else {
+        return Ok(None);
+    };
+    // No log continues a snapshot from before the jump.
+    let options = StorageOptions { keep_snapshots: 1, ..StorageOptions::of(config, data_dir) };
+    let Stored { mut wal, store, session_table, .. } = Stored::open(disk, &options)?;
+    let whole = store.newest().filter(|newest| newest.meta.last.index >= jump.after);
+    let Some((whole, session_table)) = whole.zip(session_table) else { return Ok(Some(jump)) };
+    let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let index = new_index(clock, wal.last().index);
+    if index == wal.last().index.next() || clock < Duration::from_millis(session_table.time_ms()) {
+        tracing::warn!(
+            "the clock is behind that of the old cluster, so old ETags and log positions may be used \
+             again. If this clock is wrong, set it, and load again"
+        );
+    }
+    let mut sessions = Sessions::from_table(session_table);
+    sessions.advance(index);
+    sessions.compacted(index);
+    let state = store.read(&whole)?;
+    let last = LogId::new(wal.last().term, index);
+    let meta = SnapshotMeta { last, membership_index: index, ..whole.meta };
+    store.copy_state(state, &meta, cluster, &sessions.session_table().encode())?;
+    wal.compact(&meta).map_err(FatalError::from)?;
+    let path = data_dir.path().join(FILE);
+    let removed = disk.remove(&path).and_then(|()| disk.sync_dir(data_dir.path()));
+    removed.map_err(|source| IdentityError::Io { path, source })?;
+    tracing::info!(old = jump.after.0, new = index.0, "the loaded log continues at a new index");
+    Ok(None)
+}
+
+/// `clock`: time since 1970. No cluster keeps up one entry in each microsecond, so the clock is also
+/// ahead of clusters that were loaded earlier.
+fn new_index(clock: Duration, last: Index) -> Index {
+    let clock_us = u64::try_from(clock.as_micros()).unwrap_or(u64::MAX);
+    Index(clock_us.min(MAX_CLOCK_US)).max(last.next())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_index_is_the_time_but_never_goes_back() {
+        for (clock_s, last, expected) in [
+            (1_800_000_000, 7, 1_800_000_000_000_000),
+            (1_800_000_000, 1 << 51, (1 << 51) + 1),
+            (0, 7, 8),
+            (u64::MAX, 7, (1 << 53) - (1 << 51)),
+        ] {
+            assert_eq!(new_index(Duration::from_secs(clock_s), Index(last)), Index(expected));
+        }
+    }
+
+    #[test]
+    fn damaged_jump_file_is_refused() {
+        let jump = Jump { after: Index(8), origin: 7 };
+        assert_eq!(Jump::decode(&jump.encode()), Some(jump));
+        for at in 0..jump.encode().len() {
+            let mut bytes = jump.encode();
+            bytes[at] ^= 1;
+            assert_eq!((Jump::decode(&bytes), Jump::decode(&bytes[..at])), (None, None));
+        }
+    }
+}

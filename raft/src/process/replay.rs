@@ -1,0 +1,126 @@
+//! Applies the loaded entries that no snapshot contains, before the log [jumps](super::jump).
+//!
+//! These commands need their old indexes, to give the same state as in the old cluster. So the node
+//! first runs with the old log, without clients and peers. Operators can see its status, and can
+//! quarantine an entry. Then it takes a snapshot, and starts again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::client::{QueryError, SubmitError};
+use protocol::keys::ClusterKeys;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::sleep;
+
+use super::start::Opened;
+use super::{RunError, RunMode, panic_text};
+use crate::consensus::Index;
+use crate::network::backoff::Backoff;
+use crate::pipeline::command::Kind;
+use crate::pipeline::digest_commits::CommitsStatus;
+use crate::pipeline::digest_entries::EntriesEvent;
+use crate::settings::Config;
+use crate::snapshots::capture::SnapshotRequest;
+
+const RESTORING: &str = "restoring the state of the old cluster";
+
+/// Runs the node until it has the snapshot, and then again as any other node.
+pub(super) async fn run(
+    config: Config,
+    keys: ClusterKeys,
+    mode: watch::Receiver<RunMode>,
+) -> Result<(), RunError> {
+    loop {
+        let copies = (config.clone(), keys.clone(), mode.clone());
+        // The end of a runtime ends all connections, and so releases files and ports.
+        let replay = spawn_blocking(move || {
+            let (config, keys, mode) = copies;
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            runtime.block_on(async { Opened::open(config, &keys).await?.serve(mode)?.wait().await })
+        });
+        replay.await.map_err(|error| RunError::Panic(panic_text(error)))??;
+        if *mode.borrow() != RunMode::Run || mode.has_changed().is_err() {
+            return Ok(());
+        }
+        let opened = Opened::open(config.clone(), &keys).await?;
+        if opened.jump.is_none() {
+            return opened.serve(mode)?.wait().await;
+        }
+    }
+}
+
+/// The additional tasks of a node that applies old entries.
+pub(super) struct Replay {
+    /// Last entry of the old cluster.
+    pub(super) last: Index,
+    pub(super) snapshot_requests: mpsc::Sender<SnapshotRequest>,
+    pub(super) stop: watch::Sender<bool>,
+}
+
+impl Replay {
+    /// Puts filters before the first stage's `inbox`, and after the second stage's `status`.
+    pub(super) fn spawn(
+        self,
+        tasks: &mut JoinSet<()>,
+        inbox: &mut mpsc::Receiver<EntriesEvent>,
+        status: &mut watch::Receiver<CommitsStatus>,
+    ) {
+        tracing::info!(last = self.last.0, "{RESTORING}; clients and other nodes must wait");
+        let (stage, filtered) = mpsc::channel(inbox.max_capacity());
+        tasks.spawn(keep_others_out(std::mem::replace(inbox, filtered), stage));
+        let (shown, filtered) = watch::channel(status.borrow().clone());
+        let real = std::mem::replace(status, filtered);
+        tasks.spawn(show_as_restoring(real.clone(), shown, self.last));
+        tasks.spawn(self.stop_after_snapshot(real));
+    }
+
+    async fn stop_after_snapshot(self, mut status: watch::Receiver<CommitsStatus>) {
+        let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
+        let is_applied = |now: &CommitsStatus| now.is_attached() && now.applied >= self.last;
+        while status.wait_for(is_applied).await.is_ok() {
+            let (request, taken) = oneshot::channel();
+            // The task that takes snapshots reports its failures.
+            drop(self.snapshot_requests.send(request).await);
+            if matches!(taken.await, Ok(Ok(taken)) if taken.meta.last.index >= self.last) {
+                self.stop.send_replace(true);
+                return;
+            }
+            sleep(backoff.next()).await;
+        }
+    }
+}
+
+/// Nobody may see or use the indexes between the old log and the jump.
+async fn keep_others_out(mut all: mpsc::Receiver<EntriesEvent>, stage: mpsc::Sender<EntriesEvent>) {
+    while let Some(event) = all.recv().await {
+        #[allow(clippy::wildcard_enum_match_arm, reason = "the node needs all other events")]
+        match event {
+            EntriesEvent::Submit(command) if command.kind != Kind::Quarantine => {
+                drop(command.reply.send(Err(SubmitError::Busy.into())));
+            }
+            EntriesEvent::Query { reply, .. } => {
+                let reason = format!("this node is {RESTORING}");
+                drop(reply.send(Err(QueryError::Unavailable { reason }.into())));
+            }
+            EntriesEvent::ReadLog { .. } | EntriesEvent::GossipMembers(_) => {}
+            event => drop(stage.send(event).await),
+        }
+    }
+}
+
+/// The node is not ready, although its state machine is attached.
+async fn show_as_restoring(
+    mut real: watch::Receiver<CommitsStatus>,
+    shown: watch::Sender<CommitsStatus>,
+    last: Index,
+) {
+    let text: Arc<str> = format!("{RESTORING}, up to entry {last}").into();
+    while real.changed().await.is_ok() {
+        let mut status = real.borrow_and_update().clone();
+        if status.is_attached() {
+            status.machine = Arc::clone(&text);
+        }
+        shown.send_replace(status);
+    }
+}
