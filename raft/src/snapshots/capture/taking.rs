@@ -77,6 +77,11 @@ impl Snapshotter {
     async fn attach(&self) -> Result<StateMachineServiceClient, TakeError> {
         let (cluster, node, boot) =
             (self.node.known_cluster().await, self.node.id.0, self.node.boot);
+        // The state machine stores the id, and a new node may not know the origin yet.
+        if self.known_machine.borrow().name.is_none() {
+            return Err(no_answer("connection", &"it was never attached"));
+        }
+        let cluster = self.store.origin().unwrap_or(cluster);
         let connection =
             contract::connect(&self.machine, cluster, node, boot, CONNECT_TIMEOUT).await;
         let client = connection.map_err(|error| no_answer("connection", &error))?.client;
