@@ -16,9 +16,10 @@ use protocol::machine::{
 use tarpc::context::Context;
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::task;
+use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
-use crate::host::PinnedSnapshot;
+use crate::host::{PinnedSnapshot, SNAPSHOT_IDLE};
 use crate::machine::{Machine, MachineError};
 use crate::worker::{LiveHost, MachineHandle, deliver};
 
@@ -71,11 +72,19 @@ impl<M: Machine> Connection<M> {
     ) -> Result<SnapshotChunk, SnapshotError> {
         // The thread keeps the lock, because it continues if this call is dropped.
         let read_lock = Arc::clone(&self.session.read_lock).lock_owned().await;
-        let reading = task::spawn_blocking(move || {
+        let kept = Arc::clone(&snapshot);
+        let mut reading = task::spawn_blocking(move || {
             let _read_lock = read_lock;
             snapshot.read(offset)
         });
-        let broken = match reading.await {
+        // The first piece comes only when a program has saved its whole state.
+        let read = loop {
+            if let Ok(read) = timeout(SNAPSHOT_IDLE / 10, &mut reading).await {
+                break read;
+            }
+            kept.keep(Instant::now());
+        };
+        let broken = match read {
             Ok(Ok(answer)) => return answer,
             Ok(Err(error)) => error,
             Err(panic) => {
@@ -133,7 +142,14 @@ impl<M: Machine> StateMachineService for Connection<M> {
         request: BeginSnapshot,
     ) -> Result<SnapshotInfo, SnapshotError> {
         self.check_attached(request.boot)?;
-        let pinning = move |host: &mut LiveHost<M>| host.begin_snapshot(Instant::now(), &request);
+        let pinning = move |host: &mut LiveHost<M>| {
+            let begun = host.begin_snapshot(Instant::now(), &request)?;
+            if let Ok((_, snapshot)) = &begun {
+                // Pinning itself can take long.
+                snapshot.keep(Instant::now());
+            }
+            Ok(begun)
+        };
         let (info, snapshot) = self.machine.ask(0, pinning).await??;
         let before =
             self.session.snapshot.lock().unwrap_or_else(PoisonError::into_inner).replace(snapshot);
@@ -148,6 +164,13 @@ impl<M: Machine> StateMachineService for Connection<M> {
     ) -> Result<SnapshotChunk, SnapshotError> {
         self.check_attached(request.boot)?;
         let offset = request.offset;
+        // In the queue of the state machine, each piece would wait for slow commands.
+        let own = self.session.snapshot.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some(own) =
+            own.filter(|own| own.id() == request.snapshot && own.keep(Instant::now()))
+        {
+            return self.read_piece(own, offset).await;
+        }
         let finding =
             move |host: &mut LiveHost<M>| Ok(host.pinned_snapshot(Instant::now(), &request));
         let snapshot = self.machine.ask(0, finding).await??;

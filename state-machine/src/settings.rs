@@ -75,7 +75,8 @@ pub struct Flags {
     #[arg(long, env = "OUTRIGGER_MACHINE_FRAMES", default_value_t = false, value_parser = BoolishValueParser::new(), num_args = 0..=1, default_missing_value = "true", require_equals = true, requires = "verb")]
     frames: bool,
 
-    /// Timeout for an answer of the program, 100 to 600000 ms. Then the program is restarted
+    /// Timeout for an answer of the program, 100 to 600000 ms. Then the program is restarted. A
+    /// snapshot or a restore may be without progress for 12 times as long
     #[arg(long, value_name = "MS", env = "OUTRIGGER_MACHINE_ANSWER_TIMEOUT_MS", default_value_t = 10_000, value_parser = within::<u64>(100..=600_000))]
     answer_timeout_ms: u64,
 

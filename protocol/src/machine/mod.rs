@@ -32,6 +32,15 @@ pub const CONTRACT_VERSION: u16 = 2;
 /// Most [`apply`](StateMachineService::apply) calls in flight.
 pub const MAX_APPLIES_IN_FLIGHT: usize = 4;
 
+/// Type of the built-in key-value store, as in [`Info::name`].
+pub const KV_TYPE: &str = "kv";
+
+/// Type of every external program, as in [`Info::name`].
+pub const PROGRAM_TYPE: &str = "program";
+
+/// Most commands that `raft` puts into a batch for an external program.
+pub const MAX_PROGRAM_BATCH_COMMANDS: usize = 256;
+
 /// Longest chunk of a snapshot in one call, in bytes (256 KiB).
 pub const MAX_CHUNK_BYTES: usize = 256 << 10;
 

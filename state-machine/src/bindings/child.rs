@@ -102,6 +102,11 @@ impl ChildProcess {
         (self.child.stdin.take(), self.child.stdout.take())
     }
 
+    /// Id of the process group.
+    pub(super) fn group(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Checks that the process runs.
     pub(super) fn check(&mut self) -> Result<(), ProgramError> {
         let options = WaitIdOptions::EXITED

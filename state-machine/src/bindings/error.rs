@@ -100,7 +100,17 @@ impl ProgramError {
 }
 
 fn hint(op: &str) -> &'static str {
-    if op == "hello" { "; does the program flush its output?" } else { "" }
+    match op {
+        "hello" => {
+            "; does the program flush its output? If it needs more time, raise --answer-timeout-ms \
+             of state-machine"
+        }
+        "snapshot" | "restore" => {
+            " after its last progress. If the program needs more time, raise --answer-timeout-ms of \
+             state-machine"
+        }
+        _ => "",
+    }
 }
 
 fn after(status: ExitStatus, last_error: &str) -> String {

@@ -357,6 +357,11 @@ pub enum NoAnswer {
 }
 
 impl Answer {
+    /// Takes the place of an answer that did not come. It has no id.
+    pub(super) fn failed(reason: String) -> Answer {
+        Answer { error: Some(AnyText(reason)), ..Answer::default() }
+    }
+
     /// Creates an answer for a line that is too long. Reads only the id. Returns `None` if the line
     /// does not start with the id.
     pub(super) fn too_long(start: &[u8]) -> Option<Answer> {

@@ -15,6 +15,9 @@
 //! | `message` | requests and answers; their encoding as JSON lines |
 //! | `frame` | the encoding of requests and answers as frames |
 //! | `snapshot` | the state as a stream of bytes |
+//! | `late` | requests that may be answered after newer ones |
+//! | `progress` | whether a silent program works or hangs |
+//! | `timing` | time limits that follow the speed of the program; when it needs a snapshot |
 //! | `failures` | the pause before the next start, and the entry that breaks the program |
 //! | [`error`] | errors of a program |
 
@@ -26,8 +29,11 @@ pub mod socket;
 mod child;
 mod failures;
 mod frame;
+mod late;
 mod message;
+mod progress;
 mod snapshot;
+mod timing;
 
 pub use message::{Answer, Encoding, Message, NoAnswer};
 

@@ -14,9 +14,8 @@ use std::iter;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{Shutdown, shutdown};
@@ -26,9 +25,10 @@ pub use super::child::CommandLine;
 use super::child::{ChildProcess, MAX_LOG_LINE_BYTES};
 use super::error::ProgramError;
 use super::frame;
+use super::late::Late;
 use super::message::{Answer, Message, NoAnswer};
 use super::program::{Conversation, Launcher};
-use super::snapshot::SNAPSHOT_LIMIT;
+use super::progress::Deadline;
 
 /// Longest line of a program (16 MiB).
 pub(super) const MAX_LINE_BYTES: usize = 16 << 20;
@@ -40,9 +40,8 @@ const QUEUED_ANSWERS: usize = 16;
 const READ_BUFFER_BYTES: usize = 64 << 10;
 /// Length of a bad line in an error message.
 pub(super) const SHOWN_BYTES: usize = 200;
-
-/// Ids and readers of requests that may be answered after newer requests.
-type Late = Arc<Mutex<Vec<(u64, SyncSender<Answer>)>>>;
+/// Requests whose time depends on the size of the state. Progress extends their deadline.
+const STATE_REQUESTS: [&str; 4] = ["hello", "restore", "snapshot", "sync"];
 
 impl Launcher for CommandLine {
     type Running = Process;
@@ -100,7 +99,7 @@ impl Process {
     ) -> Result<Process, ProgramError> {
         let (send, answers) = mpsc::sync_channel(QUEUED_ANSWERS);
         let late = Late::default();
-        let late_answers = Arc::clone(&late);
+        let late_answers = late.clone();
         let requests = File::from(requests);
         // From here on, an error stops the program.
         let process = Process { requests, answers, late, child, listener };
@@ -108,11 +107,24 @@ impl Process {
         Ok(process)
     }
 
+    fn deadline(&self, op: &str, limit: Duration) -> Deadline {
+        let child = self.child.as_ref().filter(|_| STATE_REQUESTS.contains(&op));
+        Deadline::new(limit, child.map(ChildProcess::group))
+    }
+
+    /// Returns the time that is left for a request. It begins when a snapshot has ended.
+    fn left(&self, deadline: &mut Deadline) -> Duration {
+        if self.late.is_awaited() {
+            deadline.renew();
+        }
+        deadline.left()
+    }
+
     fn send(
         &mut self,
+        op: &'static str,
         message: &Message,
-        deadline: Instant,
-        silent: impl Fn() -> ProgramError,
+        deadline: &mut Deadline,
     ) -> Result<(), ProgramError> {
         let mut parts = [IoSlice::new(&message.head), IoSlice::new(&message.body)];
         let mut parts = &mut parts[..];
@@ -125,9 +137,9 @@ impl Process {
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    let left = deadline.saturating_duration_since(Instant::now());
+                    let left = self.left(deadline);
                     if left.is_zero() {
-                        return Err(silent());
+                        return Err(ProgramError::Silent { op, limit: deadline.limit() });
                     }
                     wait_for(self.requests.as_fd(), PollFlags::OUT, left.min(CHECK_INTERVAL));
                     self.check()?;
@@ -164,14 +176,10 @@ impl Conversation for Process {
         message: &Message,
         limit: Duration,
     ) -> Result<Answer, ProgramError> {
-        // The program may still be busy with a snapshot.
-        let is_busy = !self.late.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
-        let limit = if is_busy { limit + SNAPSHOT_LIMIT } else { limit };
-        let deadline = Instant::now() + limit;
-        let silent = || ProgramError::Silent { op, limit };
-        self.send(message, deadline, silent)?;
+        let mut deadline = self.deadline(op, limit);
+        self.send(op, message, &mut deadline)?;
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
+            let left = self.left(&mut deadline);
             match self.answers.recv_timeout(left.min(CHECK_INTERVAL)) {
                 Ok(Ok(answer)) if answer.id == Some(id) => return Ok(answer),
                 Ok(Ok(Answer { id: other, .. })) => {
@@ -180,7 +188,9 @@ impl Conversation for Process {
                     return Err(ProgramError::Mismatch { op, reason });
                 }
                 Ok(Err(error)) => return Err(error),
-                Err(RecvTimeoutError::Timeout) if left.is_zero() => return Err(silent()),
+                Err(RecvTimeoutError::Timeout) if left.is_zero() => {
+                    return Err(ProgramError::Silent { op, limit });
+                }
                 Err(RecvTimeoutError::Timeout) => self.check()?,
                 Err(RecvTimeoutError::Disconnected) => {
                     return Err(self.why_closed("standard output"));
@@ -196,9 +206,8 @@ impl Conversation for Process {
         message: &Message,
         limit: Duration,
     ) -> Result<Receiver<Answer>, ProgramError> {
-        let (send, answer) = mpsc::sync_channel(1);
-        self.late.lock().unwrap_or_else(PoisonError::into_inner).push((id, send));
-        self.send(message, Instant::now() + limit, || ProgramError::Silent { op, limit })?;
+        let answer = self.late.expect(op, id, self.deadline(op, limit))?;
+        self.send(op, message, &mut self.deadline(op, limit))?;
         Ok(answer)
     }
 
@@ -254,13 +263,12 @@ fn pass_on(
 ) {
     for heard in input {
         let is_last = heard.is_err();
-        let Some(heard) = deliver_late(late, heard) else { continue };
+        let Some(heard) = heard.map(|answer| late.deliver(answer)).transpose() else { continue };
         if answers.send(heard).is_err() || is_last {
             break;
         }
     }
-    // The readers of late answers get an error.
-    late.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    late.close();
 }
 
 /// Reads answers as lines. Logs other text.
@@ -290,21 +298,6 @@ fn lines(stdout: impl Read) -> impl Iterator<Item = Result<Answer, ProgramError>
         }
         None
     })
-}
-
-/// Delivers a late answer. Returns any other one.
-fn deliver_late(
-    late: &Late,
-    heard: Result<Answer, ProgramError>,
-) -> Option<Result<Answer, ProgramError>> {
-    let Ok(answer) = heard else { return Some(heard) };
-    let mut waiting = late.lock().unwrap_or_else(PoisonError::into_inner);
-    let Some(place) = waiting.iter().position(|(id, _)| Some(*id) == answer.id) else {
-        return Some(Ok(answer));
-    };
-    // The reader may have given up.
-    drop(waiting.swap_remove(place).1.send(answer));
-    None
 }
 
 fn bad_answer(line: &[u8], reason: String) -> ProgramError {

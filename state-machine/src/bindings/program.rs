@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use protocol::machine::entries::{Entry, EntryKind};
-use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
+use protocol::machine::{CommandResult, LogId, Notice, PROGRAM_TYPE, ValidationResult};
 use tracing::{error, info, warn};
 
 use super::error::ProgramError;
@@ -18,13 +18,12 @@ use super::frame::MAX_BODY_BYTES;
 use super::message::{Answer, ApplyRequest, Encoding, Message, PROTOCOL, Request};
 use super::process::{CHECK_INTERVAL, MAX_LINE_BYTES};
 use super::snapshot::{ReceivedState, RestoredState, SnapshotStream};
+use super::timing::Timing;
 use crate::attachment::Attachment;
 use crate::machine::{Machine, MachineError, RestoreFailure};
 
 /// A snapshot that is being received.
 const RESTORE_FILE: &str = "restore";
-/// Time to restore a snapshot. Raft waits as long.
-const RESTORE_LIMIT: Duration = Duration::from_mins(1);
 /// Longest line, unless the program asks for another length. Common line readers fail at 64 KiB.
 const DEFAULT_LINE_BYTES: usize = 60 << 10;
 const MIN_LINE_BYTES: usize = 1 << 10;
@@ -47,7 +46,8 @@ pub trait Conversation: Send + 'static {
         limit: Duration,
     ) -> Result<Answer, ProgramError>;
 
-    /// Sends a request whose answer may come after the answers to newer requests.
+    /// Sends a request whose answer may come after the answers to newer requests. If the program
+    /// makes no progress for `limit`, the receiver gets an error or is disconnected.
     ///
     /// # Errors
     /// After an error, the caller must stop the program.
@@ -140,8 +140,9 @@ pub struct Program<L: Launcher> {
     launcher: L,
     /// Directory for temporary snapshots. Contains the program's own directory.
     directory: PathBuf,
-    /// Time for an answer, except to `restore`.
+    /// Time for an answer, unless `timing` gives more.
     answer_limit: Duration,
+    timing: Timing,
     running: Option<Running<L::Running>>,
     applied: LogId,
     durable_index: u64,
@@ -168,6 +169,7 @@ impl<L: Launcher> Program<L> {
             launcher,
             directory,
             answer_limit,
+            timing: Timing::new(answer_limit),
             running: None,
             applied: LogId::default(),
             durable_index: 0,
@@ -230,6 +232,7 @@ impl<L: Launcher> Program<L> {
         let version = answer.version.map(|version| version.0);
         let applied_index = self.applied.index;
         info!(name = answer.name, version, applied_index, "program ready");
+        self.timing.started();
         self.running = Some(running);
         Ok(())
     }
@@ -253,12 +256,14 @@ impl<L: Launcher> Program<L> {
         let id = running.new_id();
         let mut request = ApplyRequest::new(running.encoding, id, first, running.max_line_bytes);
         let (mut taken, mut expected) = (0, 0);
+        let most_commands = self.timing.most_commands();
         let mut commands: Option<RangeInclusive<u64>> = None;
         for (index, entry) in (first..).zip(entries) {
             let is_command = entry.header.kind == EntryKind::Command;
             let is_separate =
                 |before: &RangeInclusive<u64>| self.failures.separates(*before.end(), index);
-            if is_command && commands.as_ref().is_some_and(is_separate)
+            if is_command
+                && (expected >= most_commands || commands.as_ref().is_some_and(is_separate))
                 || !request.push(index, entry)
             {
                 break;
@@ -274,10 +279,15 @@ impl<L: Launcher> Program<L> {
         let upto = LogId { term: last.header.term, index: first - 1 + taken as u64 };
         let mut results = Vec::new();
         if commands.is_some() || running.is_durable {
-            let answer = running.send("apply", id, &request.finish(upto), self.answer_limit);
+            let (limit, began) = (self.timing.apply_limit(expected), self.launcher.now());
+            let answer = running.send("apply", id, &request.finish(upto), limit);
+            self.timing.applied(self.launcher.now() - began);
             results = match answer.and_then(|answer| check_results("apply", answer, expected)) {
                 Ok(results) => results,
                 Err(error) => {
+                    if matches!(error, ProgramError::Silent { .. }) && !running.is_durable {
+                        self.timing.apply_timed_out(expected);
+                    }
                     self.failures.blame(commands);
                     return Err(error.into());
                 }
@@ -326,7 +336,7 @@ fn check_results(
 
 impl<L: Launcher> Machine for Program<L> {
     fn name(&self) -> &'static str {
-        "program"
+        PROGRAM_TYPE
     }
 
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
@@ -420,9 +430,17 @@ impl<L: Launcher> Machine for Program<L> {
         let request = Request::Snapshot { file: &file.to_string_lossy() };
         let message = request.encode(running.encoding, id);
         let mut conversation = running.conversation.borrow_mut();
-        let answer = conversation.ask_late("snapshot", id, &message, self.answer_limit)?;
+        let (asked, timing) = (Instant::now(), self.timing.clone());
+        let answer = conversation.ask_late("snapshot", id, &message, timing.state_limit())?;
+        timing.snapshot_began();
         let max_state_bytes = running.max_line_bytes - ENVELOPE_BYTES;
-        Ok(Box::new(SnapshotStream::Asked { answer, file, max_state_bytes }))
+        Ok(Box::new(SnapshotStream::Asked { answer, file, max_state_bytes, asked, timing }))
+    }
+
+    fn wants_snapshot(&self) -> bool {
+        // A durable program repeats no commands after a restart.
+        self.running.as_ref().is_some_and(|running| !running.is_durable)
+            && self.timing.is_snapshot_due()
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
@@ -451,7 +469,9 @@ impl<L: Launcher> Machine for Program<L> {
             return Err(RestoreFailure::BadSnapshot(too_long(running.max_line_bytes)));
         }
         let request = Request::Restore { state, file: path.as_deref(), applied: applied.into() };
-        let answer = running.ask("restore", &request, RESTORE_LIMIT);
+        let began = self.launcher.now();
+        let answer = running.ask("restore", &request, self.timing.state_limit());
+        self.timing.restore_ended(self.launcher.now() - began);
         answer.map_err(MachineError::from)?;
         if let RestoredState::File(path) = restored {
             // The program may have moved it.

@@ -4,17 +4,16 @@
 use std::fs::{self, File};
 use std::io::{self, Cursor, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::Duration;
+use std::sync::mpsc::Receiver;
+use std::time::Instant;
 
 use bytes::Bytes;
 use serde_json::value::RawValue;
 
 use super::message::{Answer, Encoding};
+use super::timing::Timing;
 use crate::machine::{MachineError, NoSnapshot, RestoreFailure};
 
-/// Time for the program to answer. The reader in raft waits for 30 seconds.
-pub(super) const SNAPSHOT_LIMIT: Duration = Duration::from_secs(25);
 /// Last byte of a stream with the state from the answer.
 const STATE: &[u8] = b"S";
 /// Last byte of a stream with the content of the program's file.
@@ -29,6 +28,8 @@ pub(super) enum SnapshotStream {
         file: PathBuf,
         /// Longest state that can be restored later, in bytes.
         max_state_bytes: usize,
+        asked: Instant,
+        timing: Timing,
     },
     /// The state.
     Content(Box<dyn Read + Send>),
@@ -36,14 +37,11 @@ pub(super) enum SnapshotStream {
 
 impl Read for SnapshotStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if let SnapshotStream::Asked { answer, file, max_state_bytes } = self {
-            let answer = answer.recv_timeout(SNAPSHOT_LIMIT).map_err(|error| match error {
-                RecvTimeoutError::Disconnected => no_snapshot("the program ended".to_owned()),
-                RecvTimeoutError::Timeout => no_snapshot(format!(
-                    "the program did not answer within {} s",
-                    SNAPSHOT_LIMIT.as_secs()
-                )),
-            })?;
+        if let SnapshotStream::Asked { answer, file, max_state_bytes, asked, timing } = self {
+            // The conversation watches the deadline.
+            let answer = answer.recv();
+            timing.snapshot_ended(asked.elapsed());
+            let answer = answer.map_err(|_gone| no_snapshot("the program ended".to_owned()))?;
             *self = SnapshotStream::Content(content(answer, file, *max_state_bytes)?);
         }
         match self {
@@ -59,7 +57,8 @@ fn content(
     max_state_bytes: usize,
 ) -> io::Result<Box<dyn Read + Send>> {
     if let Some(error) = &answer.error {
-        return Err(no_snapshot(format!("the program reported an error: {}", error.0)));
+        let source = if answer.id.is_some() { "the program reported an error: " } else { "" };
+        return Err(no_snapshot(format!("{source}{}", error.0)));
     }
     if answer.is_too_long {
         return Err(no_snapshot("the answer is too long; write the state to \"file\"".to_owned()));

@@ -114,6 +114,20 @@ fn reading_a_snapshot_postpones_its_expiry() {
 }
 
 #[test]
+fn snapshot_does_not_expire_while_a_reader_waits_for_it() {
+    let (mut host, _control) = start();
+    let now = Instant::now();
+    let held = pin(&mut host, now);
+    for minutes in 1..10 {
+        let later = now + Duration::from_mins(minutes);
+        host.expire(later);
+        assert!(held.keep(later));
+    }
+    host.expire(host.next_expiry().unwrap());
+    assert!(!held.keep(now));
+}
+
+#[test]
 fn apply_and_release_do_not_wait_for_reads() {
     let (mut host, control) = start();
     apply(&mut host);

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use bytes::Bytes;
 use protocol::machine::snapshot::SnapshotReader;
@@ -15,6 +16,8 @@ use crate::machine::{MachineError, NoSnapshot};
 pub struct PinnedSnapshot {
     id: u64,
     is_released: AtomicBool,
+    /// When a reader last used it without the host.
+    used: Mutex<Option<Instant>>,
     reading: Mutex<Option<Reading>>,
 }
 
@@ -24,6 +27,7 @@ impl PinnedSnapshot {
         PinnedSnapshot {
             id,
             is_released: AtomicBool::new(false),
+            used: Mutex::new(None),
             reading: Mutex::new(Some(reading)),
         }
     }
@@ -31,6 +35,16 @@ impl PinnedSnapshot {
     /// Id in [`ReadSnapshot`](protocol::machine::ReadSnapshot).
     pub fn id(&self) -> u64 {
         self.id
+    }
+
+    /// Records that a reader still needs the snapshot. Returns false if it was released.
+    pub(crate) fn keep(&self, now: Instant) -> bool {
+        *self.used.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
+        !self.is_released.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn used(&self) -> Option<Instant> {
+        *self.used.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reads the piece at `offset`: the next one, or the last one again. Blocks for the disk and

@@ -110,7 +110,8 @@ impl<M: Machine, T> Host<M, T> {
     /// Returns when the pinned snapshot expires, unless it is read before.
     pub(super) fn snapshot_expiry(&self) -> Option<Instant> {
         let pinned = self.snapshot.as_ref()?;
-        Some(pinned.used + SNAPSHOT_IDLE)
+        let kept = pinned.snapshot.upgrade().and_then(|snapshot| snapshot.used());
+        Some(kept.map_or(pinned.used, |kept| kept.max(pinned.used)) + SNAPSHOT_IDLE)
     }
 
     pub(super) fn release_snapshot(&mut self) {

@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 
 use protocol::machine::MAX_APPLIES_IN_FLIGHT;
-use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader};
+use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
 
 use super::answers::Prepared;
+use super::pace::Pace;
 use crate::consensus::{Index, LogId};
 use crate::pipeline::session::{CommandId, public_session_id};
 
@@ -27,6 +28,7 @@ pub(super) struct Flow {
     /// Last entry of each batch from the first stage that is still in `unsent`, at least in part.
     untaken: VecDeque<Index>,
     in_flight: VecDeque<Vec<Sent>>,
+    pace: Pace,
     given: Index,
     /// Lowest index in any call of [`Flow::begin`]. Entries up to this index were never sent.
     fed_after: Option<Index>,
@@ -34,7 +36,8 @@ pub(super) struct Flow {
 
 impl Flow {
     /// Records that a state machine that has applied `applied` gets the entries after it.
-    pub(super) fn begin(&mut self, applied: Index) {
+    pub(super) fn begin(&mut self, applied: Index, pace: Pace) {
+        self.pace = pace;
         self.fed_after = Some(self.fed_after.map_or(applied, |lowest| lowest.min(applied)));
     }
 
@@ -70,16 +73,19 @@ impl Flow {
     }
 
     /// Returns the next batch and its first index, unless too many are in flight.
-    pub(super) fn next_batch(&mut self) -> Option<(Index, EntryBlob)> {
+    pub(super) fn next_batch(&mut self, now: u64) -> Option<(Index, EntryBlob)> {
         let first = self.unsent.front()?.id.index;
         if self.in_flight.len() >= MAX_APPLIES_IN_FLIGHT {
             return None;
         }
         let mut blob = EntryBlobBuilder::default();
         let mut batch = Vec::new();
+        let mut commands = 0;
         while blob.len_bytes() < BATCH_BYTES
+            && commands < self.pace.commands()
             && let Some(entry) = self.unsent.pop_front()
         {
+            commands += usize::from(entry.header.kind == EntryKind::Command);
             // The state machine may reveal the session id to other clients.
             let session = public_session_id(entry.header.session);
             blob.push(&EntryHeader { session, ..entry.header }, &entry.command);
@@ -87,12 +93,14 @@ impl Flow {
             batch.push(Sent { id: entry.id, command_id });
         }
         self.given = self.given.max(batch.last().map_or(first, |sent| sent.id.index));
+        self.pace.sent(commands, now);
         self.in_flight.push_back(batch);
         Some((first, blob.finish()))
     }
 
     /// Removes the oldest batch, because it was answered.
-    pub(super) fn returned(&mut self) -> Option<Vec<Sent>> {
+    pub(super) fn returned(&mut self, now: u64) -> Option<Vec<Sent>> {
+        self.pace.returned(now);
         self.in_flight.pop_front()
     }
 

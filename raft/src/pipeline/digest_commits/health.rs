@@ -45,6 +45,10 @@ impl Health {
         Self { state, timeout_ticks, works_until, busy_until, steady_from: 0, trusted_from: 0 }
     }
 
+    pub(super) fn timeout_ticks(&self) -> u64 {
+        self.timeout_ticks
+    }
+
     pub(super) fn is_broken(&self) -> bool {
         matches!(self.state, MachineState::Broken { .. })
     }

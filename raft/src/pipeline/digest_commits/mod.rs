@@ -26,6 +26,7 @@ mod captures;
 mod events;
 mod flow;
 mod health;
+mod pace;
 mod quarantine;
 mod reads;
 
@@ -34,7 +35,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::client::Outcome;
-use protocol::machine::CommandResult;
+use protocol::machine::{CommandResult, KV_TYPE, PROGRAM_TYPE};
 
 pub use self::events::{
     Capture, CaptureRefused, CommitsActions, CommitsEvent, CommitsStatus, MachineCall,
@@ -48,6 +49,7 @@ use self::captures::Captures;
 use self::events::ATTACHED;
 use self::flow::{Flow, Sent};
 use self::health::Health;
+use self::pace::Pace;
 use self::reads::Reads;
 use super::pending::{NO_RESPONSE, Waiting};
 use super::{Committed, FromCommits, HOUSEKEEPING_TICKS, ToCommits};
@@ -365,7 +367,7 @@ impl DigestCommits {
     }
 
     fn send_batches(&mut self, actions: &mut CommitsActions) {
-        while let Some((first, entries)) = self.flow.next_batch() {
+        while let Some((first, entries)) = self.flow.next_batch(self.now) {
             actions.calls.push(self.call(MachineTask::Apply { first, entries }));
         }
         self.release_taken(actions);
@@ -377,7 +379,7 @@ impl DigestCommits {
     }
 
     fn digest_results(&mut self, results: Vec<CommandResult>, actions: &mut CommitsActions) {
-        let Some(batch) = self.flow.returned() else { return };
+        let Some(batch) = self.flow.returned(self.now) else { return };
         if results.len() != batch.len() {
             let (expected, got) = (batch.len(), results.len());
             let reason = format!("got {got} results for a batch of {expected} entries");
@@ -420,7 +422,7 @@ impl DigestCommits {
         self.machine = Machine::Attached;
         self.reason = Arc::from(ATTACHED);
         self.maybe_applied.clear();
-        self.flow.begin(applied.index);
+        self.flow.begin(applied.index, Pace::new(&self.machine_name, self.health.timeout_ticks()));
         self.caught_up_at = self.sessions.last_index();
         self.health.attached(self.now);
         self.applied = applied;
@@ -492,8 +494,8 @@ impl DigestCommits {
 
 fn machine_text(name: &str) -> String {
     match name {
-        "kv" => "the key-value store".to_owned(),
-        "program" => "an external program (-- PROGRAM)".to_owned(),
+        KV_TYPE => "the key-value store".to_owned(),
+        PROGRAM_TYPE => "an external program (-- PROGRAM)".to_owned(),
         other => format!("the state machine \"{other}\""),
     }
 }

@@ -55,12 +55,14 @@ impl DigestEntries {
         if let Some(reason) = self.mismatch_reason(applied) {
             return ToCommits::MachineRefused { attachment, reason };
         }
-        let first = self.raft().first_index();
-        if applied.index.next() < first
-            && let Some(snapshot) = self.raft().snapshot().cloned()
+        // Even if the log still has the older entries: they can take long, and a changed program
+        // can give them other results.
+        if let Some(snapshot) = self.raft().snapshot()
+            && applied.index < snapshot.last.index
         {
-            return ToCommits::MachineBehind { attachment, snapshot };
+            return ToCommits::MachineBehind { attachment, snapshot: snapshot.clone() };
         }
+        let first = self.raft().first_index();
         // The second stage may have asked before it knew of a newer snapshot.
         self.feed.restart(from.max(first));
         ToCommits::FeedStarted { attachment }

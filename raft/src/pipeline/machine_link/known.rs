@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::client::SubmitError;
-use protocol::machine::{Info, StateMachineServiceClient, Validate, ValidationResult};
+use protocol::machine::{Info, KV_TYPE, StateMachineServiceClient, Validate, ValidationResult};
 
 use crate::deadline;
 
-/// Type of the key-value store.
-const KV: &str = "kv";
 /// Time for the check of a command.
 const VALIDATE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -44,7 +42,7 @@ impl KnownMachine {
     pub fn check_type(&self, for_kv: bool, cluster: &str) -> Result<(), String> {
         let name = if cluster.is_empty() { self.name.as_deref() } else { Some(cluster) };
         match name {
-            Some(name) if for_kv && name != KV => Err(format!(
+            Some(name) if for_kv && name != KV_TYPE => Err(format!(
                 "the cluster runs the state machine \"{name}\", not the key-value store; use submit \
                  and query"
             )),

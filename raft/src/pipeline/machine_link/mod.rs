@@ -4,6 +4,7 @@
 
 mod known;
 pub mod notices;
+mod ping;
 pub mod record;
 mod restore;
 
@@ -11,18 +12,19 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
 use protocol::machine::{
     self as contract, AccessError, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION,
-    CommandResult, Discard, Query, StateMachineServiceClient,
+    CommandResult, Discard, PROGRAM_TYPE, Query, StateMachineServiceClient,
 };
-use protocol::wire::{ConnectError, Connection, Endpoint};
+use protocol::wire::{ConnectError, Connection, Endpoint, MAX_DEADLINE};
+use tarpc::client::RpcError;
 use tokio::sync::{mpsc, watch};
 
 pub use self::known::KnownMachine;
+pub(crate) use self::ping::while_alive;
 pub use self::restore::{SnapshotPieces, SnapshotSource, SourceError};
 
 use crate::consensus::{Index, LogId, NodeId, Term};
@@ -33,12 +35,9 @@ use crate::pipeline::digest_commits::{CommitsEvent, MachineCall, MachineEvent, M
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two attempts to connect. Short, because the state machine runs on this computer.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
-const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of a batch. After it, the link reconnects.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval between two pings of the state machine's process.
-const PING_INTERVAL: Duration = Duration::from_millis(250);
 /// Pause after a refusal by the state machine or by this node: an operator must act.
 const REFUSED_PAUSE: Duration = Duration::from_secs(5);
 
@@ -143,7 +142,7 @@ impl Link {
     /// Uses one connection until it ends.
     async fn run_connection(&mut self, attachment: u64) -> Result<Infallible, Down> {
         let connection = self.attach(attachment).await?;
-        let pings = ping(connection.client.clone(), self.events.clone());
+        let pings = report_pings(connection.client.clone(), self.events.clone());
         tokio::select! {
             ended = self.run_calls(attachment, connection) => ended,
             ended = pings => ended,
@@ -163,7 +162,8 @@ impl Link {
             }
         };
         let attach = Attach { contract: CONTRACT_VERSION, cluster, node: node.0, boot };
-        let info = match connection.client.attach(deadline(ATTACH_TIMEOUT), attach).await {
+        let attaching = connection.client.attach(deadline(MAX_DEADLINE), attach);
+        let info = match while_alive(&connection.client, attaching).await {
             Ok(Ok(info)) => info,
             Ok(Err(AttachError::Access(busy))) => {
                 return Err(Down::Broken(format!("cannot attach: {busy}")));
@@ -231,15 +231,20 @@ impl Link {
         others: &mut FuturesUnordered<Call>,
     ) -> Result<(), Down> {
         let (client, boot) = (client.clone(), self.identity.boot);
+        // The process of the state machine knows whether a program hangs or saves its state.
+        let is_watched = self.known.borrow().name.as_deref() == Some(PROGRAM_TYPE);
+        let limit = |timeout| if is_watched { MAX_DEADLINE } else { timeout };
         match task {
             MachineTask::Apply { first, entries } => {
                 let request = Apply { boot, first_index: first.0, entries };
-                let call = send_now(apply(client, request, self.known.clone())).await;
+                let call =
+                    send_now(apply(client, request, limit(APPLY_TIMEOUT), self.known.clone()))
+                        .await;
                 batches.push_back(call);
             }
             MachineTask::Query { query, read_index, bytes } => {
                 let request = Query { boot, min_applied_index: read_index.0, query: bytes };
-                let call = send_now(ask(client, query, request)).await;
+                let call = send_now(ask(client, query, request, limit(QUERY_TIMEOUT))).await;
                 others.push(call);
             }
             MachineTask::Restore(meta) => {
@@ -265,10 +270,11 @@ async fn send_now(call: impl Future<Output = CallResult> + Send + 'static) -> Ca
 async fn apply(
     client: StateMachineServiceClient,
     request: Apply,
+    limit: Duration,
     known: watch::Sender<KnownMachine>,
 ) -> CallResult {
     let first = request.first_index;
-    let broken = match client.apply(deadline(APPLY_TIMEOUT), request).await {
+    let broken = match client.apply(deadline(limit), request).await {
         Ok(Ok(applied)) if applied.first_index == first => {
             set_wants_snapshot(&known, applied.wants_snapshot);
             return Ok(MachineEvent::Applied { results: applied.results });
@@ -283,32 +289,32 @@ async fn apply(
     Err(Down::Broken(broken))
 }
 
-/// Reports regularly that the process of the state machine answers. The ping is a query with boot
-/// 0, which no raft process uses. So the process refuses it at once, even if the state machine is
-/// busy. [`Link::run_calls`] detects a broken connection.
-async fn ping(
+/// Reports regularly that the process of the state machine answers.
+async fn report_pings(
     client: StateMachineServiceClient,
     events: mpsc::Sender<CommitsEvent>,
 ) -> Result<Infallible, Down> {
     loop {
-        tokio::time::sleep(PING_INTERVAL).await;
-        let query = Query { boot: 0, min_applied_index: 0, query: Bytes::new() };
-        match client.query(deadline(QUERY_TIMEOUT), query).await {
-            Ok(Err(contract::QueryError::Access(AccessError::Stopping))) => {
-                return Err(Down::Ended);
-            }
-            Ok(_alive) => {
+        match ping::next_ping(&client).await {
+            Ok(false) => return Err(Down::Ended),
+            Ok(true) => {
                 let alive = CommitsEvent::Machine(MachineEvent::Alive);
                 events.send(alive).await.map_err(|_closed| Down::Closed)?;
             }
-            Err(_no_answer) => {}
+            Err(RpcError::DeadlineExceeded) => {
+                return Err(Down::Broken("its process does not answer".to_owned()));
+            }
+            // `Link::run_calls` detects a broken connection.
+            Err(_broken) => {}
         }
     }
 }
 
 fn set_wants_snapshot(known: &watch::Sender<KnownMachine>, wants_snapshot: bool) {
     known.send_if_modified(|known| {
-        std::mem::replace(&mut known.wants_snapshot, wants_snapshot) != wants_snapshot
+        known.wants_snapshot = wants_snapshot;
+        // The snapshotter polls. A change would make `notices` repeat its notices.
+        false
     });
 }
 
@@ -320,8 +326,13 @@ async fn discard(client: StateMachineServiceClient, boot: u64, reason: String) -
     Err(Down::Broken(reason))
 }
 
-async fn ask(client: StateMachineServiceClient, query: u64, request: Query) -> CallResult {
-    let broken = match client.query(deadline(QUERY_TIMEOUT), request).await {
+async fn ask(
+    client: StateMachineServiceClient,
+    query: u64,
+    request: Query,
+    limit: Duration,
+) -> CallResult {
+    let broken = match client.query(deadline(limit), request).await {
         Ok(Ok(result)) => return Ok(MachineEvent::Answered { query, result }),
         Ok(Err(too_large @ contract::QueryError::TooLarge { .. })) => {
             let result = CommandResult::Refused(too_large.to_string().into());

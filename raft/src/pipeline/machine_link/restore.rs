@@ -1,26 +1,22 @@
 //! Restores the state machine from a snapshot of this node, over the existing connection.
+//!
+//! A large state takes long, so the calls wait as long as the process answers the link's pings.
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::machine::{
-    BeginRestore, FinishRestore, Info, RestoreError, Restoring, StateMachineServiceClient,
-    WriteRestore,
+    AccessError, BeginRestore, FinishRestore, Info, RestoreError, Restoring,
+    StateMachineServiceClient, WriteRestore,
 };
+use protocol::wire::MAX_DEADLINE;
 use tarpc::client::RpcError;
 
 use super::Down;
 use crate::consensus::{Index, LogId, SnapshotMeta, Term};
 use crate::deadline;
 use crate::pipeline::digest_commits::MachineEvent;
-
-const BEGIN_TIMEOUT: Duration = Duration::from_secs(10);
-const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout of the last call. The state machine checks the whole snapshot, makes it durable and
-/// loads it.
-const FINISH_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Source of snapshots. All calls block.
 pub trait SnapshotSource: fmt::Debug + Send + Sync {
@@ -113,7 +109,7 @@ impl Transfer {
     async fn begin(&mut self) -> Result<(), Down> {
         let LogId { term: Term(applied_term), index: Index(applied_index) } = self.last;
         let request = BeginRestore { boot: self.boot, applied_term, applied_index };
-        let answer = self.client.begin_restore(deadline(BEGIN_TIMEOUT), request).await;
+        let answer = self.client.begin_restore(deadline(MAX_DEADLINE), request).await;
         let begun = checked(answer)?;
         self.restore = begun.restore;
         self.expect(begun, 0)
@@ -124,14 +120,14 @@ impl Transfer {
         let end = offset + bytes.len() as u64;
         let checksum = crc32c::crc32c(&bytes);
         let request = WriteRestore { boot, restore, offset, bytes, checksum };
-        let answer = self.client.write_restore(deadline(PIECE_TIMEOUT), request).await;
+        let answer = self.client.write_restore(deadline(MAX_DEADLINE), request).await;
         self.expect(checked(answer)?, end)
     }
 
     async fn finish(&mut self) -> Result<Info, Down> {
         let (boot, restore, snapshot_bytes) = (self.boot, self.restore, self.offset);
         let request = FinishRestore { boot, restore, snapshot_bytes };
-        let answer = self.client.finish_restore(deadline(FINISH_TIMEOUT), request).await;
+        let answer = self.client.finish_restore(deadline(MAX_DEADLINE), request).await;
         checked(answer)
     }
 
@@ -153,6 +149,7 @@ fn checked<T>(answer: Result<Result<T, RestoreError>, RpcError>) -> Result<T, Do
         Ok(Err(error @ RestoreError::BadSnapshot { .. })) => {
             Err(Down::Refused(format!("the state machine refused the snapshot: {error}")))
         }
+        Ok(Err(RestoreError::Access(AccessError::Stopping))) => Err(Down::Ended),
         // After the next connection, the pipeline decides again what the state machine needs.
         Ok(Err(error)) => Err(Down::Broken(format!("did not restore a snapshot: {error}"))),
         Err(error) => Err(Down::Broken(format!("no answer while it restores a snapshot: {error}"))),

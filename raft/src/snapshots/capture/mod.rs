@@ -43,6 +43,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A turn ends after this time, unless the node renews it.
 pub const SNAPSHOT_TURN_DURATION: Duration = Duration::from_secs(3);
 const RENEW_INTERVAL: Duration = Duration::from_millis(700);
+/// A turn is not renewed after this time, so that a state machine that hangs blocks no other node.
+const LONGEST_TURN: Duration = Duration::from_mins(10);
 /// Maximum number of operators that wait for a snapshot.
 pub const MAX_SNAPSHOT_REQUESTS: usize = 16;
 /// Backoff after a failure.
@@ -106,14 +108,19 @@ impl Snapshotter {
             if !wanted || !self.ask_for_turn(TurnRequest::Wanted).await {
                 continue;
             }
+            let begun = Instant::now();
             let taken = self.take_in_turn().await;
             self.ask_for_turn(TurnRequest::Over).await;
             match &taken {
-                Ok(_) => backoff.reset(),
+                Ok(_) => {
+                    backoff.reset();
+                    not_before = Instant::now();
+                }
                 Err(error) => {
                     self.metrics.snapshots_failed.inc();
                     tracing::warn!(%error, "snapshot failed; retrying");
-                    not_before = Instant::now() + backoff.next();
+                    // The attempt may have held up the commands. They get most of the time.
+                    not_before = Instant::now() + backoff.next().max(4 * begun.elapsed());
                 }
             }
             let answer = taken.map_err(|error| error.to_string());
@@ -126,6 +133,9 @@ impl Snapshotter {
         let newest = self.store.newest();
         let status = self.status.borrow();
         let taken = newest.as_ref().map_or(0, |snapshot| snapshot.meta.last.index.0);
+        if self.metrics.snapshot_failure.borrow().is_some() {
+            return status.is_attached();
+        }
         if !status.is_attached() || status.applied.0 <= taken {
             return false;
         }
@@ -139,14 +149,16 @@ impl Snapshotter {
     /// at a time are only slower.
     async fn take_in_turn(&self) -> Result<StoredSnapshot, TakeError> {
         let renewing = async {
-            loop {
+            let end = Instant::now() + LONGEST_TURN;
+            while Instant::now() < end {
                 sleep(RENEW_INTERVAL).await;
                 self.ask_for_turn(TurnRequest::Held).await;
             }
+            std::future::pending().await
         };
         tokio::select! {
             taken = self.take() => taken,
-            () = renewing => unreachable!("the loop never ends"),
+            never = renewing => never,
         }
     }
 }

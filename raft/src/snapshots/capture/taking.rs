@@ -8,6 +8,7 @@ use protocol::machine::{
     self as contract, Attach, BeginSnapshot, CONTRACT_VERSION, ReadSnapshot, SnapshotChunk,
     SnapshotInfo, StateMachineServiceClient,
 };
+use protocol::wire::MAX_DEADLINE;
 use tarpc::client::RpcError;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
@@ -17,12 +18,14 @@ use crate::consensus::{Index, LogId, SnapshotMeta, Term};
 use crate::deadline;
 use crate::pipeline::digest_commits::{Capture, CaptureRefused, CommitsEvent};
 use crate::pipeline::digest_entries::EntriesEvent;
+use crate::pipeline::machine_link::while_alive;
 use crate::pipeline::session::SessionTable;
 use crate::snapshots::rate_limiter::RateLimiter;
 use crate::snapshots::storage::{NewSnapshot, SnapshotError, StoredSnapshot};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for the state machine to finish the work that it got before the snapshot.
+const ATTACH_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Why no snapshot was taken. The previous one stays.
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +33,9 @@ pub(super) enum TakeError {
     /// The state machine does not answer, or it refuses.
     #[error("the state machine {0}")]
     Machine(String),
+    /// The state machine works, but cannot save its state.
+    #[error("{0}")]
+    NotSaved(String),
     /// The state machine broke the contract.
     #[error("the state machine broke the contract: {0}")]
     Invalid(String),
@@ -50,11 +56,15 @@ impl Snapshotter {
     /// that snapshot.
     pub(super) async fn take(&self) -> Result<StoredSnapshot, TakeError> {
         let begun = Instant::now();
-        let client = self.attach().await?;
+        let (client, applied) = self.attach().await?;
+        let containing =
+            |index| self.store.newest().filter(|newest| newest.meta.last.index >= index);
+        if let Some(newest) = containing(applied).filter(|_| applied > Index(0)) {
+            return Ok(newest);
+        }
         let (info, pinned) = self.begin(&client).await?;
-        if let Some(newest) =
-            self.store.newest().filter(|newest| newest.meta.last.index >= pinned.index)
-        {
+        // The leader may have sent one meanwhile.
+        if let Some(newest) = containing(pinned.index) {
             return Ok(newest);
         }
         let session_table = self.capture(pinned.index).await?;
@@ -74,7 +84,8 @@ impl Snapshotter {
         Ok(taken)
     }
 
-    async fn attach(&self) -> Result<StateMachineServiceClient, TakeError> {
+    /// Returns a new connection, and the last applied entry.
+    async fn attach(&self) -> Result<(StateMachineServiceClient, Index), TakeError> {
         let (cluster, node, boot) =
             (self.node.known_cluster().await, self.node.id.0, self.node.boot);
         // The state machine stores the id, and a new node may not know the origin yet.
@@ -86,8 +97,9 @@ impl Snapshotter {
             contract::connect(&self.machine, cluster, node, boot, CONNECT_TIMEOUT).await;
         let client = connection.map_err(|error| no_answer("connection", &error))?.client;
         let attach = Attach { contract: CONTRACT_VERSION, cluster, node, boot };
-        answered("attach", client.attach(deadline(CALL_TIMEOUT), attach).await)?;
-        Ok(client)
+        let call = client.attach(deadline(ATTACH_TIMEOUT), attach);
+        let info = answered("attach", while_alive(&client, call).await)?;
+        Ok((client, Index(info.applied_index)))
     }
 
     /// Asks the state machine to keep its present state readable. Returns the last entry in this
@@ -97,7 +109,8 @@ impl Snapshotter {
         client: &StateMachineServiceClient,
     ) -> Result<(SnapshotInfo, LogId), TakeError> {
         let request = BeginSnapshot { boot: self.node.boot };
-        let answer = client.begin_snapshot(deadline(CALL_TIMEOUT), request).await;
+        let answer =
+            while_alive(client, client.begin_snapshot(deadline(MAX_DEADLINE), request)).await;
         let info = answered("begin_snapshot", answer)?;
         if info.applied_index == 0 {
             return Err(TakeError::Machine("has applied nothing yet".to_owned()));
@@ -169,7 +182,11 @@ impl Snapshotter {
         offset: u64,
     ) -> Result<SnapshotChunk, TakeError> {
         let request = ReadSnapshot { boot: self.node.boot, snapshot, offset };
-        let answer = client.read_snapshot(deadline(CALL_TIMEOUT), request).await;
+        let answer =
+            while_alive(client, client.read_snapshot(deadline(MAX_DEADLINE), request)).await;
+        if let Ok(Err(contract::SnapshotError::Failed { reason })) = answer {
+            return Err(TakeError::NotSaved(reason));
+        }
         check(answered("read_snapshot", answer)?, offset)
     }
 }

@@ -118,3 +118,44 @@ fn children_of_the_program_are_killed() {
     assert!(ended.contains("exit status: 0"), "{ended}");
     assert!(process.answers.recv_timeout(LIMIT).is_err(), "the output is closed");
 }
+
+/// Works for twice [`SHORT`], in processes of its own.
+const WORK: &str = "for i in $(seq 20); do head -c 99999 /dev/zero >/dev/null; sleep 0.2; done";
+const SHORT: Duration = Duration::from_secs(2);
+
+/// Consul could not restore a large snapshot within its fixed time (issue 3326).
+#[test]
+fn restore_may_take_longer_than_its_limit_while_it_makes_progress() {
+    let mut process = start(&format!("{WORK}; {ANSWER}"));
+    process.ask("restore", 1, &request(1), SHORT).unwrap();
+}
+
+#[test]
+fn requests_wait_for_a_snapshot_that_makes_progress() {
+    let mut process = start(&format!("{WORK}; {ANSWER}"));
+    let late = process.ask_late("snapshot", 1, &request(1), SHORT).unwrap();
+    ask(&mut process, 2, SHORT).unwrap();
+    assert_eq!(late.recv_timeout(LIMIT).unwrap().id, Some(1));
+}
+
+#[test]
+fn program_that_waits_or_spins_makes_no_progress() {
+    let limit = Duration::from_millis(300);
+    for script in ["cat >/dev/null", "while :; do :; done"] {
+        let mut process = start(script);
+        let late = process.ask_late("snapshot", 1, &request(1), limit).unwrap();
+        let error = process.ask("restore", 2, &request(2), limit).unwrap_err();
+        process.kill();
+        assert!(error.to_string().starts_with("no answer to restore"), "{error}");
+        let error = late.recv_timeout(LIMIT).unwrap().error.unwrap().0;
+        assert!(error.starts_with("no answer to snapshot"), "{error}");
+    }
+}
+
+#[test]
+fn answer_to_an_abandoned_snapshot_is_ignored() {
+    let mut process = start(r#"read a; read b; echo '{"id":1}'; echo '{"id":2}'; cat >/dev/null"#);
+    let late = process.ask_late("snapshot", 1, &request(1), Duration::ZERO).unwrap();
+    assert!(late.recv_timeout(LIMIT).unwrap().error.is_some());
+    ask(&mut process, 2, LIMIT).unwrap();
+}

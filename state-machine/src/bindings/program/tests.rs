@@ -26,6 +26,8 @@ struct Script {
     uses_file: bool,
     /// Commands of each `apply` line.
     lines: Vec<Vec<String>>,
+    /// Time for each command `0`.
+    slow: Duration,
     /// Time passes only here.
     elapsed: Duration,
 }
@@ -70,6 +72,9 @@ impl Adder {
                     if script.poison == Some(&command) {
                         return Err(ProgramError::Closed("output"));
                     }
+                    if command == "0" {
+                        script.elapsed = script.elapsed.saturating_add(script.slow);
+                    }
                     results.push(match command.parse::<i64>() {
                         Ok(number) => {
                             self.sum += number;
@@ -105,12 +110,16 @@ impl Adder {
 impl Conversation for Adder {
     fn ask(
         &mut self,
-        _op: &'static str,
+        op: &'static str,
         id: u64,
         message: &Message,
-        _limit: Duration,
+        limit: Duration,
     ) -> Result<Answer, ProgramError> {
+        let deadline = self.script.lock().unwrap().elapsed + limit;
         let mut answer = self.answer(&serde_json::from_slice(&message.head).unwrap())?;
+        if self.script.lock().unwrap().elapsed > deadline {
+            return Err(ProgramError::Silent { op, limit });
+        }
         answer["id"] = json!(id);
         Ok(Answer::parse(answer.to_string().as_bytes()).unwrap())
     }
@@ -325,4 +334,35 @@ fn commands_are_validated_if_they_may_not_fit_or_the_program_asks() {
     let validating = started(json!({"can": ["validate"]})).program;
     assert_eq!(validating.validate_from_bytes(), 0);
     assert_eq!(verdict(&validating, "odd"), ValidationResult::Refused("odd".to_owned()));
+}
+
+#[test]
+fn snapshot_is_wanted_after_five_seconds_of_commands() {
+    let durable = json!({"applied": {"index": 0, "term": 0}});
+    for (hello, is_wanted) in [(json!({}), true), (durable, false)] {
+        let Fixture { mut program, script, directory: _directory } = started(hello);
+        script.lock().unwrap().slow = Duration::from_secs(1);
+        for _ in 0..5 {
+            script.lock().unwrap().elapsed += Duration::from_hours(1);
+            assert!(!program.wants_snapshot(), "idle time does not count");
+            apply(&mut program, &["0"]).unwrap();
+        }
+        assert_eq!(program.wants_snapshot(), is_wanted);
+        snapshot(&program).unwrap();
+        assert!(!program.wants_snapshot());
+    }
+}
+
+/// Each restart repeats the first slow batch, so that the program could fail at both in turn.
+#[test]
+fn program_gets_past_several_batches_that_take_too_long() {
+    let Fixture { mut program, script, .. } = fixture(json!({}));
+    script.lock().unwrap().slow = Duration::from_millis(900);
+    let attempt = |_| {
+        script.lock().unwrap().elapsed += Duration::from_secs(5);
+        program.start(&OWNER).unwrap();
+        assert_eq!(program.poison(), None);
+        (0..3).all(|_| apply(&mut program, &["0"; 16]).is_ok())
+    };
+    assert!((0..3).any(attempt));
 }
