@@ -74,7 +74,8 @@ pub(crate) struct Dev {
     /// Return when the cluster is ready. `outrigger stop` stops it
     #[arg(long)]
     detach: bool,
-    /// Longest time to wait until the cluster is ready, in seconds
+    /// Longest time to wait until the cluster is ready, in seconds. It begins again while a program
+    /// restores a snapshot or catches up
     #[arg(long, value_name = "S", default_value_t = 60)]
     wait_s: u64,
     #[command(flatten)]
@@ -178,7 +179,7 @@ impl Foreground {
 
     /// Returns the name of the leader.
     async fn wait_until_ready(&mut self, limit: Duration) -> Result<String, CommandError> {
-        let (mut readiness, deadline) = (Readiness::new(), Instant::now() + limit);
+        let (mut readiness, started) = (Readiness::new(), Instant::now());
         loop {
             self.found.ask(&Request::Describe)?;
             let reason = match readiness.look(&self.found.description).await {
@@ -190,11 +191,13 @@ impl Foreground {
                 }
                 State::Failed(reason) => return Err(CommandError::Failed(reason)),
             };
-            if Instant::now() > deadline {
-                let text = format!("not ready after {} s: {reason}", limit.as_secs());
+            if readiness.catch_up.stalled() > limit {
+                let reason = readiness.catch_up.explain(&reason);
+                let text = format!("not ready after {} s: {reason}", started.elapsed().as_secs());
                 return Err(CommandError::Failed(text));
             }
-            sleep(START_INTERVAL).await;
+            // A long start needs the CPU more than frequent looks.
+            sleep((started.elapsed() / 100).clamp(START_INTERVAL, 5 * START_INTERVAL)).await;
         }
     }
 

@@ -7,6 +7,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use protocol::machine::KV_TYPE;
+use protocol::wire::MAX_DEADLINE;
 use raft::snapshots::storage;
 use raft::wal::RealDisk;
 use raft_client::{Client, Options};
@@ -16,12 +18,11 @@ use tokio::runtime::Runtime;
 use crate::commands::{self, ClusterArgs, CommandError, print, print_line, runtime};
 use crate::control::{Description, NodeDescription, Request, RunningSupervisor, pause};
 use crate::logs;
-use crate::readiness::{self, PROGRAM_FAILS_AFTER, SHOWN_LINES};
+use crate::readiness::{self, CatchUp, PROGRAM_ENDED, PROGRAM_FAILS_AFTER, SHOWN_LINES};
 use crate::supervisor::Program;
 
-const SNAPSHOT_LIMIT: Duration = Duration::from_mins(10);
-/// Longest time for a node to catch up after its restart.
-const CATCH_UP_LIMIT: Duration = Duration::from_mins(2);
+/// Longest time to wait for a node whose state machine does not catch up.
+const STALL_LIMIT: Duration = Duration::from_mins(2);
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// Arguments of `outrigger save`.
@@ -38,6 +39,10 @@ pub(crate) struct Save {
 pub(crate) struct Upgrade {
     #[command(flatten)]
     cluster: ClusterArgs,
+    /// Do not save the state first. The new program then runs the commands since the last snapshot
+    /// again, and must give them the same results
+    #[arg(long)]
+    no_snapshot: bool,
     /// New program and arguments, for a cluster of `outrigger dev`. Omit them if only the files of
     /// the program have changed
     #[arg(last = true, value_name = "PROGRAM")]
@@ -81,6 +86,12 @@ async fn commit_index(cluster: &Description) -> Result<u64, CommandError> {
     })
 }
 
+/// Returns a client that asks only this node.
+fn client_of(cluster: &Description, node: &NodeDescription) -> Client {
+    let endpoints = vec![node.endpoint()];
+    Client::new(Options { endpoints, discover: false, ..cluster.client_options() })
+}
+
 /// Takes a snapshot that contains at least the entry `wanted`. Returns its last index.
 async fn take_snapshot(
     cluster: &Description,
@@ -88,17 +99,16 @@ async fn take_snapshot(
     wanted: u64,
 ) -> Result<u64, String> {
     let text = |error: raft_client::Error| error.to_string();
-    let endpoints = vec![node.endpoint()];
-    let client = Client::new(Options { endpoints, discover: false, ..cluster.client_options() });
-    let deadline = Instant::now() + CATCH_UP_LIMIT;
+    let (client, mut catch_up) = (client_of(cluster, node), CatchUp::new());
     loop {
         let status = client.status().await.map_err(text)?;
         if status.applied_index >= wanted {
             let id = u64::from_str_radix(&status.id, 16).map_err(|error| error.to_string())?;
-            return Ok(client.snapshot(id, SNAPSHOT_LIMIT).await.map_err(text)?.index);
+            return Ok(client.snapshot(id, MAX_DEADLINE).await.map_err(text)?.index);
         }
-        if Instant::now() > deadline {
-            return Err(format!("it has not applied entry {wanted}"));
+        catch_up.observe(&status, wanted);
+        if catch_up.stalled() > STALL_LIMIT {
+            return Err(catch_up.explain(&format!("it has not applied entry {wanted}")));
         }
         tokio::time::sleep(INTERVAL).await;
     }
@@ -151,6 +161,14 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode, CommandError> {
     let mut left: Vec<usize> = (1..=found.description.nodes.len()).collect();
     while !left.is_empty() {
         let node = left.remove(next(&left, broken, &found.description));
+        if !upgrade.no_snapshot {
+            let cluster = &found.description;
+            runtime.block_on(save_state(
+                cluster,
+                &cluster.nodes[node - 1],
+                broken == Some(node),
+            ))?;
+        }
         if !program.is_empty() {
             found.ask(&Request::Replace { node, program: program.clone() })?;
         }
@@ -171,6 +189,41 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode, CommandError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Lets the old program take a snapshot, so that the new one does not run the old commands.
+async fn save_state(
+    cluster: &Description,
+    node: &NodeDescription,
+    is_broken: bool,
+) -> Result<(), CommandError> {
+    let name = &node.name;
+    if is_broken {
+        print(&format!(
+            "{name} does not work, so its state cannot be saved. It may run the commands since its \
+             last snapshot again.\n"
+        ));
+        return Ok(());
+    }
+    // The key-value store continues from its own files.
+    if client_of(cluster, node).status().await.is_ok_and(|status| status.machine_type == KV_TYPE) {
+        return Ok(());
+    }
+    print(&format!("{name} is saving its state…\n"));
+    let saved = take_snapshot(cluster, node, commit_index(cluster).await?).await;
+    let saved = saved.map_err(|reason| {
+        CommandError::Failed(format!(
+            "{name} was not restarted, because it cannot save its state: {reason}\nIf the new program \
+             gives old commands the same results, use `upgrade --no-snapshot`."
+        ))
+    })?;
+    if commit_index(cluster).await.is_ok_and(|committed| committed > saved) {
+        print(&format!(
+            "The cluster is in use: both programs may run commands after entry {saved}. If their \
+             results differ, the nodes will differ.\n"
+        ));
+    }
+    Ok(())
+}
+
 /// Returns the position of the next node: a broken one first, and the leader last, so that
 /// leadership moves only once.
 fn next(left: &[usize], broken: Option<usize>, cluster: &Description) -> usize {
@@ -179,8 +232,8 @@ fn next(left: &[usize], broken: Option<usize>, cluster: &Description) -> usize {
     is_broken.or_else(|| left.iter().position(|node| Some(*node) != leader)).unwrap_or_default()
 }
 
-/// Waits until the node works. Returns the problem if the program fails, or if the node does not
-/// catch up in time. `wanted`: last entry that the node must apply.
+/// Waits until the node works. Returns the problem if the program fails, or if the node stops
+/// catching up. `wanted`: last entry that the node must apply.
 fn wait_until_ready(
     runtime: &Runtime,
     found: &mut RunningSupervisor,
@@ -188,7 +241,7 @@ fn wait_until_ready(
     wanted: u64,
 ) -> Result<Option<String>, CommandError> {
     let started = Instant::now();
-    let deadline = started + CATCH_UP_LIMIT;
+    let mut catch_up = CatchUp::new();
     loop {
         found.ask(&Request::Describe)?;
         let problems = runtime.block_on(readiness::problems(&found.description, wanted));
@@ -196,11 +249,16 @@ fn wait_until_ready(
         else {
             return Ok(None);
         };
+        let cluster = &found.description;
+        let status = async { client_of(cluster, &cluster.nodes[node - 1]).status().await };
+        if let Ok(status) = runtime.block_on(status) {
+            catch_up.observe(&status, wanted);
+        }
         let has_failed = reason.contains("cannot start")
             || reason.contains("each time")
-            || reason.contains("the program ended") && started.elapsed() > PROGRAM_FAILS_AFTER;
-        if has_failed || Instant::now() > deadline {
-            return Ok(Some(reason));
+            || reason.contains(PROGRAM_ENDED) && started.elapsed() > PROGRAM_FAILS_AFTER;
+        if has_failed || catch_up.stalled() > STALL_LIMIT {
+            return Ok(Some(catch_up.explain(&reason)));
         }
         pause(INTERVAL);
     }

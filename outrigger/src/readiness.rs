@@ -1,9 +1,13 @@
 //! Checks whether a cluster on this machine is ready. If not, says why.
 
+mod catch_up;
+
 use std::time::{Duration, Instant};
 
 use raft_client::{Client, Endpoint, NodeStatus, Options};
 
+pub(crate) use self::catch_up::CatchUp;
+use self::catch_up::is_normal;
 use crate::control::{Description, NodeDescription, ProcessState};
 use crate::logs;
 use crate::supervisor::Program;
@@ -12,11 +16,10 @@ use crate::supervisor::Program;
 const MOST_VOTERS: usize = 5;
 /// Longest time for the answers of all nodes.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
-/// While a state machine starts normally, its status begins with one of these texts.
-const NORMAL_STATES: [&str; 6] =
-    ["attached", "not connected", "attaching", "cannot connect", "restoring", "behind the log"];
 /// Time after which a failing program is reported, unless it cannot be started at all.
 pub(crate) const PROGRAM_FAILS_AFTER: Duration = Duration::from_secs(3);
+/// Begins the status of a program that has ended by itself. Its exit status follows.
+pub(crate) const PROGRAM_ENDED: &str = "the program ended (";
 
 /// Number of lines of a program's output that are shown if it does not start.
 pub(crate) const SHOWN_LINES: usize = 10;
@@ -42,11 +45,12 @@ pub(crate) struct Readiness {
     /// Last entry that each node must have applied before the cluster is ready, because an old
     /// command can break a program.
     wanted: Option<u64>,
+    pub(crate) catch_up: CatchUp,
 }
 
 impl Readiness {
     pub(crate) fn new() -> Self {
-        Self { since: Instant::now(), failing_since: None, wanted: None }
+        Self { since: Instant::now(), failing_since: None, wanted: None, catch_up: CatchUp::new() }
     }
 
     pub(crate) async fn look(&mut self, cluster: &Description) -> State {
@@ -54,6 +58,9 @@ impl Readiness {
             return State::Failed(failure);
         }
         let statuses = statuses(cluster).await;
+        for status in statuses.iter().filter_map(|(_, status)| status.as_ref().ok()) {
+            self.catch_up.observe(status, self.wanted.unwrap_or_default());
+        }
         let works = |(_, status): &(_, Result<NodeStatus, String>)| {
             status.as_ref().map_or(true, |status| is_normal(&status.state_machine))
         };
@@ -101,7 +108,7 @@ impl Readiness {
         }
         let is_long = |since: Instant| since.elapsed() > PROGRAM_FAILS_AFTER;
         let fails = machine.starts_with("cannot start")
-            || machine.starts_with("the program ended") && is_long(self.since)
+            || machine.starts_with(PROGRAM_ENDED) && is_long(self.since)
             || !is_normal(machine) && self.failing_since.is_some_and(is_long);
         fails.then(|| {
             let output = logs::last_output(&node.log_file(Program::StateMachine), SHOWN_LINES);
@@ -109,10 +116,6 @@ impl Readiness {
             State::Failed(format!("{name}: your program does not start:\n{machine}\n{output}"))
         })
     }
-}
-
-fn is_normal(machine: &str) -> bool {
-    machine.is_empty() || NORMAL_STATES.iter().any(|state| machine.starts_with(state))
 }
 
 /// Asks the nodes, and the other members that they know.

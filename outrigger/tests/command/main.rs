@@ -6,5 +6,6 @@ mod check;
 mod dev;
 mod harness;
 mod http;
+mod programs;
 mod restore;
 mod stopping;

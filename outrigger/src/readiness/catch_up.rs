@@ -1,0 +1,140 @@
+//! Waits for state machines that catch up, and shows how far they are.
+//!
+//! The time in which a state machine works does not count. Its node detects if it hangs.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::time::{Duration, Instant};
+
+use protocol::wire::MAX_DEADLINE;
+use raft_client::NodeStatus;
+
+/// While a state machine starts normally, its status begins with one of these texts.
+const NORMAL_STATES: [&str; 6] =
+    ["attached", "not connected", "attaching", "cannot connect", "restoring", "behind the log"];
+/// Time before the first line about a node, and between two lines.
+const SHOW_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Whether this status of a state machine is no failure.
+pub(crate) fn is_normal(machine: &str) -> bool {
+    machine.is_empty() || NORMAL_STATES.iter().any(|state| machine.starts_with(state))
+}
+
+/// Progress of the nodes for which a command waits.
+#[derive(Debug)]
+pub(crate) struct CatchUp {
+    nodes: BTreeMap<String, Progress>,
+    worked: Instant,
+}
+
+impl CatchUp {
+    pub(crate) fn new() -> Self {
+        Self { nodes: BTreeMap::new(), worked: Instant::now() }
+    }
+
+    /// Records the status of a node that must apply its own log, and at least the entry `wanted`.
+    pub(crate) fn observe(&mut self, status: &NodeStatus, wanted: u64) {
+        let now = Instant::now();
+        let node = self.nodes.entry(status.name.clone());
+        let node = node.or_insert_with(|| Progress::new(status.last_index, now));
+        let goal = node.log_end.max(wanted).min(status.commit_index);
+        let Some(work) = node.work(&status.state_machine, status.applied_index, goal, now) else {
+            return;
+        };
+        self.worked = now;
+        if now >= node.shown + SHOW_INTERVAL {
+            node.shown = now;
+            let seconds = node.since.elapsed().as_secs();
+            // Scripts read standard output.
+            drop(writeln!(io::stderr(), "{} is {work} ({seconds} s)", status.name));
+        }
+    }
+
+    /// Time since a state machine last worked.
+    pub(crate) fn stalled(&self) -> Duration {
+        self.worked.elapsed()
+    }
+
+    /// Adds the failures to `reason`. The status shows a failure only until the next attempt.
+    pub(crate) fn explain(&self, reason: &str) -> String {
+        let failures = self.nodes.iter().filter_map(|(name, node)| {
+            let failure = node.failure.as_ref().filter(|failure| !reason.contains(*failure))?;
+            Some(format!("\n{name}: {failure}"))
+        });
+        format!("{reason}{}", failures.collect::<String>())
+    }
+}
+
+#[derive(Debug)]
+struct Progress {
+    since: Instant,
+    shown: Instant,
+    /// Last entry at the first look. Commands that arrive later must not extend the wait.
+    log_end: u64,
+    highest_applied: u64,
+    /// When `highest_applied` last rose.
+    advanced: Instant,
+    has_worked: bool,
+    /// Why the work failed. The next attempt counts only when it gets further.
+    failure: Option<String>,
+}
+
+impl Progress {
+    fn new(log_end: u64, now: Instant) -> Self {
+        let (since, shown, advanced) = (now, now, now);
+        Self {
+            since,
+            shown,
+            log_end,
+            highest_applied: 0,
+            advanced,
+            has_worked: false,
+            failure: None,
+        }
+    }
+
+    /// Returns what the state machine does, if that is a reason to wait.
+    fn work(&mut self, machine: &str, applied: u64, goal: u64, now: Instant) -> Option<String> {
+        if applied > self.highest_applied {
+            (self.highest_applied, self.advanced, self.failure) = (applied, now, None);
+        }
+        if self.has_worked && !is_normal(machine) {
+            self.failure = Some(machine.to_owned());
+        }
+        let work = if machine.starts_with("restoring the snapshot") {
+            machine.to_owned()
+        } else if machine.starts_with("restoring") {
+            format!("{machine}: at entry {applied}")
+        } else if machine == "attached" && applied < goal {
+            format!("catching up: entry {applied} of {goal}")
+        } else {
+            return None;
+        };
+        self.has_worked = true;
+        (self.failure.is_none() && now < self.advanced + MAX_DEADLINE).then_some(work)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_work_is_no_reason_to_wait() {
+        let now = Instant::now();
+        let mut progress = Progress::new(9, now);
+        for (machine, applied, waits) in [
+            ("the connection ended", 0, false),
+            ("restoring the snapshot at index 3", 0, true),
+            ("attached", 5, true),
+            ("the program ended", 5, false),
+            ("restoring the snapshot at index 3", 5, false),
+            ("attached", 4, false),
+            ("attached", 6, true),
+            ("attached", 9, false),
+        ] {
+            let work = progress.work(machine, applied, 9, now);
+            assert_eq!(work.is_some(), waits, "{machine} {applied}");
+        }
+    }
+}

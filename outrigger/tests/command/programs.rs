@@ -1,0 +1,101 @@
+//! Programs that change, are slow, or cannot save their state.
+
+use std::fs;
+use std::path::Path;
+
+use crate::harness::{Cluster, run, succeed, wait_until};
+
+const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/seats.sh");
+
+/// Changes the program from its next start on. Returns the path of its settings.
+fn edit(cluster: &Cluster, settings: &str) -> String {
+    let path = cluster.directory.path().join("settings");
+    fs::write(&path, settings).unwrap();
+    path.to_str().unwrap().to_owned()
+}
+
+fn cluster_that_sold(seats: usize, nodes: &str, settings: &str) -> Cluster {
+    let cluster = Cluster::new();
+    cluster.start(&["--nodes", nodes, "--", "sh", PROGRAM, &edit(&cluster, settings)]);
+    for _ in 0..seats {
+        cluster.client(&["submit", "sell"]);
+    }
+    cluster
+}
+
+fn sold(cluster: &Cluster) -> usize {
+    cluster.client(&["query", "sold"]).trim().parse().unwrap()
+}
+
+fn log_of(cluster: &Cluster, process: &str) -> String {
+    fs::read_to_string(Path::new(&cluster.data()).join(format!("node1/log/{process}.log"))).unwrap()
+}
+
+#[test]
+fn upgrade_does_not_apply_a_new_rule_to_old_commands() {
+    let cluster = cluster_that_sold(5, "3", "");
+    edit(&cluster, "seats=2");
+    cluster.control(&["upgrade"]);
+    assert_eq!(cluster.client(&["submit", "sell"]), "5\n", "the new rule sells no more");
+    cluster.control(&["kill", "leader"]);
+    assert_eq!(sold(&cluster), 5);
+}
+
+/// A node that restarts with an older version replays entries that it does not understand, and
+/// ignores them: <https://github.com/ArcadeData/arcadedb/issues/7255>.
+#[test]
+fn older_version_begins_at_the_newest_snapshot_after_a_crash() {
+    let cluster = cluster_that_sold(2, "1", "");
+    succeed(&["--data", &cluster.data(), "snapshot"]);
+    cluster.client(&["submit", "sell"]);
+    succeed(&["--data", &cluster.data(), "snapshot"]);
+    edit(&cluster, "seats=0");
+    cluster.control(&["kill", "1"]);
+    cluster.start(&[]);
+    assert_eq!(sold(&cluster), 3);
+}
+
+#[test]
+fn upgrade_restarts_nothing_if_the_state_cannot_be_saved() {
+    let cluster = cluster_that_sold(2, "1", "can_save() { false; }");
+    edit(&cluster, "");
+    let before = cluster.pids();
+    let (succeeded, text) = run(&["upgrade", "--data", &cluster.data()]);
+    assert!(!succeeded && text.contains("out of paper"), "{text}");
+    assert_eq!(cluster.pids(), before);
+    cluster.control(&["upgrade", "--no-snapshot"]);
+    assert_eq!(sold(&cluster), 2);
+}
+
+#[test]
+fn failed_snapshot_is_repeated_until_it_succeeds() {
+    let cluster = cluster_that_sold(1, "1", r#"file=$1; can_save() { [ ! -s "$file" ]; }"#);
+    let (succeeded, text) = run(&["--data", &cluster.data(), "snapshot"]);
+    assert!(!succeeded && text.contains("out of paper"), "{text}");
+    edit(&cluster, "");
+    wait_until("a snapshot is taken", || log_of(&cluster, "raft").contains("took a snapshot"));
+}
+
+#[test]
+fn dev_waits_for_a_slow_program_and_shows_how_far_it_is() {
+    let cluster = cluster_that_sold(40, "1", "");
+    cluster.control(&["stop"]);
+    edit(&cluster, "before_command() { sleep 0.25; }");
+    let text = cluster.start(&["--wait-s=8", "--state-machine-flags=--answer-timeout-ms=4000"]);
+    assert!(text.contains("node1 is catching up: entry "), "{text}");
+    assert_eq!(sold(&cluster), 40);
+    let log = log_of(&cluster, "state-machine");
+    assert!(!log.contains("program failed"), "{log}");
+    wait_until("a snapshot is taken", || log_of(&cluster, "raft").contains("took a snapshot"));
+}
+
+#[test]
+fn dev_reports_a_restore_that_hangs() {
+    let cluster = cluster_that_sold(1, "1", "");
+    succeed(&["--data", &cluster.data(), "snapshot"]);
+    cluster.control(&["stop"]);
+    edit(&cluster, "before_restore() { cat >/dev/null; }");
+    let (data, flags) = (cluster.data(), "--state-machine-flags=--answer-timeout-ms=300");
+    let (succeeded, text) = run(&["dev", "--detach", "--data", &data, "--wait-s=5", flags]);
+    assert!(!succeeded && text.contains("no answer to restore"), "{text}");
+}
