@@ -75,8 +75,11 @@ pub struct AttachmentFile {
     directory: PathBuf,
 }
 
+pub(crate) const ATTACHMENT_FILE: &str = "attachment";
 const MAGIC: &[u8; 8] = b"OUTRATT1";
 const FILE_BYTES: usize = 44;
+/// Limit for reading the file, also that of a newer version.
+const MAX_FILE_BYTES: u64 = 4096;
 
 impl AttachmentFile {
     /// `directory` must exist.
@@ -85,7 +88,7 @@ impl AttachmentFile {
     }
 
     fn path(&self) -> PathBuf {
-        self.directory.join("attachment")
+        self.directory.join(ATTACHMENT_FILE)
     }
 }
 
@@ -94,8 +97,12 @@ impl AttachmentStore for AttachmentFile {
         let doing = "reading the attachment";
         let mut bytes = Vec::new();
         let read = File::open(self.path())
-            .and_then(|file| file.take(FILE_BYTES as u64 + 1).read_to_end(&mut bytes));
+            .and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes));
         match read {
+            Ok(_) if is_newer(&bytes) => Err(MachineError::UnknownFormat(format!(
+                "{} has a newer format. Use a newer version",
+                self.path().display()
+            ))),
             Ok(_) => decode(&bytes).map(Some).ok_or_else(|| MachineError::Damaged {
                 doing,
                 what: format!("{} is not an attachment", self.path().display()),
@@ -126,6 +133,14 @@ fn encode(attachment: &Attachment) -> [u8; FILE_BYTES] {
     let checksum = crc32c::crc32c(&bytes[..40]);
     bytes[40..].copy_from_slice(&checksum.to_le_bytes());
     bytes
+}
+
+/// Whether the file is intact, but has another number after `OUTRATT`.
+fn is_newer(bytes: &[u8]) -> bool {
+    let Some((fields, checksum)) = bytes.split_last_chunk() else { return false };
+    fields.starts_with(&MAGIC[..7])
+        && !fields.starts_with(MAGIC)
+        && crc32c::crc32c(fields) == u32::from_le_bytes(*checksum)
 }
 
 fn decode(bytes: &[u8]) -> Option<Attachment> {

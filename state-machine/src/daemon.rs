@@ -12,8 +12,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
+use futures_util::future::FusedFuture;
 use protocol::machine;
 use protocol::wire::{Io, Listener};
 use serde::Serialize;
@@ -33,6 +35,7 @@ use crate::host::Host;
 use crate::kv::{DiskEngine, Kv, MemoryEngine};
 use crate::machine::{Machine, MachineError};
 use crate::register::Register;
+use crate::repair::{self, Repairs};
 use crate::server::Connection;
 use crate::settings::{Config, MachineKind, ProcessConfig};
 use crate::worker::{self, Ended, MachineHandle};
@@ -113,25 +116,27 @@ impl DaemonError {
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
     let Config { process, machine, program, frames, answer_timeout } = config;
     if frames {
+        let has_own_supervisor = program.is_empty();
         let open = |directory: &Path| {
             let program = (!program.is_empty()).then(|| command_line(program, directory));
             let launcher = SocketLauncher::listen(directory, program, answer_timeout)
                 .map_err(DaemonError::Listen)?;
             Ok(Program::new(launcher, directory, answer_timeout)?)
         };
-        return run_machine(process, open, stop).await;
+        if has_own_supervisor {
+            // Its files cannot be moved: it may be running.
+            return run_machine(process, open, stop).await;
+        }
+        return run_with_files(process, open, stop).await;
     }
     if !program.is_empty() {
         let open = |directory: &Path| {
             Ok(Program::new(command_line(program, directory), directory, answer_timeout)?)
         };
-        return run_machine(process, open, stop).await;
+        return run_with_files(process, open, stop).await;
     }
     match machine {
-        MachineKind::Kv => {
-            let open = |directory: &Path| Ok(Kv::new(DiskEngine::open(directory)?));
-            run_machine(process, open, stop).await
-        }
+        MachineKind::Kv => run_kv(process, stop).await,
         MachineKind::MemoryKv => {
             run_machine(process, |_| Ok(Kv::new(MemoryEngine::new())), stop).await
         }
@@ -169,6 +174,73 @@ pub async fn run_machine<M: Machine>(
     let directory = config.data_dir.join("machine");
     let _lock = lock(&directory)?;
     let machine = open(&directory)?;
+    if machine.applied().index == 0 {
+        repair::forget_damaged_owner(&directory)?;
+    }
+    serve(&config, &directory, machine, stop).await
+}
+
+/// Like [`run_machine`], for a state machine whose files are all in its directory. Damaged files
+/// are set aside for the next start.
+pub(crate) async fn run_with_files<M: Machine>(
+    config: ProcessConfig,
+    open: impl FnOnce(&Path) -> Result<M, DaemonError>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), DaemonError> {
+    let directory = config.data_dir.join("machine");
+    let _lock = lock(&directory)?;
+    let outcome = open_and_serve(&config, &directory, open, stop).await;
+    let Err(DaemonError::Machine(error)) = outcome else { return outcome };
+    repair::set_aside(&directory, error)?;
+    Err(MachineError::Program("the next start rebuilds the damaged state".to_owned()).into())
+}
+
+/// Runs the key-value store. After damage, it continues with an empty one, which raft fills.
+async fn run_kv(config: ProcessConfig, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
+    let directory = config.data_dir.join("machine");
+    let open = |directory: &Path| Ok(Kv::new(DiskEngine::open(directory)?));
+    let (mut stop, mut repairs) = (pin!(stop.fuse()), Repairs::default());
+    while !stop.is_terminated() {
+        let _lock = lock(&directory)?;
+        let outcome = open_and_serve(&config, &directory, open, &mut stop).await;
+        let Err(DaemonError::Machine(mut error)) = outcome else { return outcome };
+        if !repairs.allow(Instant::now()) {
+            warn!("the store fails again and again; it is not rebuilt. Check the disk");
+            return Err(error.into());
+        }
+        if !directory.join("lock").exists() && config.data_dir.exists() {
+            warn!(%error, "the state machine's files were deleted; opening the directory again");
+            continue;
+        }
+        // If a compaction finds damage, the store only reports that it has failed.
+        if matches!(error, MachineError::Storage { .. })
+            && !error.is_disk_full()
+            && let Err(damage @ MachineError::Damaged { .. }) = DiskEngine::verify(&directory)
+        {
+            error = damage;
+        }
+        repair::set_aside(&directory, error)?;
+    }
+    Ok(())
+}
+
+async fn open_and_serve<M: Machine>(
+    config: &ProcessConfig,
+    directory: &Path,
+    open: impl FnOnce(&Path) -> Result<M, DaemonError>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), DaemonError> {
+    repair::prepare(directory)?;
+    serve(config, directory, repair::with_owner(open(directory)?, directory)?, stop).await
+}
+
+/// Serves an opened state machine until `stop` resolves, or the state machine fails.
+async fn serve(
+    config: &ProcessConfig,
+    directory: &Path,
+    machine: impl Machine,
+    stop: impl Future<Output = ()>,
+) -> Result<(), DaemonError> {
     let (name, applied) = (machine.name(), machine.applied());
     info!(
         machine = name,
@@ -176,11 +248,11 @@ pub async fn run_machine<M: Machine>(
         path = %directory.display(),
         "state machine opened"
     );
-    let host = Host::new(machine, Box::new(AttachmentFile::new(&directory)))?;
+    let host = Host::new(machine, Box::new(AttachmentFile::new(directory)))?;
     let (handle, mut ended) = worker::spawn(host, config.sync)
         .map_err(|error| DaemonError::Thread(format!("could not start: {error}")))?;
-    let listeners = Listeners::open(&config).await?;
-    listeners.announce(&config, name)?;
+    let listeners = Listeners::open(config).await?;
+    listeners.announce(config, name)?;
     let stopping = CancellationToken::new();
     let tasks = listeners.serve(&handle, &stopping);
     let outcome = tokio::select! {

@@ -10,6 +10,7 @@
 //! | [`machine`] | the trait `Machine` |
 //! | [`host`] | order, gaps, fencing and snapshots: the same for every state machine |
 //! | [`attachment`] | the owner of a state machine's data |
+//! | `repair` | sets damaged data aside, so that raft rebuilds it |
 //! | [`kv`], [`register`] | two state machines |
 //! | [`bindings`] | programs in other languages |
 //! | [`worker`], [`server`], [`daemon`], [`settings`], `process` | the process |
@@ -29,6 +30,7 @@ pub mod kv;
 pub mod machine;
 mod process;
 pub mod register;
+mod repair;
 pub mod server;
 pub mod settings;
 #[cfg(test)]

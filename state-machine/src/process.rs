@@ -30,14 +30,19 @@ pub fn main() -> ExitCode {
 /// }
 /// ```
 pub fn serve(machine: impl Machine) -> ExitCode {
-    open_and_serve(|_| Ok(machine))
+    settings::main(|loaded: Loaded<ProcessFlags>| {
+        run(loaded, |config, stop| daemon::run_machine(config, |_| Ok(machine), stop))
+    })
 }
 
 /// Like [`serve`], for a state machine with files. `open` gets the directory for them.
+///
+/// After [`MachineError::Damaged`], the files are moved aside, and the process ends with code 1. At
+/// the next start, raft rebuilds the state.
 pub fn open_and_serve<M: Machine>(open: impl FnOnce(&Path) -> Result<M, MachineError>) -> ExitCode {
     let open = |directory: &Path| Ok(open(directory)?);
     settings::main(|loaded: Loaded<ProcessFlags>| {
-        run(loaded, |config, stop| daemon::run_machine(config, open, stop))
+        run(loaded, |config, stop| daemon::run_with_files(config, open, stop))
     })
 }
 

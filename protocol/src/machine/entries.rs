@@ -10,7 +10,7 @@
 //! | 5 | 8 | `term` | term in which the entry was appended |
 //! | 13 | 8 | `time_ms` | the leader's clock in ms since 1970; never decreases along the log |
 //! | 21 | 8 | `session` | session id of the client, 0 = none |
-//! | 29 | 8 | `sequence` | sequence number within the session |
+//! | 29 | 8 | `sequence` | sequence number within the session; of a skip: see [`EntryHeader::index_floor`] |
 //! | 37 | `len` | `command` | bytes for the state machine |
 //!
 //! The index is not stored: record n of a batch is entry `first_index + n`. This is version 1 of
@@ -52,6 +52,14 @@ pub struct EntryHeader {
     pub session: u64,
     /// Sequence number within the session.
     pub sequence: u64,
+}
+
+impl EntryHeader {
+    /// Only the key-value store gets a skip with a sequence number. Each key whose last change has
+    /// a lower index then gets this number as its index.
+    pub fn index_floor(&self) -> Option<u64> {
+        (self.kind == EntryKind::Skip && self.sequence > 0).then_some(self.sequence)
+    }
 }
 
 /// One entry of a batch.

@@ -8,9 +8,7 @@
 //! | 6 | .. | key |
 //! | .. | .. | stored value, see [`stored`](super::stored) |
 //!
-//! This is version 2. Version 1 has no header, and its values have no index. It is refused, because
-//! it cannot be converted: nodes take snapshots at different entries, so they would add different
-//! indexes to the same value.
+//! This is version 2. Version 1 has no header, and its values have no index.
 
 use std::io::{self, Read};
 
@@ -18,7 +16,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use protocol::kv::command::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 use super::engine::{Pair, Pairs};
-use super::stored::{HOW_TO_EXPORT, INDEX_BYTES};
+use super::stored::{self, INDEX_BYTES};
 use crate::machine::RestoreFailure;
 
 /// First bytes of a snapshot: a key length that no pair has, and the version.
@@ -62,7 +60,8 @@ fn encode((key, value): &Pair) -> Bytes {
 #[derive(Debug, Default)]
 pub(super) struct DumpParser {
     pending: BytesMut,
-    has_header: bool,
+    /// `None` before the first bytes.
+    version: Option<u8>,
     last_key: Bytes,
 }
 
@@ -70,15 +69,18 @@ impl DumpParser {
     /// Adds a piece. Returns the pairs that are now complete.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<Vec<Pair>, RestoreFailure> {
         self.pending.extend_from_slice(bytes);
-        if !self.has_header {
-            let Some(header) = self.pending.first_chunk() else { return Ok(Vec::new()) };
-            if *header != HEADER {
-                return Err(bad(&format!(
-                    "it has another version of the key-value format: {HOW_TO_EXPORT}"
-                )));
-            }
-            self.pending.advance(HEADER.len());
-            self.has_header = true;
+        if self.version.is_none() {
+            self.version = match self.pending.first_chunk() {
+                None => return Ok(Vec::new()),
+                Some(&HEADER) => {
+                    self.pending.advance(HEADER.len());
+                    Some(2)
+                }
+                Some([0, 0, ..]) => {
+                    return Err(bad("it has a newer key-value format. Use a newer version"));
+                }
+                Some(_) => Some(1),
+            };
         }
         let mut pairs = Vec::new();
         while let Some(pair) = self.next_pair()? {
@@ -94,7 +96,9 @@ impl DumpParser {
         };
         let key_bytes = usize::from(u16::from_le_bytes([k0, k1]));
         let value_bytes = u32::from_le_bytes([v0, v1, v2, v3]) as usize;
-        let value_sizes = INDEX_BYTES..=INDEX_BYTES + MAX_VALUE_BYTES;
+        let has_index = self.version != Some(1);
+        let index_bytes = if has_index { INDEX_BYTES } else { 0 };
+        let value_sizes = index_bytes..=index_bytes + MAX_VALUE_BYTES;
         if key_bytes == 0 || key_bytes > MAX_KEY_BYTES || !value_sizes.contains(&value_bytes) {
             return Err(bad("the size of a key or value is not valid"));
         }
@@ -103,7 +107,9 @@ impl DumpParser {
         }
         self.pending.advance(PAIR_HEADER_BYTES);
         let key = Bytes::copy_from_slice(&self.pending.split_to(key_bytes));
-        let value = Bytes::copy_from_slice(&self.pending.split_to(value_bytes));
+        let value = self.pending.split_to(value_bytes);
+        let value =
+            if has_index { Bytes::copy_from_slice(&value) } else { stored::from_format_1(&value) };
         if key <= self.last_key {
             return Err(bad("its keys are not in order"));
         }
@@ -111,13 +117,9 @@ impl DumpParser {
         Ok(Some((key, value)))
     }
 
-    /// Checks that the last pair was complete.
+    /// Checks that the last pair was complete. In version 1, an empty store has no bytes.
     pub(super) fn finish(self) -> Result<(), RestoreFailure> {
-        if self.has_header && self.pending.is_empty() {
-            Ok(())
-        } else {
-            Err(bad("it is truncated"))
-        }
+        if self.pending.is_empty() { Ok(()) } else { Err(bad("it is truncated")) }
     }
 }
 
@@ -128,7 +130,6 @@ fn bad(reason: &str) -> RestoreFailure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::stored;
 
     fn pairs() -> Vec<Pair> {
         let pair =
@@ -163,6 +164,17 @@ mod tests {
     }
 
     #[test]
+    fn snapshot_of_version_1_is_parsed() {
+        let body = b"\x01\0\x01\0\0\0a1\x01\0\0\0\0\0b";
+        let pairs = [("a", &b"1"[..]), ("b", b"")];
+        let pairs = pairs.map(|(key, value)| (key.into(), stored::from_format_1(value)));
+        for piece_bytes in 1..=body.len() {
+            assert_eq!(parse(body, piece_bytes), Ok(pairs.to_vec()), "pieces of {piece_bytes}");
+        }
+        assert_eq!(parse(b"", 1), Ok(Vec::new()));
+    }
+
+    #[test]
     fn invalid_snapshot_bodies_are_refused() {
         let body = dump(pairs());
         let mut backwards = pairs();
@@ -170,7 +182,7 @@ mod tests {
         let cases = [
             (body[..body.len() - 1].to_vec(), "it is truncated"),
             (body[..3].to_vec(), "it is truncated"),
-            (b"\x01\0\x01\0\0\0a1".to_vec(), "it has another version of"),
+            (vec![0, 0, 3, 0], "it has a newer key-value format"),
             (dump(backwards), "its keys are not in order"),
             ([&HEADER[..], &[0; 6]].concat(), "the size of a key or value is not valid"),
             (

@@ -6,6 +6,7 @@
 //! A batch of entries becomes one atomic write, or several if it would take too much memory. Each
 //! write includes the applied log id, so data and applied index agree after a crash.
 
+mod conversion;
 mod disk;
 mod dump;
 mod engine;
@@ -64,9 +65,13 @@ impl<E: Engine> Machine for Kv<E> {
         let mut results = Vec::with_capacity(entries.len());
         let mut room_bytes = MAX_ANSWER_BYTES;
         for entry in entries {
-            if batch.is_full() {
+            let floor = entry.header.index_floor();
+            if batch.is_full() || floor.is_some() {
                 let changes = batch.into_changes();
                 self.engine.write(changes, applied)?;
+                if let Some(floor) = floor {
+                    conversion::raise_indexes(&mut self.engine, floor)?;
+                }
                 batch = Batch::new(&self.engine);
             }
             applied = LogId { term: entry.header.term, index: applied.index + 1 };
@@ -127,6 +132,8 @@ impl<E: Engine> Machine for Kv<E> {
 
 #[cfg(test)]
 mod crash_tests;
+#[cfg(test)]
+mod damage_tests;
 #[cfg(test)]
 mod model_tests;
 #[cfg(test)]

@@ -10,9 +10,11 @@ use crate::machine::MachineError;
 /// Size of the index before the value.
 pub(super) const INDEX_BYTES: usize = 8;
 
-/// Advice for data of version 1, whose values have no index.
-pub(super) const HOW_TO_EXPORT: &str = "read the keys with the release that wrote them \
-    (raft-client LIST and GET), and write them into a new cluster";
+/// Adds an index to a value of format 1. No client sees it: the
+/// [`conversion`](super::conversion) replaces it first.
+pub(super) fn from_format_1(value: &[u8]) -> Bytes {
+    encode(1, value)
+}
 
 pub(super) fn encode(index: u64, value: &[u8]) -> Bytes {
     [&index.to_le_bytes()[..], value].concat().into()

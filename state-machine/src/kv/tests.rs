@@ -56,7 +56,11 @@ pub(super) fn dump(machine: &dyn Machine) -> Vec<u8> {
     body
 }
 
-fn restore(machine: &mut dyn Machine, body: &[u8], index: u64) -> Result<(), RestoreFailure> {
+pub(super) fn restore(
+    machine: &mut dyn Machine,
+    body: &[u8],
+    index: u64,
+) -> Result<(), RestoreFailure> {
     machine.begin_restore()?;
     for piece in body.chunks(5) {
         machine.write_restore(piece)?;
@@ -396,7 +400,7 @@ fn damaged_directory_error_names_the_file() {
     let cases: [(Damage, &str); 3] = [
         (|path| fs::remove_file(path.join("current")).unwrap(), "current is missing"),
         (|path| fs::write(path.join("current"), "x").unwrap(), "current does not contain a number"),
-        (remove_applied, "it has data but no applied index"),
+        (remove_applied, "has data but no applied index"),
     ];
     for (damage, message) in cases {
         let directory = tempfile::tempdir().unwrap();
@@ -412,15 +416,58 @@ fn damaged_directory_error_names_the_file() {
 }
 
 #[test]
-fn store_of_format_1_is_refused_with_instructions() {
+fn store_of_a_newer_format_is_not_damage() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path()));
     let (database, keyspace) = fjall_store(&directory.path().join("store-1"));
-    keyspace.insert([0], [0; 16]).unwrap();
+    keyspace.insert([0], [4; 17]).unwrap();
     drop((keyspace, database));
     let error = DiskEngine::open(directory.path()).err().unwrap();
     assert!(matches!(error, MachineError::UnknownFormat(_)), "{error}");
-    assert!(error.to_string().contains("write them into a new cluster"), "{error}");
+}
+
+/// Like etcd#6882: after an upgrade, the index of a key differed between the nodes.
+#[test]
+fn copies_that_were_converted_at_different_entries_agree() {
+    let mut log = entries(&[b"PUT a 1", b"PUT b 2", b"APPEND a 3", b"-", b"PUT c 4", b"-"]);
+    log[5].header.sequence = 4;
+
+    let mut from_snapshot = Kv::new(MemoryEngine::new());
+    restore(&mut from_snapshot, b"\x01\0\x01\0\0\0a1", 1).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    drop(open(directory.path()));
+    let (database, keyspace) = fjall_store(&directory.path().join("store-1"));
+    keyspace.insert([0], [2_u64.to_le_bytes(); 2].concat()).unwrap();
+    keyspace.insert(b"\x01a", b"1").unwrap();
+    keyspace.insert(b"\x01b", b"2").unwrap();
+    drop((keyspace, database));
+    let (mut from_log, mut from_store) = (Kv::new(MemoryEngine::new()), open(directory.path()));
+
+    let copies: [&mut dyn Machine; 3] = [&mut from_log, &mut from_snapshot, &mut from_store];
+    for (applied, machine) in copies.into_iter().enumerate() {
+        machine.apply(&log[applied..]).unwrap();
+        for (key, value, index) in [("a", "13", 4), ("b", "2", 4), ("c", "4", 5)] {
+            assert_eq!(get(machine, key).as_deref(), Some(value));
+            assert_eq!(index_of(machine, key), Some(index), "{key} after {applied}");
+        }
+    }
+}
+
+#[test]
+fn interrupted_conversion_is_repeated() {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut machine, mut expected) = (open(directory.path()), machine_of_large_values(9, 900_000));
+    restore(&mut machine, &dump(&expected), 9).unwrap();
+    let mut log = entries(&[b"-"]);
+    log[0].header.sequence = 10;
+    machine.apply(&log).unwrap();
+    drop(machine);
+    let mut machine = open(directory.path());
+    assert_eq!((index_of(&machine, "k0"), index_of(&machine, "k8")), (Some(10), Some(9)));
+    assert_eq!(machine.applied().index, 9);
+    machine.apply(&log).unwrap();
+    expected.apply(&log).unwrap();
+    assert!(dump(&machine) == dump(&expected));
 }
 
 fn remove_applied(directory: &Path) {

@@ -75,6 +75,8 @@ fn a_journal_cut_anywhere_opens_to_the_state_of_its_applied_index() {
     for (cut, zeros) in (before..=end).flat_map(|cut| ZEROS.map(|zeros| (cut, zeros))) {
         let copy = TempDir::new().unwrap();
         copy_directory(directory.path(), copy.path());
+        // A torn batch was never synced.
+        fs::remove_file(copy.path().join("synced")).unwrap();
         let mut file = fs::File::create(copy.path().join(JOURNAL)).unwrap();
         file.write_all(&journal[..cut]).unwrap();
         file.set_len(cut as u64 + zeros).unwrap();

@@ -4,5 +4,6 @@
 mod contract;
 mod crash;
 mod program;
+mod repair;
 mod start;
 mod support;

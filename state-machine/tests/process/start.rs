@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 
 use protocol::wire::Endpoint;
 use tempfile::TempDir;
@@ -102,24 +101,6 @@ fn unusable_data_directory_is_reported() {
     let (code, log) = refusal(command(&in_the_way, &[]));
     assert_eq!(code, Some(4), "{log}");
     assert!(log.contains("cannot use the data directory"), "{log}");
-}
-
-type Damage = fn(&Path);
-
-#[tokio::test]
-async fn damaged_files_exit_with_11() {
-    let damages: [(Damage, &str); 2] = [
-        (|machine| fs::write(machine.join("attachment"), "x").unwrap(), "is not an attachment"),
-        (|machine| fs::remove_file(machine.join("current")).unwrap(), "current is missing"),
-    ];
-    for (damage, message) in damages {
-        let data_dir = TempDir::new().unwrap();
-        Daemon::start(&data_dir, &[]).await.kill();
-        damage(&data_dir.path().join("machine"));
-        let (code, log) = refusal(command(data_dir.path(), &[]));
-        assert_eq!(code, Some(11), "{log}");
-        assert!(log.contains(message), "{log}");
-    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::checks::{damaged, read};
 use crate::files::replace_file;
 use crate::machine::MachineError;
 
@@ -16,12 +17,12 @@ pub(super) fn store_path(directory: &Path, number: u64) -> PathBuf {
 
 /// Returns the number of the store in use. Creates the file `current` in an empty directory.
 pub(super) fn current_store(directory: &Path) -> Result<u64, MachineError> {
-    if let Some(number) = read_current(directory)? {
-        return Ok(number);
-    }
-    if !stores(directory).map_err(MachineError::storage("listing the stores"))?.is_empty() {
-        let what = format!("{} is missing, but stores exist", directory.join(CURRENT).display());
-        return Err(MachineError::Damaged { doing: "opening the store", what });
+    let stores = stores(directory).map_err(MachineError::storage("listing the stores"))?;
+    match read_current(directory)? {
+        Some(number) if stores.is_empty() || stores.contains(&number) => return Ok(number),
+        Some(number) => return Err(damaged(&store_path(directory, number), "is missing")),
+        None if stores.is_empty() => {}
+        None => return Err(damaged(&directory.join(CURRENT), "is missing, but stores exist")),
     }
     write_current(directory, 1).map_err(MachineError::storage("writing a new directory"))?;
     Ok(1)
@@ -30,15 +31,9 @@ pub(super) fn current_store(directory: &Path) -> Result<u64, MachineError> {
 /// Returns the recorded number; `None` if the file does not exist.
 pub(super) fn read_current(directory: &Path) -> Result<Option<u64>, MachineError> {
     let path = directory.join(CURRENT);
-    let doing = "opening the store";
-    match fs::read_to_string(&path) {
-        Ok(text) => text.trim().parse().map(Some).map_err(|_not_a_number| MachineError::Damaged {
-            doing,
-            what: format!("{} does not contain a number", path.display()),
-        }),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(MachineError::storage(doing)(error)),
-    }
+    let Some(bytes) = read(&path)? else { return Ok(None) };
+    let number = String::from_utf8_lossy(&bytes).trim().parse();
+    number.map(Some).map_err(|_not_a_number| damaged(&path, "does not contain a number"))
 }
 
 pub(super) fn write_current(directory: &Path, number: u64) -> io::Result<()> {

@@ -6,6 +6,11 @@
 //! |---|---|
 //! | `current` | number of the store in use, in decimal |
 //! | `store-N` | a fjall database with the keyspace `kv` |
+//! | `synced` | format (1 byte), an index that the store has at least (8 bytes), CRC32C of both |
+//! | `opening` | exists while the store is opened |
+//!
+//! A new format, also one of fjall, must get a new number in `synced`. Older versions would
+//! otherwise take it for damage.
 //!
 //! A restore fills store N + 1 and then replaces `current` by a rename. So after a crash, one
 //! complete store is in use. The next start deletes the others.
@@ -17,15 +22,18 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `0x00` | applied term and index (8 bytes each, little-endian), format version 2 (1 byte) |
+//! | `0x00` | applied term and index (8 bytes each, little-endian), format (1 byte), number of the last batch (8 bytes) |
+//! | `0x00`, number of a batch (big-endian) | empty; see [`position`] |
 //! | `0x01`, user's key | index of the last change, user's value |
 //!
-//! Both are in one keyspace and one write batch, so they agree after a crash. A separate keyspace
+//! All are in one keyspace and one write batch, so they agree after a crash. A separate keyspace
 //! for the log id would be flushed rarely, and keep old journals alive.
 
+mod checks;
 mod directory;
 mod loading;
 mod overlay;
+mod position;
 mod store;
 
 use std::ops::Bound;
@@ -35,9 +43,11 @@ use bytes::Bytes;
 use fjall::PersistMode;
 
 use super::engine::{Changes, Engine, Pair, Pairs};
+use super::stored;
 use crate::crash_point::crash_point;
 use crate::files::sync_directory;
 use crate::machine::{LogId, MachineError, RestoreFailure};
+use checks::{damaged, guard_opening, note_synced, synced_index};
 use directory::{current_store, read_current, remove_other_stores, write_current};
 use loading::Loading;
 use overlay::Overlay;
@@ -50,8 +60,6 @@ pub struct DiskEngine {
     /// Changes that are not in the store yet.
     overlay: Overlay,
     applied: LogId,
-    /// Applied log id in the store.
-    flushed: LogId,
     durable_index: u64,
     restoring: Option<Loading>,
 }
@@ -61,33 +69,39 @@ impl DiskEngine {
     /// opened state is durable.
     ///
     /// # Errors
-    /// The storage failed, or its data is damaged.
+    /// The storage failed, or its data is damaged or of a newer version.
     pub fn open(directory: &Path) -> Result<DiskEngine, MachineError> {
-        let number = current_store(directory)?;
-        remove_other_stores(directory, number)
+        let mut store = open_store(directory)?;
+        remove_other_stores(directory, store.number)
             .map_err(MachineError::storage("removing an unfinished restore"))?;
-        let store = Store::open(directory, number)?;
-        let applied = store.applied()?;
+        if store.position.format == 1 {
+            store = convert(directory, store)?;
+        }
+        let applied = store.position.applied;
         store.sync(PersistMode::SyncAll)?;
         sync_directory(directory).map_err(MachineError::storage("opening the store"))?;
         let durable_index = applied.index;
+        note_synced(directory, durable_index);
         Ok(DiskEngine {
             directory: directory.to_owned(),
             store,
             overlay: Overlay::default(),
             applied,
-            flushed: applied,
             durable_index,
             restoring: None,
         })
     }
 
+    /// Reads all data of a closed engine, to find damage.
+    pub(crate) fn verify(directory: &Path) -> Result<(), MachineError> {
+        open_store(directory)?.pairs_from(Bound::Unbounded).try_for_each(|pair| pair.map(drop))
+    }
+
     /// Writes the collected changes to the store, as one batch.
     fn flush(&mut self) -> Result<(), MachineError> {
-        if self.flushed != self.applied {
+        if self.store.position.applied != self.applied || !self.overlay.changes().is_empty() {
             self.store.write(self.overlay.changes(), self.applied)?;
             self.overlay.clear();
-            self.flushed = self.applied;
         }
         Ok(())
     }
@@ -105,6 +119,34 @@ impl DiskEngine {
         let is_old = read_current(&self.directory)? == Some(self.store.number);
         Err(if is_old { RestoreFailure::CannotStore(error) } else { error.into() })
     }
+}
+
+/// Opens and checks the store in use.
+fn open_store(directory: &Path) -> Result<Store, MachineError> {
+    let synced = synced_index(directory)?;
+    let number = current_store(directory)?;
+    let store = guard_opening(directory, || Store::open(directory, number))?;
+    let applied = store.position.applied.index;
+    if applied < synced {
+        return Err(damaged(&store.path, &format!("had entry {synced}, but ends at {applied}")));
+    }
+    Ok(store)
+}
+
+/// Replaces a store of format 1 by a copy in the present format, in the steps of a restore.
+fn convert(directory: &Path, old: Store) -> Result<Store, MachineError> {
+    tracing::info!(path = %old.path.display(), "converting the store of an older version");
+    let mut loading = Loading::begin(directory, old.number + 1)?;
+    for pair in old.pairs_from(Bound::Unbounded) {
+        let (key, value) = pair?;
+        loading.push(vec![(key, stored::from_format_1(&value))])?;
+    }
+    loading.complete(old.position.applied)?;
+    sync_directory(directory)
+        .and_then(|()| write_current(directory, loading.number()))
+        .map_err(MachineError::storage("switching to the converted store"))?;
+    old.remove();
+    Ok(loading.into_store())
 }
 
 impl Engine for DiskEngine {
@@ -133,6 +175,7 @@ impl Engine for DiskEngine {
         self.flush()?;
         self.store.sync(PersistMode::SyncData)?;
         self.durable_index = self.applied.index;
+        note_synced(&self.directory, self.durable_index);
         Ok(())
     }
 
@@ -165,8 +208,8 @@ impl Engine for DiskEngine {
         let old = std::mem::replace(&mut self.store, loading.into_store());
         self.overlay.clear();
         self.applied = applied;
-        self.flushed = applied;
         self.durable_index = applied.index;
+        note_synced(&self.directory, self.durable_index);
         crash_point("switched");
         old.remove();
         Ok(())

@@ -10,17 +10,15 @@ use fjall::{
     Database, Guard, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode, Readable,
 };
 
+use super::checks::{check_format, check_manifests, damaged};
 use super::directory::store_path;
+use super::position::{POSITION_KEY, Position};
 use crate::crash_point::crash_point;
 use crate::kv::engine::{Changes, Pair, Pairs};
-use crate::kv::stored::HOW_TO_EXPORT;
 use crate::machine::{LogId, MachineError};
 
 const KEYSPACE: &str = "kv";
-const APPLIED_KEY: [u8; 1] = [0];
 const USER_PREFIX: u8 = 1;
-/// Version of the store's format. Values of version 1 have no index.
-const VERSION: u8 = 2;
 
 /// With one worker, the journal grows past its limit, and the next start replays it for 30 seconds.
 const WORKERS: usize = 2;
@@ -29,10 +27,13 @@ const MAX_JOURNAL_BYTES: u64 = 64 << 20;
 /// caches.
 const MAX_MEMTABLE_BYTES: u64 = 2 << 20;
 const CACHE_BYTES: u64 = 64 << 20;
+/// Only damage leads beyond it. At twice this number, fjall panics at each write.
+const MAX_SEQUENCE_NUMBER: u64 = 1 << 62;
 
 pub(super) struct Store {
     pub(super) path: PathBuf,
     pub(super) number: u64,
+    pub(super) position: Position,
     database: Database,
     keyspace: Keyspace,
 }
@@ -41,38 +42,21 @@ impl Store {
     /// Opens a store, or creates an empty one.
     pub(super) fn open(directory: &Path, number: u64) -> Result<Store, MachineError> {
         let path = store_path(directory, number);
+        check_manifests(&path)?;
         let database = Database::builder(&path)
             .worker_threads(WORKERS)
             .max_journaling_size(MAX_JOURNAL_BYTES)
             .cache_size(CACHE_BYTES)
             .open()
             .map_err(broken("opening the store"))?;
+        if database.seqno() > MAX_SEQUENCE_NUMBER {
+            return Err(damaged(&path, "has a batch with an impossible sequence number"));
+        }
         let options = || KeyspaceCreateOptions::default().max_memtable_size(MAX_MEMTABLE_BYTES);
         let keyspace =
             database.keyspace(KEYSPACE, options).map_err(broken("opening the keyspace"))?;
-        Ok(Store { path, number, database, keyspace })
-    }
-
-    /// Returns the applied log id. A store without one must be empty.
-    pub(super) fn applied(&self) -> Result<LogId, MachineError> {
-        let doing = "reading the applied index";
-        let damaged = |what: &str| MachineError::Damaged {
-            doing,
-            what: format!("{}: {what}", self.path.display()),
-        };
-        match self.keyspace.get(APPLIED_KEY).map_err(broken(doing))? {
-            Some(bytes) => {
-                if bytes.len() == 2 * size_of::<u64>() {
-                    return Err(MachineError::UnknownFormat(format!(
-                        "{} has format 1, which this release cannot read: {HOW_TO_EXPORT}",
-                        self.path.display()
-                    )));
-                }
-                decode_applied(&bytes).ok_or_else(|| damaged("the applied index is malformed"))
-            }
-            None if self.keyspace.is_empty().map_err(broken(doing))? => Ok(LogId::default()),
-            None => Err(damaged("it has data but no applied index")),
-        }
+        let position = read_position(&keyspace, &path)?;
+        Ok(Store { path, number, position, database, keyspace })
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, MachineError> {
@@ -81,7 +65,7 @@ impl Store {
     }
 
     /// Writes the changes and the applied log id, atomically.
-    pub(super) fn write(&self, changes: &Changes, applied: LogId) -> Result<(), MachineError> {
+    pub(super) fn write(&mut self, changes: &Changes, applied: LogId) -> Result<(), MachineError> {
         let mut batch: OwnedWriteBatch = self.database.batch();
         for (key, change) in changes {
             match change {
@@ -89,7 +73,16 @@ impl Store {
                 None => batch.remove(&self.keyspace, user_key(key)),
             }
         }
-        batch.insert(&self.keyspace, APPLIED_KEY, encode_applied(applied));
+        let next = self.position.next(applied);
+        let (old, new) = (self.position.links(), next.links());
+        for link in old.iter().filter(|link| !new.contains(link)) {
+            batch.remove(&self.keyspace, &link[..]);
+        }
+        for link in new.iter().filter(|link| !old.contains(link)) {
+            batch.insert(&self.keyspace, &link[..], []);
+        }
+        self.position = next;
+        batch.insert(&self.keyspace, POSITION_KEY, self.position.encode());
         batch.commit().map_err(|error| self.refused("writing a batch", error))
     }
 
@@ -156,14 +149,25 @@ fn read_pair(guard: Guard) -> Result<Pair, MachineError> {
     Ok((Bytes::copy_from_slice(&key[1..]), Bytes::copy_from_slice(&value)))
 }
 
-fn encode_applied(applied: LogId) -> Vec<u8> {
-    [&applied.term.to_le_bytes()[..], &applied.index.to_le_bytes(), &[VERSION]].concat()
-}
-
-fn decode_applied(bytes: &[u8]) -> Option<LogId> {
-    let (term, index) = bytes.strip_suffix(&[VERSION])?.split_first_chunk::<8>()?;
-    let index = <[u8; 8]>::try_from(index).ok()?;
-    Some(LogId { term: u64::from_le_bytes(*term), index: u64::from_le_bytes(index) })
+/// Reads and checks the position. A store without one must be empty.
+fn read_position(keyspace: &Keyspace, path: &Path) -> Result<Position, MachineError> {
+    let doing = "reading the applied index";
+    let position = match keyspace.get(POSITION_KEY).map_err(broken(doing))? {
+        Some(bytes) => Position::decode(&bytes)
+            .ok_or_else(|| damaged(path, "has a malformed applied index"))?,
+        None if keyspace.is_empty().map_err(broken(doing))? => Position::EMPTY,
+        None => return Err(damaged(path, "has data but no applied index")),
+    };
+    check_format(path, position.format)?;
+    let expected = position.links();
+    let links = keyspace
+        .range((Bound::Excluded(POSITION_KEY), Bound::Excluded([USER_PREFIX])))
+        .take(expected.len() + 1);
+    let links: Result<Vec<_>, _> = links.map(|link| link.key().map(|key| key.to_vec())).collect();
+    if links.map_err(broken(doing))? != expected {
+        return Err(damaged(path, "has lost a batch, or the order of its batches"));
+    }
+    Ok(position)
 }
 
 /// Separates I/O errors from damaged data.
@@ -182,7 +186,15 @@ fn io_error_kind(error: &fjall::Error) -> Option<io::ErrorKind> {
     let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
     while let Some(this) = cause {
         if let Some(error) = this.downcast_ref::<io::Error>() {
-            let bad_content = [io::ErrorKind::UnexpectedEof, io::ErrorKind::InvalidData];
+            // A damaged name or offset causes the last two.
+            let bad_content = [
+                io::ErrorKind::UnexpectedEof,
+                io::ErrorKind::InvalidData,
+                // Without its file `version`, fjall tries to create the store again.
+                io::ErrorKind::AlreadyExists,
+                io::ErrorKind::NotFound,
+                io::ErrorKind::InvalidInput,
+            ];
             return Some(error.kind()).filter(|kind| !bad_content.contains(kind));
         }
         cause = this.source();
