@@ -56,15 +56,13 @@ impl Cluster {
         let directory = real_path(directory)?;
         let place = directory.display();
         let refuse = |text: String| Err(CommandError::Failed(text));
-        if !directory.join(CLUSTER_FILE).exists() {
-            if directory.join(ENDPOINTS_FILE).exists() {
-                return refuse(format!(
-                    "{place} has a cluster of an older version. Delete it, or choose another --data"
-                ));
-            }
+        let mut cluster = if directory.join(CLUSTER_FILE).exists() {
+            Self::read(&directory)?
+        } else if directory.join(ENDPOINTS_FILE).exists() {
+            Self::from_endpoints(dev, &directory)?
+        } else {
             return Self::define(dev, directory);
-        }
-        let mut cluster = Self::read(&directory)?;
+        };
         // A temporary directory remains if its supervisor was killed. The user now
         // wants to keep it.
         cluster.is_temporary = false;
@@ -111,6 +109,39 @@ impl Cluster {
             programs: dev.programs.clone(),
             load: dev.load.as_deref().map(std::path::absolute).transpose()?,
         })
+    }
+
+    /// Finds the settings of a cluster without `cluster.json`, as the first release wrote it.
+    fn from_endpoints(dev: &Dev, directory: &Path) -> Result<Self, CommandError> {
+        let path = directory.join(ENDPOINTS_FILE);
+        let text = fs::read_to_string(&path)?;
+        let port = text.lines().next().and_then(|line| line.rsplit_once(':')?.1.parse().ok());
+        let port_base = port.and_then(|port: u16| port.checked_sub(RAFT_OFFSET));
+        let nodes = u16::try_from(text.split_whitespace().count());
+        let (Some(port_base @ 1..=65_000), Ok(nodes @ 1..=MAX_NODES)) = (port_base, nodes) else {
+            return Err(CommandError::Failed(format!(
+                "cannot read {}: it must have a line for each node, such as 127.0.0.1:6004",
+                path.display()
+            )));
+        };
+        let any_has = |file: &str| {
+            (1..=nodes).any(|node| directory.join(format!("node{node}/machine/{file}")).exists())
+        };
+        // The log of such a cluster may not name its state machine yet. A wrong one would stay.
+        let (is_kv, given) = (any_has("current"), &dev.programs);
+        let is_named = given.title().is_some() || !given.state_machine_flags.is_empty();
+        if !is_kv && !is_named && any_has("attachment") {
+            return Err(CommandError::Failed(format!(
+                "{} does not say which state machine it has. Name it once: -- PROGRAM, or \
+                 --state-machine-flags=\"--machine NAME\"",
+                directory.display()
+            )));
+        }
+        let mut cluster = Self::define(dev, directory.to_owned())?;
+        if is_kv {
+            (cluster.programs.program, cluster.programs.executable) = (Vec::new(), None);
+        }
+        Ok(Self { is_new: false, nodes, port_base, ..cluster })
     }
 
     pub(crate) fn read(directory: &Path) -> Result<Self, CommandError> {
@@ -227,7 +258,10 @@ pub(crate) fn supervise(directory: &Path) -> Result<ExitCode, CommandError> {
     }
     let cluster = Cluster::read(directory)?;
     let _lock = lock(directory)?;
-    std::env::set_current_dir(&cluster.called_from)?;
+    // The key-value store does not need this directory.
+    if cluster.programs.title().is_some() || cluster.called_from.exists() {
+        std::env::set_current_dir(&cluster.called_from)?;
+    }
     let (nodes, is_temporary) = (usize::from(cluster.nodes), cluster.is_temporary);
     let code = run(cluster, nodes, STOP_GRACE)?;
     if is_temporary {

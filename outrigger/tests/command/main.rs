@@ -7,5 +7,7 @@ mod dev;
 mod harness;
 mod http;
 mod programs;
+mod releases;
+mod repair;
 mod restore;
 mod stopping;

@@ -20,6 +20,7 @@ use crate::network::forward::ForwardItem;
 use crate::network::peer_contract::Forward;
 use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::digest_entries::{EntriesEvent, MAX_WAITING_CALLERS, Submission};
+use crate::pipeline::machine_link::record;
 use crate::pipeline::{QueryOutcome, StageError, SubmitOutcome};
 
 /// The leader's own timeout error may arrive this long after the deadline.
@@ -154,6 +155,9 @@ impl ClientServer {
         kind: Kind,
         request: Submit,
     ) -> SubmitOutcome {
+        if kind == Kind::Apply {
+            self.wait_for_record(due, &request.command).await?;
+        }
         let leads = *self.shared.leader.borrow() == Some(self.shared.node.id);
         if kind == Kind::Apply && leads {
             let cluster = Arc::clone(&self.shared.commits.borrow().cluster_machine);
@@ -178,6 +182,23 @@ impl ClientServer {
         });
         self.queue(event, SubmitError::Busy)?;
         outcome.await.map_err(|_gone| unknown("this node is stopping"))?
+    }
+
+    /// Holds a request that uses the index of a key, until all nodes agree on the indexes.
+    async fn wait_for_record<E>(&self, due: Instant, request: &Bytes) -> Result<(), StageError<E>> {
+        let shared = &self.shared;
+        if !record::is_needed_for(request, &shared.machine.borrow(), &shared.commits.borrow()) {
+            return Ok(());
+        }
+        let leader = *shared.leader.borrow();
+        if leader != Some(shared.node.id) {
+            // Not left to the first stage: it may lead by the time it gets the request.
+            return Err(StageError::NotLeader { leader });
+        }
+        let mut commits = shared.commits.clone();
+        let recorded = commits.wait_for(|status| !status.cluster_machine.is_empty());
+        let is_recorded = matches!(timeout_at(due.into(), recorded).await, Ok(Ok(_)));
+        is_recorded.then_some(()).ok_or(StageError::NotReady)
     }
 
     /// Refuses requests for the key-value store if the cluster runs another state machine.
@@ -289,6 +310,7 @@ impl ClientServer {
     }
 
     async fn read(&self, due: Instant, query: Bytes) -> QueryOutcome {
+        self.wait_for_record(due, &query).await?;
         let (reply, outcome) = oneshot::channel();
         let (timeout_ticks, backlog) = (self.timeout_ticks(due), self.backlog.clone());
         let event = EntriesEvent::Query { query, timeout_ticks, backlog, reply };

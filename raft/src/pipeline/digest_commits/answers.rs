@@ -115,13 +115,15 @@ impl Sessions {
     pub(super) fn prepare(&self, entry: &Entry) -> Prepared {
         let LogId { index, term: Term(term) } = entry.id;
         let command = match &entry.payload {
-            Payload::Command(payload) if !self.skips(index) => {
-                Command::decode(payload).filter(|command| command.kind == Kind::Apply)
-            }
+            Payload::Command(payload) if !self.skips(index) => Command::decode(payload),
             Payload::Command(_) | Payload::Noop | Payload::Membership(_) => None,
         };
-        let Some(Command { time_ms, session, sequence, body, .. }) = command else {
-            let (kind, time_ms, session, sequence) = (EntryKind::Skip, 0, 0, 0);
+        let Some(Command { kind: Kind::Apply, time_ms, session, sequence, body, .. }) = command
+        else {
+            // See `EntryHeader::index_floor`.
+            let record = command.filter(|command| command.kind == Kind::Machine);
+            let sequence = record.map_or(0, |record| record.sequence);
+            let (kind, time_ms, session) = (EntryKind::Skip, 0, 0);
             let header = EntryHeader { kind, term, time_ms, session, sequence };
             return Prepared { id: entry.id, header, command: Bytes::new() };
         };

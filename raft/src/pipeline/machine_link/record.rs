@@ -1,12 +1,18 @@
 //! Records the type of the state machine in the log. From then on, all nodes refuse state machines
 //! of another type.
+//!
+//! A key-value store without this record may come from a version that stored no index for its keys.
+//! So the record names, as its sequence number, the first entry of the leader's term. All older keys
+//! get that index. Until then, nodes can disagree on indexes, and requests that use them wait.
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use protocol::kv::command::Command;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::KnownMachine;
-use crate::consensus::NodeId;
+use crate::consensus::{Index, NodeId};
 use crate::pipeline::command::{Kind, MAX_MACHINE_BYTES};
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::{EntriesEvent, Submission};
@@ -14,6 +20,25 @@ use crate::pipeline::digest_entries::{EntriesEvent, Submission};
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 const TIMEOUT_TICKS: u64 = 1_000;
+/// Type of the key-value store.
+const KV: &str = "kv";
+
+/// Returns whether this command or query must wait for the record.
+pub(crate) fn is_needed_for(
+    request: &Bytes,
+    machine: &KnownMachine,
+    status: &CommitsStatus,
+) -> bool {
+    status.cluster_machine.is_empty()
+        && machine.name.as_ref().is_none_or(|name| name == KV)
+        && matches!(
+            Command::decode(request),
+            Ok(Command::Gets { .. }
+                | Command::List(_)
+                | Command::Check { .. }
+                | Command::Transaction(_))
+        )
+}
 
 /// Runs until this node leads and the log contains the type. Until then, a leader whose state
 /// machine works proposes its type. The first record in the log counts.
@@ -25,18 +50,22 @@ pub async fn run(
     commits: watch::Receiver<CommitsStatus>,
 ) {
     while leader.wait_for(|leader| *leader == Some(node)).await.is_ok() {
-        let (is_known, is_attached) = {
+        let (is_known, is_attached, applied) = {
             let status = commits.borrow();
-            (!status.cluster_machine.is_empty(), status.is_attached())
+            (!status.cluster_machine.is_empty(), status.is_attached(), status.applied)
         };
         if is_known {
             return;
         }
         let name = machine.borrow().name.clone().unwrap_or_default();
-        if is_attached && (1..=MAX_MACHINE_BYTES).contains(&name.len()) {
+        let floor = if name == KV { term_start(&inbox, applied).await } else { Some(Index(0)) };
+        if is_attached
+            && (1..=MAX_MACHINE_BYTES).contains(&name.len())
+            && let Some(Index(sequence)) = floor
+        {
             let (reply, outcome) = oneshot::channel();
             let (kind, timeout_ticks) = (Kind::Machine, TIMEOUT_TICKS);
-            let (session, sequence, acked_below, body) = (0, 0, 0, name.into());
+            let (session, acked_below, body) = (0, 0, name.into());
             let record =
                 Submission { kind, session, sequence, acked_below, body, timeout_ticks, reply };
             if inbox.send(EntriesEvent::Submit(record)).await.is_err() {
@@ -47,6 +76,26 @@ pub async fn run(
         }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// Returns the first entry of the present term that the log still knows. Returns `None` if
+/// `applied` is before it: one of the entries between them may be a record.
+async fn term_start(inbox: &mpsc::Sender<EntriesEvent>, applied: Index) -> Option<Index> {
+    let (reply, status) = oneshot::channel();
+    inbox.send(EntriesEvent::Status(reply)).await.ok()?;
+    let term = status.await.ok()?.term;
+    let (mut before, mut start) = (Index(0), applied.next());
+    while before.next() < start {
+        let index = Index(before.0.midpoint(start.0));
+        let (reply, meta) = oneshot::channel();
+        inbox.send(EntriesEvent::Describe { index, reply }).await.ok()?;
+        if meta.await.ok()?.is_some_and(|meta| meta.last.term == term) {
+            start = index;
+        } else {
+            before = index;
+        }
+    }
+    (start <= applied).then_some(start)
 }
 
 #[cfg(test)]

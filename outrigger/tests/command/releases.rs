@@ -1,0 +1,248 @@
+//! The data of every release opens, whole. `tests/releases` has the data.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use serde_json::Value;
+
+use crate::harness::{Cluster, run, succeed, wait_until};
+use crate::http::ask;
+
+const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
+/// The first digits of all ports in the fixtures.
+const RECORDED_PORTS: &str = "279";
+
+/// Returns this fixture of each release, as a path without an extension.
+fn fixtures(name: &str) -> Vec<PathBuf> {
+    let releases = fs::read_dir(RELEASES).unwrap().map(|item| item.unwrap().path());
+    let fixtures: Vec<_> =
+        releases.filter(|path| path.is_dir()).map(|path| path.join(name)).collect();
+    assert!(fixtures.len() >= 2);
+    fixtures
+}
+
+/// Unpacks a fixture, and gives it free ports. Its nodes learn the new addresses by gossip.
+fn unpack(fixture: &Path) -> Cluster {
+    eprintln!("{}", fixture.display());
+    let cluster = Cluster::new();
+    let data = PathBuf::from(cluster.data());
+    fs::create_dir(&data).unwrap();
+    let archive = fixture.with_extension("tar.gz");
+    assert!(
+        Command::new("tar").arg("-xzf").arg(archive).current_dir(&data).status().unwrap().success()
+    );
+    for file in ["cluster.json", "endpoints"].map(|name| data.join(name)) {
+        if let Ok(text) = fs::read_to_string(&file) {
+            fs::write(file, text.replace(RECORDED_PORTS, &cluster.port_base[..3])).unwrap();
+        }
+    }
+    cluster
+}
+
+/// Returns all pairs as the state machine of this node has them. Only a leader answers reads.
+pub(crate) fn pairs_at(cluster: &Cluster, node: u16) -> Vec<Value> {
+    let (name, mut pairs) = (format!("node{node}"), None);
+    let address = format!("127.0.0.1:{}", port_base(cluster, node) + 4);
+    let key_files =
+        ["cluster.key", "node1/cluster.key"].map(|file| format!("{}/{file}", cluster.data()));
+    let key_file = key_files.iter().find(|file| Path::new(file).exists()).unwrap();
+    let client = |words: &[&str]| {
+        run(&[&["--endpoints", &address, "--key-file", key_file], words].concat()).0
+    };
+    let leads = || get(cluster, node, "status")["role"] == "leader";
+    wait_until(&format!("{name} leads and answers"), || {
+        client(&["status"]) && (leads() || client(&["transfer", &name])) && {
+            pairs = get(cluster, node, "kv")["pairs"].as_array().cloned();
+            pairs.is_some() && leads()
+        }
+    });
+    pairs.unwrap()
+}
+
+fn get(cluster: &Cluster, node: u16, route: &str) -> Value {
+    serde_json::from_str(&ask(cluster, node, &format!("GET /v1/{route}"), &[], "").body).unwrap()
+}
+
+fn port_base(cluster: &Cluster, node: u16) -> u16 {
+    cluster.port_base.parse::<u16>().unwrap() + 10 * (node - 1)
+}
+
+/// Checks that all nodes have the same pairs and indexes, with these fields as in the file.
+fn check_pairs(cluster: &Cluster, nodes: u16, file: &Path, fields: &[&str]) {
+    let (pairs, expected) = (pairs_at(cluster, 1), fs::read_to_string(file).unwrap());
+    assert_eq!(pairs.len(), expected.lines().count(), "{pairs:?}");
+    for (pair, line) in pairs.iter().zip(expected.lines()) {
+        let expected: Value = serde_json::from_str(line).unwrap();
+        for field in fields.iter().filter(|field| expected.get(field).is_some()) {
+            assert_eq!(pair[field], expected[field], "{pair} is not {line}");
+        }
+    }
+    for node in 2..=nodes {
+        assert_eq!(pairs_at(cluster, node), pairs, "node {node}");
+    }
+}
+
+fn check_conditional_write(cluster: &Cluster, etag: &str) {
+    for status in [204, 412] {
+        let reply = ask(cluster, 1, "PUT /v1/kv/k1", &[&format!("If-Match: {etag}")], "new");
+        assert_eq!(reply.status, status, "{reply:?}");
+    }
+}
+
+fn etag(cluster: &Cluster) -> String {
+    ask(cluster, 1, "GET /v1/kv/k1", &[], "").headers["etag"].clone()
+}
+
+fn check_dev(nodes: u16, kind: &str) {
+    for fixture in fixtures(&format!("{nodes}-{kind}")) {
+        let cluster = unpack(&fixture);
+        let machine = |node| Path::new(&cluster.data()).join(format!("node{node}/machine"));
+        succeed(&["dev", "--detach", "--data", &cluster.data()]);
+        let first_etag = etag(&cluster);
+        check_pairs(&cluster, nodes, &fixture.with_extension("jsonl"), &["key", "value", "index"]);
+        check_conditional_write(&cluster, &first_etag);
+
+        // The old snapshots and logs give the same state as the old stores.
+        let pairs = pairs_at(&cluster, nodes);
+        cluster.control(&["stop"]);
+        for node in 1..=nodes {
+            assert!(!machine(node).join("damaged").exists());
+            fs::remove_dir_all(machine(node)).unwrap();
+        }
+        cluster.start(&[]);
+        for node in 1..=nodes {
+            assert_eq!(pairs_at(&cluster, node), pairs, "node {node}");
+        }
+    }
+}
+
+#[test]
+fn dev_opens_one_node_without_a_snapshot() {
+    check_dev(1, "log");
+}
+
+#[test]
+fn dev_opens_one_node_with_a_snapshot() {
+    check_dev(1, "snapshots");
+}
+
+#[test]
+fn dev_opens_three_nodes_without_snapshots() {
+    check_dev(3, "log");
+}
+
+#[test]
+fn dev_opens_three_nodes_with_snapshots() {
+    check_dev(3, "snapshots");
+}
+
+#[test]
+fn dev_refuses_a_program_for_an_old_store() {
+    for fixture in fixtures("1-log") {
+        let cluster = unpack(&fixture);
+        let (started, text) = run(&["dev", "--detach", "--data", &cluster.data(), "--", "cat"]);
+        assert!(!started && text.contains("has the data of the key-value store"), "{text}");
+    }
+}
+
+/// Before the conversion, the nodes would give different answers to the same condition.
+#[test]
+fn conditional_write_is_not_committed_before_the_conversion() {
+    let cluster = unpack(&Path::new(RELEASES).join("9e7614db/1-log"));
+    // The state machine cannot start, so nothing is converted.
+    let lock = fs::File::open(format!("{}/node1/machine/lock", cluster.data())).unwrap();
+    lock.lock().unwrap();
+    let node = Node::start(&cluster, 1, &[]);
+    wait_until("the node leads", || {
+        run(&["--data", &node.directory, "status"]).0
+            && get(&cluster, 1, "status")["role"] == "leader"
+    });
+    let reply = ask(&cluster, 1, "PUT /v1/kv/k1?timeout_ms=300", &["If-Match: \"1\""], "new");
+    assert!(reply.body.contains("refused"), "{reply:?}");
+    lock.unlock().unwrap();
+    check_pairs(&cluster, 1, &Path::new(RELEASES).join("9e7614db/1-log.jsonl"), &["value"]);
+}
+
+/// A process of `outrigger node`, which ends with the test.
+struct Node {
+    directory: String,
+    process: Child,
+}
+
+impl Node {
+    fn start(cluster: &Cluster, node: u16, more: &[&str]) -> Node {
+        let (data, name) = (cluster.data(), format!("node{node}"));
+        let directory = format!("{data}/{name}");
+        // On its own machine, a node has its own copy. The first release had no key.
+        drop(fs::copy(format!("{data}/cluster.key"), format!("{directory}/cluster.key")));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_outrigger"));
+        let port_base = port_base(cluster, node).to_string();
+        command.args(["node", &directory, "--name", &name, "--port-base", &port_base]).args(more);
+        Node { directory, process: command.stderr(Stdio::null()).spawn().unwrap() }
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        drop(run(&["stop", "--data", &self.directory]));
+        drop(self.process.kill());
+        drop(self.process.wait());
+    }
+}
+
+#[test]
+fn node_opens_with_the_commands_of_the_readme() {
+    for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
+        for fixture in fixtures(name) {
+            let cluster = unpack(&fixture);
+            let (first, mut token) = (Node::start(&cluster, 1, &[]), (false, String::new()));
+            wait_until("the first node gives a token", || {
+                token = run(&["--data", &first.directory, "token", "join"]);
+                token.0
+            });
+            let seed = format!("127.0.0.1:{}", cluster.port_base);
+            let join = ["--join", &seed, "--join-token", token.1.lines().next().unwrap()];
+            let _others: Vec<_> =
+                (2..=nodes).map(|node| Node::start(&cluster, node, &join)).collect();
+            check_pairs(
+                &cluster,
+                nodes,
+                &fixture.with_extension("jsonl"),
+                &["key", "value", "index"],
+            );
+        }
+    }
+}
+
+fn check_load(source: &Path, nodes: u16, expected: &Path) {
+    let cluster = Cluster::new();
+    cluster.start(&["--nodes", &nodes.to_string(), "--load", source.to_str().unwrap()]);
+    let first_etag = etag(&cluster);
+    check_pairs(&cluster, nodes, expected, &["key", "value"]);
+    check_conditional_write(&cluster, &first_etag);
+}
+
+#[test]
+fn directory_of_a_release_loads() {
+    for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
+        for fixture in fixtures(name) {
+            let old = unpack(&fixture);
+            check_load(
+                &Path::new(&old.data()).join("node1"),
+                nodes,
+                &fixture.with_extension("jsonl"),
+            );
+        }
+    }
+}
+
+#[test]
+fn snapshot_of_a_release_loads() {
+    for fixture in fixtures("1-snapshots") {
+        let old = unpack(&fixture);
+        let mut files = fs::read_dir(format!("{}/node1/raft/snapshots", old.data())).unwrap();
+        let file = files.next().unwrap().unwrap().path();
+        check_load(&file, 3, &fixture.with_extension("snapshot.jsonl"));
+    }
+}
