@@ -36,6 +36,7 @@ WORKDIR /data
 VOLUME /data
 # 6000/udp: gossip, 6001/udp: joins, 6003: HTTP, 6004: raft and clients
 EXPOSE 6000/udp 6001/udp 6003 6004
-HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=3 CMD ["raft-client", "health"]
+# Only the processes: an orchestrator restarts an unhealthy container, which gains no majority.
+HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=3 CMD ["raft-client", "health", "--local"]
 ENTRYPOINT ["/usr/local/lib/outrigger/start.sh"]
 CMD ["worker"]

@@ -39,8 +39,7 @@ services:
     ports:
       - "${OUTRIGGER_PUBLISH_HTTP:-127.0.0.1:6003}:6003"
       - "${OUTRIGGER_PUBLISH_RAFT:-127.0.0.1:6004}:6004"
-    # The workers start after the first successful check.
-    healthcheck: {test: ["CMD", "raft-client", "health"], interval: 1s, timeout: 3s, retries: 10, start_period: 10s}
+    healthcheck: {test: ["CMD", "raft-client", "health"], interval: 1s, timeout: 3s, retries: 3, start_period: 10s}
 
   # Any number of nodes. They leave the cluster when they stop, and rejoin when they start.
   worker:
@@ -52,8 +51,8 @@ services:
       # A flag, because member would also read the environment variable. It must leave gossip after
       # raft.
       RAFT_FLAGS: --leave-on-terminate
-    depends_on:
-      introducer: {condition: service_healthy}
+    # Not "service_healthy": after a stop of all nodes, the introducer needs workers for a majority.
+    depends_on: [introducer]
     # All workers share this volume. Each has its own directory; see docker/start.sh.
     volumes: ["worker-data:/data", "cluster-key:/key"]
     healthcheck: {test: ["CMD", "raft-client", "health"], interval: 5s, timeout: 3s, retries: 3, start_period: 10s}

@@ -75,6 +75,16 @@ scripts() {
   fi
 }
 
+# Python files from before these checks are not listed.
+python() {
+  local files=(scripts/*.py)
+  if ! command -v ruff >/dev/null || ! command -v mypy >/dev/null; then
+    skipped="ruff or mypy is not installed"
+    return
+  fi
+  ruff check --no-cache "${files[@]}" && mypy --strict --cache-dir "$work/mypy" "${files[@]}"
+}
+
 tests() {
   local long=()
   # A comparison with another gossip library, which takes minutes.
@@ -135,6 +145,7 @@ count_tests() {
 
 stage format format
 stage scripts scripts
+stage python python
 stage lints cargo clippy --workspace --all-targets --locked -- -D warnings
 stage build cargo test --workspace --locked --no-run
 stage tests tests
@@ -143,6 +154,7 @@ stage examples env BIN="$bin" scripts/examples.sh
 if [[ -n $all ]]; then
   stage worlds worlds
   stage faults mutants_and_nemesis
+  stage mishaps scripts/mishaps.py 0 --outrigger "$bin/outrigger"
   stage documentation documentation
   stage dependencies dependencies
   stage outside outside

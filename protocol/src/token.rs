@@ -117,9 +117,13 @@ impl Token {
 
     /// Returns the role of the token, if it is valid for a cluster with these keys.
     pub fn check(&self, keys: &ClusterKeys) -> Option<Role> {
+        (self.is_of(keys) && !self.is_expired()).then_some(self.claims.role)
+    }
+
+    /// Whether the token was made with one of these keys. It may have expired.
+    pub fn is_of(&self, keys: &ClusterKeys) -> bool {
         let claims = self.claims.encode();
-        let is_ours = keys.iter().any(|key| key.verify("token", &claims, &self.code));
-        (is_ours && !self.is_expired()).then_some(self.claims.role)
+        keys.iter().any(|key| key.verify("token", &claims, &self.code))
     }
 
     /// Whether the token has expired, by the clock of this machine.

@@ -96,6 +96,15 @@ pub struct Settings {
     #[arg(long, env = "OUTRIGGER_JOIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
     #[serde(skip)]
     pub join_token: Option<String>,
+    /// Raft addresses of nodes that this one should join. If it is alone in another cluster than
+    /// they are, it ends with exit code 12. `outrigger node` sets this from --join
+    #[arg(
+        long,
+        env = "OUTRIGGER_SAME_CLUSTER_AS",
+        value_name = "HOST:PORT",
+        value_delimiter = ','
+    )]
+    pub same_cluster_as: Vec<String>,
     /// Which clients need a token to read and write
     #[arg(long, env = "OUTRIGGER_CLIENT_AUTH", value_name = "KIND", value_enum, default_value_t)]
     pub client_auth: ClientAuth,
@@ -241,4 +250,5 @@ Exit codes:
   12  data directory of another cluster or node
   13  a write or sync of the log failed
   14  no space left on the disk
+  15  old or copied data directory: the node must start over as a new node
 A restart does not help after 2, 11, 12 or 13.";

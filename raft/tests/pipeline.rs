@@ -1,6 +1,7 @@
 //! Tests of the two pipeline stages without tasks, network or disk: events in, actions out.
 
 mod commits;
+mod condition;
 mod entries;
 mod machine;
 mod quarantine;

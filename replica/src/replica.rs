@@ -10,6 +10,7 @@ use std::thread::JoinHandle;
 use bytes::Bytes;
 use protocol::settings::{self, SettingError};
 use protocol::wire::Endpoint;
+use raft::membership::start_over;
 use raft::process::{RunError, RunMode};
 use raft::settings::{Config, Settings};
 use raft_client::{
@@ -130,6 +131,13 @@ impl Replica {
     /// The data directory or a port cannot be used.
     pub async fn start(mut config: Config, machine: impl Machine) -> Result<Self, ReplicaError> {
         protect(&config.data_dir)?;
+        // A state machine that has data has opened its files already.
+        if machine.applied().index == 0 {
+            start_over::move_aside(&config.data_dir).map_err(|source| ReplicaError::Directory {
+                path: config.data_dir.clone(),
+                source: Arc::new(source),
+            })?;
+        }
         let socket = config.data_dir.join(CLIENT_SOCKET);
         let options = Options {
             discover: false,

@@ -258,13 +258,17 @@ pub(crate) enum Verb {
     ///
     /// All tokens and all copies of the old key become invalid.
     RotateKey,
-    /// Check the processes of one node
+    /// Check that writes through one node work, and its three processes
     ///
-    /// Exits with 0 if they work, otherwise with 1. Asks no other node, and takes 2 s at most.
+    /// Exits with 0 if they do, otherwise with 1. Asks no other node, and takes 2 s at most.
     Health {
         /// Raft address of the node [default: the first of --endpoints]
         #[arg(long, value_name = "ENDPOINT")]
         endpoint: Option<Endpoint>,
+        /// Check only the processes. Use this where a failed check restarts the node, or keeps other
+        /// nodes from starting
+        #[arg(long)]
+        local: bool,
     },
     /// Generate load with many clients and measure it
     #[command(after_help = AFTER_BENCH_HELP)]

@@ -1,9 +1,11 @@
-//! Health check of one node, for containers.
-//!
-//! It ignores the rest of the cluster. A node without a leader or without its peers is healthy: a
-//! restart would not help, and would cost the cluster a vote.
+//! Asks nodes whether writes through them work.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use protocol::client::health::{self as contract, Health};
+use tokio::time::timeout;
 
 use crate::{Client, Endpoint, NodeStatus, Options};
 
@@ -11,19 +13,49 @@ use crate::{Client, Endpoint, NodeStatus, Options};
 /// reason is not printed.
 const LIMIT: Duration = Duration::from_secs(2);
 
+/// Said of a node that tells its status, but not its health.
+pub(crate) const UNKNOWN: &str =
+    "the node does not say whether writes work; it may be an older version";
+
 /// Returns options that connect to this node only.
 pub(crate) fn options(endpoint: Endpoint, limit: Duration) -> Options {
     let timeout = limit.min(LIMIT);
     Options { timeout, discover: false, forward: false, ..Options::new(vec![endpoint]) }
 }
 
-/// Checks the node.
+/// Checks the processes of the node, and unless `is_local`, that writes through it work.
 ///
 /// # Errors
 /// Why the node is not healthy.
-pub(crate) async fn probe(client: &Client) -> Result<(), String> {
+pub(crate) async fn probe(
+    client: &Client,
+    options: &Options,
+    is_local: bool,
+) -> Result<(), String> {
+    let began = Instant::now();
     let status = client.status().await.map_err(|error| error.to_string())?;
-    failed_process(&status).map_or(Ok(()), Err)
+    failed_process(&status).map_or(Ok(()), Err)?;
+    if is_local {
+        return Ok(());
+    }
+    let left = options.timeout.saturating_sub(began.elapsed());
+    let health = timeout(left, ask(options, &options.endpoints, &status)).await;
+    health.ok().flatten().ok_or(UNKNOWN)?.failure.map_or(Ok(()), Err)
+}
+
+/// Returns the health of the node that has this status, and one of these endpoints.
+pub(crate) async fn ask(
+    options: &Options,
+    endpoints: &[Endpoint],
+    status: &NodeStatus,
+) -> Option<Health> {
+    let ask = async |endpoint| {
+        let node = contract::connect(endpoint, options.credentials.as_ref(), LIMIT).await.ok()?;
+        let health = node.client.health(tarpc::context::current()).await.ok();
+        health.filter(|_| format!("{:016x}", node.theirs.node) == status.id)
+    };
+    let answers: FuturesUnordered<_> = endpoints.iter().map(ask).collect();
+    timeout(LIMIT, answers.filter_map(std::future::ready).next()).await.ok()?
 }
 
 /// Returns which process of the node does not work, and its state.

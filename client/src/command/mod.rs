@@ -8,6 +8,7 @@ mod naming;
 mod output;
 mod rotation;
 mod run;
+mod status;
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};

@@ -9,8 +9,7 @@ use std::fmt::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
 use crate::{
-    Answer, CommandId, CommittedEntry, Endpoint, Error, KeyValue, LeaderHint, List, MemberStatus,
-    NodeStatus, Receipt,
+    Answer, CommandId, CommittedEntry, Error, KeyValue, LeaderHint, List, MemberStatus, Receipt,
 };
 use bytes::Bytes;
 use clap::ValueEnum;
@@ -59,14 +58,6 @@ impl Report {
 
     pub(crate) fn of_entry(entry: &CommittedEntry) -> Self {
         Self::new(line_of_entry(entry), entry.to_json())
-    }
-
-    pub(crate) fn of_status(status: &NodeStatus) -> Self {
-        Self::new(lines_of(status), status.to_json())
-    }
-
-    pub(crate) fn of_statuses(statuses: &[(Endpoint, Result<NodeStatus, String>)]) -> Self {
-        Self::new(table_of_statuses(statuses), statuses.iter().map(json_of_one).collect())
     }
 
     pub(crate) fn of_members(members: &[MemberStatus]) -> Self {
@@ -202,107 +193,6 @@ fn lines_of_list(list: &List) -> String {
     lines.join("\n")
 }
 
-fn json_of_one((endpoint, status): &(Endpoint, Result<NodeStatus, String>)) -> Value {
-    let endpoint = endpoint.to_string();
-    match status {
-        Ok(status) => json!({ "endpoint": endpoint, "status": status.to_json() }),
-        Err(reason) => json!({ "endpoint": endpoint, "error": reason }),
-    }
-}
-
-fn lines_of(status: &NodeStatus) -> String {
-    let leader = status.leader.as_ref().map_or_else(
-        || "unknown".to_owned(),
-        |leader| format!("{:016x} at {}", leader.node, leader.address),
-    );
-    let committed = if status.membership_committed { "committed" } else { "not yet committed" };
-    let fsync = if status.fsync { "on" } else { "OFF: an acknowledged write may be lost" };
-    let mut rows = vec![
-        row(["name", &status.name]),
-        row(["id", &status.id]),
-        row(["cluster", status.cluster.as_deref().unwrap_or("none yet")]),
-        row(["role", &status.role]),
-        row(["pid", &status.pid.to_string()]),
-        row(["boot", &status.boot.to_string()]),
-        row(["term", &status.term.to_string()]),
-        row(["leader", &leader]),
-        row(["commit_index", &status.commit_index.to_string()]),
-        row(["applied_index", &status.applied_index.to_string()]),
-        row(["first_index", &status.first_index.to_string()]),
-        row(["last_index", &status.last_index.to_string()]),
-        row(["snapshot_index", &status.snapshot_index.to_string()]),
-        row(["snapshot_bytes", &status.snapshot_bytes.to_string()]),
-        row(["log_bytes", &status.log_bytes.to_string()]),
-        row(["voters", &format!("{} ({committed})", status.voters.join(" "))]),
-    ];
-    for (name, ids) in [("outgoing", &status.outgoing), ("learners", &status.learners)] {
-        if !ids.is_empty() {
-            rows.push(row([name, &ids.join(" ")]));
-        }
-    }
-    rows.push(row(["http_address", &status.http_address]));
-    rows.push(row(["state_machine", &status.state_machine]));
-    rows.push(row(["member", &status.member]));
-    rows.push(row(["fsync", fsync]));
-    rows.push(row(["version", &status.version]));
-    table(&rows)
-}
-
-fn table_of_statuses(statuses: &[(Endpoint, Result<NodeStatus, String>)]) -> String {
-    let heads = [
-        "ENDPOINT", "NAME", "ROLE", "TERM", "COMMIT", "APPLIED", "PID", "ID", "VERSION", "MACHINE",
-    ];
-    let rows = statuses.iter().map(|(endpoint, status)| match status {
-        Ok(status) => vec![
-            endpoint.to_string(),
-            status.name.clone(),
-            status.role.clone(),
-            status.term.to_string(),
-            status.commit_index.to_string(),
-            applied(status),
-            status.pid.to_string(),
-            status.id.clone(),
-            status.version.clone(),
-            if has_long_text(status) { "fails" } else { &status.state_machine }.to_owned(),
-        ],
-        Err(reason) => vec![endpoint.to_string(), reason.clone()],
-    });
-    let mut text = table(&[row(heads)].into_iter().chain(rows).collect::<Vec<_>>());
-    let answers = || statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
-    for status in answers().filter(|status| has_long_text(status)) {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "\n\n{}: {}", status.name, status.state_machine);
-    }
-    text + "\n\n" + &summary(answers())
-}
-
-/// Says in one line which node leads, and how many voters answer.
-fn summary<'a>(answers: impl Iterator<Item = &'a NodeStatus> + Clone) -> String {
-    let newest = answers.clone().max_by_key(|status| (status.term, status.role == "leader"));
-    let Some(newest) = newest else { return String::new() };
-    let voters = newest.voters.len();
-    let answering = answers.filter(|status| newest.voters.contains(&status.id)).count();
-    let leads = match newest.role.as_str() {
-        "leader" => format!("{} leads", newest.name),
-        _ => "No node that answers is the leader".to_owned(),
-    };
-    format!("{leads}; {answering} of {voters} voters answer")
-}
-
-/// Whether the state of the state machine does not fit into a table.
-fn has_long_text(status: &NodeStatus) -> bool {
-    status.state_machine.len() > 40
-}
-
-/// Returns the last applied index, or `-` while a program that keeps its state in memory does not
-/// run. The program gets its state back when it starts.
-fn applied(status: &NodeStatus) -> String {
-    match status.applied_index {
-        0 if status.state_machine != "attached" => "-".to_owned(),
-        index => index.to_string(),
-    }
-}
-
 fn table_of_members(members: &[MemberStatus]) -> String {
     let rows = members.iter().map(|member| {
         row([
@@ -319,12 +209,12 @@ fn table_of_members(members: &[MemberStatus]) -> String {
     table(&[heads].into_iter().chain(rows).collect::<Vec<_>>())
 }
 
-fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
+pub(super) fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
     cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell.to_owned() }).into()
 }
 
 /// Aligns columns. The last cell of a row does not widen its column.
-fn table(rows: &[Vec<String>]) -> String {
+pub(super) fn table(rows: &[Vec<String>]) -> String {
     let mut widths: Vec<usize> = Vec::new();
     for row in rows {
         for (column, cell) in row.iter().take(row.len().saturating_sub(1)).enumerate() {

@@ -27,6 +27,7 @@ use super::measure::{self, Measured};
 use super::naming;
 use super::output::{Format, Report, result_text};
 use super::rotation;
+use super::status;
 
 /// Default key file. `scripts/cluster.sh` and a node with default settings use it, too.
 const DEFAULT_KEY_FILE: &str = "data/cluster.key";
@@ -192,7 +193,7 @@ pub(crate) fn run<T>(cli: Cli, print: impl FnOnce(Result<Report, CliError>) -> T
 
 fn start(cli: &Cli) -> Result<(Runtime, Client, Options), CliError> {
     let command_id = cli.command_id().map_err(CliError::Usage)?;
-    let options = if let Verb::Health { endpoint } = &cli.verb {
+    let options = if let Verb::Health { endpoint, .. } = &cli.verb {
         let first = cli.common.endpoints.as_deref().and_then(|list| list.split(',').next());
         let given = || first.unwrap_or(DEFAULT_ENDPOINT).parse();
         let endpoint = endpoint.clone().map_or_else(given, Ok);
@@ -357,8 +358,8 @@ async fn ask(
             Ok(Report::new(&result[..], json))
         }
         Verb::Log { from, follow } => log::print(client, common.output, from, follow).await,
-        Verb::Status { all: false } => Ok(Report::of_status(&client.status().await?)),
-        Verb::Status { all: true } => status_of_all(client).await,
+        Verb::Status { all: false } => status::of_one(client, &options).await,
+        Verb::Status { all: true } => status::of_all(client, &options).await,
         Verb::Members => Ok(Report::of_members(&client.members().await?)),
         Verb::Bench(bench) => {
             let measured = measure::run(options, bench).await?;
@@ -376,7 +377,7 @@ async fn ask(
                 format!("Success! {nodes} nodes use a new cluster key. Old tokens are invalid");
             Ok(Report::new(text, json!({ "nodes": nodes })))
         }
-        Verb::Health { .. } => match health::probe(client).await {
+        Verb::Health { local, .. } => match health::probe(client, &options, local).await {
             Ok(()) => Ok(Report::new("healthy", json!({ "healthy": true }))),
             Err(reason) => Err(CliError::Unhealthy { reason }),
         },
@@ -464,15 +465,4 @@ async fn compare_and_set(
         }
         None => Err(CliError::ResultNotKept { key, index, command_id }),
     }
-}
-
-async fn status_of_all(client: &Client) -> Result<Report, CliError> {
-    let statuses = client.status_of_all().await;
-    if statuses.iter().any(|(_, status)| status.is_ok()) {
-        return Ok(Report::of_statuses(&statuses));
-    }
-    let reasons = statuses.into_iter().filter_map(|(endpoint, status)| {
-        status.err().map(|reason| format!("{endpoint}: {reason}"))
-    });
-    Err(CliError::NoNodeAnswers { reasons: reasons.collect::<Vec<_>>().join("; ") })
 }

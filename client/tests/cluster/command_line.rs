@@ -267,7 +267,7 @@ async fn status_shows_node_and_its_peers() {
     }
     let table = succeed(&[cluster.endpoint(other)], &["status", "--all"]);
     assert_eq!(table.lines().count(), 6, "{table}");
-    assert!(table.contains("leads; 2 of 3 voters answer"), "{table}");
+    assert!(table.contains("leads; 2 of 3 voters can commit; missing: n"), "{table}");
     let members = ask(&[cluster.endpoint(other)], &["--output=json", "members"]).json();
     let configured = |member: &Value| member["configured"] == "voter";
     assert_eq!(members.as_array().unwrap().iter().filter(|member| configured(member)).count(), 3);
@@ -279,7 +279,7 @@ async fn health_covers_one_node_and_its_processes() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let probe = |endpoint: &Endpoint| {
         let endpoint = endpoint.to_string();
-        ask(&[], &["--output=json", "health", "--endpoint", &endpoint])
+        ask(&[], &["--output=json", "health", "--local", "--endpoint", &endpoint])
     };
     for other in [0, 2] {
         cluster.node(other).kill_all();

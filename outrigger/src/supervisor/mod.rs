@@ -15,6 +15,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use protocol::keys::KEY_FILE;
+use raft::membership::start_over;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep_until;
 use tracing::{error, info, warn};
@@ -36,6 +37,8 @@ const READY_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) const STOP_GRACE: Duration = Duration::from_secs(20);
 /// Longest time without a look at the processes.
 const IDLE: Duration = Duration::from_mins(1);
+/// Exit code if a data directory cannot be changed.
+const UNUSABLE_DIRECTORY: u8 = 4;
 
 /// Makes sure that a directory has one supervisor, until the returned file is closed.
 pub(crate) fn lock(directory: &Path) -> Result<File, CommandError> {
@@ -171,18 +174,26 @@ impl<P: NodeProvider> Supervisor<P> {
         let mut wake_at = now + IDLE;
         let mut failure = None;
         for node in &mut self.nodes {
-            failure = node.collect_exits(now).or(failure);
+            failure = node.collect_exits(now).map(Exit::code).or(failure);
             node.stop_unwanted(now, self.grace);
             node.complete_restart(now);
+            if let Err(error) = node.start_over(now) {
+                let place = node.settings.dir.display();
+                error!(
+                    "cannot move the old data aside: {error}. Empty {place}, except for its key"
+                );
+                node.stop();
+                failure = Some(UNUSABLE_DIRECTORY);
+            }
             node.start_due(now);
             let ready_at = (!node.look_for_ready_files()).then_some(now + READY_INTERVAL);
             let wakes = node.processes.iter().filter_map(Process::wakes_at);
             wake_at = wakes.chain(ready_at).fold(wake_at, Instant::min);
         }
-        if let Some(exit) =
+        if let Some(code) =
             failure.filter(|_| !self.provider.is_whole_cluster() && !self.is_stopping)
         {
-            self.exit_code = exit.code();
+            self.exit_code = code;
             self.stop_all();
             return now;
         }
@@ -294,6 +305,18 @@ impl Node {
         }
     }
 
+    /// Before the processes start: moves the data aside if `raft` has marked it as refused.
+    fn start_over(&self, now: Instant) -> io::Result<()> {
+        if self.is_idle()
+            && self.processes.iter().any(|process| process.is_due(now))
+            && let Some(place) = start_over::move_aside(&self.settings.dir)?
+        {
+            let (node, place) = (&self.settings.name, place.display());
+            warn!("{node} starts over as a new node. Its old data is in {place}");
+        }
+        Ok(())
+    }
+
     /// Returns one process, or all of them.
     fn select(&mut self, program: Option<Program>) -> impl Iterator<Item = &mut Process> {
         let is_selected =
@@ -325,7 +348,7 @@ impl Node {
 
     /// Handles processes that ended. If `raft` cannot start again, returns how it ended.
     fn collect_exits(&mut self, now: Instant) -> Option<Exit> {
-        let mut failure = None;
+        let (mut failure, mut is_refused) = (None, false);
         for process in &mut self.processes {
             let Some(exit) = process.take_exit(now) else { continue };
             let program = process.program;
@@ -339,6 +362,8 @@ impl Node {
             {
                 process.is_wanted = false;
                 info!("{node}: raft left the cluster. To rejoin, start it again");
+            } else if program == Program::Raft && exit.code() == start_over::EXIT_CODE {
+                is_refused = true;
             } else if exit.is_permanent() {
                 process.is_wanted = false;
                 // If another process fails, the node continues: `raft` still votes.
@@ -349,6 +374,10 @@ impl Node {
                 let pause_ms = process.pause(now).as_millis();
                 warn!("{node}: {program}: {exit}. It restarts in {pause_ms} ms");
             }
+        }
+        if is_refused {
+            self.stop();
+            self.restarts = true;
         }
         failure
     }

@@ -259,6 +259,10 @@ impl NodeSettings {
             // All users of the machine can read flags.
             command.env("OUTRIGGER_JOIN_TOKEN", token);
         }
+        let joined: Vec<_> = self.seeds.iter().filter_map(|seed| raft_address(seed)).collect();
+        if !joined.is_empty() {
+            command.env("OUTRIGGER_SAME_CLUSTER_AS", joined.join(","));
+        }
         if let Some(file) = &self.load {
             command.arg("--load").arg(file);
         }
@@ -280,6 +284,12 @@ impl NodeSettings {
             command.arg("--key-file").arg(key_file);
         }
     }
+}
+
+/// Returns the raft address of the node that has this gossip address.
+fn raft_address(gossip: &str) -> Option<String> {
+    let (host, port_base) = gossip.rsplit_once(':')?;
+    Some(format!("{host}:{}", port_base.parse::<u16>().ok()?.checked_add(RAFT_OFFSET)?))
 }
 
 /// Path of this program. After an upgrade, the new file has the same path.

@@ -75,6 +75,7 @@ impl fmt::Display for Exit {
             12 => "data directory of another node or cluster",
             13 => "a write or sync failed",
             14 => "no space left on the disk",
+            15 => "old or copied data directory",
             _ => "unexpected failure",
         };
         write!(f, "exit code {}: {meaning}", self.code())

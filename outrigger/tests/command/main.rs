@@ -3,11 +3,15 @@
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "these are tests")]
 
 mod check;
+mod clocks;
+mod copies;
 mod dev;
 mod harness;
 mod http;
+mod nodes;
 mod programs;
 mod releases;
 mod repair;
 mod restore;
+mod signs;
 mod stopping;

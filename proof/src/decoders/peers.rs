@@ -106,6 +106,7 @@ fn request_arrives(victim: &mut Victim, id: MessageId, request: PeerServiceReque
         // Snapshot data has its own target. The core never receives these requests directly.
         PeerServiceRequest::OfferSnapshot { .. }
         | PeerServiceRequest::WriteSnapshot { .. }
+        | PeerServiceRequest::Greet { .. }
         | PeerServiceRequest::Forward { .. }
         | PeerServiceRequest::ForwardRest { .. } => return true,
     };
@@ -155,6 +156,7 @@ fn answer_arrives(victim: &mut Victim, id: MessageId, answer: &PeerServiceRespon
             (reply.term, Message::SnapshotResponse(reply.response))
         }
         PeerServiceResponse::TimeoutNow(())
+        | PeerServiceResponse::Greet(_)
         | PeerServiceResponse::Forward(_)
         | PeerServiceResponse::ForwardRest(_)
         | PeerServiceResponse::OfferSnapshot(_)

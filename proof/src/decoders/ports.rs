@@ -21,7 +21,7 @@ use raft::network::http::{self, Connections};
 use raft::network::peer_contract::PeerServiceRequest;
 use raft::network::server::{self, MAX_SESSION_OPENINGS, Shared};
 use raft::pipeline::digest_commits::CommitsStatus;
-use raft::pipeline::digest_entries::EntriesEvent;
+use raft::pipeline::digest_entries::{Condition, EntriesEvent, Greeted};
 use raft::pipeline::machine_link::KnownMachine;
 use raft::settings::ClientAccess;
 use raft::snapshots::local::LocalSnapshots;
@@ -168,6 +168,10 @@ fn answer(mut events: mpsc::Receiver<EntriesEvent>, id: NodeId) {
             drop(reply.send(Ok(Answer { read_index: 6, outcome: done() })));
         } else if let EntriesEvent::Status(reply) = event {
             drop(reply.send(status(id)));
+        } else if let EntriesEvent::Condition(reply) = event {
+            drop(reply.send(Condition::default()));
+        } else if let EntriesEvent::Greet { reply, .. } = event {
+            drop(reply.send(Greeted::default()));
         } else if let EntriesEvent::PeerRequest { question, reply } = event
             && let Some(answer) = answer_to(&question)
         {

@@ -3,6 +3,7 @@
 //! Each error says whether the command may have been applied: *not applied*, or *unknown*. After
 //! *unknown*, retry with the same session and sequence number: the command is applied at most once.
 
+pub mod health;
 pub mod introduction;
 pub mod operation;
 
@@ -337,8 +338,8 @@ pub struct CommittedEntry {
     pub term: u64,
     /// Type of the entry.
     pub kind: EntryKind,
-    /// Clock of the leader, in milliseconds since 1970. Never decreases along the log. Zero for
-    /// entries without a time: no-op, membership and unknown.
+    /// The cluster's time, in milliseconds since 1970. It decreases only at a no-op that has a
+    /// time. Zero for entries without a time: other no-ops, membership and unknown.
     pub time_ms: u64,
     /// Identifies the session. Clients cannot use this number to write in the session. Zero without
     /// a session.
@@ -354,7 +355,7 @@ pub struct CommittedEntry {
 pub enum EntryKind {
     /// A command for the state machine.
     Command,
-    /// The first entry of a leader.
+    /// The first entry of a leader. With a time: it sets the cluster's time back.
     Noop,
     /// A configuration: voters and learners.
     Membership,
@@ -442,7 +443,7 @@ pub struct NodeStatus {
     pub id: String,
     /// Cluster id, 32 hexadecimal digits; None before the node has joined a cluster.
     pub cluster: Option<String>,
-    /// `follower`, `pre-candidate`, `candidate`, `leader` or `learner`.
+    /// `follower`, `pre-candidate`, `candidate`, `leader`, `learner` or `refused`.
     pub role: String,
     /// Process id.
     pub pid: u32,

@@ -24,26 +24,26 @@ pub enum Service {
     StateMachine = 3,
     /// From `raft` to `member`.
     Member = 4,
+    /// From health checks to `raft`.
+    Health = 5,
 }
 
 impl Service {
     fn from_byte(byte: u8) -> Option<Self> {
-        let all = [Self::Peer, Self::Client, Self::StateMachine, Self::Member];
+        let all = [Self::Peer, Self::Client, Self::StateMachine, Self::Member, Self::Health];
         all.into_iter().find(|service| *service as u8 == byte)
     }
 
     /// Returns the lowest and highest protocol version that this build supports for the service.
     pub fn versions(self) -> (u8, u8) {
         match self {
-            // Version 4: `join` has no seeds.
-            Self::Member => (4, 4),
-            // Version 3: session ids are random.
-            Self::Peer => (3, 3),
+            // Version 4 of `member`: `join` has no seeds. Of peers: they greet each other.
+            Self::Member | Self::Peer => (4, 4),
             // Version 2: clients learn the type of the state machine, and their queries can wait
             // for a change.
             Self::Client => (2, 2),
-            // `attach` compares `machine::CONTRACT_VERSION` instead.
-            Self::StateMachine => (1, 1),
+            // A state machine's `attach` compares `machine::CONTRACT_VERSION` instead.
+            Self::StateMachine | Self::Health => (1, 1),
         }
     }
 }

@@ -29,6 +29,11 @@ impl Membership {
         self.voters.iter().chain(&self.outgoing).chain(&self.learners).copied().collect()
     }
 
+    /// Whether the voters for which `holds` is true can decide.
+    pub fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
+        super::quorum::is_quorum(self, holds)
+    }
+
     /// Whether `id` is the only voter.
     pub fn is_sole_voter(&self, id: NodeId) -> bool {
         !self.is_joint() && self.voters.len() == 1 && self.voters.contains(&id)

@@ -78,6 +78,8 @@ pub struct Autopilot {
     promotable_since: BTreeMap<NodeId, u64>,
     unreachable_since: BTreeMap<NodeId, u64>,
     leave_requests: BTreeMap<NodeId, LeaveTicks>,
+    /// Members whose directory is refused. They come back with new ids.
+    refused: BTreeSet<NodeId>,
 }
 
 impl Autopilot {
@@ -89,12 +91,28 @@ impl Autopilot {
             promotable_since: BTreeMap::new(),
             unreachable_since: BTreeMap::new(),
             leave_requests: BTreeMap::new(),
+            refused: BTreeSet::new(),
         }
     }
 
     /// Replaces the list of nodes that gossip knows.
     pub fn gossip_members(&mut self, gossip_members: &[GossipMember]) {
         self.gossip_members = gossip_members.iter().map(|c| (c.node, c.clone())).collect();
+    }
+
+    /// Records whether the directory of a member is refused. The next learner that has caught up
+    /// replaces such a voter, without the usual waits.
+    pub fn note_refused(&mut self, node: NodeId, is_refused: bool) {
+        if is_refused {
+            self.refused.insert(node);
+        } else {
+            self.refused.remove(&node);
+        }
+    }
+
+    /// Ticks without a message after which a peer counts as unreachable.
+    pub(crate) fn silent_ticks(&self) -> u32 {
+        self.policy.silent_ticks
     }
 
     /// Handles the leave request of a node. `now` is in ticks.
@@ -144,6 +162,8 @@ impl Autopilot {
     pub fn next_change(&mut self, status: &Status, now: u64) -> Option<Membership> {
         self.leave_requests
             .retain(|_, request| now - request.latest < self.policy.leave_request_ticks);
+        let is_gossiped = |id| self.gossip_members.get(&id).is_some_and(|member| member.alive);
+        self.refused.retain(|id| status.membership.contains(*id) || is_gossiped(*id));
         if status.role != RoleName::Leader {
             self.promotable_since.clear();
             self.unreachable_since.clear();
@@ -158,13 +178,20 @@ impl Autopilot {
         let long_enough = |since: &BTreeMap<NodeId, u64>, ticks| -> BTreeSet<NodeId> {
             since.iter().filter(|(_, since)| now - **since >= ticks).map(|(id, _)| *id).collect()
         };
+        let voters = &status.membership.voters;
+        let wait =
+            if self.refused.is_disjoint(voters) { self.policy.promote_after_ticks } else { 0 };
+        let promotable = long_enough(&self.promotable_since, wait);
+        let mut unreachable = long_enough(&self.unreachable_since, self.policy.dead_after_ticks);
+        unreachable.extend(self.refused.iter().filter(|id| !voters.contains(id)));
+        unreachable.extend(self.refused.intersection(voters).take(promotable.len()));
         Situation {
             gossip_members: &self.gossip_members,
             status,
-            promotable: long_enough(&self.promotable_since, self.policy.promote_after_ticks),
+            promotable,
             leaving: self.leave_requests.keys().copied().collect(),
             settled: self.leave_requests_settled(status, now),
-            unreachable: long_enough(&self.unreachable_since, self.policy.dead_after_ticks),
+            unreachable,
             policy: self.policy,
         }
     }
@@ -206,7 +233,8 @@ impl Autopilot {
     }
 
     fn is_alive(&self, id: NodeId) -> bool {
-        self.gossip_members.get(&id).is_some_and(|member| member.alive)
+        !self.refused.contains(&id)
+            && self.gossip_members.get(&id).is_some_and(|member| member.alive)
     }
 }
 
@@ -477,6 +505,20 @@ mod tests {
         let mut autopilot = Autopilot::new(POLICY);
         assert_eq!(autopilot.next_change(&status, 10), None, "just became unreachable");
         assert_eq!(autopilot.next_change(&status, 110), Some(membership(&[1], &[3])));
+    }
+
+    #[test]
+    fn refused_voter_is_replaced_in_one_change_without_waiting() {
+        let mut autopilot = Autopilot::new(POLICY);
+        autopilot.gossip_members(&alive(&[1, 2, 3, 4, 5]));
+        autopilot.note_refused(NodeId(5), true);
+        let before = status(membership(&[1, 2, 3, 4, 5], &[]), &[5]);
+        assert_eq!(autopilot.next_change(&before, 0), None, "its successor is not there yet");
+        autopilot.gossip_members(&alive(&[1, 2, 3, 4, 5, 6]));
+        let joined = status(membership(&[1, 2, 3, 4, 5], &[6]), &[5]);
+        let after = membership(&[1, 2, 3, 4, 6], &[]);
+        assert_eq!(autopilot.next_change(&joined, 1), Some(after.clone()));
+        assert_eq!(autopilot.next_change(&status(after, &[]), 2), None, "gossip is late");
     }
 
     #[test]

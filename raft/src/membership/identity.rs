@@ -160,7 +160,7 @@ impl DataDir {
             }
         })?;
         let file = path.join("identity");
-        let identity = match read(&*disk, &file) {
+        let identity = match read(&*disk, &file, MAX_FILE_BYTES) {
             Ok(bytes) => parse(&file, &bytes)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => first_identity(),
             Err(error) => return Err(failed(&file)(error)),
@@ -288,19 +288,37 @@ impl DataDir {
     }
 
     fn store(&mut self, identity: Identity) -> Result<(), IdentityError> {
-        let temporary = self.path.join("identity.new");
-        let file = self.path.join("identity");
+        self.replace_file("identity", print(&identity).as_bytes())?;
+        self.identity = identity;
+        Ok(())
+    }
+
+    /// Replaces a file in this directory, atomically and durably.
+    pub(super) fn replace_file(&self, name: &str, content: &[u8]) -> Result<(), IdentityError> {
+        let file = self.path.join(name);
+        let temporary = file.with_extension("new");
         let write = || -> io::Result<()> {
             remove(&*self.disk, &temporary)?;
             let out = self.disk.create(&temporary)?;
-            out.write_at(print(&identity).as_bytes(), 0)?;
+            out.write_at(content, 0)?;
             out.sync_data()?;
             self.disk.rename(&temporary, &file)?;
             self.disk.sync_dir(&self.path)
         };
-        write().map_err(failed(&file))?;
-        self.identity = identity;
-        Ok(())
+        write().map_err(failed(&file))
+    }
+
+    /// Reads the beginning of a file in this directory; `None` if it does not exist.
+    pub(super) fn read_file(
+        &self,
+        name: &str,
+        max_bytes: u64,
+    ) -> Result<Option<Vec<u8>>, IdentityError> {
+        let file = self.path.join(name);
+        match read(&*self.disk, &file, max_bytes) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            bytes => bytes.map(Some).map_err(failed(&file)),
+        }
     }
 }
 
@@ -314,10 +332,17 @@ pub fn exists(directory: &Path) -> bool {
     directory.join("identity").exists()
 }
 
-fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
+/// Whether the node in this directory has started before, but belongs to no cluster.
+pub(super) fn waits_for_cluster(directory: &Path) -> bool {
+    let file = directory.join("identity");
+    let bytes = read(&RealDisk, &file, MAX_FILE_BYTES).unwrap_or_default();
+    parse(&file, &bytes).is_ok_and(|identity| identity.cluster.is_none())
+}
+
+fn read(disk: &dyn Disk, path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     let file = disk.open_to_read(path)?;
-    // The file is one line. A part of a longer file is enough to detect the damage.
-    let bytes = file.size_bytes()?.min(MAX_FILE_BYTES);
+    // A part of a longer file is enough to detect the damage.
+    let bytes = file.size_bytes()?.min(max_bytes);
     let mut buffer = vec![0; usize::try_from(bytes).unwrap_or(usize::MAX)];
     file.read_at(&mut buffer, 0)?;
     Ok(buffer)
@@ -417,7 +442,10 @@ mod tests {
     fn long_identity_file_is_not_read_whole() {
         let file = tempfile::NamedTempFile::new().unwrap();
         file.as_file().set_len(1 << 40).unwrap();
-        assert_eq!(read(&RealDisk, file.path()).unwrap().len() as u64, MAX_FILE_BYTES);
+        assert_eq!(
+            read(&RealDisk, file.path(), MAX_FILE_BYTES).unwrap().len() as u64,
+            MAX_FILE_BYTES
+        );
     }
 
     #[test]

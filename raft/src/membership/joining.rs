@@ -12,7 +12,7 @@ use protocol::token::Token;
 use protocol::wire::{Credentials, Endpoint};
 
 use crate::deadline;
-use crate::membership::identity;
+use crate::membership::{identity, start_over};
 use crate::network::backoff::Backoff;
 use crate::settings::Config;
 
@@ -21,7 +21,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the cluster keys.
 ///
-/// A new node with a join token gets the keys from the cluster, together with the addresses of its
+/// A node without a cluster uses its join token to get the keys, together with the addresses of the
 /// members. Any other node reads its key file. If there is no key file, a bootstrap node or a node
 /// with a peers file creates it. Other nodes wait for it.
 ///
@@ -29,10 +29,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The key file cannot be used.
 pub async fn cluster_keys(config: &Config) -> Result<ClusterKeys, KeyFileError> {
     let file = &config.key_file;
-    let is_new = !identity::exists(&config.data_dir.join("raft"));
     let keys = match &config.join_token {
-        // Directories of format 1 have no cluster key.
-        Some(token) if is_new || !file.path().exists() => {
+        Some(token) if needs_token(config, token) => {
             let (keys, seeds) = request_keys(token).await;
             // Write this file first: when the member daemon finds the key file, it reads the peers.
             write_peers(&config.data_dir.join("member"), &seeds)
@@ -43,15 +41,20 @@ pub async fn cluster_keys(config: &Config) -> Result<ClusterKeys, KeyFileError> 
         _ if config.bootstrap.is_some() || config.peers().is_some() => file.create()?,
         _ => file.wait().await,
     };
-    let is_foreign = |token: &Token| !token.is_expired() && token.check(&keys).is_none();
-    if config.join_token.as_ref().is_some_and(is_foreign) {
-        tracing::warn!(
-            directory = %config.data_dir.display(),
-            "the join token is ignored, because this node belongs to a cluster already. The token does not fit \
-             the key of that cluster: it is older than the last rotate-key, or for another cluster"
-        );
-    }
     Ok(keys)
+}
+
+/// Whether this node must ask for the keys. A node without a cluster may have a key of its own, from
+/// a start without the token.
+fn needs_token(config: &Config, token: &Token) -> bool {
+    let directory = config.data_dir.join("raft");
+    // Directories of format 1 have no cluster key.
+    let Ok(Some(keys)) = config.key_file.read() else {
+        return !config.key_file.path().exists() || !identity::exists(&directory);
+    };
+    let has_the_key =
+        start_over::has_happened(&config.data_dir) || token.is_expired() && token.is_of(&keys);
+    !has_the_key && (!identity::exists(&directory) || identity::waits_for_cluster(&directory))
 }
 
 fn write_peers(directory: &Path, seeds: &[String]) -> io::Result<()> {

@@ -7,5 +7,8 @@ pub mod identity;
 pub mod joining;
 pub mod leaving;
 pub mod node;
+pub mod other_cluster;
 pub mod peer_list;
 pub mod peer_search;
+pub mod start_over;
+pub mod starts;

@@ -160,7 +160,7 @@ impl Node {
         self.data_dir().note_left()
     }
 
-    fn data_dir(&self) -> MutexGuard<'_, DataDir> {
+    pub(super) fn data_dir(&self) -> MutexGuard<'_, DataDir> {
         self.data_dir.lock().expect("no thread panics with this lock")
     }
 }

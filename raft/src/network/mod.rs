@@ -4,6 +4,7 @@ pub mod backlog;
 pub mod backoff;
 pub mod connection_limits;
 pub mod forward;
+mod greeter;
 pub mod http;
 pub mod inbound;
 pub mod peer_contract;

@@ -11,8 +11,9 @@ use protocol::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hell
 use serde::{Deserialize, Serialize};
 
 use crate::consensus::{
-    AppendResponse, LogId, SnapshotMeta, SnapshotResponse, Term, VoteRequest, VoteResponse,
+    AppendResponse, LogId, NodeId, SnapshotMeta, SnapshotResponse, Term, VoteRequest, VoteResponse,
 };
+use crate::membership::starts::{Start, Testimony};
 
 /// Requests from one node to another (Raft paper, Figure 2).
 #[tarpc::service]
@@ -41,6 +42,46 @@ pub trait PeerService {
     async fn write_snapshot(piece: SnapshotPiece) -> Result<u64, SnapshotRefusal>;
     /// Installs the snapshot that was sent (Raft paper, Figure 13).
     async fn install_snapshot(request: InstallSnapshot) -> InstallReply;
+
+    /// Exchanges greetings. The caller sends nothing else until both nodes accept each other.
+    async fn greet(greeting: Greeting) -> Greeting;
+}
+
+/// What two nodes tell each other several times a second, whatever their roles.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Greeting {
+    /// The start of the sender.
+    pub start: Start,
+    /// Whether the directory of the sender is refused. It asks that its id is replaced.
+    pub is_refused: bool,
+    /// The newest committed entry that is durable on the sender.
+    pub acknowledged: LogId,
+    /// What the sender knows about the receiver.
+    pub about_you: Testimony,
+    /// The starts of the members that the sender accepts, for a receiver that has missed them.
+    pub starts: Vec<(NodeId, Start)>,
+    /// Wall clock of the sender, in milliseconds since 1970.
+    pub clock_ms: u64,
+    /// Whether the cluster commits, as far as the sender knows.
+    pub majority: Majority,
+}
+
+/// Whether the cluster commits, and which voters do not help.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Majority {
+    /// The leader, if known.
+    pub leader: Option<NodeId>,
+    /// Whether entries wait at the leader, and none was committed for a second.
+    pub is_stalled: bool,
+    /// Voters that do not store new entries.
+    pub missing: Vec<NodeId>,
+}
+
+impl Majority {
+    /// Whether new entries are committed.
+    pub fn commits(&self) -> bool {
+        self.leader.is_some() && !self.is_stalled
+    }
 }
 
 /// Answer of the core.

@@ -5,6 +5,8 @@
 //! else from the configuration. A wrong address is harmless, because the hello checks the node id.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,12 +17,14 @@ use protocol::wire::{Connection, Endpoint, Service};
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
 
 use crate::consensus::{AppendRequest, Envelope, Membership, Message, NodeId, Term};
 use crate::deadline;
 use crate::membership::node::Node;
 use crate::network::backoff::Backoff;
 use crate::network::forward::{self, ForwardItem};
+use crate::network::greeter::Greeter;
 use crate::network::peer_contract::{self as contract, AppendEntries, Ballot, PeerServiceClient};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::entries;
@@ -38,6 +42,8 @@ const MAX_OPEN_FORWARDS: usize = 256;
 /// peer is connected.
 const MAX_REPORTED: usize = 4;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long messages wait for the first greetings of a connection.
+const GREETINGS_WAIT: Duration = Duration::from_millis(500);
 /// If a peer does not answer for this long, the connection is closed and opened again.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the connection to a removed node stays open. During this time, the node can learn that
@@ -203,13 +209,15 @@ impl Task {
         let mut reported = Vec::new();
         loop {
             let address = self.addresses.borrow_and_update().clone();
-            match self.connect(&address).await {
+            let greeter = Greeter::new(self.inbox.clone(), self.peer);
+            let is_open = greeter.connection.clone().drop_guard();
+            match self.connect(&address, &greeter).await {
                 Ok(connection) => {
                     tracing::info!(peer = %self.peer, address, "connected to peer");
                     backoff.reset();
                     reported.clear();
                     let counted = self.metrics.peers_connected.issue();
-                    self.use_connection(connection).await;
+                    self.use_connection(connection, &address, &greeter).await;
                     drop(counted);
                     tracing::info!(peer = %self.peer, address, "disconnected from peer");
                     if self.inbox.send(EntriesEvent::PeerUnreachable(self.peer)).await.is_err() {
@@ -225,26 +233,42 @@ impl Task {
                 }
                 Err(_same) => {}
             }
-            self.idle(backoff.next()).await;
+            drop(is_open);
+            self.idle(sleep(backoff.next())).await;
         }
     }
 
-    async fn connect(&self, address: &str) -> Result<Connection<PeerServiceClient>, String> {
+    /// Connects, and waits until both nodes accept each other.
+    async fn connect(
+        &mut self,
+        address: &str,
+        greeter: &Greeter,
+    ) -> Result<Connection<PeerServiceClient>, String> {
         let endpoint: Endpoint = address.parse().map_err(|error| format!("{error}"))?;
         let hello = self.node.hello(Service::Peer).expecting(self.peer.0);
-        contract::connect(&endpoint, &self.node.credentials(), hello, CONNECT_TIMEOUT)
-            .await
-            .map_err(|error| error.to_string())
+        let connection =
+            contract::connect(&endpoint, &self.node.credentials(), hello, CONNECT_TIMEOUT)
+                .await
+                .map_err(|error| error.to_string())?;
+        let trusted = {
+            let mut greetings = pin!(greeter.until_trusted(&connection.client));
+            // Usually this takes two round trips. Meanwhile, messages stay in their queue.
+            match timeout(GREETINGS_WAIT, &mut greetings).await {
+                Ok(trusted) => trusted,
+                Err(_elapsed) => self.idle(greetings).await.flatten(),
+            }
+        };
+        trusted.map(|()| connection).ok_or_else(|| "the greetings were not completed".to_owned())
     }
 
-    /// Waits without a connection. Messages are dropped, and requests to forward are refused.
-    async fn idle(&mut self, pause: Duration) {
-        let pause = tokio::time::sleep(pause);
-        tokio::pin!(pause);
+    /// Waits without a connection, unless the address changes. Messages are dropped, and requests
+    /// to forward are refused.
+    async fn idle<T>(&mut self, until: impl Future<Output = T>) -> Option<T> {
+        let mut until = pin!(until);
         loop {
             tokio::select! {
-                () = &mut pause => return,
-                Ok(()) = self.addresses.changed() => return,
+                end = &mut until => return Some(end),
+                Ok(()) = self.addresses.changed() => return None,
                 Some(_lost) = self.outgoing.recv() => {}
                 Some(item) = self.forwarding.recv() => item.refuse(),
             }
@@ -252,14 +276,29 @@ impl Task {
     }
 
     /// Uses a connection until it ends.
-    async fn use_connection(&mut self, mut connection: Connection<PeerServiceClient>) {
+    async fn use_connection(
+        &mut self,
+        mut connection: Connection<PeerServiceClient>,
+        address: &str,
+        greeter: &Greeter,
+    ) {
         let client = connection.client;
         let mut calls = FuturesUnordered::<Call>::new();
         let mut forwards = FuturesUnordered::new();
         let mut items = Vec::new();
+        // A task of its own, so that no load delays it. It ends with the connection.
+        let greetings = keep_greeting(
+            greeter.clone(),
+            client.clone(),
+            address.to_owned(),
+            self.addresses.clone(),
+        );
+        let mut greetings =
+            tokio::spawn(greeter.connection.clone().run_until_cancelled_owned(greetings));
         loop {
             tokio::select! {
                 biased;
+                _ended = &mut greetings => break,
                 Some(answer) = calls.next() => match answer {
                     Ok(None) => {}
                     Ok(Some(answer)) => drop(self.inbox.send(EntriesEvent::PeerMessage(answer)).await),
@@ -288,7 +327,6 @@ impl Task {
                         forwards.push(forward::send_batch(client.clone(), batch));
                     }
                 }
-                Ok(()) = self.addresses.changed() => break,
             }
         }
         // Some answers may have arrived together with the end of the connection.
@@ -332,6 +370,26 @@ impl Task {
     }
 }
 
+/// Greets until the peer is no longer trusted, or has moved and does not answer at `address`. A
+/// peer that answers keeps its connection: the new address can be that of a clone.
+async fn keep_greeting(
+    greeter: Greeter,
+    client: PeerServiceClient,
+    address: String,
+    mut addresses: watch::Receiver<String>,
+) -> Option<Infallible> {
+    loop {
+        let moved = async {
+            sleep(CONNECT_TIMEOUT).await;
+            drop(addresses.wait_for(|known| *known != address).await);
+        };
+        tokio::select! {
+            trusted = greeter.again(&client) => trusted?,
+            () = moved => return None,
+        }
+    }
+}
+
 /// Takes the request by value, so that its entries are freed before the reply arrives.
 fn append_entries(term: Term, request: AppendRequest) -> AppendEntries {
     let AppendRequest { prev, entries, commit_index, read_seq, serves } = request;
@@ -358,6 +416,7 @@ mod tests {
     use crate::consensus::{LogId, NodeInfo, Token, VoteRequest, VoteResponse};
     use crate::membership::identity::DataDir;
     use crate::network::peer_contract::{BallotReply, PeerServiceRequest, PeerServiceResponse};
+    use crate::pipeline::digest_entries::Greeted;
 
     /// Accepts one connection. Answers votes, but no forwarded request.
     async fn run_hung_leader(listener: Listener, authenticator: Authenticator, id: NodeId) {
@@ -365,6 +424,9 @@ mod tests {
         let (mut io, _) = authenticator.accept(io).await.unwrap();
         Hello::new(Service::Peer, 0, id.0, 1).answer(&mut io, |_| Ok(())).await.unwrap();
         let answer = |_, request| async move {
+            if let PeerServiceRequest::Greet { greeting } = request {
+                return Ok(PeerServiceResponse::Greet(greeting));
+            }
             let PeerServiceRequest::RequestVote { request: Ballot { term, .. } } = request else {
                 return std::future::pending().await;
             };
@@ -402,7 +464,11 @@ mod tests {
             let body = Message::Vote(VoteRequest { last: LogId::default(), transfer: false });
             peers.send(Envelope { from, to, term, token: Token::default(), body });
             // While this waits for the vote, the task sends the forwarded request.
-            let event = events.recv().await.unwrap();
+            let mut event = events.recv().await.unwrap();
+            while let EntriesEvent::Greet { reply, .. } = event {
+                reply.send(Greeted { is_trusted: true, ..Greeted::default() }).unwrap();
+                event = events.recv().await.unwrap();
+            }
             assert!(matches!(event, EntriesEvent::PeerMessage(_)), "{term:?}: {event:?}");
         }
     }

@@ -4,6 +4,7 @@
 mod client_service;
 mod operations;
 mod peer_service;
+mod readiness;
 mod requests;
 mod stopping;
 mod waiting;
@@ -12,6 +13,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use protocol::client::health;
 use protocol::keys::KeyFile;
 use protocol::token::Role;
 use protocol::warning_throttle::WarningThrottle;
@@ -40,6 +42,7 @@ use crate::snapshots::capture;
 use crate::snapshots::transfer::Receiver;
 pub(crate) use client_service::ClientServer;
 use peer_service::PeerServer;
+pub(crate) use readiness::Readiness;
 use stopping::UntilStopping;
 
 /// Maximum number of sessions that clients open at the same time. Further requests for sessions
@@ -170,8 +173,9 @@ impl Server {
             }
             Ok(())
         };
+        let services = [Service::Client, Service::Peer, Service::Health];
         let answered = tokio::select! {
-            answered = ours.answer_as(&[Service::Client, Service::Peer], &mut io, check) => answered,
+            answered = ours.answer_as(&services, &mut io, check) => answered,
             _ = &mut evicted => return,
         };
         let theirs = match answered {
@@ -200,15 +204,22 @@ impl Server {
     async fn serve_accepted(&self, io: Io, theirs: &Hello, admitted: Option<Admitted>, role: Role) {
         match admitted {
             Some(admitted) => {
-                let end =
-                    contract::serve(io, PeerServer::new(self.shared.clone(), NodeId(theirs.node)))
-                        .await;
-                drop(admitted);
+                let server = PeerServer::new(self.shared.clone(), NodeId(theirs.node));
+                let connection = server.greeter.connection.clone();
+                let is_open = connection.drop_guard_ref();
+                let end = connection.run_until_cancelled(contract::serve(io, server)).await;
+                drop((admitted, is_open));
+                // Without an end, this node no longer accepts that start of the peer.
+                let Some(end) = end else { return };
                 if wire::closed_by_peer(&end) {
                     self.watch_for_return(theirs).await;
                 } else if let Err(error) = end {
                     tracing::warn!(peer = format_args!("{:016x}", theirs.node), %error, "connection from peer dropped");
                 }
+            }
+            None if theirs.service == Service::Health => {
+                close_if_unread(&io, WRITE_TIMEOUT_MS);
+                drop(health::serve(io, ClientServer::new(self.shared.clone())).await);
             }
             None => self.serve_client(io, role, WRITE_TIMEOUT_MS).await,
         }
@@ -242,9 +253,7 @@ impl Server {
             tracing::error!(%error, "cannot join a cluster");
             return Err(HelloRefusal::ForeignCluster);
         }
-        // Called last, because `Inbound::admit` remembers the boot counter. A refused peer must not
-        // be able to block a real one.
-        self.inbound.admit(NodeId(theirs.node), theirs.boot)
+        Ok(self.inbound.admit(NodeId(theirs.node)))
     }
 
     /// Logs the refusal. A refused peer still proves that its cluster exists.
@@ -259,10 +268,10 @@ impl Server {
     }
 
     async fn watch_for_return(&self, theirs: &Hello) {
-        let (node, boot) = (NodeId(theirs.node), theirs.boot);
-        if self.inbound.is_gone(node, boot) {
+        let node = NodeId(theirs.node);
+        if self.inbound.is_gone(node) {
             sleep(GRACE).await;
-            if self.inbound.is_gone(node, boot) {
+            if self.inbound.is_gone(node) {
                 tracing::info!(peer = %node, "peer closed all its connections");
                 drop(self.shared.inbox.send(EntriesEvent::LinkLost(node)).await);
             }

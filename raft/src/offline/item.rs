@@ -131,6 +131,7 @@ fn kind_name(kind: Kind) -> &'static str {
         Kind::CloseSession => "close-session",
         Kind::Quarantine => "quarantine",
         Kind::Machine => "state-machine",
+        Kind::SetTime => "set-time",
     }
 }
 

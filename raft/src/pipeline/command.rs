@@ -2,15 +2,14 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine |
-//! | 1 | 8 | leader's clock in milliseconds since 1970, big-endian |
+//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back |
+//! | 1 | 8 | the cluster's time in milliseconds since 1970, big-endian |
 //! | 9 | 8 | session, big-endian; 0 = none. 2: a random number for the id of the new session |
-//! | 17 | 8 | sequence number, big-endian |
+//! | 17 | 8 | sequence number, big-endian. 6, for `kv`: the index that keys of format 1 get |
 //! | 25 | 8 | `acked_below`: the client has all answers with a lower sequence number, big-endian |
 //! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; else nothing |
 //!
-//! The leader stamps a command with its clock or the latest stamp in its log, whichever is later.
-//! So time never goes back along the log.
+//! The time never goes back along the log, except at kind 7.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use protocol::client::MAX_COMMAND_BYTES;
@@ -29,7 +28,7 @@ pub const MAX_PAYLOAD_BYTES: usize = HEADER_BYTES + MAX_COMMAND_BYTES;
 pub struct Command {
     /// Kind of the command.
     pub kind: Kind,
-    /// Clock of the leader, in milliseconds since 1970.
+    /// The cluster's time, in milliseconds since 1970.
     pub time_ms: u64,
     /// Session id, or zero.
     pub session: u64,
@@ -62,6 +61,9 @@ pub enum Kind {
     /// Records the type of the cluster's state machine, for example `kv`. Not sent to the state
     /// machine.
     Machine = 6,
+    /// Sets the cluster's time back to the stamp of this entry. Sessions keep the time that they
+    /// have left. Not sent to the state machine.
+    SetTime = 7,
 }
 
 impl Kind {
@@ -73,6 +75,7 @@ impl Kind {
             4 => Some(Self::CloseSession),
             5 => Some(Self::Quarantine),
             6 => Some(Self::Machine),
+            7 => Some(Self::SetTime),
             _ => None,
         }
     }
@@ -82,7 +85,7 @@ impl Kind {
         match self {
             Self::Apply => true,
             Self::OpenSession => body_bytes == 0 || body_bytes == size_of::<u64>(),
-            Self::RenewSession | Self::CloseSession => body_bytes == 0,
+            Self::RenewSession | Self::CloseSession | Self::SetTime => body_bytes == 0,
             Self::Quarantine => body_bytes == size_of::<u64>(),
             Self::Machine => (1..=MAX_MACHINE_BYTES).contains(&body_bytes),
         }

@@ -5,19 +5,26 @@
 //! the log and the peers, then the rest. It never waits for a full queue. When a limit is reached,
 //! callers get `Busy`, and the timers continue.
 
+mod condition;
 mod events;
+mod greetings;
 mod leadership;
 mod log_reads;
 mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use protocol::client::{QueryError, SubmitError};
 use tokio::sync::oneshot;
 
 pub use self::events::{EntriesActions, EntriesEvent, FetchFor, Submission};
 
+pub use self::condition::Condition;
+use self::condition::Pace;
+pub use self::greetings::{Greeted, Heard, Turn};
 use self::log_reads::LogReads;
+use super::clock::Clock;
 use super::feed::Feed;
 use super::leadership_transfer::Transfers;
 use super::outbox::Outbox;
@@ -27,10 +34,11 @@ use super::{
     Committed, FromCommits, HOUSEKEEPING_TICKS, Read, ReadCaller, StageError, Tickets, ToCommits,
 };
 use crate::consensus::{
-    Entry, Envelope, Event, Fetch, Index, Input, MachineState, NodeId, Output, Payload, Proposal,
+    Entry, Envelope, Event, Fetch, Index, Input, MachineState, NodeId, Output, Proposal,
     ProposalError, ProposalId, Raft, ReadId, RoleName, SnapshotMeta, Status, Token,
 };
 use crate::membership::autopilot::Autopilot;
+use crate::membership::starts::Starts;
 use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::session::{CommandId, SessionTable};
 
@@ -76,10 +84,12 @@ pub struct DigestEntries {
     turn_ticks: u64,
     /// Session table of a received snapshot, while the core handles that snapshot.
     received: Option<Box<SessionTable>>,
-    /// Latest time stamp in the log. Stamps never decrease.
-    time_ms: u64,
-    /// Tick at which `time_ms` last changed.
-    time_noted_at: u64,
+    clock: Clock,
+    pace: Pace,
+    starts: Starts,
+    /// Tick since which this node is refused, and has a peer to ask for the majority.
+    refused_at: Option<u64>,
+    may_start_over: bool,
     tick_ms: u64,
     autopilot: Autopilot,
     transfers: Transfers,
@@ -93,6 +103,7 @@ pub struct DigestEntries {
 impl DigestEntries {
     /// Starts with a restored core, its newest entries, and the first index for the second stage.
     pub fn new(raft: Raft, tail: &[Entry], first: Index, autopilot: Autopilot) -> Self {
+        let Status { id, membership, .. } = raft.status();
         let mut stage = Self {
             raft: Some(raft),
             now: 0,
@@ -110,8 +121,11 @@ impl DigestEntries {
             turns: Turns::default(),
             turn_ticks: 1,
             received: None,
-            time_ms: 0,
-            time_noted_at: 0,
+            clock: Clock::new(id, membership),
+            pace: Pace::default(),
+            starts: Starts::default(),
+            refused_at: None,
+            may_start_over: false,
             tick_ms: 1,
             autopilot,
             transfers: Transfers::default(),
@@ -119,15 +133,20 @@ impl DigestEntries {
             draining: false,
             drained_from: 0,
         };
-        stage.note_stamps(tail);
+        stage.clock.follow_log(None, tail);
         stage
     }
 
-    /// Sets the log time of the restored snapshot. No later stamp may be earlier.
+    /// Sets the log time of the restored snapshot. It counts if the log has no stamp.
     #[must_use]
     pub fn after_time(mut self, time_ms: u64) -> Self {
-        self.note_time(time_ms);
+        self.clock.follow_snapshot(time_ms, true);
         self
+    }
+
+    /// Sets what the data directory remembers about starts.
+    pub(crate) fn with_starts(self, starts: Starts) -> Self {
+        Self { starts, ..self }
     }
 
     /// Sets the length of a tick in milliseconds.
@@ -143,12 +162,26 @@ impl DigestEntries {
     }
 
     /// Handles all events in the queue. `clock_ms` is the wall clock, used only for time stamps.
+    /// The ticks serve as the steady clock.
     pub fn handle(&mut self, events: &mut Vec<EntriesEvent>, clock_ms: u64) -> EntriesActions {
+        self.handle_at(events, clock_ms, self.running_ms())
+    }
+
+    /// Like [`DigestEntries::handle`], with a steady clock that also counts while ticks are missed.
+    pub fn handle_at(
+        &mut self,
+        events: &mut Vec<EntriesEvent>,
+        clock_ms: u64,
+        steady_ms: u64,
+    ) -> EntriesActions {
+        self.clock.advance(clock_ms, steady_ms);
         let mut actions = EntriesActions::default();
         let mut proposals = Vec::new();
         for event in events.drain(..) {
-            self.handle_event(event, clock_ms, &mut proposals, &mut actions);
+            self.handle_event(event, &mut proposals, &mut actions);
         }
+        // The last proposal: those before it have the old time.
+        proposals.extend(self.set_time_back());
         if !proposals.is_empty() {
             self.step(Input::Propose(proposals), &mut actions);
         }
@@ -195,13 +228,19 @@ impl DigestEntries {
     fn handle_event(
         &mut self,
         event: EntriesEvent,
-        clock_ms: u64,
         proposals: &mut Vec<Proposal>,
         actions: &mut EntriesActions,
     ) {
         match event {
             EntriesEvent::Tick => self.tick(actions),
-            EntriesEvent::Submit(submission) => self.admit(submission, clock_ms, proposals),
+            // A refused node neither votes nor acknowledges, and it gets no votes.
+            EntriesEvent::PeerRequest { .. } | EntriesEvent::PeerMessage(_)
+                if self.is_refused() => {}
+            EntriesEvent::Greet { peer, heard, reply } => {
+                drop(reply.send(self.greet(peer, heard.map(|heard| *heard))));
+            }
+            EntriesEvent::Condition(reply) => drop(reply.send(self.condition())),
+            EntriesEvent::Submit(submission) => self.admit(submission, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
                 let expires = self.now.saturating_add(timeout_ticks);
                 let ticket = self.reads_waiting.issue();
@@ -279,12 +318,29 @@ impl DigestEntries {
 
     fn tick(&mut self, actions: &mut EntriesActions) {
         self.now += 1;
-        self.step(Input::Tick, actions);
+        // A refused node only needs time to forget its leader.
+        if !self.is_refused() || self.raft().leader().is_some() {
+            self.step(Input::Tick, actions);
+        }
         actions.to_commits.push(ToCommits::Tick(self.now));
         if self.now.is_multiple_of(HOUSEKEEPING_TICKS) {
+            let status = self.raft().status();
+            self.pace.observe(&status, self.running_ms());
+            self.note_acknowledged(&status);
             self.expire();
-            self.run_autopilot(actions);
+            if !self.is_refused() {
+                self.run_autopilot(actions);
+            }
         }
+    }
+
+    /// Time since the start, without the time in which this process was suspended.
+    fn running_ms(&self) -> u64 {
+        self.now * self.tick_ms
+    }
+
+    fn is_refused(&self) -> bool {
+        self.starts.refusal().is_some()
     }
 
     fn expire(&mut self) {
@@ -306,21 +362,19 @@ impl DigestEntries {
         self.peers_waiting.retain(|_, (reply, expires)| *expires > now && !reply.is_closed());
     }
 
-    fn admit(&mut self, submission: Submission, clock_ms: u64, proposals: &mut Vec<Proposal>) {
+    fn admit(&mut self, submission: Submission, proposals: &mut Vec<Proposal>) {
         let Submission { kind, session, sequence, acked_below, body, timeout_ticks, reply } =
             submission;
         let expires = self.now.saturating_add(timeout_ticks);
         let command_id = CommandId::new(session, sequence).filter(|_| kind == Kind::Apply);
         let waiting = Waiting { reply, expires, ticket: self.commands_waiting.issue(), command_id };
-        if self.draining {
+        if self.draining || self.is_refused() {
             return waiting.answer(Err(StageError::NotLeader { leader: self.other_leader() }));
         }
         if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS {
             return waiting.answer(Err(SubmitError::Busy.into()));
         }
-        // `self.time_ms` changes only when the entry is in the log: this node may not be the
-        // leader, and its clock may be wrong.
-        let time_ms = self.log_time_ms(clock_ms);
+        let time_ms = self.clock.next_stamp_ms();
         let command = Command { kind, time_ms, session, sequence, acked_below, body };
         let id = ProposalId(self.fresh_id());
         proposals.push(Proposal { id, command: command.encode() });
@@ -328,7 +382,7 @@ impl DigestEntries {
     }
 
     fn read(&mut self, read: Read, actions: &mut EntriesActions) {
-        if self.draining {
+        if self.draining || self.is_refused() {
             return read.answer(Err(StageError::NotLeader { leader: self.other_leader() }));
         }
         if self.reads_waiting.outstanding() > MAX_WAITING_CALLERS {
@@ -376,29 +430,21 @@ impl DigestEntries {
         self.next_id
     }
 
-    fn note_stamps(&mut self, entries: &[Entry]) {
-        for entry in entries {
-            if let Payload::Command(command) = &entry.payload {
-                self.note_time(Command::time_ms_of(command));
-            }
+    /// Returns the entry that sets the time back, if this node leads a log that is far ahead.
+    fn set_time_back(&mut self) -> Option<Proposal> {
+        let time_ms = self.clock.due_set_back_ms()?;
+        if self.raft().role() != RoleName::Leader || self.draining || self.is_refused() {
+            return None;
         }
+        let (kind, body) = (Kind::SetTime, Bytes::new());
+        let command = Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body };
+        Some(Proposal { id: ProposalId(self.fresh_id()), command: command.encode() })
     }
 
-    pub(super) fn note_time(&mut self, time_ms: u64) {
-        if time_ms > self.time_ms {
-            (self.time_ms, self.time_noted_at) = (time_ms, self.now);
-        }
-    }
-
-    /// Returns the time stamp for a new command. Usually this is the wall clock. The wall clock can
-    /// be behind the latest stamp, if a leader's clock was ahead before. Then the time advances
-    /// from that stamp with the ticks. Otherwise no session would expire.
-    fn log_time_ms(&self, clock_ms: u64) -> u64 {
-        if clock_ms >= self.time_ms {
-            return clock_ms;
-        }
-        let elapsed_ms = (self.now - self.time_noted_at) * self.tick_ms;
-        self.time_ms.saturating_add(elapsed_ms)
+    /// Takes the log time of a snapshot that the core has installed.
+    fn note_time(&mut self, time_ms: u64) {
+        let log_continues = self.raft().last().index >= self.raft().first_index();
+        self.clock.follow_snapshot(time_ms, log_continues);
     }
 
     fn step(&mut self, input: Input, actions: &mut EntriesActions) {
@@ -411,7 +457,7 @@ impl DigestEntries {
     fn handle_output(&mut self, output: Output, actions: &mut EntriesActions) {
         if let Some(persist) = output.persist {
             self.outbox.handed(persist.batch);
-            self.note_stamps(&persist.append);
+            self.clock.follow_log(persist.truncate_from, &persist.append);
             actions.persist.push(persist);
         }
         if let Some(meta) = output.install {
@@ -448,7 +494,13 @@ impl DigestEntries {
         let core_reads = |fetch| (FetchFor::Core, fetch, MAX_FETCH_BYTES);
         actions.fetch.extend(output.fetch.into_iter().map(core_reads));
         if output.events.iter().any(|event| matches!(event, Event::LeaderChanged { .. })) {
+            self.pace.forget_leader();
             actions.to_commits.push(ToCommits::LeaderElsewhere(self.other_leader()));
+        }
+        for event in &output.events {
+            if let Event::MembershipChanged { membership, .. } = event {
+                self.clock.follow_membership(membership);
+            }
         }
         actions.events.extend(output.events);
     }
@@ -456,6 +508,9 @@ impl DigestEntries {
     /// Returns answers to the waiting RPC calls of the peers. Sends all other messages to the
     /// peers.
     fn dispatch(&mut self, messages: Vec<Envelope>, actions: &mut EntriesActions) {
+        if messages.is_empty() || self.is_refused() {
+            return;
+        }
         for message in messages {
             if !message.body.is_answer() {
                 actions.send.push(message);

@@ -11,6 +11,7 @@
 //! Both stages are plain structs: an event in, actions out. They never wait, so simulations run the
 //! same code as production. The tasks around them are in [`crate::process::tasks`].
 
+mod clock;
 pub mod command;
 pub mod digest_commits;
 pub mod digest_entries;

@@ -7,6 +7,9 @@ use protocol::keys::KeyFileError;
 
 use crate::consensus::LogId;
 use crate::membership::identity::IdentityError;
+use crate::membership::other_cluster::OtherCluster;
+use crate::membership::start_over;
+use crate::membership::starts::Proof;
 use crate::pipeline::session::SessionTableError;
 use crate::process::tasks::FatalError;
 use crate::snapshots::continuity::LogSnapshotMismatch;
@@ -111,6 +114,16 @@ pub enum RunError {
     /// The operating system refuses a thread or a socket.
     #[error("cannot start: {0}")]
     System(#[from] io::Error),
+    /// This node is refused, and must start over.
+    #[error(
+        "refused: {0}. The node must start over as a new node. `outrigger node` and `outrigger dev` \
+         do that by themselves. Otherwise, stop all processes of the node, move raft/, machine/ and \
+         member/ out of its data directory, and start them again"
+    )]
+    Refused(Proof),
+    /// The settings name another cluster than the data directory.
+    #[error(transparent)]
+    OtherCluster(#[from] OtherCluster),
     /// A task that owns state panicked.
     #[error("internal error, please report it: {0}")]
     Panic(String),
@@ -121,6 +134,8 @@ impl From<FatalError> for RunError {
         match failure {
             FatalError::Snapshot(damage) => Self::SnapshotDamaged(damage),
             FatalError::Identity(error) => Self::Identity(error),
+            FatalError::Refused(proof) => Self::Refused(proof),
+            FatalError::OtherCluster(error) => Self::OtherCluster(error),
             FatalError::Write(_)
             | FatalError::Read(_)
             | FatalError::Missing { .. }
@@ -160,12 +175,14 @@ impl RunError {
             | Self::Snapshots(SnapshotError::Damaged(_) | SnapshotError::UnknownVersion { .. })
             | Self::LogFailed(FatalError::Read(ReadError::Damaged(_))) => 11,
             Self::Identity(IdentityError::ForeignCluster { .. })
+            | Self::OtherCluster(_)
             | Self::Log(OpenError::Foreign { .. })
             | Self::Snapshots(SnapshotError::Foreign { .. }) => 12,
             Self::LogFailed(FatalError::Write(WriteError::NoSpace(_)))
             | Self::Log(OpenError::NoSpace(_))
             | Self::Snapshots(SnapshotError::NoSpace(_)) => 14,
             Self::LogFailed(_) => 13,
+            Self::Refused(_) => start_over::EXIT_CODE,
             Self::Log(OpenError::Disk(error)) | Self::Snapshots(SnapshotError::Disk(error))
                 if is_unusable(error) =>
             {

@@ -1,5 +1,6 @@
 //! Runs the process from its settings until it must end.
 
+mod alarms;
 mod bootstrap;
 pub mod counters;
 mod drain;

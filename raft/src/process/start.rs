@@ -14,8 +14,10 @@ use tokio::task::JoinSet;
 
 use super::jump::{self, Jump};
 use super::replay::Replay;
-use super::{RunError, RunMode, StorageOptions, Stored, Tasks, bootstrap, load, wait_for_stop};
-use crate::consensus::{self, HardState, Index, LogId, NodeInfo, Raft, Restored};
+use super::{
+    RunError, RunMode, StorageOptions, Stored, Tasks, alarms, bootstrap, load, wait_for_stop,
+};
+use crate::consensus::{self, HardState, Index, LogId, NodeId, NodeInfo, Raft, Restored};
 use crate::in_ticks;
 use crate::membership::autopilot::{self, Autopilot, Policy};
 use crate::membership::gossip_link::{self, GossipView};
@@ -23,10 +25,12 @@ use crate::membership::identity::DataDir;
 use crate::membership::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
 use crate::membership::node::Node;
 use crate::membership::peer_search::{Introductions, PeerSearch};
+use crate::membership::starts::{self, Remembered, Starts};
+use crate::membership::{other_cluster, start_over};
 use crate::network::connection_limits::ConnectionLimits;
 use crate::network::http;
 use crate::network::peers::Peers;
-use crate::network::server::{self, MAX_SESSION_OPENINGS, Shared};
+use crate::network::server::{self, ClientServer, MAX_SESSION_OPENINGS, Shared};
 use crate::pipeline::digest_commits::{self, CommitsEvent, DigestCommits, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices, record};
@@ -63,6 +67,7 @@ pub(super) struct Opened {
     node: Arc<Node>,
     /// Whether a crash interrupted the creation of a cluster.
     founding: bool,
+    remembered: Remembered,
     wal: Wal,
     restored: Restored,
     store: Store,
@@ -78,7 +83,10 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    pub(super) async fn open(config: Config, keys: &ClusterKeys) -> Result<Self, RunError> {
+    pub(super) async fn open(mut config: Config, keys: &ClusterKeys) -> Result<Self, RunError> {
+        if start_over::has_happened(&config.data_dir) {
+            (config.bootstrap, config.load) = (None, None);
+        }
         let mut data_dir = DataDir::open(&config.data_dir.join("raft"))?;
         let disk: Arc<dyn Disk> = Arc::new(RealDisk);
         if let Some(file) = &config.load {
@@ -107,6 +115,7 @@ impl Opened {
         };
         let (raft_address, http_address) = advertised(&config, ports);
         let founding = data_dir.identity().founding;
+        let remembered = starts::file::begin(&data_dir)?;
         let name = config.name.clone();
         let node = Arc::new(Node::new(data_dir, keys, name, raft_address, http_address));
         tracing::info!(
@@ -114,10 +123,12 @@ impl Opened {
             snapshot = restored.snapshot.as_ref().map_or(0, |meta| meta.last.index.0),
             term = restored.hard_state.term.0, fsync = config.fsync, "starting"
         );
+        other_cluster::check(&config, &node, is_alone(node.id, &restored)).await?;
         Ok(Self {
             config,
             node,
             founding,
+            remembered,
             wal,
             restored,
             store,
@@ -173,7 +184,10 @@ impl Opened {
             .map_or(first_index(&restored), |session_table| session_table.last_index().next());
         let empty = restored.last.index == Index(0);
         let log_time_ms = session_table.as_ref().map_or(0, SessionTable::time_ms);
-        let stage = entries_stage(&config, &node, restored, first).after_time(log_time_ms);
+        let (remembered, to_store) = watch::channel(self.remembered);
+        let stage = entries_stage(&config, &node, restored, first)
+            .with_starts(Starts::new(remembered))
+            .after_time(log_time_ms);
         let second_stage = DigestCommits::new(first, session_table)
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick));
         let (status, mut commits_status) = watch::channel(second_stage.status());
@@ -305,6 +319,10 @@ impl Opened {
         let follow = key_file.follow(node.keys(), move |keys| key_user.set_keys(&keys));
         tasks.spawn(follow);
         tasks.spawn(watch_directory(config.data_dir.clone(), failed.clone()));
+        tasks.spawn(starts::file::keep(Arc::clone(&node), to_store));
+        let observer = || ClientServer::new(shared.clone());
+        tasks.spawn(alarms::run(observer(), failed.clone()));
+        tasks.spawn(alarms::ask_for_other_cluster(config.clone(), observer(), failed.clone()));
         let limits = ConnectionLimits::make();
         let receiver = Arc::clone(&shared.receiver);
         tasks.spawn(async move { receiver.drop_stalled_transfers().await });
@@ -354,6 +372,13 @@ fn advertised(config: &Config, ports: Ports) -> (String, String) {
     }
     let address = |port| format!("{}:{port}", bracketed(&config.advertise));
     (address(ports.raft), address(ports.http))
+}
+
+/// Whether the newest configuration has no other member than this node.
+fn is_alone(node: NodeId, restored: &Restored) -> bool {
+    let in_log = restored.memberships.last().map(|(_, membership)| membership);
+    let newest = in_log.or(restored.snapshot.as_ref().map(|meta| &meta.membership));
+    newest.is_some_and(|membership| membership.nodes.keys().eq([&node]))
 }
 
 /// Returns the first index in the log.

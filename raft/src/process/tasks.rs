@@ -15,6 +15,8 @@ use crate::consensus::{
 };
 use crate::membership::autopilot::GossipMember;
 use crate::membership::identity::IdentityError;
+use crate::membership::other_cluster::OtherCluster;
+use crate::membership::starts::Proof;
 use crate::network::peers::Peers;
 use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, DigestCommits, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, FetchFor};
@@ -58,6 +60,12 @@ pub enum FatalError {
         /// The missing file.
         path: PathBuf,
     },
+    /// The directory is old or copied, and is marked to be moved aside.
+    #[error(transparent)]
+    Refused(Proof),
+    /// The settings name another cluster than the data directory.
+    #[error(transparent)]
+    OtherCluster(#[from] OtherCluster),
     /// The process had to stop, but needed too long.
     #[error("the process did not stop in time after a signal")]
     TooSlow,
@@ -198,6 +206,7 @@ impl EntriesTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
         let mut drain: Option<Drain> = None;
+        let began = std::time::Instant::now();
         let mut ticks = interval(self.tick);
         // After a stall, many ticks at once would look like a silent leader.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -229,7 +238,7 @@ impl EntriesTask {
             }
             self.add_waiting(&mut events, synced);
             self.note_gossip(&events);
-            let actions = self.stage.handle(&mut events, clock_ms());
+            let actions = self.stage.handle_at(&mut events, clock_ms(), in_ms(began.elapsed()));
             self.execute(actions, &mut overflow);
         }
         self.inbox.close();
@@ -376,8 +385,11 @@ fn addresses(gossip_members: &[GossipMember]) -> BTreeMap<NodeId, String> {
 }
 
 fn clock_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+    in_ms(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+fn in_ms(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Runs the second stage, [`DigestCommits`].

@@ -46,6 +46,8 @@ pub struct Config {
     pub key_file: KeyFile,
     /// Token with which a new node gets the cluster key.
     pub join_token: Option<Token>,
+    /// Raft addresses of nodes that must not be in another cluster than this node alone.
+    pub same_cluster_as: Vec<String>,
     /// Access of clients to this node.
     pub access: ClientAccess,
     /// Name of the node, for operators; not unique.
@@ -178,6 +180,7 @@ impl DaemonSettings for Settings {
             // A token proves that a cluster exists.
             bootstrap: self.bootstrap.filter(|_| join_token.is_none()).or(listed_bootstrap),
             join_token,
+            same_cluster_as: self.same_cluster_as.clone(),
             access: ClientAccess {
                 auth: self.client_auth,
                 https: self.checked_certificate(sources)?,

@@ -19,7 +19,7 @@ pub(super) struct Situation<'a> {
     /// Whether to handle the leave requests now.
     pub(super) settled: bool,
     /// Members to remove, because neither gossip nor the leader could reach them for too long. A
-    /// learner that returns is added again.
+    /// learner that returns is added again. Also nodes whose directory is refused.
     pub(super) unreachable: BTreeSet<NodeId>,
     /// Settings of the autopilot.
     pub(super) policy: Policy,
@@ -54,7 +54,9 @@ impl Situation<'_> {
         }
         let room = self.policy.max_learners.saturating_sub(present.learners.len());
         let unknown = alive.filter(|member| {
-            !present.nodes.contains_key(&member.node) && !self.leaving.contains(&member.node)
+            !present.nodes.contains_key(&member.node)
+                && !self.leaving.contains(&member.node)
+                && !self.unreachable.contains(&member.node)
         });
         for member in unknown.take(room) {
             target.learners.insert(member.node);

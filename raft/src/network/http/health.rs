@@ -1,36 +1,13 @@
 //! Health checks: `/livez` and `/readyz`.
-//!
-//! A follower forwards requests. So it is ready while the leader can answer, even without its own
-//! state machine. While the leader's state machine does not work, no node is ready.
-
-use std::fmt::Write;
-use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
-use protocol::client::NodeStatus;
 
 use super::api::Api;
 use super::problem::Problem;
-use super::status::{core_status, own_status};
-
-/// A leader is not ready if its state machine is more than this number of committed entries behind:
-/// about one second of work.
-const MAX_APPLIED_LAG: u64 = 100_000;
-/// Longest time for a write to the log.
-const MAX_LOG_STALL: Duration = Duration::from_secs(2);
-
-/// The result of one check.
-#[derive(Debug, PartialEq, Eq)]
-struct Check {
-    name: &'static str,
-    /// The reason; `None` if the check passed.
-    failure: Option<String>,
-    /// Whether the node is not ready if this check fails.
-    is_needed: bool,
-}
+use super::status::{core_status, readiness};
 
 /// Checks only that the event loop runs. A supervisor restarts a node that fails this check, and a
 /// restart fixes no other problem.
@@ -47,75 +24,15 @@ pub(super) async fn readyz(State(api): State<Api>, request: Request) -> Result<R
             return Err(Problem::bad_request("invalid query string: only ?verbose is supported"));
         }
     };
-    let status = own_status(&api).await?;
-    let leader_serves = core_status(&api).await?.leader_serves;
-    let checks = checks(&status, leader_serves, api.shared().metrics.log_stalled());
-    let is_ready = checks.iter().all(|check| check.failure.is_none() || !check.is_needed);
+    let readiness = readiness(&api).await?;
+    let is_ready = readiness.health.failure.is_none();
     Ok(if is_ready && !is_verbose {
         text(StatusCode::OK, "ok\n".to_owned())
     } else if is_ready {
-        text(StatusCode::OK, report(&checks) + "readyz check passed\n")
+        text(StatusCode::OK, readiness.report() + "readyz check passed\n")
     } else {
-        text(StatusCode::SERVICE_UNAVAILABLE, report(&checks) + "readyz check failed\n")
+        text(StatusCode::SERVICE_UNAVAILABLE, readiness.report() + "readyz check failed\n")
     })
-}
-
-fn checks(status: &NodeStatus, leader_serves: bool, log_stalled: Duration) -> Vec<Check> {
-    let leads = status.role == "leader";
-    let check = |name, failure, is_needed| Check { name, failure, is_needed };
-    vec![
-        check("membership", membership_failure(status), true),
-        check("leader", leader_failure(status, leader_serves), true),
-        check("log", log_failure(log_stalled), true),
-        check("machine", machine_failure(status), leads),
-        check("applied-lag", lag_failure(status), leads),
-        check("member", (!status.finds_peers()).then(|| status.member.clone()), false),
-    ]
-}
-
-fn membership_failure(status: &NodeStatus) -> Option<String> {
-    if status.cluster.is_none() {
-        return Some("this node belongs to no cluster yet".to_owned());
-    }
-    let mut configured = status.voters.iter().chain(&status.outgoing).chain(&status.learners);
-    let is_in = configured.any(|id| *id == status.id);
-    (!is_in).then(|| "the configuration does not contain this node".to_owned())
-}
-
-fn leader_failure(status: &NodeStatus, leader_serves: bool) -> Option<String> {
-    match status.leader {
-        None => Some("no leader is known".to_owned()),
-        Some(_) if !leader_serves => Some("the leader's state machine does not work".to_owned()),
-        Some(_) => None,
-    }
-}
-
-fn log_failure(stalled: Duration) -> Option<String> {
-    let failure = || format!("no write has completed for {} ms", stalled.as_millis());
-    (stalled > MAX_LOG_STALL).then(failure)
-}
-
-fn lag_failure(status: &NodeStatus) -> Option<String> {
-    let lag = status.commit_index.saturating_sub(status.applied_index);
-    let failure = || format!("{lag} committed entries are not applied yet");
-    (lag > MAX_APPLIED_LAG).then(failure)
-}
-
-fn machine_failure(status: &NodeStatus) -> Option<String> {
-    (status.state_machine != "attached").then(|| status.state_machine.clone())
-}
-
-fn report(checks: &[Check]) -> String {
-    let mut text = String::new();
-    for Check { name, failure, is_needed } in checks {
-        let line = match failure {
-            None => format!("[+]{name} ok"),
-            Some(failure) if *is_needed => format!("[-]{name} {failure}"),
-            Some(failure) => format!("[-]{name} {failure} (not required)"),
-        };
-        writeln!(text, "{line}").expect("writing to a String cannot fail");
-    }
-    text
 }
 
 fn text(status: StatusCode, text: String) -> Response {
@@ -125,83 +42,4 @@ fn text(status: StatusCode, text: String) -> Response {
         (CACHE_CONTROL, "no-store"),
     ];
     (status, headers, text).into_response()
-}
-
-#[cfg(test)]
-mod tests {
-    use protocol::client::LeaderHint;
-
-    use super::*;
-
-    fn healthy() -> NodeStatus {
-        NodeStatus {
-            name: "n".to_owned(),
-            id: "a".to_owned(),
-            cluster: Some("c".to_owned()),
-            role: "follower".to_owned(),
-            term: 1,
-            leader: Some(LeaderHint { node: 2, address: "h:1".to_owned() }),
-            commit_index: MAX_APPLIED_LAG + 5,
-            applied_index: 5,
-            last_index: MAX_APPLIED_LAG + 5,
-            voters: vec!["b".to_owned()],
-            learners: vec!["a".to_owned()],
-            membership_committed: true,
-            state_machine: "attached".to_owned(),
-            member: "connected".to_owned(),
-            fsync: true,
-            ..NodeStatus::default()
-        }
-    }
-
-    /// Returns the names of the failed checks, and the whole report.
-    fn failed_checks(status: &NodeStatus, stalled: Duration) -> (Vec<&'static str>, String) {
-        let checks = checks(status, true, stalled);
-        let wrong = checks.iter().filter(|check| check.failure.is_some());
-        (wrong.map(|check| check.name).collect(), report(&checks))
-    }
-
-    #[test]
-    fn healthy_learner_is_ready() {
-        let (wrong, report) = failed_checks(&healthy(), MAX_LOG_STALL);
-        assert_eq!(wrong, [""; 0]);
-        assert_eq!(report.lines().next(), Some("[+]membership ok"));
-        assert_eq!(report.lines().count(), 6);
-    }
-
-    #[test]
-    fn each_health_check_reports_its_own_failure() {
-        type Change = fn(&mut NodeStatus);
-        let changes: [(Change, &str, &str); 6] = [
-            (
-                |s| s.cluster = None,
-                "membership",
-                "[-]membership this node belongs to no cluster yet",
-            ),
-            (|s| s.learners.clear(), "membership", "does not contain this node"),
-            (|s| s.leader = None, "leader", "[-]leader no leader is known"),
-            (|s| s.state_machine = "gone".to_owned(), "machine", "machine gone (not required)"),
-            (|s| s.commit_index += 1, "applied-lag", "100001 committed entries"),
-            (|s| s.member = "away".to_owned(), "member", "[-]member away (not required)"),
-        ];
-        for (change, name, words) in changes {
-            let mut status = healthy();
-            change(&mut status);
-            let (wrong, report) = failed_checks(&status, Duration::ZERO);
-            assert_eq!(wrong, [name]);
-            assert!(report.contains(words), "{report}");
-        }
-        let leader =
-            NodeStatus { role: "leader".to_owned(), state_machine: "gone".to_owned(), ..healthy() };
-        let (_, report) = failed_checks(&leader, Duration::ZERO);
-        assert!(report.contains("[-]machine gone\n"), "a leader needs its machine: {report}");
-        let report = super::report(&checks(&healthy(), false, Duration::ZERO));
-        assert!(
-            report.contains("[-]leader the leader's state machine does not work\n"),
-            "{report}"
-        );
-        let (wrong, report) = failed_checks(&healthy(), MAX_LOG_STALL + Duration::from_millis(1));
-        assert_eq!(wrong, ["log"]);
-        assert!(report.contains("[-]log no write has completed for 2001 ms"), "{report}");
-    }
 }

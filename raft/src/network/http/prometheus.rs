@@ -17,21 +17,22 @@ use prometheus_client::registry::Registry;
 
 use super::api::Api;
 use super::problem::Problem;
-use super::status::core_status;
+use super::status::{core_status, readiness};
 use crate::consensus::{RoleName, Status};
 use crate::membership::gossip_link::GossipView;
+use crate::network::server::Readiness;
 use crate::pipeline::digest_commits::CommitsStatus;
-use crate::pipeline::digest_entries::role_name;
 use crate::process::counters::Metrics;
 use crate::snapshots::storage::StoredSnapshot;
 
 const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-const ROLES: [&str; 5] = ["follower", "pre-candidate", "candidate", "leader", "learner"];
+const ROLES: [&str; 6] = ["follower", "pre-candidate", "candidate", "leader", "learner", "refused"];
 const STATES: [&str; 4] = ["alive", "suspect", "dead", "left"];
 
 pub(super) async fn metrics(State(api): State<Api>) -> Result<Response, Problem> {
     let scrape = Scrape {
         status: core_status(&api).await?,
+        readiness: readiness(&api).await?,
         commits: api.shared().commits.borrow().clone(),
         gossip_view: api.shared().gossip_view.borrow().clone(),
         metrics: Arc::clone(&api.shared().metrics),
@@ -50,6 +51,7 @@ pub(super) async fn metrics(State(api): State<Api>) -> Result<Response, Problem>
 #[derive(Debug)]
 struct Scrape {
     status: Status,
+    readiness: Readiness,
     commits: CommitsStatus,
     gossip_view: GossipView,
     metrics: Arc<Metrics>,
@@ -62,6 +64,7 @@ impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut page = Page { encoder };
         self.encode_node(&mut page)?;
+        self.encode_health(&mut page)?;
         self.encode_raft(&mut page)?;
         self.encode_requests(&mut page)?;
         self.encode_log(&mut page)?;
@@ -92,9 +95,36 @@ impl Scrape {
         )
     }
 
+    fn encode_health(&self, page: &mut Page<'_>) -> fmt::Result {
+        let Readiness { condition, health, .. } = &self.readiness;
+        let is_ready = u64::from(health.failure.is_none());
+        page.gauge("outrigger_ready", "1 if writes through this node work", is_ready)?;
+        let working = health.working_voters as u64;
+        page.gauge("outrigger_voters_working", "Voters that can store new entries", working)?;
+        let agree = u64::from(condition.clocks_agree);
+        page.gauge(
+            "outrigger_clocks_agree",
+            "1 if a majority of the voters' clocks agrees",
+            agree,
+        )?;
+        page.family(
+            "outrigger_clock_offset_seconds",
+            "How far the clock of a node is ahead of the cluster's time",
+            MetricType::Gauge,
+            |mut family| {
+                condition.clocks.iter().try_for_each(|(node, name, offset_ms)| {
+                    let labels = [("node", node.to_string()), ("name", name.clone())];
+                    #[allow(clippy::cast_precision_loss, reason = "exact up to 285,000 years")]
+                    let seconds = *offset_ms as f64 / 1_000.0;
+                    ConstGauge::new(seconds).encode(family.encode_family(&labels)?)
+                })
+            },
+        )
+    }
+
     fn encode_raft(&self, page: &mut Page<'_>) -> fmt::Result {
         let Status { term, commit_index, last, membership, .. } = &self.status;
-        let role = role_name(&self.status);
+        let role = self.readiness.condition.role(&self.status);
         page.gauges(
             "outrigger_role",
             "1 for the present role of this node",

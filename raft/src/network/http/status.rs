@@ -10,12 +10,15 @@ use serde_json::{Value, json};
 use super::api::Api;
 use super::problem::{Kind, Problem};
 use crate::consensus::Status;
+use crate::network::server::Readiness;
 
 /// Longest wait for the tasks of this process.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn status(State(api): State<Api>) -> Result<Json<Value>, Problem> {
-    Ok(Json(own_status(&api).await?.to_json()))
+    let mut status = own_status(&api).await?.to_json();
+    status["health"] = json!(readiness(&api).await?.health);
+    Ok(Json(status))
 }
 
 pub(super) async fn members(State(api): State<Api>) -> Result<Json<Value>, Problem> {
@@ -29,8 +32,15 @@ pub(super) async fn own_status(api: &Api) -> Result<NodeStatus, Problem> {
 
 /// Returns the status of the core. It answers as long as the event loop runs.
 pub(super) async fn core_status(api: &Api) -> Result<Status, Problem> {
-    let stopping = || Problem::new(Kind::NotResponding, "this node is stopping");
     with_timeout(api.server.core_status()).await?.ok_or_else(stopping)
+}
+
+pub(super) async fn readiness(api: &Api) -> Result<Readiness, Problem> {
+    with_timeout(api.server.readiness()).await?.ok_or_else(stopping)
+}
+
+fn stopping() -> Problem {
+    Problem::new(Kind::NotResponding, "this node is stopping")
 }
 
 pub(super) async fn with_timeout<T>(answer: impl Future<Output = T>) -> Result<T, Problem> {

@@ -34,7 +34,7 @@ use crate::membership::gossip_link::GossipView;
 use crate::network::peers::{Route, Routes};
 use crate::network::server::Shared;
 use crate::pipeline::command::Kind;
-use crate::pipeline::digest_entries::{EntriesEvent, Submission};
+use crate::pipeline::digest_entries::{Condition, EntriesEvent, Submission};
 use crate::pipeline::{QueryOutcome, StageError, SubmitOutcome};
 use crate::process::counters::Metrics;
 use crate::settings::{ClientAccess, ClientAuth};
@@ -160,6 +160,8 @@ impl Stage {
                 drop(reply.send(at.map(|at| log[at..].to_vec()).ok_or(Index(7))));
             } else if let EntriesEvent::Status(reply) = event {
                 drop(reply.send(self.status()));
+            } else if let EntriesEvent::Condition(reply) = event {
+                drop(reply.send(Condition::default()));
             } else {
                 panic!("unexpected: {event:?}");
             }

@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 use super::Shared;
 use crate::consensus::{Index, Membership, NodeId, Status};
 use crate::network::backlog::Backlog;
-use crate::pipeline::digest_entries::{EntriesEvent, role_name};
+use crate::pipeline::digest_entries::{Condition, EntriesEvent};
 use crate::pipeline::session::{granted_ttl_ms, session_id};
 
 /// Shortest and longest margin between an answer and the caller's deadline, so that the answer
@@ -67,6 +67,13 @@ impl ClientServer {
         let (reply, status) = oneshot::channel();
         self.shared.inbox.send(EntriesEvent::Status(reply)).await.ok()?;
         status.await.ok()
+    }
+
+    /// Returns whether writes can be committed. `None` if the first stage has ended.
+    pub(crate) async fn condition(&self) -> Option<Condition> {
+        let (reply, condition) = oneshot::channel();
+        self.shared.inbox.send(EntriesEvent::Condition(reply)).await.ok()?;
+        condition.await.ok()
     }
 }
 
@@ -124,7 +131,7 @@ impl ClientService for ClientServer {
     }
 
     async fn status(self, _: Context) -> NodeStatus {
-        let Some(status) = self.core_status().await else {
+        let Some((condition, status)) = self.condition().await.zip(self.core_status().await) else {
             // The first stage has ended, so the process is about to end. The caller sees its
             // connection close.
             return std::future::pending().await;
@@ -138,7 +145,7 @@ impl ClientService for ClientServer {
             name: node.name.clone(),
             id: node.id.to_string(),
             cluster: node.cluster().map(|cluster| format!("{cluster:032x}")),
-            role: role_name(&status).to_owned(),
+            role: condition.role(&status).to_owned(),
             pid: std::process::id(),
             boot: node.boot,
             term: status.term.0,

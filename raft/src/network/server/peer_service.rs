@@ -1,6 +1,7 @@
 //! Serves the requests of peers as messages for the core.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -15,11 +16,12 @@ use super::Shared;
 use super::client_service::ClientServer;
 use crate::consensus::{AppendRequest, Envelope, Index, Message, NodeId, Term, Token};
 use crate::network::forward;
+use crate::network::greeter::Greeter;
 use crate::network::peer_contract::{
-    Answers, AppendEntries, AppendReply, Ballot, BallotReply, Forward, ForwardResponse,
+    Answers, AppendEntries, AppendReply, Ballot, BallotReply, Forward, ForwardResponse, Greeting,
     InstallReply, InstallSnapshot, PeerService, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
-use crate::pipeline::digest_entries::EntriesEvent;
+use crate::pipeline::digest_entries::{EntriesEvent, Turn};
 use crate::pipeline::entries;
 
 /// Maximum number of partly answered batches of one peer. Beyond it, a batch is answered when all
@@ -33,6 +35,8 @@ pub(super) struct PeerServer {
     peer: NodeId,
     local: ClientServer,
     parked: Arc<Mutex<Parked>>,
+    pub(super) greeter: Arc<Greeter>,
+    was_greeted: Arc<AtomicBool>,
 }
 
 /// The future answers of a batch, each with the position of its request.
@@ -54,7 +58,8 @@ impl std::fmt::Debug for Parked {
 impl PeerServer {
     pub(super) fn new(shared: Shared, peer: NodeId) -> Self {
         let local = ClientServer::of_connection(shared.clone());
-        Self { shared, peer, local, parked: Arc::default() }
+        let greeter = Arc::new(Greeter::new(shared.inbox.clone(), peer));
+        Self { shared, peer, local, parked: Arc::default(), greeter, was_greeted: Arc::default() }
     }
 
     fn envelope(&self, term: Term, body: Message) -> Envelope {
@@ -179,6 +184,16 @@ fn empty_result() -> client::Outcome {
 }
 
 impl PeerService for PeerServer {
+    async fn greet(self, _: Context, greeting: Greeting) -> Greeting {
+        let turn =
+            if self.was_greeted.swap(true, Ordering::Relaxed) { Turn::Later } else { Turn::First };
+        match self.greeter.hear(greeting, turn).await {
+            Some(ours) => ours.greeting,
+            // The process is about to end.
+            None => std::future::pending().await,
+        }
+    }
+
     async fn append_entries(self, _: Context, request: AppendEntries) -> AppendReply {
         let entries = match entries::decode(request.prev, &request.entries) {
             Ok(entries) => entries,

@@ -161,6 +161,8 @@ fn entry_kind(kind: Kind) -> EntryKind {
         Kind::CloseSession => EntryKind::CloseSession,
         Kind::Quarantine => EntryKind::Quarantine,
         Kind::Machine => EntryKind::Machine,
+        // Released clients cannot decode a new kind.
+        Kind::SetTime => EntryKind::Noop,
     }
 }
 

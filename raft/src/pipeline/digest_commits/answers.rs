@@ -65,7 +65,8 @@ impl Sessions {
                     Verdict::Opened
                     | Verdict::Renewed
                     | Verdict::Closed
-                    | Verdict::MachineRecorded => settled(index),
+                    | Verdict::MachineRecorded
+                    | Verdict::TimeSet => settled(index),
                     Verdict::Refused(error) => refused(error),
                 }
             }
@@ -81,9 +82,11 @@ impl Sessions {
     fn recall(&self, index: Index, command: &Command) -> CallerAnswer {
         let command_id = CommandId::new(command.session, command.sequence);
         match command.kind {
-            Kind::OpenSession | Kind::CloseSession | Kind::Quarantine | Kind::Machine => {
-                settled(index)
-            }
+            Kind::OpenSession
+            | Kind::CloseSession
+            | Kind::Quarantine
+            | Kind::Machine
+            | Kind::SetTime => settled(index),
             Kind::RenewSession if self.is_open(command.session) => settled(index),
             Kind::RenewSession => refused(SubmitError::SessionExpired { session: command.session }),
             Kind::Apply if !self.skips(index) => {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::super::{FromCommits, QueryOutcome, Reply, SubmitOutcome, ToCommits};
+use super::{Condition, Greeted, Heard};
 use crate::consensus::{
     BatchNo, Entry, Envelope, Event, Fetch, HardState, Index, LogId, Membership, NodeId, Persist,
     SnapshotMeta, Status,
@@ -164,6 +165,17 @@ pub enum EntriesEvent {
         /// The leader's answer. If this node does not lead, the error contains the leader.
         reply: Reply<Result<LeaveAnswer, Option<NodeId>>>,
     },
+    /// A connection needs a greeting for a peer.
+    Greet {
+        /// The peer.
+        peer: NodeId,
+        /// The greeting that the peer has sent, if any.
+        heard: Option<Box<Heard>>,
+        /// Gets the greeting.
+        reply: Reply<Greeted>,
+    },
+    /// Asks whether writes through this node can be committed.
+    Condition(Reply<Condition>),
 }
 
 /// Purpose of a read from the log.

@@ -13,7 +13,7 @@
 //! machine gets only the [`public_session_id`].
 //!
 //! A session expires when it is unused for longer than its time to live. Time is *log time*: the
-//! highest time stamp of the commands so far. So sessions do not expire in an idle cluster.
+//! time stamp of the latest command. So sessions do not expire in an idle cluster.
 //!
 //! Snapshots contain the table as a [`SessionTable`].
 
@@ -104,6 +104,8 @@ pub enum Verdict {
     Quarantined(Index),
     /// The type of the state machine is known. Nothing to apply.
     MachineRecorded,
+    /// The log time was set back. Nothing to apply.
+    TimeSet,
     /// Not applied, for this reason.
     Refused(SubmitError),
 }
@@ -229,6 +231,10 @@ impl Sessions {
                 }
                 Verdict::MachineRecorded
             }
+            Kind::SetTime => {
+                self.set_time(command.time_ms);
+                Verdict::TimeSet
+            }
             Kind::Apply if command.session == 0 => Verdict::Apply,
             Kind::Apply => self.fold_numbered(index, command),
         }
@@ -318,6 +324,17 @@ impl Sessions {
             && deadline_ms < self.table.time_ms
         {
             self.remove(session);
+        }
+    }
+
+    /// Sets the log time back. The deadlines of the sessions move with it.
+    fn set_time(&mut self, time_ms: u64) {
+        let back_ms = std::mem::replace(&mut self.table.time_ms, time_ms) - time_ms;
+        self.deadlines.clear();
+        for (number, session) in &mut self.table.open {
+            let session = Arc::make_mut(session);
+            session.last_used_ms = session.last_used_ms.saturating_sub(back_ms);
+            self.deadlines.insert((session.deadline_ms(), *number));
         }
     }
 

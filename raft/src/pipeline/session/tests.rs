@@ -167,6 +167,18 @@ fn session_expires_by_log_time() {
 }
 
 #[test]
+fn session_keeps_its_remaining_time_when_the_time_is_set_back() {
+    let mut sessions = Sessions::default();
+    sessions.fold(Index(1), &at(9_000, open_for(50)));
+    sessions.fold(Index(2), &at(9_020, command(0, 0, 0)));
+    assert_eq!(sessions.fold(Index(3), &at(1_000, of_kind(Kind::SetTime, 0))), Verdict::TimeSet);
+    sessions.fold(Index(4), &at(1_030, command(0, 0, 0)));
+    assert!(sessions.is_open(1));
+    sessions.fold(Index(5), &at(1_031, command(0, 0, 0)));
+    assert!(!sessions.is_open(1));
+}
+
+#[test]
 fn renewed_session_lives_until_it_is_closed() {
     let mut sessions = Sessions::default();
     sessions.fold(Index(1), &at(0, open_for(100)));
@@ -279,6 +291,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Kind::CloseSession),
         1 => Just(Kind::Quarantine),
         1 => Just(Kind::Machine),
+        1 => Just(Kind::SetTime),
     ];
     let numbers = (0..24u64, 0..12u64, 0..8u64);
     (kind, numbers, 0..400u64, 1..60u64, 0..9usize).prop_map(
@@ -287,7 +300,9 @@ fn step() -> impl Strategy<Value = Step> {
             command.kind = kind;
             match kind {
                 Kind::OpenSession => command.body = Command::ttl_body(ttl_ms),
-                Kind::RenewSession | Kind::CloseSession => command.body = Bytes::new(),
+                Kind::RenewSession | Kind::CloseSession | Kind::SetTime => {
+                    command.body = Bytes::new();
+                }
                 Kind::Quarantine => command.body = Command::quarantine_body(Index(ttl_ms)),
                 Kind::Machine => command.body = Bytes::from(format!("m{ttl_ms}")),
                 Kind::Apply => {}

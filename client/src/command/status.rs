@@ -1,0 +1,203 @@
+//! The command `status`, for one node and for all.
+
+use std::fmt::Write;
+
+use futures_util::future::join_all;
+use protocol::client::health::Health;
+use serde_json::{Value, json};
+
+use super::health::{self, UNKNOWN};
+use super::output::{Report, row, table};
+use super::run::CliError;
+use crate::{Client, Endpoint, NodeStatus, Options};
+
+/// What a node says about itself.
+struct Told {
+    status: NodeStatus,
+    health: Option<Health>,
+}
+
+impl Told {
+    fn to_json(&self) -> Value {
+        let mut status = self.status.to_json();
+        status["health"] = json!(self.health);
+        status
+    }
+
+    fn failure(&self) -> Option<&str> {
+        self.health.as_ref()?.failure.as_deref()
+    }
+
+    fn is_ready(&self) -> bool {
+        self.health.is_some() && self.failure().is_none()
+    }
+
+    fn warnings(&self) -> impl Iterator<Item = &String> {
+        self.health.iter().flat_map(|health| &health.warnings)
+    }
+}
+
+pub(super) async fn of_one(client: &Client, options: &Options) -> Result<Report, CliError> {
+    let status = client.status().await?;
+    let told = Told { health: health::ask(options, &options.endpoints, &status).await, status };
+    Ok(Report::new(lines_of(&told), told.to_json()))
+}
+
+pub(super) async fn of_all(client: &Client, options: &Options) -> Result<Report, CliError> {
+    let statuses = client.status_of_all().await;
+    if statuses.iter().all(|(_, status)| status.is_err()) {
+        let reasons = statuses.into_iter().filter_map(|(endpoint, status)| {
+            status.err().map(|reason| format!("{endpoint}: {reason}"))
+        });
+        return Err(CliError::NoNodeAnswers { reasons: reasons.collect::<Vec<_>>().join("; ") });
+    }
+    let asking = statuses.into_iter().map(|(endpoint, status)| async move {
+        let health = match &status {
+            Ok(status) => health::ask(options, std::slice::from_ref(&endpoint), status).await,
+            Err(_) => None,
+        };
+        (endpoint, status.map(|status| Told { status, health }))
+    });
+    let all = join_all(asking).await;
+    Ok(Report::new(table_of_statuses(&all), all.iter().map(json_of_one).collect()))
+}
+
+fn json_of_one((endpoint, status): &(Endpoint, Result<Told, String>)) -> Value {
+    let endpoint = endpoint.to_string();
+    match status {
+        Ok(status) => json!({ "endpoint": endpoint, "status": status.to_json() }),
+        Err(reason) => json!({ "endpoint": endpoint, "error": reason }),
+    }
+}
+
+fn lines_of(told: &Told) -> String {
+    let status = &told.status;
+    let leader = status.leader.as_ref().map_or_else(
+        || "unknown".to_owned(),
+        |leader| format!("{:016x} at {}", leader.node, leader.address),
+    );
+    let committed = if status.membership_committed { "committed" } else { "not yet committed" };
+    let fsync = if status.fsync { "on" } else { "OFF: an acknowledged write may be lost" };
+    let mut rows = vec![
+        row(["name", &status.name]),
+        row(["id", &status.id]),
+        row(["cluster", status.cluster.as_deref().unwrap_or("none yet")]),
+        row(["role", &status.role]),
+        row(["pid", &status.pid.to_string()]),
+        row(["boot", &status.boot.to_string()]),
+        row(["term", &status.term.to_string()]),
+        row(["leader", &leader]),
+        row(["commit_index", &status.commit_index.to_string()]),
+        row(["applied_index", &status.applied_index.to_string()]),
+        row(["first_index", &status.first_index.to_string()]),
+        row(["last_index", &status.last_index.to_string()]),
+        row(["snapshot_index", &status.snapshot_index.to_string()]),
+        row(["snapshot_bytes", &status.snapshot_bytes.to_string()]),
+        row(["log_bytes", &status.log_bytes.to_string()]),
+        row(["voters", &format!("{} ({committed})", status.voters.join(" "))]),
+    ];
+    for (name, ids) in [("outgoing", &status.outgoing), ("learners", &status.learners)] {
+        if !ids.is_empty() {
+            rows.push(row([name, &ids.join(" ")]));
+        }
+    }
+    rows.push(row(["http_address", &status.http_address]));
+    rows.push(row(["state_machine", &status.state_machine]));
+    rows.push(row(["member", &status.member]));
+    rows.push(row(["fsync", fsync]));
+    rows.push(row(["version", &status.version]));
+    let writes = match (&told.health, told.failure()) {
+        (None, _) => UNKNOWN.to_owned(),
+        (_, Some(failure)) => format!("FAIL: {failure}"),
+        (Some(health), None) => format!("work; {}", working_voters(status, health)),
+    };
+    rows.push(row(["writes", &writes]));
+    rows.extend(told.warnings().map(|warning| row(["warning", warning])));
+    table(&rows)
+}
+
+fn table_of_statuses(statuses: &[(Endpoint, Result<Told, String>)]) -> String {
+    let heads = [
+        "ENDPOINT", "NAME", "ROLE", "TERM", "COMMIT", "APPLIED", "PID", "ID", "VERSION", "MACHINE",
+    ];
+    let rows = statuses.iter().map(|(endpoint, status)| match status {
+        Ok(Told { status, .. }) => vec![
+            endpoint.to_string(),
+            status.name.clone(),
+            status.role.clone(),
+            status.term.to_string(),
+            status.commit_index.to_string(),
+            applied(status),
+            status.pid.to_string(),
+            status.id.clone(),
+            status.version.clone(),
+            if has_long_text(status) { "fails" } else { &status.state_machine }.to_owned(),
+        ],
+        Err(reason) => vec![endpoint.to_string(), reason.clone()],
+    });
+    let mut text = table(&[row(heads)].into_iter().chain(rows).collect::<Vec<_>>());
+    let answers: Vec<_> = statuses.iter().filter_map(|(_, told)| told.as_ref().ok()).collect();
+    let summary = summary(&answers);
+    for (note, names) in notes(&answers).iter().filter(|(note, _)| !summary.contains(note)) {
+        // Writing to a string cannot fail.
+        let _ = write!(text, "\n\n{}: {note}", names.join(", "));
+    }
+    text + "\n\n" + &summary
+}
+
+/// Returns what is wrong, each with the names of the nodes that say so.
+fn notes<'a>(answers: &[&'a Told]) -> Vec<(&'a str, Vec<&'a str>)> {
+    let mut notes: Vec<(&str, Vec<&str>)> = Vec::new();
+    for told @ Told { status, .. } in answers {
+        let machine = has_long_text(status).then_some(status.state_machine.as_str());
+        let failure = told.failure().filter(|failure| Some(*failure) != machine);
+        for note in machine.into_iter().chain(failure).chain(told.warnings().map(String::as_str)) {
+            match notes.iter_mut().find(|(known, _)| *known == note) {
+                Some((_, names)) => names.push(&status.name),
+                None => notes.push((note, vec![&status.name])),
+            }
+        }
+    }
+    notes
+}
+
+/// Says in one line whether writes work, and how many voters can commit them.
+fn summary(answers: &[&Told]) -> String {
+    let best_informed = answers.iter().max_by_key(|told| {
+        let NodeStatus { role, term, .. } = &told.status;
+        (role != "refused", term, role == "leader", told.is_ready())
+    });
+    let Some(Told { status, health }) = best_informed else { return String::new() };
+    let Some(health) = health else { return format!("{}: {UNKNOWN}", status.name) };
+    match (&health.failure, &status.leader) {
+        (Some(failure), _) => format!("WRITES FAIL: {failure}"),
+        (None, Some(leader)) if status.role != "leader" => {
+            format!("The node at {} leads; {}", leader.address, working_voters(status, health))
+        }
+        (None, None) => "A leader has just been elected".to_owned(),
+        (None, Some(_)) => format!("{} leads; {}", status.name, working_voters(status, health)),
+    }
+}
+
+fn working_voters(status: &NodeStatus, health: &Health) -> String {
+    let count = format!("{} of {} voters can commit", health.working_voters, status.voters.len());
+    if health.missing_voters.is_empty() {
+        count
+    } else {
+        format!("{count}; missing: {}", health.missing_voters.join(", "))
+    }
+}
+
+/// Whether the state of the state machine does not fit into a table.
+fn has_long_text(status: &NodeStatus) -> bool {
+    status.state_machine.len() > 40
+}
+
+/// Returns the last applied index, or `-` while a program that keeps its state in memory does not
+/// run. The program gets its state back when it starts.
+fn applied(status: &NodeStatus) -> String {
+    match status.applied_index {
+        0 if status.state_machine != "attached" => "-".to_owned(),
+        index => index.to_string(),
+    }
+}

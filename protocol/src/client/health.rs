@@ -1,0 +1,49 @@
+//! Whether writes through a node work. A service of its own on the raft port.
+
+use std::io;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io, Service};
+
+/// RPC service of `raft` for health checks.
+#[tarpc::service]
+pub trait HealthService {
+    /// Returns the health of this node. Does not wait for other nodes.
+    async fn health() -> Health;
+}
+
+/// Health of a node, as the node itself sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Health {
+    /// Why writes through this node fail. `None` exactly if `/readyz` answers 200.
+    pub failure: Option<String>,
+    /// Number of voters that can store new entries.
+    pub working_voters: usize,
+    /// Names of the other voters.
+    pub missing_voters: Vec<String>,
+    /// What needs attention, but stops no write: wrong clocks, a failed snapshot.
+    pub warnings: Vec<String>,
+}
+
+/// Connects to `raft`. `credentials` encrypt a TCP connection.
+///
+/// # Errors
+/// The node cannot be reached or rejects the connection.
+pub async fn connect(
+    endpoint: &Endpoint,
+    credentials: Option<&Credentials>,
+    limit: Duration,
+) -> Result<Connection<HealthServiceClient>, ConnectError> {
+    let hello = Hello::new(Service::Health, 0, 0, 0);
+    wire::connect(endpoint, credentials, hello, limit, HealthServiceClient::new).await
+}
+
+/// Serves one connection after the hellos.
+///
+/// # Errors
+/// Why the connection failed. An orderly close is no error.
+pub async fn serve<S: HealthService + Clone>(io: Io, service: S) -> io::Result<()> {
+    wire::serve_connection(io, service.serve()).await
+}

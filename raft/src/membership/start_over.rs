@@ -1,0 +1,89 @@
+//! A refused node starts over as a new node. Its data moves to `outdated` in its directory.
+//!
+//! `raft` only leaves a mark and ends, because the other two processes still use their files.
+//! Whoever starts the node calls [`move_aside`] while none of them runs.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use protocol::member::PEERS_FILE;
+
+use super::identity::IdentityError;
+use super::node::Node;
+
+/// Exit code of a `raft` whose node must start over.
+pub const EXIT_CODE: u8 = 15;
+
+const MARK: &str = "start-over";
+const OUTDATED: &str = "outdated";
+/// `raft` is the last: it contains the mark, so an interrupted move is continued.
+const PARTS: [&str; 3] = ["machine", "member", "raft"];
+
+/// Marks the data of a node for [`move_aside`].
+pub(crate) fn mark(node: &Node) -> Result<(), IdentityError> {
+    node.data_dir().replace_file(MARK, b"")
+}
+
+/// Whether the node in this directory has started over. It then never creates a cluster.
+pub(crate) fn has_happened(directory: &Path) -> bool {
+    directory.join(OUTDATED).join("raft").exists()
+}
+
+/// Moves marked data aside, and returns its new place. It replaces what was moved there before.
+/// The cluster key and the addresses of the other members stay.
+///
+/// # Errors
+/// The directory cannot be changed. The next call continues.
+pub fn move_aside(directory: &Path) -> io::Result<Option<PathBuf>> {
+    if !directory.join("raft").join(MARK).exists() {
+        return Ok(None);
+    }
+    let outdated = directory.join(OUTDATED);
+    if has_happened(directory) {
+        let earlier = PARTS.iter().map(|part| outdated.join(part));
+        earlier.filter(|part| part.exists()).try_for_each(fs::remove_dir_all)?;
+    }
+    fs::create_dir_all(&outdated)?;
+    for part in PARTS {
+        let (from, to) = (directory.join(part), outdated.join(part));
+        if from.exists() && !to.exists() {
+            fs::rename(&from, &to)?;
+        }
+        if part == "member" && to.join(PEERS_FILE).exists() {
+            fs::create_dir_all(&from)?;
+            fs::copy(to.join(PEERS_FILE), from.join(PEERS_FILE))?;
+        }
+        File::open(&outdated)?.sync_all()?;
+        File::open(directory)?.sync_all()?;
+    }
+    Ok(Some(outdated))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marked_data_is_moved_also_after_an_interruption_and_one_copy_is_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
+        for life in ["first", "second"] {
+            for file in ["machine/store", "member/identity", "member/peers", "raft/identity"] {
+                fs::create_dir_all(path(file).parent().unwrap()).unwrap();
+                fs::write(path(file), life).unwrap();
+            }
+            assert_eq!(move_aside(directory.path()).unwrap(), None, "not marked");
+            fs::write(path("raft/start-over"), "").unwrap();
+            assert_eq!(move_aside(directory.path()).unwrap(), Some(path("outdated")));
+            // As after a crash before the last step.
+            fs::rename(path("outdated/raft"), path("raft")).unwrap();
+            move_aside(directory.path()).unwrap();
+            for file in ["machine/store", "member/identity", "raft/identity"] {
+                assert!(!path(file).exists(), "{file}");
+                assert_eq!(fs::read_to_string(path("outdated").join(file)).unwrap(), life);
+            }
+            assert_eq!(fs::read_to_string(path("member/peers")).unwrap(), life);
+        }
+    }
+}

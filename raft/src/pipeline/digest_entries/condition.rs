@@ -1,0 +1,180 @@
+//! Whether a write through this node can be committed, and if not, why.
+
+use std::time::Duration;
+
+use super::{DigestEntries, role_name};
+use crate::consensus::{Index, NodeId, RoleName, Status};
+use crate::membership::starts::Proof;
+use crate::network::peer_contract::Majority;
+use crate::pipeline::clock::TOLERANCE_MS;
+
+/// After this time without progress or answer, a node counts as failed.
+const STALL_MS: u64 = 1_000;
+
+/// What the first stage knows about the health of this node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Condition {
+    /// Why no write through this node can be committed now.
+    pub failure: Option<String>,
+    /// Why this node must not vote or lead.
+    pub refusal: Option<Proof>,
+    /// Whether this node is refused, and the cluster commits without it.
+    pub may_start_over: bool,
+    /// Number of voters that can store new entries.
+    pub working_voters: usize,
+    /// Names of the other voters.
+    pub missing: Vec<String>,
+    /// Whether the clocks of a majority of the voters agree.
+    pub clocks_agree: bool,
+    /// Id and name of each node, and how far its clock is ahead of the cluster's time, in ms.
+    pub clocks: Vec<(NodeId, String, i64)>,
+    /// The last entry that has set the cluster's time back.
+    pub time_set_back_at: Option<Index>,
+}
+
+impl Condition {
+    /// Name of the role, for operators and clients.
+    pub fn role(&self, status: &Status) -> &'static str {
+        if self.refusal.is_some() { "refused" } else { role_name(status) }
+    }
+
+    /// Returns a sentence for each wrong clock.
+    pub fn clock_warnings(&self) -> Vec<String> {
+        let wrong = self.clocks.iter().filter(|(.., ms)| ms.unsigned_abs() > TOLERANCE_MS);
+        let mut warnings: Vec<String> = wrong
+            .map(|(_, name, offset_ms)| {
+                let seconds = Duration::from_millis(offset_ms.unsigned_abs()).as_secs_f64();
+                let side = if *offset_ms > 0 { "ahead of" } else { "behind" };
+                format!("the clock of {name} is {seconds:.0} s {side} the cluster's time")
+            })
+            .collect();
+        if !self.clocks_agree && !warnings.is_empty() {
+            if self.failure.is_some() {
+                // Without a majority of nodes, there is no time to compare with.
+                return Vec::new();
+            }
+            let steady = "no majority of the voters' clocks agrees within 1 s; the cluster's time \
+                          continues on the leader's monotonic clock";
+            warnings.push(steady.to_owned());
+        }
+        warnings
+    }
+}
+
+/// Progress of the log. A voter whose disk hangs still answers, so answers are not enough.
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    /// The commit index, and when it last advanced or had nothing to wait for.
+    committed: (Index, u64),
+    /// The end of the log at the last two half periods of [`STALL_MS`], the older first.
+    ends: [Index; 2],
+    ends_at_ms: u64,
+    /// From the last greeting of a leader.
+    pub(super) of_leader: Majority,
+}
+
+impl Pace {
+    pub(super) fn forget_leader(&mut self) {
+        self.of_leader = Majority::default();
+    }
+
+    pub(super) fn observe(&mut self, status: &Status, now_ms: u64) {
+        let waits = status.role == RoleName::Leader && status.commit_index < status.last.index;
+        if !waits || status.commit_index > self.committed.0 {
+            self.committed = (status.commit_index, now_ms);
+        }
+        if now_ms >= self.ends_at_ms + STALL_MS / 2 {
+            (self.ends, self.ends_at_ms) = ([self.ends[1], status.last.index], now_ms);
+        }
+    }
+}
+
+impl DigestEntries {
+    /// The leader knows which voters store entries. Other nodes repeat what it has told them.
+    /// Without its word, they count who greets.
+    pub(super) fn majority(&self, status: &Status) -> Majority {
+        let (now_ms, is_refused) = (self.running_ms(), self.starts.refusal().is_some());
+        let leader = status.leader.filter(|_| !is_refused);
+        if leader.is_some() && leader == self.pace.of_leader.leader {
+            return self.pace.of_leader.clone();
+        }
+        let works = |voter: NodeId| match status.peers.iter().find(|(peer, _)| *peer == voter) {
+            Some((_, peer)) => {
+                self.answers(voter)
+                    && peer.silent_ticks < self.autopilot.silent_ticks()
+                    && peer.match_index >= self.pace.ends[0].min(status.last.index)
+            }
+            None if voter == status.id => !is_refused,
+            None => self.answers(voter),
+        };
+        let voters = status.membership.voters.union(&status.membership.outgoing).copied();
+        let (committed, since_ms) = self.pace.committed;
+        Majority {
+            leader,
+            is_stalled: committed == status.commit_index && now_ms >= since_ms + STALL_MS,
+            missing: voters.filter(|voter| !works(*voter)).collect(),
+        }
+    }
+
+    fn answers(&self, peer: NodeId) -> bool {
+        let answered = self.starts.answered_at_ms(peer);
+        answered.is_some_and(|at_ms| self.running_ms() < at_ms + STALL_MS * 3 / 2)
+    }
+
+    pub(super) fn condition(&self) -> Condition {
+        let status = self.raft().status();
+        let majority = self.majority(&status);
+        let voters = status.membership.voters.iter();
+        let clocks = self.clock.offsets_ms().map(|(node, ms)| (node, name(&status, node), ms));
+        let mut missing: Vec<_> = majority.missing.iter().map(|id| name(&status, *id)).collect();
+        missing.sort();
+        Condition {
+            failure: self.failure(&status, &majority, &missing.join(", ")),
+            refusal: self.starts.refusal(),
+            may_start_over: self.may_start_over,
+            working_voters: voters.filter(|voter| !majority.missing.contains(voter)).count(),
+            missing,
+            clocks_agree: self.clock.is_agreed(),
+            clocks: clocks.collect(),
+            time_set_back_at: self.clock.set_back_at(),
+        }
+    }
+
+    fn failure(&self, status: &Status, majority: &Majority, missing: &str) -> Option<String> {
+        if let Some(proof) = self.starts.refusal() {
+            return Some(format!("refused: {proof}. {}", way_out(status, majority)));
+        }
+        let are_enough = status.membership.is_quorum(|voter| !majority.missing.contains(&voter));
+        Some(match majority.leader {
+            _ if self.draining => "this node is stopping".to_owned(),
+            None if status.membership.voters.is_empty() => "this node is no member yet".to_owned(),
+            _ if !majority.commits() && !are_enough => {
+                format!("no majority of the voters can commit; missing: {missing}")
+            }
+            None => "no leader is elected".to_owned(),
+            Some(leader) if majority.is_stalled => {
+                format!("the leader {} cannot commit its entries", name(status, leader))
+            }
+            Some(leader) if leader != status.id && !self.answers(leader) => {
+                format!("the leader {} does not answer this node", name(status, leader))
+            }
+            Some(_) => return None,
+        })
+    }
+}
+
+/// Says what a refused node waits for.
+fn way_out(status: &Status, majority: &Majority) -> String {
+    let others = majority.missing.iter().filter(|voter| **voter != status.id);
+    let others: Vec<_> = others.map(|voter| name(status, *voter)).collect();
+    let waits = if others.is_empty() { "a leader".to_owned() } else { others.join(", ") };
+    format!(
+        "It starts over as a new node when the cluster has a majority without it; waiting for \
+         {waits}. If a majority is lost for good, see --load"
+    )
+}
+
+fn name(status: &Status, node: NodeId) -> String {
+    let known = status.membership.nodes.get(&node).filter(|info| !info.name.is_empty());
+    known.map_or_else(|| node.to_string(), |info| info.name.clone())
+}

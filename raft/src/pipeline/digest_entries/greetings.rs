@@ -1,0 +1,126 @@
+//! Greetings in the first stage: what this node tells a peer, and what it learns from the peer.
+
+use tokio_util::sync::CancellationToken;
+
+use super::DigestEntries;
+use crate::consensus::{Index, LogId, NodeId, Status};
+use crate::membership::starts::Opener;
+use crate::network::peer_contract::Greeting;
+
+/// A leader that needed a refused node has resigned, and its followers know it, after this many
+/// shortest election timeouts.
+const RESIGNED_TIMEOUTS: u64 = 4;
+
+/// A greeting from a peer.
+#[derive(Debug)]
+pub struct Heard {
+    /// The greeting.
+    pub greeting: Greeting,
+    /// Its place in the conversation.
+    pub turn: Turn,
+    /// Cancelled when the connection ends. Cancelling it ends the connection.
+    pub connection: CancellationToken,
+}
+
+/// The place of a greeting in the conversation on its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Turn {
+    /// The first request. The peer has not heard yet what this node knows about it.
+    First,
+    /// A later request.
+    Later,
+    /// The answer to a greeting with this [`Greeted::steady_ms`].
+    Answer(u64),
+}
+
+/// A greeting for a peer.
+#[derive(Debug, Default)]
+pub struct Greeted {
+    /// The greeting.
+    pub greeting: Greeting,
+    /// Steady clock of this node.
+    pub steady_ms: u64,
+    /// Whether both nodes accept each other's start, by the greeting that was heard.
+    pub is_trusted: bool,
+}
+
+impl DigestEntries {
+    pub(super) fn greet(&mut self, peer: NodeId, heard: Option<Heard>) -> Greeted {
+        let status = self.raft().status();
+        self.note_acknowledged(&status);
+        let is_trusted = heard.is_some_and(|heard| self.hear(peer, heard, &status));
+        let members = status.membership.nodes.keys();
+        let greeting = Greeting {
+            start: self.starts.own(),
+            is_refused: self.starts.refusal().is_some(),
+            acknowledged: self.id_at(self.raft().ready_index()),
+            about_you: self.starts.testimony(peer),
+            starts: members.filter_map(|node| Some((*node, self.starts.of(*node)?))).collect(),
+            clock_ms: self.clock.wall_ms(),
+            majority: self.majority(&status),
+        };
+        Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
+    }
+
+    /// Returns whether both nodes accept each other.
+    fn hear(&mut self, peer: NodeId, heard: Heard, status: &Status) -> bool {
+        let (Heard { greeting, turn, connection }, now_ms) = (heard, self.running_ms());
+        self.starts.trim(&status.membership);
+        self.starts.judge(greeting.about_you, status.last);
+        if greeting.is_refused {
+            self.hear_refused(peer, &greeting, status);
+            return false;
+        }
+        let opener = match turn {
+            Turn::First => return false,
+            Turn::Later => Opener::Peer,
+            Turn::Answer(_) => Opener::ThisNode,
+        };
+        if !self.starts.meet((peer, greeting.start), (opener, connection), now_ms) {
+            return false;
+        }
+        self.autopilot.note_refused(peer, false);
+        self.starts.note_acknowledged(peer, greeting.acknowledged);
+        for (node, start) in greeting.starts {
+            if node != status.id && status.membership.contains(node) {
+                self.starts.learn(node, start, now_ms);
+            }
+        }
+        if let Turn::Answer(asked_ms) = turn {
+            self.clock.read_peer(peer, greeting.clock_ms, asked_ms);
+        }
+        if self.starts.refusal().is_some() {
+            let waited = self.now - *self.refused_at.get_or_insert(self.now);
+            let is_late = waited >= RESIGNED_TIMEOUTS * u64::from(self.autopilot.silent_ticks());
+            self.may_start_over |= is_late && greeting.majority.commits();
+            return false;
+        }
+        if status.leader == Some(peer) && greeting.majority.leader == Some(peer) {
+            self.pace.of_leader = greeting.majority;
+        }
+        greeting.about_you.start == Some(self.starts.own())
+    }
+
+    /// Lets the id of a refused peer be replaced, unless another process runs with it.
+    fn hear_refused(&mut self, peer: NodeId, greeting: &Greeting, status: &Status) {
+        if self.starts.of(peer) == Some(greeting.start) {
+            self.starts.disconnect(peer);
+        }
+        if status.membership.contains(peer) && !self.starts.is_alive(peer, self.running_ms()) {
+            self.autopilot.note_refused(peer, true);
+        }
+    }
+
+    /// A leader knows earlier than by greetings what its followers have acknowledged.
+    pub(super) fn note_acknowledged(&mut self, status: &Status) {
+        for (peer, progress) in &status.peers {
+            let entry = self.id_at(progress.match_index.min(status.commit_index));
+            self.starts.note_acknowledged(*peer, entry);
+        }
+    }
+
+    /// The term of a compacted entry is 0, which proves nothing.
+    fn id_at(&self, index: Index) -> LogId {
+        LogId::new(self.raft().term_at(index).unwrap_or_default(), index)
+    }
+}

@@ -1,0 +1,119 @@
+//! Tasks that watch this node. They log what is wrong for as long as it is wrong, and end the
+//! process if its data directory must not be used.
+
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+
+use super::tasks::FatalError;
+use crate::membership::{other_cluster, start_over};
+use crate::network::server::ClientServer;
+use crate::settings::Config;
+
+const INTERVAL: Duration = Duration::from_millis(100);
+/// A shorter failure, such as an election, is not logged.
+const PATIENCE: Duration = Duration::from_secs(2);
+const REPEAT_ERROR: Duration = Duration::from_secs(5);
+const REPEAT_WARNING: Duration = Duration::from_mins(1);
+/// Pause between two questions to the nodes of `--same-cluster-as`.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
+
+/// Runs until the first stage ends, or this node must start over.
+pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) {
+    let (mut writes, mut clocks) = (Alarm::new(REPEAT_ERROR), Alarm::new(REPEAT_WARNING));
+    let mut set_back_at = server.condition().await.and_then(|first| first.time_set_back_at);
+    while let Some(condition) = server.condition().await {
+        let (node, now) = (&server.shared.node, Instant::now());
+        if let Some(proof) = condition.refusal.filter(|_| condition.may_start_over) {
+            let end =
+                start_over::mark(node).map_or_else(Into::into, |()| FatalError::Refused(proof));
+            // If the queue is full, the process is already ending.
+            return drop(failed.try_send(end));
+        }
+        let reason = condition.failure.as_deref().filter(|_| node.cluster().is_some());
+        match writes.observe(reason.is_some(), now) {
+            Some(News::Lasts(for_s)) => tracing::error!(reason, for_s, "writes fail"),
+            Some(News::Over(after_s)) => tracing::info!(after_s, "writes are committed again"),
+            None => {}
+        }
+        let warnings = condition.clock_warnings();
+        match clocks.observe(!warnings.is_empty(), now) {
+            Some(News::Lasts(for_s)) => tracing::warn!(for_s, "{}", warnings.join("; ")),
+            Some(News::Over(after_s)) => tracing::info!(after_s, "no known clock is wrong now"),
+            None => {}
+        }
+        if condition.time_set_back_at > set_back_at {
+            set_back_at = condition.time_set_back_at;
+            let index = set_back_at.map(|index| index.0);
+            tracing::warn!(index, "the cluster's time was ahead of the clocks, and is set back");
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+/// Repeats [`other_cluster::check`] until its answer is final: the other cluster may be down.
+pub(super) async fn ask_for_other_cluster(
+    config: Config,
+    server: ClientServer,
+    failed: mpsc::Sender<FatalError>,
+) {
+    while server
+        .core_status()
+        .await
+        .is_some_and(|status| status.membership.nodes.keys().eq([&status.id]))
+    {
+        match other_cluster::check(&config, &server.shared.node, true).await {
+            Ok(true) => return,
+            Ok(false) => sleep(ASK_AGAIN).await,
+            Err(other) => return drop(failed.try_send(other.into())),
+        }
+    }
+}
+
+/// What to log about a failure, with its duration in seconds.
+#[derive(Debug, PartialEq, Eq)]
+enum News {
+    Lasts(u64),
+    Over(u64),
+}
+
+/// Decides when a failure is logged.
+struct Alarm {
+    repeat: Duration,
+    since: Option<Instant>,
+    logged: Option<Instant>,
+}
+
+impl Alarm {
+    fn new(repeat: Duration) -> Self {
+        Self { repeat, since: None, logged: None }
+    }
+
+    fn observe(&mut self, fails: bool, now: Instant) -> Option<News> {
+        if !fails {
+            let since = self.since.take()?;
+            return self.logged.take().map(|_| News::Over((now - since).as_secs()));
+        }
+        let since = *self.since.get_or_insert(now);
+        if now < self.logged.map_or(since + PATIENCE, |logged| logged + self.repeat) {
+            return None;
+        }
+        self.logged = Some(now);
+        Some(News::Lasts((now - since).as_secs()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lasting_failure_is_repeated_and_its_end_is_logged_once() {
+        let (mut alarm, began) = (Alarm::new(REPEAT_ERROR), Instant::now());
+        let fails = |second| second == 0 || (10..20).contains(&second);
+        let observe = |second| alarm.observe(fails(second), began + Duration::from_secs(second));
+        let news: Vec<_> = (0..30).filter_map(observe).collect();
+        assert_eq!(news, [News::Lasts(2), News::Lasts(7), News::Over(10)]);
+    }
+}
