@@ -2,8 +2,8 @@
 //! of another type.
 //!
 //! A key-value store without this record may come from a version that stored no index for its keys.
-//! So the record names, as its sequence number, the first entry of the leader's term. All older keys
-//! get that index. Until then, nodes can disagree on indexes, and requests that use them wait.
+//! So the record names, as its sequence number, the first entry of the leader's term. All older
+//! keys get that index. Until then, nodes can disagree on indexes, and requests that use them wait.
 
 use std::time::Duration;
 

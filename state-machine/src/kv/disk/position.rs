@@ -2,8 +2,8 @@
 //!
 //! fjall takes some damage of a journal for its end, and continues with the next journal. It also
 //! has no checksum for the order of batches. So each batch writes a *link* with its number, and
-//! removes the link of the batch before. The first batch also writes link 0, which stays. If a batch
-//! is lost or out of order, other links remain than link 0 and the last one.
+//! removes the link of the batch before. The first batch also writes link 0, which stays. If a
+//! batch is lost or out of order, other links remain than link 0 and the last one.
 
 use bytes::Buf;
 
