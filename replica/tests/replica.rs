@@ -91,6 +91,21 @@ async fn snapshot_is_taken_on_request() {
     assert_eq!(timeout(TIMEOUT, started).await.unwrap(), taken.index);
 }
 
+#[tokio::test]
+async fn loaded_replica_continues_at_a_new_index() {
+    let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let settings = alone(old.path());
+    let replica = Replica::start(settings.clone(), Register::new()).await.unwrap();
+    replica.submit("blue").await.unwrap();
+    replica.stop().await.unwrap();
+
+    let settings = Config { load: Some(settings.data_dir), ..alone(new.path()) };
+    let replica = Replica::start(settings, Register::new()).await.unwrap();
+    assert_eq!(replica.query("").await.unwrap().result, "blue");
+    assert!(replica.submit("green").await.unwrap().index > 1 << 50);
+    replica.stop().await.unwrap();
+}
+
 async fn start(settings: &Config) -> Replica {
     let machine = Kv::new(MemoryEngine::new());
     Replica::start(settings.clone(), machine).await.unwrap()
