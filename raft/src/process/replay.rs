@@ -31,6 +31,7 @@ pub(super) async fn run(
     keys: ClusterKeys,
     mode: watch::Receiver<RunMode>,
 ) -> Result<(), RunError> {
+    let config = Config { load: None, ..config };
     loop {
         let copies = (config.clone(), keys.clone(), mode.clone());
         // The end of a runtime ends all connections, and so releases files and ports.
