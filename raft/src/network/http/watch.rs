@@ -19,7 +19,6 @@ use super::api::{Api, parameters};
 use super::headers::single_value;
 use super::problem::{Kind, Problem};
 use crate::network::backlog::Backlog;
-use crate::network::server::ClientServer;
 
 /// After this time without a command, a heartbeat is sent.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
@@ -43,7 +42,11 @@ pub(super) async fn watch(State(api): State<Api>, request: Request) -> Result<Re
     };
     let due = Instant::now() + HEARTBEAT_INTERVAL;
     if let Some(last) = api.server.end_of_log_before(due, from.saturating_sub(1)).await {
-        let problem = Problem::new(Kind::NoSuchEntry, ClientServer::beyond_the_log(from, last));
+        let detail = format!(
+            "there is no entry {from}: the log of this cluster ends at index {last}. Read the data \
+             again, and continue after the index of that answer"
+        );
+        let problem = Problem::new(Kind::NoSuchEntry, detail);
         return Err(problem.with("commit_index", api.shared().committed.borrow().0));
     }
     let token = bearer_token(&head.headers);

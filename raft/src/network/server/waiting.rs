@@ -67,24 +67,22 @@ impl ClientServer {
         (status.role == "leader").then_some(status.last_index)
     }
 
-    /// Like [`Self::entries_until`], but refuses a position beyond the cluster's log.
+    /// Like [`Self::entries_until`], but fails if this node does not reach the client's position.
+    /// An empty answer would tell the client that it has missed nothing.
     pub(crate) async fn watch_until(
         &self,
         due: Instant,
         from: u64,
     ) -> Result<WatchResponse, WatchError> {
-        match self.end_of_log_before(due, from.saturating_sub(1)).await {
-            Some(last) => Err(unavailable(&Self::beyond_the_log(from, last))),
-            None => self.entries_until(due, from).await,
+        let watched = self.entries_until(due, from).await?;
+        let last = *self.shared.committed.borrow();
+        if watched.entries.is_empty() && from > last.next().0 {
+            return Err(unavailable(&format!(
+                "there is no entry {from}: the log of this node ends at index {last}. If all nodes \
+                 say so, read the data again, and continue after the index of that answer"
+            )));
         }
-    }
-
-    /// Explains why a watch cannot begin at `from`.
-    pub(crate) fn beyond_the_log(from: u64, last: u64) -> String {
-        format!(
-            "there is no entry {from}: the log of this cluster ends at index {last}. Read the data \
-             again, and continue after the index of that answer"
-        )
+        Ok(watched)
     }
 
     /// Returns committed entries from `from` on. Waits for them until `due`.
