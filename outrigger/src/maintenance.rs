@@ -144,6 +144,8 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode, CommandError> {
     // The nodes may run in another directory than this command.
     let program = commands::with_paths(&upgrade.program);
     let runtime = runtime()?;
+    // Otherwise they would count as broken, and their state would not be saved.
+    runtime.block_on(readiness::wait_for_starting(&found.description));
     let problems = runtime.block_on(readiness::problems(&found.description, 0));
     // A single node that does not work is upgraded first: perhaps that repairs it.
     let broken = match problems.as_slice() {

@@ -16,6 +16,9 @@ use crate::supervisor::Program;
 const MOST_VOTERS: usize = 5;
 /// Longest time for the answers of all nodes.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
+/// Time after which a member that starts counts as broken, unless it restores a snapshot.
+const START_LIMIT: Duration = Duration::from_secs(15);
+const START_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which a failing program is reported, unless it cannot be started at all.
 pub(crate) const PROGRAM_FAILS_AFTER: Duration = Duration::from_secs(3);
 /// Begins the status of a program that has ended by itself. Its exit status follows.
@@ -122,6 +125,24 @@ impl Readiness {
 async fn statuses(cluster: &Description) -> Vec<(Endpoint, Result<NodeStatus, String>)> {
     let options = Options { timeout: ANSWER_LIMIT, discover: false, ..cluster.client_options() };
     Client::new(options).status_of_all().await
+}
+
+/// Waits for members that are only starting, or electing a leader.
+pub(crate) async fn wait_for_starting(cluster: &Description) {
+    let mut catch_up = CatchUp::new();
+    while catch_up.stalled() < START_LIMIT {
+        let answers = statuses(cluster).await.into_iter().filter_map(|(_, status)| status.ok());
+        let starting: Vec<_> = answers
+            .filter(|status| is_normal(&status.state_machine) && problem_of(status).is_some())
+            .collect();
+        if starting.is_empty() {
+            return;
+        }
+        for status in &starting {
+            catch_up.observe(status, 0);
+        }
+        tokio::time::sleep(START_INTERVAL).await;
+    }
 }
 
 /// Returns the members that do not work: the node number, if the node is on this machine, and the

@@ -41,6 +41,18 @@ fn upgrade_does_not_apply_a_new_rule_to_old_commands() {
     assert_eq!(sold(&cluster), 5);
 }
 
+#[test]
+fn upgrade_saves_the_state_of_a_program_that_is_still_starting() {
+    let cluster = cluster_that_sold(3, "1", "");
+    edit(&cluster, "echo loading >&2; sleep 2");
+    cluster.control(&["kill", "1"]);
+    cluster.control(&["start", "1"]);
+    wait_until("the program starts", || log_of(&cluster, "state-machine").contains("loading"));
+    edit(&cluster, "seats=1");
+    cluster.control(&["upgrade"]);
+    assert_eq!(sold(&cluster), 3);
+}
+
 /// A node that restarts with an older version replays entries that it does not understand, and
 /// ignores them: <https://github.com/ArcadeData/arcadedb/issues/7255>.
 #[test]
