@@ -191,6 +191,10 @@ pub(crate) async fn run_with_files<M: Machine>(
     let _lock = lock(&directory)?;
     let outcome = open_and_serve(&config, &directory, open, stop).await;
     let Err(DaemonError::Machine(error)) = outcome else { return outcome };
+    if repair::was_recent(&directory) {
+        // It did not help. Another one would delete the original files.
+        return Err(error.into());
+    }
     repair::set_aside(&directory, error)?;
     Err(MachineError::Program("the next start rebuilds the damaged state".to_owned()).into())
 }
@@ -213,13 +217,16 @@ async fn run_kv(config: ProcessConfig, stop: impl Future<Output = ()>) -> Result
             continue;
         }
         // If a compaction finds damage, the store only reports that it has failed.
-        if matches!(error, MachineError::Storage { .. })
-            && !error.is_disk_full()
-            && let Err(damage @ MachineError::Damaged { .. }) = DiskEngine::verify(&directory)
+        if let MachineError::Storage { source, .. } = &error
+            && source.kind() == io::ErrorKind::Other
         {
-            error = damage;
+            warn!(%error, "the store failed; reading all of it to look for damage");
+            if let Err(damage @ MachineError::Damaged { .. }) = DiskEngine::verify(&directory) {
+                error = damage;
+            }
         }
         repair::set_aside(&directory, error)?;
+        repair::make_room(&directory).map_err(MachineError::storage("deleting damaged files"))?;
     }
     Ok(())
 }

@@ -38,7 +38,7 @@ pub fn serve(machine: impl Machine) -> ExitCode {
 /// Like [`serve`], for a state machine with files. `open` gets the directory for them.
 ///
 /// After [`MachineError::Damaged`], the files are moved aside, and the process ends with code 1. At
-/// the next start, raft rebuilds the state.
+/// the next start, raft rebuilds the state. A second time within ten minutes, the code is 11.
 pub fn open_and_serve<M: Machine>(open: impl FnOnce(&Path) -> Result<M, MachineError>) -> ExitCode {
     let open = |directory: &Path| Ok(open(directory)?);
     settings::main(|loaded: Loaded<ProcessFlags>| {

@@ -81,6 +81,30 @@ pub(crate) fn set_aside(directory: &Path, error: MachineError) -> Result<(), Mac
     move_files(directory).map_err(MachineError::storage(DOING))
 }
 
+/// Whether files were set aside within [`REPAIR_WINDOW`], by any process.
+pub(crate) fn was_recent(directory: &Path) -> bool {
+    let time = directory.join(DAMAGED).metadata().and_then(|found| found.modified());
+    time.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < REPAIR_WINDOW))
+}
+
+/// Deletes the files that were set aside, unless twice their size is free for the new state.
+pub(crate) fn make_room(directory: &Path) -> io::Result<()> {
+    let (damaged, disk) = (directory.join(DAMAGED), rustix::fs::statvfs(directory)?);
+    if disk.f_bavail.saturating_mul(disk.f_frsize) / 2 < size_bytes(&damaged)? {
+        tracing::warn!(path = %damaged.display(), "deleting the damaged files to make room");
+        fs::remove_dir_all(damaged)?;
+    }
+    Ok(())
+}
+
+fn size_bytes(path: &Path) -> io::Result<u64> {
+    let found = path.symlink_metadata()?;
+    if !found.is_dir() {
+        return Ok(found.len());
+    }
+    fs::read_dir(path)?.map(|item| size_bytes(&item?.path())).sum()
+}
+
 fn has_damaged_attachment(directory: &Path) -> bool {
     matches!(AttachmentFile::new(directory).load(), Err(MachineError::Damaged { .. }))
 }
@@ -119,9 +143,25 @@ mod tests {
         let path = directory.path();
         fs::create_dir_all(path.join(UNFINISHED).join("first")).unwrap();
         fs::write(path.join("second"), "").unwrap();
+        assert!(!was_recent(path));
         prepare(path).unwrap();
+        assert!(was_recent(path));
         assert_eq!(fs::read_dir(path).unwrap().count(), 1);
         assert_eq!(fs::read_dir(path.join(DAMAGED)).unwrap().count(), 2);
+    }
+
+    #[test]
+    fn damaged_files_are_deleted_only_without_room() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, damaged) = (directory.path(), directory.path().join(DAMAGED));
+        fs::create_dir(&damaged).unwrap();
+        let disk = rustix::fs::statvfs(path).unwrap();
+        for (bytes, stays) in [(1, true), (disk.f_blocks * disk.f_frsize, false)] {
+            // A hole takes no space.
+            fs::File::create(damaged.join("table")).unwrap().set_len(bytes).unwrap();
+            make_room(path).unwrap();
+            assert_eq!(damaged.exists(), stays);
+        }
     }
 
     #[test]

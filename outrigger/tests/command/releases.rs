@@ -196,13 +196,16 @@ fn node_opens_with_the_commands_of_the_readme() {
     for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
         for fixture in fixtures(name) {
             let cluster = unpack(&fixture);
-            let (first, mut token) = (Node::start(&cluster, 1, &[]), (false, String::new()));
-            wait_until("the first node gives a token", || {
-                token = run(&["--data", &first.directory, "token", "join"]);
-                token.0
+            let first = Node::start(&cluster, 1, &[]);
+            // An earlier token would contain only the recorded addresses.
+            let address = format!("127.0.0.1:{}", port_base(&cluster, 1) + 4);
+            wait_until("the first node knows its new address", || {
+                let (answers, members) = run(&["--data", &first.directory, "members"]);
+                answers && members.contains(&address)
             });
+            let token = succeed(&["--data", &first.directory, "token", "join"]);
             let seed = format!("127.0.0.1:{}", cluster.port_base);
-            let join = ["--join", &seed, "--join-token", token.1.lines().next().unwrap()];
+            let join = ["--join", &seed, "--join-token", token.lines().next().unwrap()];
             let _others: Vec<_> =
                 (2..=nodes).map(|node| Node::start(&cluster, node, &join)).collect();
             check_pairs(

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::kv::command::Command;
+use protocol::machine::KV_TYPE;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::KnownMachine;
@@ -20,8 +21,6 @@ use crate::pipeline::digest_entries::{EntriesEvent, Submission};
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 const TIMEOUT_TICKS: u64 = 1_000;
-/// Type of the key-value store.
-const KV: &str = "kv";
 
 /// Returns whether this command or query must wait for the record.
 pub(crate) fn is_needed_for(
@@ -30,7 +29,7 @@ pub(crate) fn is_needed_for(
     status: &CommitsStatus,
 ) -> bool {
     status.cluster_machine.is_empty()
-        && machine.name.as_ref().is_none_or(|name| name == KV)
+        && machine.name.as_ref().is_none_or(|name| name == KV_TYPE)
         && matches!(
             Command::decode(request),
             Ok(Command::Gets { .. }
@@ -58,7 +57,8 @@ pub async fn run(
             return;
         }
         let name = machine.borrow().name.clone().unwrap_or_default();
-        let floor = if name == KV { term_start(&inbox, applied).await } else { Some(Index(0)) };
+        let floor =
+            if name == KV_TYPE { term_start(&inbox, applied).await } else { Some(Index(0)) };
         if is_attached
             && (1..=MAX_MACHINE_BYTES).contains(&name.len())
             && let Some(Index(sequence)) = floor

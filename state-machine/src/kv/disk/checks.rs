@@ -89,7 +89,7 @@ pub(super) fn guard_opening<T>(
         catch_unwind(AssertUnwindSafe(open))
             .unwrap_or_else(|_logged| Err(damaged(directory, "has a file that cannot be decoded")))
     } else {
-        Err(damaged(directory, &format!("has ended the last {starts} starts")))
+        Err(damaged(directory, &format!("did not open: {starts} starts crashed or were killed")))
     };
     drop(fs::remove_file(path));
     opened
