@@ -161,7 +161,9 @@ impl Scrape {
         let dropped = &metrics.dropped_messages;
         page.metric("outrigger_dropped_messages", "Invalid messages from peers", dropped)?;
         if self.status.role == RoleName::Leader {
-            let lag = |match_index: u64| last.index.0.saturating_sub(match_index);
+            // A snapshot counts as one entry: after `--load`, most of its indexes never existed.
+            let floor = self.status.first_index.0.saturating_sub(2);
+            let lag = |match_index: u64| last.index.0.saturating_sub(match_index.max(floor));
             let peers = self.status.peers.iter();
             let lags = peers.map(|(id, peer)| (id.to_string(), lag(peer.match_index.0)));
             page.gauges(

@@ -118,7 +118,9 @@ fn log_failure(stalled: Duration) -> Option<String> {
 }
 
 fn lag_failure(status: &NodeStatus) -> Option<String> {
-    let lag = status.commit_index.saturating_sub(status.applied_index);
+    let lag = status
+        .commit_index
+        .saturating_sub(status.applied_index.max(status.first_index.saturating_sub(1)));
     let failure = || format!("{lag} committed entries are not applied yet");
     (lag > MAX_APPLIED_LAG).then(failure)
 }
