@@ -101,11 +101,8 @@ async fn node_without_log_or_identity_is_refused() {
     // The refused start has not created a new directory.
     fs::rename(&aside, &wal).unwrap();
 
-    for (file, program) in [
-        ("raft/identity", Program::Raft),
-        ("member/identity", Program::Member),
-        ("machine/attachment", Program::StateMachine),
-    ] {
+    for (file, program) in [("raft/identity", Program::Raft), ("member/identity", Program::Member)]
+    {
         let path = data_dir.join(file);
         let whole = fs::read(&path).unwrap();
         let mut damaged = whole.clone();

@@ -29,8 +29,10 @@ fn old_directory_does_not_vote_and_starts_over_when_the_majority_is_back() {
     let old_id = nodes.status('c')["id"].clone();
     nodes.stop('c');
     nodes.copy('c', BACKUP);
+    let starts = nodes.path("b/raft/starts");
+    let before = std::fs::read(&starts).unwrap();
     nodes.join('c');
-    wait_until("b has met c", || nodes.log('b').matches("connected to peer").count() >= 3);
+    wait_until("b has met c", || std::fs::read(&starts).unwrap() != before);
     nodes.stop('b');
     put(&nodes, 'c', "only on a and c");
     "ca".chars().for_each(|name| nodes.stop(name));

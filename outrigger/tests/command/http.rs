@@ -18,7 +18,10 @@ pub(crate) struct Http(BufReader<TcpStream>);
 impl Http {
     /// The first node has the number 1.
     pub(crate) fn connect(cluster: &Cluster, node: u16) -> io::Result<Self> {
-        let port = cluster.port_base.parse::<u16>().unwrap() + 10 * (node - 1) + 3;
+        Self::at(cluster.port_base.parse::<u16>().unwrap() + 10 * (node - 1) + 3)
+    }
+
+    pub(crate) fn at(port: u16) -> io::Result<Self> {
         let stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_read_timeout(Some(PATIENCE))?;
         Ok(Self(BufReader::new(stream)))

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 
@@ -12,6 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::harness::{reserve_ports, run, wait_until};
+use crate::http::Http;
 
 /// Nodes with the names `a`, `b`, …, which end with the test. A name selects directory and ports.
 pub(crate) struct Nodes {
@@ -111,24 +111,20 @@ impl Nodes {
         text.trim().to_owned()
     }
 
-    /// Returns the whole answer to a GET; nothing if the node does not answer.
+    /// Returns the body of the answer to a GET; nothing if the node does not answer.
     pub(crate) fn get(&self, name: char, path: &str) -> String {
-        let mut answer = String::new();
-        drop(TcpStream::connect(self.address(name, 3)).and_then(|mut stream| {
-            write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-            stream.read_to_string(&mut answer)
-        }));
-        answer
+        let reply = Http::at(self.port_base(name) + 3)
+            .and_then(|mut http| http.ask(&format!("GET {path}"), &[], ""));
+        reply.map(|reply| reply.body).unwrap_or_default()
     }
 
     /// Null if the node does not answer.
     pub(crate) fn status(&self, name: char) -> Value {
-        let answer = self.get(name, "/v1/status");
-        serde_json::from_str(answer.lines().last().unwrap_or_default()).unwrap_or_default()
+        serde_json::from_str(&self.get(name, "/v1/status")).unwrap_or_default()
     }
 
     pub(crate) fn is_ready(&self, name: char) -> bool {
-        self.get(name, "/readyz").starts_with("HTTP/1.1 200")
+        self.get(name, "/readyz") == "ok\n"
     }
 
     /// Waits until the node is ready, and one of this many voters.

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use protocol::client::MemberStatus;
@@ -46,6 +47,8 @@ impl Default for GossipView {
 const CONNECTED: &str = "connected";
 /// Role that this node announces by gossip.
 pub const ROLE: &str = "raft";
+/// Role of a process whose directory is refused. Another process may run with its node id.
+const REFUSED: &str = "refused";
 
 impl GossipView {
     /// Whether there is a view: from the member daemon, or from the nodes in the peers file.
@@ -95,12 +98,13 @@ impl Link {
         let mut registered = None;
         loop {
             let cluster = self.node.cluster();
-            if registered != Some(cluster) {
-                self.register(&client, cluster).await?;
+            let tags = tags(&self.node, cluster);
+            if registered.as_ref() != Some(&tags) {
+                Self::register(&client, tags.clone()).await?;
                 if registered.is_none() {
                     tracing::info!(endpoint = %self.endpoint, "registered with the member daemon");
                 }
-                registered = Some(cluster);
+                registered = Some(tags);
                 backoff.reset();
             }
             // The daemon answers only after a change. A new cluster id must be registered at once.
@@ -121,12 +125,7 @@ impl Link {
         }
     }
 
-    async fn register(
-        &self,
-        client: &MemberServiceClient,
-        cluster: Option<u128>,
-    ) -> Result<(), String> {
-        let tags = tags(&self.node, cluster);
+    async fn register(client: &MemberServiceClient, tags: Tags) -> Result<(), String> {
         client
             .set_tags(deadline(CALL_TIMEOUT), tags)
             .await
@@ -148,7 +147,7 @@ pub(super) fn tags(node: &Node, cluster: Option<u128>) -> Tags {
         node: Some(node.id.0),
         raft_address: node.raft_address.clone(),
         http_address: node.http_address.clone(),
-        role: ROLE.to_owned(),
+        role: if node.is_refused.load(Ordering::Relaxed) { REFUSED } else { ROLE }.to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
     }
 }
@@ -205,7 +204,9 @@ pub fn gossip_members(view: &View, ours: Option<u128>) -> Vec<GossipMember> {
         };
         let gossip_member = GossipMember {
             node,
-            alive: member.state == State::Alive && !member.tags.raft_address.is_empty(),
+            alive: member.state == State::Alive
+                && !member.tags.raft_address.is_empty()
+                && member.tags.role != REFUSED,
             left: member.state == State::Left,
             info: NodeInfo {
                 name: member.name.clone(),

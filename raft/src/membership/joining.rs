@@ -52,9 +52,9 @@ fn needs_token(config: &Config, token: &Token) -> bool {
     let Ok(Some(keys)) = config.key_file.read() else {
         return !config.key_file.path().exists() || !identity::exists(&directory);
     };
-    let has_the_key =
-        start_over::has_happened(&config.data_dir) || token.is_expired() && token.is_of(&keys);
-    !has_the_key && (!identity::exists(&directory) || identity::waits_for_cluster(&directory))
+    let has_a_wrong_key = identity::waits_for_cluster(&directory) && !token.is_of(&keys);
+    !start_over::has_happened(&config.data_dir)
+        && (!identity::exists(&directory) || has_a_wrong_key)
 }
 
 fn write_peers(directory: &Path, seeds: &[String]) -> io::Result<()> {

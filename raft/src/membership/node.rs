@@ -1,5 +1,6 @@
 //! Identity, addresses and keys of this node, shared by all tasks.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard};
 
 use protocol::keys::ClusterKeys;
@@ -22,6 +23,8 @@ pub struct Node {
     pub raft_address: String,
     /// Address of the HTTP port.
     pub http_address: String,
+    /// Set if the directory is old or copied, so that gossip leads no peer to this process.
+    pub(crate) is_refused: AtomicBool,
     security: Mutex<Security>,
     /// Changes when an accepted cluster key is removed.
     key_removals: watch::Sender<()>,
@@ -48,6 +51,7 @@ impl Node {
             name,
             raft_address,
             http_address,
+            is_refused: AtomicBool::new(false),
             security: Mutex::new(Security::new(keys)),
             key_removals: watch::Sender::new(()),
             data_dir: Mutex::new(data_dir),

@@ -54,6 +54,12 @@ pub(crate) async fn check(
         {
             return Err(other("the join token".to_owned()));
         }
+        if !is_alone && !token.is_expired() {
+            tracing::warn!(
+                "the join token is ignored, because this node belongs to a cluster. The token does \
+                 not fit its key: one of them is older than the last rotate-key, or of another cluster"
+            );
+        }
     }
     if !is_alone || config.same_cluster_as.is_empty() {
         return Ok(true);

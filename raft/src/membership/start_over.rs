@@ -16,6 +16,8 @@ use super::node::Node;
 pub const EXIT_CODE: u8 = 15;
 
 const MARK: &str = "start-over";
+/// In the new `member`, beside the addresses of the cluster.
+const STARTED_OVER: &str = "started-over";
 const OUTDATED: &str = "outdated";
 /// `raft` is the last: it contains the mark, so an interrupted move is continued.
 const PARTS: [&str; 3] = ["machine", "member", "raft"];
@@ -27,7 +29,7 @@ pub(crate) fn mark(node: &Node) -> Result<(), IdentityError> {
 
 /// Whether the node in this directory has started over. It then never creates a cluster.
 pub(crate) fn has_happened(directory: &Path) -> bool {
-    directory.join(OUTDATED).join("raft").exists()
+    directory.join("member").join(STARTED_OVER).exists()
 }
 
 /// Moves marked data aside, and returns its new place. It replaces what was moved there before.
@@ -40,7 +42,7 @@ pub fn move_aside(directory: &Path) -> io::Result<Option<PathBuf>> {
         return Ok(None);
     }
     let outdated = directory.join(OUTDATED);
-    if has_happened(directory) {
+    if outdated.join("raft").exists() {
         let earlier = PARTS.iter().map(|part| outdated.join(part));
         earlier.filter(|part| part.exists()).try_for_each(fs::remove_dir_all)?;
     }
@@ -50,9 +52,13 @@ pub fn move_aside(directory: &Path) -> io::Result<Option<PathBuf>> {
         if from.exists() && !to.exists() {
             fs::rename(&from, &to)?;
         }
-        if part == "member" && to.join(PEERS_FILE).exists() {
+        if part == "member" {
             fs::create_dir_all(&from)?;
-            fs::copy(to.join(PEERS_FILE), from.join(PEERS_FILE))?;
+            if let Ok(peers) = fs::read(to.join(PEERS_FILE)) {
+                fs::write(from.join(PEERS_FILE), peers)?;
+            }
+            File::create(from.join(STARTED_OVER))?;
+            File::open(&from)?.sync_all()?;
         }
         File::open(&outdated)?.sync_all()?;
         File::open(directory)?.sync_all()?;
@@ -84,6 +90,7 @@ mod tests {
                 assert_eq!(fs::read_to_string(path("outdated").join(file)).unwrap(), life);
             }
             assert_eq!(fs::read_to_string(path("member/peers")).unwrap(), life);
+            assert!(has_happened(directory.path()));
         }
     }
 }

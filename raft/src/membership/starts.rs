@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::consensus::{LogId, Membership, NodeId};
+use crate::consensus::{LogId, Membership, NodeId, Term};
 
 /// Number of its own starts that a directory remembers. An older start proves nothing.
 const MAX_OWN_STARTS: usize = 1024;
@@ -58,7 +58,7 @@ pub enum Proof {
 pub struct Testimony {
     /// The accepted start of the node.
     pub start: Option<Start>,
-    /// The newest committed entry that the node has acknowledged.
+    /// The newest committed entry that the node has acknowledged. Term 0: unknown.
     pub acknowledged: LogId,
     /// A start that came while the accepted one was alive.
     pub twin: Option<Start>,
@@ -158,8 +158,11 @@ impl Starts {
     }
 
     /// Compares what a peer knows about this node with its directory. The log ends at `last`.
-    pub(crate) fn judge(&mut self, testimony: Testimony, last: LogId) {
+    /// `term_there`: its term at the index of the acknowledged entry.
+    pub(crate) fn judge(&mut self, testimony: Testimony, last: LogId, term_there: Option<Term>) {
         let Testimony { start, acknowledged, twin } = testimony;
+        let is_replaced =
+            acknowledged.term > Term(0) && term_there.is_some_and(|term| term != acknowledged.term);
         self.remembered.send_if_modified(|Remembered { own, refusal, .. }| {
             let is_foreign = |start: Start| {
                 own.first().is_some_and(|first| first.boot <= start.boot) && !own.contains(&start)
@@ -168,7 +171,7 @@ impl Starts {
                 return false;
             } else if start.is_some_and(is_foreign) {
                 Proof::OtherStart
-            } else if last.index < acknowledged.index || last.term < acknowledged.term {
+            } else if last.index < acknowledged.index || is_replaced {
                 Proof::LostEntry(acknowledged)
             } else if twin.is_some_and(|twin| own.last() == Some(&twin)) {
                 Proof::RunsTwice
@@ -221,7 +224,9 @@ impl Starts {
     /// Records that a committed entry is durable on a peer.
     pub(crate) fn note_acknowledged(&mut self, peer: NodeId, entry: LogId) {
         let known = &mut self.seen.entry(peer).or_default().acknowledged;
-        *known = LogId::new(known.term.max(entry.term), known.index.max(entry.index));
+        if entry.index > known.index {
+            *known = entry;
+        }
     }
 
     /// Whether the accepted start of a peer is connected, and greets.

@@ -44,6 +44,7 @@ pub trait PeerService {
     async fn install_snapshot(request: InstallSnapshot) -> InstallReply;
 
     /// Exchanges greetings. The caller sends nothing else until both nodes accept each other.
+    /// Connections for snapshots have no greetings: they go to the address of a greeted one.
     async fn greet(greeting: Greeting) -> Greeting;
 }
 
@@ -71,7 +72,8 @@ pub struct Greeting {
 pub struct Majority {
     /// The leader, if known.
     pub leader: Option<NodeId>,
-    /// Whether entries wait at the leader, and none was committed for a second.
+    /// Whether the leader reaches no majority, or has committed none of its waiting entries for a
+    /// second.
     pub is_stalled: bool,
     /// Voters that do not store new entries.
     pub missing: Vec<NodeId>,

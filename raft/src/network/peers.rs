@@ -67,6 +67,8 @@ struct PeerLink {
     envelopes: mpsc::Sender<Envelope>,
     forwards: mpsc::Sender<ForwardItem>,
     address: watch::Sender<String>,
+    /// Address of the open connection. Gossip can name another one, for example that of a clone.
+    connected: watch::Receiver<Option<String>>,
     /// When the connection will be closed. Set while the node is not in the configuration.
     closes_at: Option<Instant>,
     task: JoinHandle<()>,
@@ -155,29 +157,33 @@ impl Peers {
         self.publish_routes();
     }
 
-    /// Closes the connections to nodes that were removed some time ago.
+    /// Closes the connections to nodes that were removed some time ago. Updates the routes.
     pub fn close_removed(&mut self) {
         let now = Instant::now();
         let before = self.links.len();
         self.links.retain(|_, link| link.closes_at.is_none_or(|until| now < until));
-        if self.links.len() != before {
+        let has_news = |link: &PeerLink| link.connected.has_changed().unwrap_or(false);
+        if self.links.len() != before || self.links.values().any(has_news) {
             self.publish_routes();
         }
     }
 
-    fn publish_routes(&self) {
-        let route = |(id, link): (&NodeId, &PeerLink)| {
-            let address = link.address.borrow().clone();
+    fn publish_routes(&mut self) {
+        let route = |(id, link): (&NodeId, &mut PeerLink)| {
+            let connected = link.connected.borrow_and_update().clone();
+            let address = connected.unwrap_or_else(|| link.address.borrow().clone());
             (*id, Route { address, forwards: link.forwards.clone() })
         };
-        self.routes.send_replace(Arc::new(self.links.iter().map(route).collect()));
+        self.routes.send_replace(Arc::new(self.links.iter_mut().map(route).collect()));
     }
 
     fn open(&self, id: NodeId, address: String) -> PeerLink {
         let (envelopes, outgoing) = mpsc::channel(QUEUE_MESSAGES);
         let (forwards, forwarding) = mpsc::channel(QUEUE_FORWARDS);
         let (address, addresses) = watch::channel(address);
+        let (connected_to, connected) = watch::channel(None);
         let task = Task {
+            connected_to,
             node: Arc::clone(&self.node),
             peer: id,
             addresses,
@@ -186,12 +192,20 @@ impl Peers {
             inbox: self.inbox.clone(),
             metrics: Arc::clone(&self.metrics),
         };
-        PeerLink { envelopes, forwards, address, closes_at: None, task: tokio::spawn(task.run()) }
+        PeerLink {
+            envelopes,
+            forwards,
+            address,
+            connected,
+            closes_at: None,
+            task: tokio::spawn(task.run()),
+        }
     }
 }
 
 /// The task of one connection.
 struct Task {
+    connected_to: watch::Sender<Option<String>>,
     node: Arc<Node>,
     peer: NodeId,
     addresses: watch::Receiver<String>,
@@ -217,7 +231,9 @@ impl Task {
                     backoff.reset();
                     reported.clear();
                     let counted = self.metrics.peers_connected.issue();
+                    self.connected_to.send_replace(Some(address.clone()));
                     self.use_connection(connection, &address, &greeter).await;
+                    self.connected_to.send_replace(None);
                     drop(counted);
                     tracing::info!(peer = %self.peer, address, "disconnected from peer");
                     if self.inbox.send(EntriesEvent::PeerUnreachable(self.peer)).await.is_err() {
@@ -255,7 +271,10 @@ impl Task {
             // Usually this takes two round trips. Meanwhile, messages stay in their queue.
             match timeout(GREETINGS_WAIT, &mut greetings).await {
                 Ok(trusted) => trusted,
-                Err(_elapsed) => self.idle(greetings).await.flatten(),
+                Err(_elapsed) => {
+                    tracing::info!(peer = %self.peer, address, "waiting until the peer and this node accept each other");
+                    self.idle(greetings).await.flatten()
+                }
             }
         };
         trusted.map(|()| connection).ok_or_else(|| "the greetings were not completed".to_owned())

@@ -194,7 +194,8 @@ impl Clock {
         }
     }
 
-    fn note_stamp(&mut self, time_ms: u64) {
+    /// Takes the stamp of the newest entry.
+    pub(crate) fn note_stamp(&mut self, time_ms: u64) {
         if time_ms != 0 && time_ms != self.stamp.0 {
             self.stamp = (time_ms, self.steady_ms);
         }

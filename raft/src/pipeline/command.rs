@@ -181,9 +181,19 @@ mod tests {
     #[test]
     fn invalid_command_payload_is_none() {
         assert_eq!(Command::decode(&Bytes::from(vec![1; HEADER_BYTES - 1])), None);
-        for (kind, body_bytes) in
-            [(0, 0), (2, 7), (2, 9), (3, 1), (4, 8), (5, 0), (5, 9), (6, 0), (6, 256), (7, 0)]
-        {
+        for (kind, body_bytes) in [
+            (0, 0),
+            (2, 7),
+            (2, 9),
+            (3, 1),
+            (4, 8),
+            (5, 0),
+            (5, 9),
+            (6, 0),
+            (6, 256),
+            (7, 1),
+            (8, 0),
+        ] {
             let payload = vec![kind; HEADER_BYTES + body_bytes];
             assert_eq!(Command::decode(&Bytes::from(payload)), None, "{kind} {body_bytes}");
         }

@@ -375,6 +375,10 @@ impl DigestEntries {
             return waiting.answer(Err(SubmitError::Busy.into()));
         }
         let time_ms = self.clock.next_stamp_ms();
+        if self.raft().role() == RoleName::Leader {
+            // Not only at the append: a greeting in the same batch can move the clock back a little.
+            self.clock.note_stamp(time_ms);
+        }
         let command = Command { kind, time_ms, session, sequence, acked_below, body };
         let id = ProposalId(self.fresh_id());
         proposals.push(Proposal { id, command: command.encode() });

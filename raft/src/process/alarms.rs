@@ -1,6 +1,7 @@
 //! Tasks that watch this node. They log what is wrong for as long as it is wrong, and end the
 //! process if its data directory must not be used.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -8,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::tasks::FatalError;
 use crate::membership::{other_cluster, start_over};
-use crate::network::server::ClientServer;
+use crate::network::server::{ClientServer, Readiness};
 use crate::settings::Config;
 
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -23,15 +24,16 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) {
     let (mut writes, mut clocks) = (Alarm::new(REPEAT_ERROR), Alarm::new(REPEAT_WARNING));
     let mut set_back_at = server.condition().await.and_then(|first| first.time_set_back_at);
-    while let Some(condition) = server.condition().await {
+    while let Some(Readiness { condition, health, .. }) = server.readiness().await {
         let (node, now) = (&server.shared.node, Instant::now());
+        node.is_refused.store(condition.refusal.is_some(), Ordering::Relaxed);
         if let Some(proof) = condition.refusal.filter(|_| condition.may_start_over) {
             let end =
                 start_over::mark(node).map_or_else(Into::into, |()| FatalError::Refused(proof));
             // If the queue is full, the process is already ending.
             return drop(failed.try_send(end));
         }
-        let reason = condition.failure.as_deref().filter(|_| node.cluster().is_some());
+        let reason = health.failure.as_deref().filter(|_| node.cluster().is_some());
         match writes.observe(reason.is_some(), now) {
             Some(News::Lasts(for_s)) => tracing::error!(reason, for_s, "writes fail"),
             Some(News::Over(after_s)) => tracing::info!(after_s, "writes are committed again"),
@@ -58,10 +60,12 @@ pub(super) async fn ask_for_other_cluster(
     server: ClientServer,
     failed: mpsc::Sender<FatalError>,
 ) {
-    while server
-        .core_status()
-        .await
-        .is_some_and(|status| status.membership.nodes.keys().eq([&status.id]))
+    // A node that may create a cluster is not ended while it serves: the other may be the stray one.
+    while config.bootstrap.is_none()
+        && server
+            .core_status()
+            .await
+            .is_some_and(|status| status.membership.nodes.keys().eq([&status.id]))
     {
         match other_cluster::check(&config, &server.shared.node, true).await {
             Ok(true) => return,

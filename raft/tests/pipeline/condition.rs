@@ -1,12 +1,33 @@
-//! The first stage says whether writes are committed, not whether peers answer.
+//! What the first stage concludes from greetings, and from the progress of its log.
 
 use raft::consensus::{
-    AppendOutcome, AppendResponse, Envelope, Index, Message, NodeId, VoteResponse,
+    AppendOutcome, AppendResponse, Envelope, Index, LogId, Message, NodeId, Payload, Term,
+    VoteResponse,
 };
-use raft::pipeline::digest_entries::{Condition, DigestEntries, EntriesEvent};
+use raft::membership::starts::{Proof, Start, Testimony};
+use raft::network::peer_contract::Greeting;
+use raft::pipeline::command::Command;
+use raft::pipeline::digest_entries::{Condition, DigestEntries, EntriesEvent, Heard, Turn};
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 use crate::pipeline::entries::{membership, settle, stage, submission};
+
+fn greet(peer: u64, greeting: Greeting) -> EntriesEvent {
+    let heard = Heard { greeting, turn: Turn::Answer(0), connection: CancellationToken::new() };
+    EntriesEvent::Greet {
+        peer: NodeId(peer),
+        heard: Some(Box::new(heard)),
+        reply: oneshot::channel().0,
+    }
+}
+
+fn leader_of_three(tick_ms: u64) -> DigestEntries {
+    let mut stage = stage(1 << 20).with_tick_ms(tick_ms);
+    settle(&mut stage, vec![EntriesEvent::Bootstrap(membership(&[1, 2, 3].map(NodeId), &[]))]);
+    assert_eq!(run(&mut stage, 300, Index(u64::MAX)).failure, None);
+    stage
+}
 
 /// Runs a number of ticks. The peers answer everything, but store entries only up to `stored`.
 fn run(stage: &mut DigestEntries, ticks: usize, stored: Index) -> Condition {
@@ -25,7 +46,11 @@ fn run(stage: &mut DigestEntries, ticks: usize, stored: Index) -> Condition {
     };
     let mut events = Vec::new();
     for _ in 0..ticks {
-        events.push(EntriesEvent::Tick);
+        events.extend([
+            EntriesEvent::Tick,
+            greet(2, Greeting::default()),
+            greet(3, Greeting::default()),
+        ]);
         events = settle(stage, events).send.into_iter().map(answer).collect();
     }
     let (reply, mut condition) = oneshot::channel();
@@ -35,9 +60,7 @@ fn run(stage: &mut DigestEntries, ticks: usize, stored: Index) -> Condition {
 
 #[test]
 fn leader_whose_followers_answer_but_store_nothing_is_not_ready() {
-    let mut stage = stage(1 << 20).with_tick_ms(10);
-    settle(&mut stage, vec![EntriesEvent::Bootstrap(membership(&[1, 2, 3].map(NodeId), &[]))]);
-    assert_eq!(run(&mut stage, 300, Index(u64::MAX)).failure, None);
+    let mut stage = leader_of_three(10);
     let stored = stage.raft().last().index;
     let (write, _answer) = submission("x".into());
     settle(&mut stage, vec![write]);
@@ -46,4 +69,32 @@ fn leader_whose_followers_answer_but_store_nothing_is_not_ready() {
     assert_eq!(stage.raft().leader(), Some(NodeId(1)), "reads still work");
     assert!(failure.ends_with("missing: 0000000000000002, 0000000000000003"), "{failure}");
     assert_eq!(run(&mut stage, 10, Index(u64::MAX)).failure, None);
+}
+
+#[test]
+fn stray_copy_of_a_peer_cannot_accuse_this_node() {
+    let mut stage = leader_of_three(10);
+    let acknowledged = LogId::new(Term(9), Index(99));
+    let about_you = Testimony { acknowledged, ..Testimony::default() };
+    for (boot, expected) in [(1, None), (0, Some(Proof::LostEntry(acknowledged)))] {
+        let start = Start { boot, number: 0 };
+        settle(&mut stage, vec![greet(2, Greeting { start, about_you, ..Greeting::default() })]);
+        assert_eq!(run(&mut stage, 0, Index(0)).refusal, expected);
+    }
+}
+
+#[test]
+fn stamps_do_not_decrease_when_clocks_are_read_within_a_batch() {
+    let mut stage = leader_of_three(1);
+    let mut events = Vec::new();
+    for clock_ms in [90_020, 90_000] {
+        events.extend([2, 3].map(|peer| greet(peer, Greeting { clock_ms, ..Greeting::default() })));
+        events.push(submission("x".into()).0);
+    }
+    let entries = stage.handle(&mut events, 1_000).persist.remove(0).append;
+    let stamps = [0, 1].map(|at| {
+        let Payload::Command(command) = &entries[at].payload else { panic!("{entries:?}") };
+        Command::time_ms_of(command)
+    });
+    assert!(90_000 < stamps[0] && stamps[0] <= stamps[1], "{stamps:?}");
 }

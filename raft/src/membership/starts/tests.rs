@@ -1,7 +1,7 @@
 //! What proves an old directory or a clone, and what does not.
 
 use super::*;
-use crate::consensus::{Index, Term};
+use crate::consensus::Index;
 
 const PEER: NodeId = NodeId(2);
 const LAST: LogId = entry(3, 10);
@@ -42,15 +42,17 @@ fn node_is_refused_only_on_proof() {
         ("a copy that counts alike", met(Start { boot: 7, number: 1 }), Some(Proof::OtherStart)),
         ("a copy that was overtaken", met(Start { boot: 5, number: 1 }), Some(Proof::OtherStart)),
         ("the last entry", had(LAST), None),
+        ("an entry whose term is unknown", had(entry(0, 9)), None),
+        ("an entry that was overwritten", had(entry(2, 9)), Some(Proof::LostEntry(entry(2, 9)))),
         ("a later entry", had(entry(3, 11)), Some(Proof::LostEntry(entry(3, 11)))),
         ("an entry of a later term", had(entry(4, 9)), Some(Proof::LostEntry(entry(4, 9)))),
         ("this start is the second", twin(7), Some(Proof::RunsTwice)),
         ("this start is the first", twin(8), None),
     ] {
         let mut starts = after_boots([4, 5, 7]);
-        starts.judge(testimony, LAST);
+        starts.judge(testimony, LAST, Some(LAST.term));
         assert_eq!(starts.refusal(), expected, "{case}");
-        starts.judge(Testimony::default(), LAST);
+        starts.judge(Testimony::default(), LAST, Some(LAST.term));
         assert_eq!(starts.refusal(), expected, "{case}: no other peer can undo it");
     }
 }
@@ -58,7 +60,11 @@ fn node_is_refused_only_on_proof() {
 #[test]
 fn crash_loop_is_no_proof() {
     let mut starts = after_boots(1..=3 * MAX_OWN_STARTS as u64);
-    starts.judge(Testimony { start: Some(start(1)), ..Testimony::default() }, LAST);
+    starts.judge(
+        Testimony { start: Some(start(1)), ..Testimony::default() },
+        LAST,
+        Some(LAST.term),
+    );
     assert_eq!((starts.refusal(), starts.remembered.borrow().own.len()), (None, MAX_OWN_STARTS));
 }
 

@@ -109,9 +109,13 @@ impl DigestEntries {
         };
         let voters = status.membership.voters.union(&status.membership.outgoing).copied();
         let (committed, since_ms) = self.pace.committed;
+        // With long election timeouts, a leader without a majority is slow to resign.
+        let is_cut_off = leader == Some(status.id)
+            && !status.membership.is_quorum(|voter| voter == status.id || self.answers(voter));
         Majority {
             leader,
-            is_stalled: committed == status.commit_index && now_ms >= since_ms + STALL_MS,
+            is_stalled: is_cut_off
+                || committed == status.commit_index && now_ms >= since_ms + STALL_MS,
             missing: voters.filter(|voter| !works(*voter)).collect(),
         }
     }

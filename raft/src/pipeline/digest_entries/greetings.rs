@@ -66,7 +66,13 @@ impl DigestEntries {
     fn hear(&mut self, peer: NodeId, heard: Heard, status: &Status) -> bool {
         let (Heard { greeting, turn, connection }, now_ms) = (heard, self.running_ms());
         self.starts.trim(&status.membership);
-        self.starts.judge(greeting.about_you, status.last);
+        // A stray copy of the peer may know a stray copy of this node. Its word does not count.
+        let is_stray = self.starts.of(peer) != Some(greeting.start)
+            && (greeting.is_refused || self.starts.is_alive(peer, now_ms));
+        if !is_stray {
+            let term_there = self.raft().term_at(greeting.about_you.acknowledged.index);
+            self.starts.judge(greeting.about_you, status.last, term_there);
+        }
         if greeting.is_refused {
             self.hear_refused(peer, &greeting, status);
             return false;
