@@ -21,6 +21,8 @@ use super::frames::{framed, frames, request, request_frame};
 type KvHost = Host<Kv<MemoryEngine>, u64>;
 
 const BOOT: u64 = 4;
+/// Length of the header of a snapshot stream, with the name `kv`.
+const STREAM_HEADER_BYTES: usize = 29;
 
 fn host() -> KvHost {
     let mut host =
@@ -88,7 +90,7 @@ fn begin_snapshot(host: &mut KvHost, request: &BeginSnapshot) {
 }
 
 /// Input: a byte of flags, a byte for the chunk size, then a snapshot stream. An accepted snapshot
-/// must be written back unchanged.
+/// must be written back unchanged; one of version 1 after its conversion.
 pub(super) fn restore(bytes: &[u8]) -> bool {
     let [flags, piece_bytes, bytes @ ..] = bytes else { return false };
     let mut stream = bytes.to_vec();
@@ -106,6 +108,11 @@ pub(super) fn restore(bytes: &[u8]) -> bool {
         return false;
     }
     assert_eq!(host.machine().applied(), applied);
+    let is_version_1 = !stream[STREAM_HEADER_BYTES..].starts_with(&[0, 0]);
+    if is_version_1 {
+        stream = stream_of(&host, applied);
+        assert!(restored(&mut host, &stream, applied, 1 << 10), "the converted state is refused");
+    }
     assert_eq!(stream_of(&host, applied), stream, "the state has a second encoding");
     true
 }
