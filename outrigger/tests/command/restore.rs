@@ -10,7 +10,7 @@ use crate::harness::{Cluster, run, succeed, wait_until};
 use crate::http::{Reply, ask};
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python");
-/// Its state depends on all that an entry says. `fail` breaks it.
+/// Its state depends on all that an entry says. `fail` breaks it, and `set` its snapshots.
 const DICE: &str = r#"from outrigger import Machine, run
 
 class Dice(Machine):
@@ -18,7 +18,12 @@ class Dice(Machine):
 
     def apply(self, command, entry):
         assert command != "fail"
+        if command == "set":
+            self.state.append(set())
         self.state.append([entry.index, entry.time_ms, entry.random.random()])
+
+    def check(self, types=True):
+        pass
 
     def query(self, query):
         return [self.cluster, self.state]
@@ -194,6 +199,24 @@ fn durable_program_keeps_random_numbers_across_restores() {
 }
 
 #[test]
+fn load_says_why_the_program_cannot_save_its_state() {
+    if !is_installed("python3") {
+        return;
+    }
+    let (old, new) = (Cluster::new(), Cluster::new());
+    let dice = write_dice(&old);
+    old.start(&["--nodes", "1", "--", "python3", &dice]);
+    old.client(&["submit", "set"]);
+    let dev = ["dev", "--detach", "--data", &new.data(), "--port-base", &new.port_base];
+    let load = ["--nodes", "1", "--load", &stop(&old), "--", "python3", &dice];
+    let (succeeded, text) = run(&[&dev[..], &load].concat());
+    assert!(!succeeded && text.contains("cannot save the loaded state"), "{text}");
+    fs::write(&dice, DICE.replace("set()", "'repaired'")).unwrap();
+    new.start(&[]);
+    assert!(new.client(&["query", "all"]).contains("repaired"));
+}
+
+#[test]
 fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     if !is_installed("python3") {
         return;
@@ -220,6 +243,7 @@ fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     shows(&format!("outrigger quarantine {poison}"));
     assert_eq!(ask(&new, 1, "POST /v1/submit", &[], "roll").status, 503);
     assert_eq!(get(&new, "/readyz").status, 503);
+    assert!(new.client(&["log", &poison]).contains("fail"));
     succeed(&["--data", &data, "quarantine", &poison]);
     assert_eq!(new.client(&["--timeout-ms", "60000", "query", "all"]), expected);
     assert!(index(&ask(&new, 1, "POST /v1/submit", &[], "roll")) > 1 << 50);

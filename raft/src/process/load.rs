@@ -304,26 +304,25 @@ mod tests {
     #[test]
     fn log_jumps_when_a_snapshot_has_all_old_entries() {
         let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-        let root = tempfile::tempdir().unwrap();
-        let (old, new) = (root.path().join("old"), root.path().join("new"));
-        write_node(&old, &disk, Some(5));
-        let config = config(&new);
-        let mut data_dir = DataDir::open(&new.join("raft")).unwrap();
-        load(&config, &old, NodeInfo::default(), &mut data_dir, &disk).unwrap();
-        let due = Jump { after: Index(8), origin: 7 };
-        assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), Some(due));
-        let options = StorageOptions::of(&config, &data_dir);
-        let store = options.open_snapshots(&disk).unwrap();
-        let meta = SnapshotMeta { last: id(8), ..store.newest().unwrap().meta };
-        let sessions = Sessions::after(Index(8)).session_table().encode();
-        store.take(&meta, options.cluster.unwrap(), &sessions).unwrap().finish().unwrap();
-        // The second time is a repetition after a crash.
-        for _ in 0..2 {
-            due.write(&data_dir, &*disk).unwrap();
+        // In the second case, a jump crashed after its snapshot, before it compacted the log.
+        for snapshot in [8, 1 << 50] {
+            let root = tempfile::tempdir().unwrap();
+            let (old, new) = (root.path().join("old"), root.path().join("new"));
+            write_node(&old, &disk, Some(5));
+            let config = config(&new);
+            let mut data_dir = DataDir::open(&new.join("raft")).unwrap();
+            load(&config, &old, NodeInfo::default(), &mut data_dir, &disk).unwrap();
+            let due = Jump { after: Index(8), origin: 7 };
+            assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), Some(due));
+            let options = StorageOptions::of(&config, &data_dir);
+            let store = options.open_snapshots(&disk).unwrap();
+            let meta = SnapshotMeta { last: id(snapshot), ..store.newest().unwrap().meta };
+            let sessions = Sessions::after(Index(snapshot)).session_table().encode();
+            store.take(&meta, options.cluster.unwrap(), &sessions).unwrap().finish().unwrap();
             assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), None);
             assert_eq!(Jump::read(&data_dir).unwrap(), None);
             let Stored { wal, store, .. } = Stored::open(&disk, &options).unwrap();
-            assert!(wal.first_index() > Index(1 << 50));
+            assert!(wal.last().index > Index(1 << 50));
             assert_eq!((store.all().len(), store.origin()), (1, Some(7)));
         }
     }

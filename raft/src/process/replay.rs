@@ -69,31 +69,49 @@ impl Replay {
     ) {
         tracing::info!(last = self.last.0, "{RESTORING}; clients and other nodes must wait");
         let (stage, filtered) = mpsc::channel(inbox.max_capacity());
-        tasks.spawn(keep_others_out(std::mem::replace(inbox, filtered), stage));
+        tasks.spawn(keep_others_out(std::mem::replace(inbox, filtered), stage, self.last));
         let (shown, filtered) = watch::channel(status.borrow().clone());
         let real = std::mem::replace(status, filtered);
-        tasks.spawn(show_as_restoring(real.clone(), shown, self.last));
-        tasks.spawn(self.stop_after_snapshot(real));
+        let (reason, reasons) =
+            watch::channel(format!("{RESTORING}, up to entry {}", self.last).into());
+        tasks.spawn(show_as_not_ready(real.clone(), shown, reasons));
+        tasks.spawn(self.stop_after_snapshot(real, reason));
     }
 
-    async fn stop_after_snapshot(self, mut status: watch::Receiver<CommitsStatus>) {
+    async fn stop_after_snapshot(
+        self,
+        mut status: watch::Receiver<CommitsStatus>,
+        reason: watch::Sender<Arc<str>>,
+    ) {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
         let is_applied = |now: &CommitsStatus| now.is_attached() && now.applied >= self.last;
         while status.wait_for(is_applied).await.is_ok() {
             let (request, taken) = oneshot::channel();
-            // The task that takes snapshots reports its failures.
             drop(self.snapshot_requests.send(request).await);
-            if matches!(taken.await, Ok(Ok(taken)) if taken.meta.last.index >= self.last) {
-                self.stop.send_replace(true);
-                return;
+            match taken.await {
+                Ok(Ok(taken)) if taken.meta.last.index >= self.last => {
+                    self.stop.send_replace(true);
+                    return;
+                }
+                Ok(Err(error)) => {
+                    let advice = "The load continues when a snapshot works";
+                    reason.send_replace(
+                        format!("cannot save the loaded state: {error}. {advice}").into(),
+                    );
+                }
+                Ok(Ok(_)) | Err(_) => {}
             }
             sleep(backoff.next()).await;
         }
     }
 }
 
-/// Nobody may see or use the indexes between the old log and the jump.
-async fn keep_others_out(mut all: mpsc::Receiver<EntriesEvent>, stage: mpsc::Sender<EntriesEvent>) {
+/// No command may get an index between the old log and the jump.
+async fn keep_others_out(
+    mut all: mpsc::Receiver<EntriesEvent>,
+    stage: mpsc::Sender<EntriesEvent>,
+    last: Index,
+) {
     while let Some(event) = all.recv().await {
         #[allow(clippy::wildcard_enum_match_arm, reason = "the node needs all other events")]
         match event {
@@ -104,23 +122,28 @@ async fn keep_others_out(mut all: mpsc::Receiver<EntriesEvent>, stage: mpsc::Sen
                 let reason = format!("this node is {RESTORING}");
                 drop(reply.send(Err(QueryError::Unavailable { reason }.into())));
             }
-            EntriesEvent::ReadLog { .. } | EntriesEvent::GossipMembers(_) => {}
+            EntriesEvent::ReadLog { from, .. } if from > last => {}
+            EntriesEvent::GossipMembers(_) => {}
             event => drop(stage.send(event).await),
         }
     }
 }
 
 /// The node is not ready, although its state machine is attached.
-async fn show_as_restoring(
+async fn show_as_not_ready(
     mut real: watch::Receiver<CommitsStatus>,
     shown: watch::Sender<CommitsStatus>,
-    last: Index,
+    mut reason: watch::Receiver<Arc<str>>,
 ) {
-    let text: Arc<str> = format!("{RESTORING}, up to entry {last}").into();
-    while real.changed().await.is_ok() {
+    loop {
+        tokio::select! {
+            Ok(()) = real.changed() => {}
+            Ok(()) = reason.changed() => {}
+            else => return,
+        }
         let mut status = real.borrow_and_update().clone();
         if status.is_attached() {
-            status.machine = Arc::clone(&text);
+            status.machine = Arc::clone(&reason.borrow());
         }
         shown.send_replace(status);
     }

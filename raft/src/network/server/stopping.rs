@@ -11,7 +11,14 @@ use tarpc::ServerError;
 use tarpc::context::Context;
 use tarpc::server::Serve;
 
-use super::ClientServer;
+use super::{ClientServer, Shared};
+
+impl Shared {
+    /// The first stage closes [`Shared::committed`] when the process starts to stop.
+    fn is_stopping(&self) -> bool {
+        self.committed.has_changed().is_err()
+    }
+}
 
 /// Serves a client. When the node stops, it finishes the commands and reads in progress, and
 /// refuses new ones.
@@ -23,8 +30,9 @@ impl Serve for UntilStopping {
     type Resp = Response;
 
     async fn serve(self, context: Context, request: Request) -> Result<Response, ServerError> {
-        let is_stopping = self.0.shared.committed.has_changed().is_err();
-        if is_stopping && let Some(refusal) = self.refusal(&request) {
+        if self.0.shared.is_stopping()
+            && let Some(refusal) = self.refusal(&request)
+        {
             return Ok(refusal);
         }
         self.0.serve().serve(context, request).await

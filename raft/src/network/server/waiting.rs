@@ -4,8 +4,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use protocol::client::{self, CommittedEntry, EntryKind, WatchError, WatchResponse};
-use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout_at};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{timeout, timeout_at};
 
 use super::client_service::ClientServer;
 use crate::consensus::{Entry, Index, LogId, Payload};
@@ -20,13 +20,13 @@ impl ClientServer {
     ///
     /// Only the read itself needs the leader. So a change of the leader does not end the wait.
     ///
-    /// Does not wait for an index beyond the cluster's log: the client would miss all changes
+    /// Does not wait for an index beyond this node's log: the client would miss all changes
     /// before it.
     pub(super) async fn wait_for_change(&self, due: Instant, index: u64) {
         let time = due.saturating_duration_since(Instant::now());
         let reserved = (time / 4).min(self.shared.election_timeout);
         let until = Instant::now() + time.saturating_sub(reserved);
-        if self.end_of_log_before(until, index).await.is_some() {
+        if self.stays_before(until, index).await {
             return;
         }
         let mut committed = self.shared.committed.clone();
@@ -38,19 +38,23 @@ impl ClientServer {
     /// Returns the last index of the leader's log, if it is lower than `seen`. The client then has
     /// this index from another cluster. `None` also if the leader does not answer until `due`.
     pub(crate) async fn end_of_log_before(&self, due: Instant, seen: u64) -> Option<u64> {
-        let mut committed = self.shared.committed.clone();
-        let ask_leader = async {
-            // In this time, a follower usually catches up, and a replaced leader steps down.
-            let half = due.saturating_duration_since(Instant::now()) / 2;
-            sleep(half.min(self.shared.election_timeout)).await;
-            // Boxed, so that this rare case does not make every read larger.
-            timeout_at(due.into(), Box::pin(self.last_index_of_leader(due))).await.ok()?
-        };
-        tokio::select! {
-            biased;
-            _ = committed.wait_for(|committed| committed.0 >= seen) => None,
-            last = ask_leader => last.filter(|last| *last < seen),
+        // Otherwise all watchers of a slow follower would connect to the leader at the same time.
+        static ONE_AT_A_TIME: Semaphore = Semaphore::const_new(1);
+        if !self.stays_before(due, seen).await {
+            return None;
         }
+        let _turn = timeout_at(due.into(), ONE_AT_A_TIME.acquire()).await.ok()?;
+        let last = timeout_at(due.into(), self.last_index_of_leader(due)).await.ok()?;
+        last.filter(|last| *last < seen)
+    }
+
+    /// Whether the log of this node still ends before `seen` after an election timeout. In this
+    /// time, a follower usually catches up, and a replaced leader steps down.
+    async fn stays_before(&self, due: Instant, seen: u64) -> bool {
+        let mut committed = self.shared.committed.clone();
+        let half = due.saturating_duration_since(Instant::now()) / 2;
+        let reached = committed.wait_for(|committed| committed.0 >= seen);
+        timeout(half.min(self.shared.election_timeout), reached).await.is_err()
     }
 
     async fn last_index_of_leader(&self, due: Instant) -> Option<u64> {

@@ -123,7 +123,7 @@ async fn write_that_crosses_the_shutdown_is_answered() {
         stream.write_all(request).await.unwrap();
     }
     for stream in &mut streams {
-        let answer = String::from_utf8(read_all(stream).await).unwrap();
+        let answer = String::from_utf8_lossy(&read_all(stream).await).into_owned();
         assert!(
             answer.contains("HTTP/1.1 200") && answer.contains("connection: close"),
             "{answer}"
