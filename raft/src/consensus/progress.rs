@@ -21,7 +21,7 @@ pub(super) enum Mode {
         /// Appends in flight.
         window: Window,
     },
-    /// The peer needs compacted entries. The leader has offered a snapshot.
+    /// The peer needs compacted entries, or has none. The leader has offered a snapshot.
     Snapshot {
         /// Last entry of the snapshot.
         last: Index,
@@ -176,7 +176,7 @@ impl Progress {
         match &mut self.mode {
             Mode::Replicate { window } => window.release(self.match_index),
             Mode::Probe { .. } => self.replicate(),
-            Mode::Snapshot { .. } if self.match_index >= log.base().index => {
+            Mode::Snapshot { .. } if self.match_index >= log.base().index.max(Index(1)) => {
                 self.resuming = Some(Resuming { to: last, stuck_ticks: 0 });
                 self.replicate();
             }

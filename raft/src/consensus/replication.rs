@@ -124,7 +124,7 @@ impl Replica<Leader> {
         // The transfer is over, but the peer still lacks entries before our log: the transfer
         // failed, or the installed snapshot is too old.
         if progress.is_sent_snapshot() {
-            progress.probe(self.common.log.base().index);
+            progress.probe(last_withheld(&self.common));
         }
         if advanced { self.advance_commit() } else { self.into() }
     }
@@ -135,7 +135,7 @@ impl Replica<Leader> {
         if let Some(progress) = self.role.progress.get_mut(&peer)
             && !progress.is_sent_snapshot()
         {
-            progress.probe(self.common.log.base().index);
+            progress.probe(last_withheld(&self.common));
         }
         self.into()
     }
@@ -145,7 +145,7 @@ impl Replica<Leader> {
         if let Some(progress) = self.role.progress.get_mut(&peer)
             && progress.is_sent_snapshot()
         {
-            progress.probe(self.common.log.base().index);
+            progress.probe(last_withheld(&self.common));
         }
         self.into()
     }
@@ -208,10 +208,16 @@ fn replicate_to(
     }
 }
 
-/// Whether to offer a snapshot: the next entry for the peer is compacted, and no snapshot is being
+/// Returns the last entry that peers get only as part of a snapshot. With a snapshot, that includes
+/// entry 1, even if the log has it. So a new node does not run old commands with newer code.
+fn last_withheld(common: &Common) -> Index {
+    common.log.base().index.max(Index(common.snapshot.is_some().into()))
+}
+
+/// Whether to offer a snapshot: the next entry for the peer is withheld, and no snapshot is being
 /// sent.
 fn needs_snapshot(common: &Common, progress: &Progress) -> bool {
-    !progress.is_sent_snapshot() && progress.next_index <= common.log.base().index
+    !progress.is_sent_snapshot() && progress.next_index <= last_withheld(common)
 }
 
 fn offer_snapshot(common: &mut Common, peer: NodeId, progress: &mut Progress) {
@@ -269,9 +275,10 @@ fn send_entries(
     send_append(common, peer, prev, entries, read_seq);
 }
 
-/// Sends an append after `prev`. If `prev` is compacted, sends it after the base: the response
+/// Sends an append after `prev`. If `prev` is withheld, sends it further on: the response
 /// still shows that the peer is alive, and whether it still needs a snapshot.
 fn send_append(common: &mut Common, peer: NodeId, prev: Index, entries: Vec<Entry>, read_seq: u64) {
+    let prev = if entries.is_empty() { prev.max(last_withheld(common)) } else { prev };
     let prev = common.log.id_at(prev).unwrap_or_else(|| common.log.base());
     let (commit_index, serves) = (common.commit_index(), common.serves());
     let request = AppendRequest { prev, entries, commit_index, read_seq, serves };
