@@ -24,6 +24,8 @@ use crate::supervisor::Program;
 /// Longest time to wait for a node whose state machine does not catch up.
 const STALL_LIMIT: Duration = Duration::from_mins(2);
 const INTERVAL: Duration = Duration::from_millis(50);
+const WITHOUT_SNAPSHOT: &str =
+    "If the new program gives old commands the same results, use `upgrade --no-snapshot`.";
 
 /// Arguments of `outrigger save`.
 #[derive(Args, Debug)]
@@ -198,23 +200,33 @@ async fn save_state(
     is_broken: bool,
 ) -> Result<(), CommandError> {
     let name = &node.name;
-    if is_broken {
-        print(&format!(
-            "{name} does not work, so its state cannot be saved. It may run the commands since its \
-             last snapshot again.\n"
-        ));
+    let own = client_of(cluster, node).status().await.ok();
+    let leader = match own {
+        Some(_) => None,
+        None => Client::new(cluster.client_options()).leader().await.map(|(_, status)| status),
+    };
+    // The key-value store continues from its own files.
+    if own.iter().chain(&leader).any(|status| status.machine_type == KV_TYPE) {
         return Ok(());
     }
-    // The key-value store continues from its own files.
-    if client_of(cluster, node).status().await.is_ok_and(|status| status.machine_type == KV_TYPE) {
+    if own.is_none() && (leader.is_some() || !node.program.is_empty()) {
+        return Err(CommandError::Failed(format!(
+            "{name} does not run, so its state cannot be saved. Start it with the old program \
+             first.\n{WITHOUT_SNAPSHOT}"
+        )));
+    }
+    if is_broken {
+        print(&format!(
+            "{name} does not work, so its state cannot be saved. It runs the commands since its last \
+             snapshot again. If they get other results, the nodes will differ.\n"
+        ));
         return Ok(());
     }
     print(&format!("{name} is saving its state…\n"));
     let saved = take_snapshot(cluster, node, commit_index(cluster).await?).await;
     let saved = saved.map_err(|reason| {
         CommandError::Failed(format!(
-            "{name} was not restarted, because it cannot save its state: {reason}\nIf the new program \
-             gives old commands the same results, use `upgrade --no-snapshot`."
+            "{name} was not restarted, because it cannot save its state: {reason}\n{WITHOUT_SNAPSHOT}"
         ))
     })?;
     if commit_index(cluster).await.is_ok_and(|committed| committed > saved) {

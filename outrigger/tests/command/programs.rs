@@ -37,8 +37,15 @@ fn upgrade_does_not_apply_a_new_rule_to_old_commands() {
     edit(&cluster, "seats=2");
     cluster.control(&["upgrade"]);
     assert_eq!(cluster.client(&["submit", "sell"]), "5\n", "the new rule sells no more");
-    cluster.control(&["kill", "leader"]);
-    assert_eq!(sold(&cluster), 5);
+    // The new nodes have never run the old program.
+    cluster.start(&["--nodes", "5"]);
+    for node in ["node1", "node2", "node3", "node4", "node5"] {
+        wait_until("the node leads", || run(&["--data", &cluster.data(), "transfer", node]).0);
+        assert_eq!(sold(&cluster), 5, "{node}");
+    }
+    cluster.control(&["stop", "1"]);
+    let (succeeded, text) = run(&["upgrade", "--data", &cluster.data()]);
+    assert!(!succeeded && text.contains("node1 does not run"), "{text}");
 }
 
 #[test]
@@ -80,12 +87,15 @@ fn upgrade_restarts_nothing_if_the_state_cannot_be_saved() {
 }
 
 #[test]
-fn failed_snapshot_is_repeated_until_it_succeeds() {
-    let cluster = cluster_that_sold(1, "1", r#"file=$1; can_save() { [ ! -s "$file" ]; }"#);
-    let (succeeded, text) = run(&["--data", &cluster.data(), "snapshot"]);
-    assert!(!succeeded && text.contains("out of paper"), "{text}");
+fn failed_snapshot_is_shown_and_repeated_until_it_succeeds() {
+    let settings = r#"file=$1; can_save() { [ ! -s "$file" ]; }; before_command() { sleep 0.5; }"#;
+    let cluster = cluster_that_sold(10, "1", settings);
+    let warning = "the last snapshot failed: the program reported an error: out of paper";
+    let is_shown = || run(&["--data", &cluster.data(), "status"]).1.contains(warning);
+    wait_until("status shows the failure", is_shown);
     edit(&cluster, "");
     wait_until("a snapshot is taken", || log_of(&cluster, "raft").contains("took a snapshot"));
+    wait_until("the warning is gone", || !is_shown());
 }
 
 #[test]
@@ -93,7 +103,7 @@ fn dev_waits_for_a_slow_program_and_shows_how_far_it_is() {
     let cluster = cluster_that_sold(40, "1", "");
     cluster.control(&["stop"]);
     edit(&cluster, "before_command() { sleep 0.25; }");
-    let text = cluster.start(&["--wait-s=8", "--state-machine-flags=--answer-timeout-ms=4000"]);
+    let text = cluster.start(&["--wait-s=9", "--state-machine-flags=--answer-timeout-ms=4000"]);
     assert!(text.contains("node1 is catching up: entry "), "{text}");
     assert_eq!(sold(&cluster), 40);
     let log = log_of(&cluster, "state-machine");
@@ -107,7 +117,7 @@ fn dev_reports_a_restore_that_hangs() {
     succeed(&["--data", &cluster.data(), "snapshot"]);
     cluster.control(&["stop"]);
     edit(&cluster, "before_restore() { cat >/dev/null; }");
-    let (data, flags) = (cluster.data(), "--state-machine-flags=--answer-timeout-ms=300");
-    let (succeeded, text) = run(&["dev", "--detach", "--data", &data, "--wait-s=5", flags]);
+    let (data, flags) = (cluster.data(), "--state-machine-flags=--answer-timeout-ms=1000");
+    let (succeeded, text) = run(&["dev", "--detach", "--data", &data, "--wait-s=10", flags]);
     assert!(!succeeded && text.contains("no answer to restore"), "{text}");
 }

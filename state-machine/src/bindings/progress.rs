@@ -7,17 +7,21 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use protocol::wire::MAX_DEADLINE;
+
 /// Less than this is no progress: idle runtimes read and write a little, too.
 const STEP_BYTES: u64 = 64 << 10;
 /// How often the processes are measured within the time limit.
 const LOOKS: u32 = 10;
 
-/// A deadline that moves while a program makes progress.
+/// A deadline that moves while a program makes progress. It does so only for [`MAX_DEADLINE`],
+/// because an endless loop can write, too.
 #[derive(Debug)]
 pub(super) struct Deadline {
     limit: Duration,
     /// Process group of the program. `None`: progress is not measured.
     group: Option<u32>,
+    measured_until: Instant,
     moved: Instant,
     looked: Instant,
     /// Result of [`work_bytes`] at the last progress.
@@ -27,7 +31,14 @@ pub(super) struct Deadline {
 impl Deadline {
     pub(super) fn new(limit: Duration, group: Option<u32>) -> Self {
         let now = Instant::now();
-        Self { limit, group, moved: now, looked: now, work_bytes: None }
+        Self {
+            limit,
+            group,
+            measured_until: now + MAX_DEADLINE,
+            moved: now,
+            looked: now,
+            work_bytes: None,
+        }
     }
 
     pub(super) fn limit(&self) -> Duration {
@@ -42,6 +53,7 @@ impl Deadline {
     /// Returns the time that is left. Call it regularly: it measures the progress.
     pub(super) fn left(&mut self) -> Duration {
         if let Some(group) = self.group
+            && self.looked < self.measured_until
             && self.looked.elapsed() >= self.limit / LOOKS
         {
             self.looked = Instant::now();

@@ -10,7 +10,7 @@ use protocol::wire::MAX_DEADLINE;
 const SNAPSHOT_AFTER: Duration = Duration::from_secs(5);
 /// The commands must also have taken this many times as long as the last snapshot. Otherwise a
 /// program with a large state would do little else than save it.
-const COMMANDS_PER_SNAPSHOT_TIME: u32 = 4;
+const COMMANDS_PER_SNAPSHOT_TIME: u32 = 20;
 /// `snapshot` and `restore` may be without progress for this many times the limit of an answer.
 const STATE_FACTOR: u32 = 12;
 /// A batch gets the limit of an answer once more for this number of further commands.
@@ -125,7 +125,7 @@ mod tests {
     fn slow_snapshots_are_taken_less_often() {
         let timing = Timing::new(SECOND);
         timing.snapshot_ended(30 * SECOND);
-        timing.applied(119 * SECOND);
+        timing.applied(599 * SECOND);
         assert!(!timing.is_snapshot_due());
         timing.applied(SECOND);
         assert!(timing.is_snapshot_due());

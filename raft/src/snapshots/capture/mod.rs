@@ -93,6 +93,8 @@ impl Snapshotter {
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
         let mut not_before = Instant::now();
+        // A snapshot was due, and failed. The state machine may not ask for it again.
+        let mut is_owed = false;
         let mut requests = Vec::new();
         loop {
             tokio::select! {
@@ -104,13 +106,16 @@ impl Snapshotter {
                 }
             }
             requests.retain(|request: &SnapshotRequest| !request.is_closed());
-            let wanted = !requests.is_empty() || (Instant::now() >= not_before && self.is_due());
+            let wanted =
+                !requests.is_empty() || (Instant::now() >= not_before && self.is_due(is_owed));
             if !wanted || !self.ask_for_turn(TurnRequest::Wanted).await {
                 continue;
             }
+            let was_due = is_owed || self.is_due(false);
             let begun = Instant::now();
             let taken = self.take_in_turn().await;
             self.ask_for_turn(TurnRequest::Over).await;
+            is_owed = was_due && taken.is_err();
             match &taken {
                 Ok(_) => {
                     backoff.reset();
@@ -118,9 +123,10 @@ impl Snapshotter {
                 }
                 Err(error) => {
                     self.metrics.snapshots_failed.inc();
-                    tracing::warn!(%error, "snapshot failed; retrying");
+                    tracing::warn!(%error, will_retry = is_owed, "snapshot failed");
                     // The attempt may have held up the commands. They get most of the time.
-                    not_before = Instant::now() + backoff.next().max(4 * begun.elapsed());
+                    not_before =
+                        Instant::now() + backoff.next().max(4 * begun.elapsed().min(LONGEST_TURN));
                 }
             }
             let answer = taken.map_err(|error| error.to_string());
@@ -129,20 +135,19 @@ impl Snapshotter {
         }
     }
 
-    fn is_due(&self) -> bool {
+    fn is_due(&self, is_owed: bool) -> bool {
         let newest = self.store.newest();
         let status = self.status.borrow();
         let taken = newest.as_ref().map_or(0, |snapshot| snapshot.meta.last.index.0);
-        if self.metrics.snapshot_failure.borrow().is_some() {
-            return status.is_attached();
-        }
         if !status.is_attached() || status.applied.0 <= taken {
             return false;
         }
         let leads = *self.leader.borrow() == Some(self.node.id);
         let bytes = newest.map_or(0, |snapshot| snapshot.bytes);
         let grown = self.metrics.log_grown_bytes.load(Ordering::Relaxed);
-        self.known_machine.borrow().wants_snapshot || self.schedule.is_due(grown, bytes, leads)
+        is_owed
+            || self.known_machine.borrow().wants_snapshot
+            || self.schedule.is_due(grown, bytes, leads)
     }
 
     /// Takes a snapshot and renews the turn meanwhile. Continues after a lost turn: two snapshots
