@@ -130,7 +130,8 @@ pub trait Machine: Send + 'static {
     fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure>;
 
     /// Replaces the present state by the restored one, atomically and durably. `applied` is the log
-    /// id of the last entry in the restored state.
+    /// id of the last entry in the restored state. Use it, not a position inside the snapshot: after
+    /// `--load`, it is higher.
     ///
     /// # Errors
     /// [`RestoreFailure`]. The present state does not change, unless the state machine is broken.

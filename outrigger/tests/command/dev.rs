@@ -42,12 +42,13 @@ fn commands_work_after_directories_are_deleted() {
     let cluster = Cluster::new();
     cluster.start(&[]);
     cluster.client(&["put", "color", "blue"]);
-    fs::remove_dir_all(cluster.data()).unwrap();
-    assert_eq!(cluster.pids().len(), 10);
+    // The nodes can create files meanwhile.
+    wait_until("the data is deleted", || fs::remove_dir_all(cluster.data()).is_ok());
+    wait_until("each raft has noticed it, and ended", || cluster.pids().len() == 7);
     cluster.control(&["kill", "1"]);
     cluster.control(&["start", "1"]);
     let pids = cluster.pids();
-    assert_eq!(pids.len(), 10);
+    assert_eq!(pids.len(), 8);
     cluster.control(&["stop"]);
     assert!(!pids.into_iter().any(is_alive));
 }

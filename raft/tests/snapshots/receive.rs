@@ -239,7 +239,7 @@ fn foreign_or_newer_snapshot_is_refused() {
     let (_, offered, _, file) = disk_with(&small(1));
     let (mut foreign, mut future) = (file.clone(), file);
     foreign[37] ^= 1;
-    future[17] = 2;
+    future[17] = 3;
     let disk = SimulatedDisk::new();
     let store = open(&disk);
     reseal(&mut foreign, 0);
@@ -251,7 +251,7 @@ fn foreign_or_newer_snapshot_is_refused() {
     );
     nothing_is_left(&disk.copy(), &open(&disk.copy()));
     let outcome = send(&store, &offered, &future, 1000);
-    assert!(matches!(outcome, Err(SnapshotError::UnknownVersion { found: 2, .. })), "{outcome:?}");
+    assert!(matches!(outcome, Err(SnapshotError::UnknownVersion { found: 3, .. })), "{outcome:?}");
     nothing_is_left(&disk, &store);
 }
 

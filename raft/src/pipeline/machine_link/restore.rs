@@ -75,7 +75,10 @@ pub(super) async fn restore(
     let info = transfer.finish().await?;
     let applied = LogId::new(Term(info.applied_term), Index(info.applied_index));
     if applied != last {
-        let reason = format!("restored the state machine up to {last}, but it reports {applied}");
+        let reason = format!(
+            "restored the state machine up to {last}, but it reports {applied}. It must take its \
+             position from `applied` of the restore, not from the snapshot"
+        );
         return Err(Down::Refused(reason));
     }
     tracing::info!(snapshot = %last, bytes = transfer.offset, "state machine restored");
