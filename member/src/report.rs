@@ -48,7 +48,7 @@ impl Reporter {
             }
             Event::IdConflict { address } => {
                 if let Some(skipped) = self.quiet.may_warn(now_ms, Source::OwnId) {
-                    error!(%address, skipped, "another process uses this member id. If this repeats, a data directory was copied: delete member/identity in the copy");
+                    error!(%address, skipped, "another process uses this member id. If this repeats, a data directory was copied; raft refuses the copy");
                 }
             }
             Event::Dropped { from, reason } => {

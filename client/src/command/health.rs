@@ -7,7 +7,7 @@ use futures_util::stream::FuturesUnordered;
 use protocol::client::health::{self as contract, Health};
 use tokio::time::timeout;
 
-use crate::{Client, Endpoint, NodeStatus, Options};
+use crate::{Client, Endpoint, Error, NodeStatus, Options};
 
 /// Time limit. Must be shorter than the timeout of the container health check (3 s). Otherwise the
 /// reason is not printed.
@@ -33,7 +33,14 @@ pub(crate) async fn probe(
     is_local: bool,
 ) -> Result<(), String> {
     let began = Instant::now();
-    let status = client.status().await.map_err(|error| error.to_string())?;
+    let status = client.status().await.map_err(|error| {
+        // The advice of this error is for a whole cluster.
+        if let Error::NoLeader { tried, .. } = &error {
+            format!("the node does not answer ({tried})")
+        } else {
+            error.to_string()
+        }
+    })?;
     failed_process(&status).map_or(Ok(()), Err)?;
     if is_local {
         return Ok(());

@@ -55,7 +55,10 @@ pub(super) fn load(
         return Err(RunError::StartedWithoutLoad { directory: data_dir.path().to_owned() });
     }
     if identity.boot > 0 {
-        tracing::info!(source = %source.display(), "not loaded: this node has data already");
+        tracing::warn!(
+            source = %source.display(),
+            "not loaded: this node has data already. Remove --load, or use an empty directory"
+        );
         return Ok(());
     }
     // Open the source before writing, so that a wrong source changes nothing.

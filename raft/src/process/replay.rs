@@ -94,7 +94,8 @@ impl Replay {
                     return;
                 }
                 Ok(Err(error)) => {
-                    let advice = "The load continues when a snapshot works";
+                    let advice = "The load continues when a snapshot works. If you fix the program, \
+                                  restart the node";
                     reason.send_replace(
                         format!("cannot save the loaded state: {error}. {advice}").into(),
                     );

@@ -174,7 +174,8 @@ fn way_out(status: &Status, majority: &Majority) -> String {
     let waits = if others.is_empty() { "a leader".to_owned() } else { others.join(", ") };
     format!(
         "It starts over as a new node when the cluster has a majority without it; waiting for \
-         {waits}. If a majority is lost for good, see --load"
+         {waits}. If most voters are refused or lost, waiting does not help: begin a new cluster \
+         with --load and the directory of a node that is not refused"
     )
 }
 
