@@ -89,6 +89,21 @@ fn clones_become_new_nodes_and_the_original_stays() {
     assert_eq!(nodes.status('c')["id"], id);
 }
 
+/// The first machine serves as the image for the others.
+#[test]
+fn clones_of_the_only_node_join_it() {
+    let mut nodes = Nodes::one();
+    let id = nodes.status('a')["id"].clone();
+    "bc".chars().for_each(|clone| nodes.copy('a', clone));
+    for clone in ['b', 'c'] {
+        nodes.join(clone);
+        until_new_node(&nodes, clone, &id);
+        assert!(nodes.log(clone).contains("already running from another copy"));
+    }
+    nodes.until_voters('a', 3);
+    assert_eq!(nodes.status('a')["id"], id);
+}
+
 #[test]
 fn power_cuts_refuse_no_node() {
     let nodes = Nodes::three();

@@ -1,5 +1,6 @@
 //! Notices that this node is told to join one cluster, but has the data of another. That happens
-//! after one start without `--join`: the node has then created a cluster of its own.
+//! after one start without `--join`: the node has then created a cluster of its own. A clone of
+//! the only node of a cluster is found by the same question, because it has no peer to greet.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use protocol::client;
 use protocol::token::Token;
-use protocol::wire::{ConnectError, Credentials, HelloError};
+use protocol::wire::{ConnectError, Credentials, Hello, HelloError};
 use tokio::time::timeout;
 
 use super::node::Node;
@@ -73,6 +74,16 @@ pub(crate) async fn check(
     }
 }
 
+/// Whether a node that the settings name has the id of this one. Call it before this node serves
+/// its port, so that it cannot answer itself.
+pub(crate) async fn finds_twin(config: &Config, node: &Node) -> bool {
+    let credentials = &node.credentials();
+    let in_token = config.join_token.iter().flat_map(Token::addresses);
+    let others = in_token.chain(&config.same_cluster_as).filter(|at| **at != node.raft_address);
+    let hellos = join_all(others.map(|address| hello_at(address, Some(credentials)))).await;
+    hellos.into_iter().flatten().any(|theirs| theirs.node == node.id.0)
+}
+
 fn only_others(found: &[(&str, u128)], ours: u128) -> bool {
     !found.is_empty() && found.iter().all(|(_, cluster)| *cluster != ours)
 }
@@ -82,16 +93,21 @@ async fn clusters_at<'a>(addresses: &'a [String], token: Option<&Token>) -> Vec<
     let credentials = token.map(Credentials::from_token);
     let credentials = credentials.as_ref();
     let asking = addresses.iter().map(|address| async move {
-        let endpoint = address.parse().ok()?;
-        let connecting = client::connect(&endpoint, credentials, 0, ANSWER_TIMEOUT);
-        let theirs = match timeout(ANSWER_TIMEOUT, connecting).await.ok()? {
-            Ok(connection) => connection.theirs,
-            Err(ConnectError::Hello {
-                source: HelloError::RefusedByPeer { theirs, .. }, ..
-            }) if credentials.is_none() => theirs,
-            Err(_) => return None,
-        };
+        let theirs = hello_at(address, credentials).await?;
         (theirs.cluster != 0).then_some((address.as_str(), theirs.cluster))
     });
     join_all(asking).await.into_iter().flatten().collect()
+}
+
+/// Returns the hello of a node. With credentials: only if the node accepts them.
+async fn hello_at(address: &str, credentials: Option<&Credentials>) -> Option<Hello> {
+    let endpoint = address.parse().ok()?;
+    let connecting = client::connect(&endpoint, credentials, 0, ANSWER_TIMEOUT);
+    match timeout(ANSWER_TIMEOUT, connecting).await.ok()? {
+        Ok(connection) => Some(connection.theirs),
+        Err(ConnectError::Hello { source: HelloError::RefusedByPeer { theirs, .. }, .. }) => {
+            credentials.is_none().then_some(theirs)
+        }
+        Err(_) => None,
+    }
 }

@@ -25,7 +25,7 @@ use crate::membership::identity::DataDir;
 use crate::membership::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
 use crate::membership::node::Node;
 use crate::membership::peer_search::{Introductions, PeerSearch};
-use crate::membership::starts::{self, Remembered, Starts};
+use crate::membership::starts::{self, Proof, Remembered, Starts};
 use crate::membership::{other_cluster, start_over};
 use crate::network::connection_limits::ConnectionLimits;
 use crate::network::http;
@@ -123,7 +123,12 @@ impl Opened {
             snapshot = restored.snapshot.as_ref().map_or(0, |meta| meta.last.index.0),
             term = restored.hard_state.term.0, fsync = config.fsync, "starting"
         );
-        other_cluster::check(&config, &node, is_alone(node.id, &restored)).await?;
+        let is_alone = is_alone(node.id, &restored);
+        other_cluster::check(&config, &node, is_alone).await?;
+        if is_alone && other_cluster::finds_twin(&config, &node).await {
+            start_over::mark(&node)?;
+            return Err(RunError::Refused(Proof::RunsTwice));
+        }
         Ok(Self {
             config,
             node,
