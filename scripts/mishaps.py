@@ -14,6 +14,7 @@ import itertools
 import json
 import os
 import random
+import select
 import shutil
 import signal
 import subprocess
@@ -141,7 +142,7 @@ class Cluster:
         connection, keys = node.connect(), (f"{client}-{n}" for n in itertools.count())
         while not self.ended.wait(0.01):
             key, timeout_ms = next(keys), int(WRITE_TIMEOUT_S * 1000)
-            if request(connection, f"/v1/kv/{key}?timeout_ms={timeout_ms}", 100) is not None:
+            if request(connection, f"/v1/kv/{key}?timeout_ms={timeout_ms}", 10) is not None:
                 node.written_at.append(time.monotonic())
                 self.acknowledged.append(key)
 
@@ -156,7 +157,8 @@ class Cluster:
             well: dict[str, object] = {"failure": None, "working_voters": 5, "missing_voters": []}
             is_well = well.items() <= status.get("health", {}).items()
             is_near = is_well and status["commit_index"] - status["applied_index"] < 1000
-            return is_near and status["id"] in status["voters"]
+            runs = is_near and status["state_machine"] == "attached"
+            return runs and status["member"] == "connected" and status["id"] in status["voters"]
 
         until("five voters work", lambda: all(map(is_whole, self.nodes)))
 
@@ -247,12 +249,17 @@ class Cluster:
         files = [file for node in self.nodes for file in node.data.glob("run/*.pid")]
         pids = [node.process.pid for node in self.nodes if node.process]
         pids += [int(file.read_text()) for file in files]
-        for number, pid in itertools.product([signal.SIGSTOP, signal.SIGKILL], pids):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, number)
+        handles = [os.pidfd_open(pid) for pid in pids]
+        for handle in handles:
+            signal.pidfd_send_signal(handle, signal.SIGSTOP)
+        # The supervisors last: their end would ask the other processes to stop in order.
+        for handle in reversed(handles):
+            signal.pidfd_send_signal(handle, signal.SIGKILL)
+            # A killed process keeps its ports until its last thread has ended.
+            select.select([handle], [], [], PATIENCE_S)
+            os.close(handle)
         for node in self.nodes:
             node.stop()
-        until("all have ended", lambda: not any(Path(f"/proc/{p}/exe").exists() for p in pids))
         for node in random.sample(self.nodes, len(self.nodes)):
             node.start(*self.join)
         self.heal()
