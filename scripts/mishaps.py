@@ -246,9 +246,10 @@ class Cluster:
 
     def power_cut(self, _: Node) -> None:
         ids = [node.status()["id"] for node in self.nodes]
-        files = [file for node in self.nodes for file in node.data.glob("run/*.pid")]
         pids = [node.process.pid for node in self.nodes if node.process]
-        pids += [int(file.read_text()) for file in files]
+        # Not the pid files: they are empty if a process has started on a full disk.
+        rows = [row.split() for node in self.nodes for row in node.command("ps").splitlines()]
+        pids += [int(row[2]) for row in rows if row[3:4] in (["running"], ["starting"])]
         handles = [os.pidfd_open(pid) for pid in pids]
         for handle in handles:
             signal.pidfd_send_signal(handle, signal.SIGSTOP)
