@@ -227,7 +227,8 @@ class Cluster:
 
     def full_disk(self, node: Node) -> None:
         """First on one node, then on a majority."""
-        full = [node, *random.sample([other for other in self.nodes if other is not node], 2)]
+        spared, *others = random.sample([other for other in self.nodes if other is not node], 3)
+        full = [node, *others]
 
         def fill(nodes: list[Node]) -> bool:
             for each in nodes:
@@ -235,7 +236,7 @@ class Cluster:
                     while True:
                         filler.write(bytes(1 << 20))
             # Large writes use up the space that the log has reserved.
-            with contextlib.closing(nodes[-1].connect()) as connection:
+            with contextlib.closing(spared.connect()) as connection:
                 request(connection, "/v1/kv/ballast?timeout_ms=1000", 200_000)
             return all(time.monotonic() - each.written_at[-1] > 2 * GREEN_LIMIT_S for each in nodes)
 
