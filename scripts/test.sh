@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests a change. Ends at the first stage that fails.
 #
-#   test.sh          format, lints, tests, smoke run, examples: 15 minutes on 2 cores, with a full build
+#   test.sh          format, lints, tests, smoke run, examples: 20 minutes on 2 cores, with a full build
 #   test.sh --all    everything, as CI runs it: up to 60 minutes
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
