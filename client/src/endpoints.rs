@@ -1,9 +1,9 @@
 //! Finds the endpoints of the cluster: from arguments, the environment, a file, or the default.
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use protocol::text_file;
 use protocol::wire::{Endpoint, EndpointError};
 
 use crate::options::DEFAULT_ENDPOINT;
@@ -83,24 +83,14 @@ impl Sources {
 
 fn read(path: &Path) -> Result<Vec<Endpoint>, EndpointsError> {
     let unreadable = |source| EndpointsError::Unreadable { path: path.to_owned(), source };
-    let bytes = fs::metadata(path).map_err(unreadable)?.len();
-    if bytes > MAX_FILE_BYTES {
-        let long = format!("it has {bytes} bytes, the limit is {MAX_FILE_BYTES}");
-        return Err(unreadable(io::Error::other(long)));
-    }
-    let text = fs::read_to_string(path).map_err(unreadable)?;
+    let text = text_file::read(path, MAX_FILE_BYTES).map_err(unreadable)?;
     parse(&text, &path.display().to_string())
 }
 
 /// Reads endpoints that are separated by commas or line ends; `#` begins a comment.
 fn parse(text: &str, place: &str) -> Result<Vec<Endpoint>, EndpointsError> {
-    let endpoints = text
-        .lines()
-        .enumerate()
-        .flat_map(|(at, line)| {
-            let content = line.split('#').next().unwrap_or_default();
-            content.split(',').map(move |word| (at + 1, word.trim()))
-        })
+    let endpoints = text_file::lines(text)
+        .flat_map(|(line, content)| content.split(',').map(move |word| (line, word.trim())))
         .filter(|(_, word)| !word.is_empty())
         .map(|(line, word)| {
             let place =
@@ -116,6 +106,8 @@ fn parse(text: &str, place: &str) -> Result<Vec<Endpoint>, EndpointsError> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn resolve(sources: &Sources) -> String {

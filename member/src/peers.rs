@@ -4,12 +4,12 @@
 //!
 //! The file is only a hint. Invalid lines are skipped, and a failed write has no other effect.
 
-use std::fs::{self, File};
-use std::io::Read;
+use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use protocol::member::{MAX_SEEDS, State, View};
+use protocol::text_file;
 use tracing::debug;
 
 const MAX_FILE_BYTES: u64 = 4096;
@@ -22,12 +22,13 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn open(path: PathBuf) -> Self {
-        let mut text = String::new();
         // At the first start, there is no file.
-        let read =
-            File::open(&path).and_then(|file| file.take(MAX_FILE_BYTES).read_to_string(&mut text));
-        debug!(?read, path = %path.display(), "read the remembered members");
-        let addresses = text.lines().filter_map(|line| line.parse().ok()).take(MAX_SEEDS).collect();
+        let text = text_file::read(&path, MAX_FILE_BYTES).unwrap_or_else(|error| {
+            debug!(%error, path = %path.display(), "cannot read the remembered members");
+            String::new()
+        });
+        let lines = text_file::lines(&text);
+        let addresses = lines.filter_map(|(_, line)| line.parse().ok()).take(MAX_SEEDS).collect();
         Self { path, addresses }
     }
 

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use protocol::keys::KEY_FILE;
 use protocol::member::MAX_SEEDS;
 use protocol::settings::stop_with_supervisor;
+use protocol::text_file;
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
@@ -22,6 +23,7 @@ pub(crate) const LOG_FILE: &str = "outrigger.log";
 const CLUSTER_FILE: &str = "cluster.json";
 /// Raft addresses of the nodes, for clients.
 const ENDPOINTS_FILE: &str = "endpoints";
+const MAX_FILE_BYTES: u64 = 16 << 20;
 const DEFAULT_NODES: u16 = 3;
 const MAX_NODES: u16 = 20;
 const DEFAULT_PORT_BASE: u16 = 6000;
@@ -114,10 +116,12 @@ impl Cluster {
     /// Finds the settings of a cluster without `cluster.json`, as the first release wrote it.
     fn from_endpoints(dev: &Dev, directory: &Path) -> Result<Self, CommandError> {
         let path = directory.join(ENDPOINTS_FILE);
-        let text = fs::read_to_string(&path)?;
-        let port = text.lines().next().and_then(|line| line.rsplit_once(':')?.1.parse().ok());
+        let text = text_file::read(&path, MAX_FILE_BYTES)?;
+        let port = text_file::lines(&text)
+            .next()
+            .and_then(|(_, line)| line.rsplit_once(':')?.1.parse().ok());
         let port_base = port.and_then(|port: u16| port.checked_sub(RAFT_OFFSET));
-        let nodes = u16::try_from(text.split_whitespace().count());
+        let nodes = u16::try_from(text_file::lines(&text).count());
         let (Some(port_base @ 1..=65_000), Ok(nodes @ 1..=MAX_NODES)) = (port_base, nodes) else {
             return Err(CommandError::Failed(format!(
                 "cannot read {}: it must have a line for each node, such as 127.0.0.1:6004",
@@ -152,7 +156,8 @@ impl Cluster {
                 path.display()
             ))
         };
-        let text = fs::read_to_string(&path).map_err(|error| failed(error.to_string()))?;
+        let text =
+            text_file::read(&path, MAX_FILE_BYTES).map_err(|error| failed(error.to_string()))?;
         let cluster: Self =
             serde_json::from_str(&text).map_err(|error| failed(error.to_string()))?;
         let is_new = !directory.join(ENDPOINTS_FILE).exists();

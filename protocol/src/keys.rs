@@ -9,7 +9,7 @@
 
 use std::fmt;
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -22,6 +22,7 @@ use tempfile::NamedTempFile;
 use tokio::time::{Instant, sleep};
 
 use crate::hex::{from_hex, to_hex};
+use crate::text_file;
 
 /// Name of the key file in the data directory of a node.
 pub const KEY_FILE: &str = "cluster.key";
@@ -146,9 +147,7 @@ impl FromStr for ClusterKeys {
     type Err = KeyError;
 
     fn from_str(text: &str) -> Result<Self, KeyError> {
-        let lines = text.lines().enumerate().map(|(at, line)| (at + 1, line.trim()));
-        let keys = lines
-            .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
+        let keys = text_file::lines(text)
             .map(|(line, text)| ClusterKey::parse(text).ok_or(KeyError::Malformed { line }))
             .collect::<Result<Vec<_>, _>>()?;
         match keys.len() {
@@ -179,17 +178,14 @@ impl KeyFile {
     /// # Errors
     /// The file cannot be read, or contains no valid keys.
     pub fn read(&self) -> Result<Option<ClusterKeys>, KeyFileError> {
-        let file = match File::open(&self.0) {
+        let text = match text_file::read(&self.0, MAX_FILE_BYTES) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            file => file.map_err(|source| self.error(source))?,
+            text => text.map_err(|source| self.error(source))?,
         };
-        let mode = file.metadata().map_err(|source| self.error(source))?.mode();
-        if mode & 0o077 != 0 {
+        if fs::metadata(&self.0).is_ok_and(|file| file.mode() & 0o077 != 0) {
             let path = self.0.display();
             tracing::warn!(%path, "other users can read the cluster key: run `chmod 600` on the file");
         }
-        let mut text = String::new();
-        file.take(MAX_FILE_BYTES).read_to_string(&mut text).map_err(|source| self.error(source))?;
         text.parse().map(Some).map_err(|error: KeyError| self.error(io::Error::other(error)))
     }
 

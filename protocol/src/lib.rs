@@ -10,6 +10,7 @@
 //! | [`keys`] | the key that all nodes of a cluster share |
 //! | [`token`] | rights of clients on other machines; how a new node gets the key |
 //! | [`settings`] | settings of a daemon, its log, and their reload by SIGHUP |
+//! | [`text_file`] | reads the files that people write |
 //! | [`warning_throttle`] | repeated warnings, logged once a minute |
 //!
 //! The RPCs between `raft` processes are in the `raft` crate. They use the types of its consensus
@@ -22,6 +23,7 @@ pub mod kv;
 pub mod machine;
 pub mod member;
 pub mod settings;
+pub mod text_file;
 pub mod token;
 pub mod warning_throttle;
 pub mod wire;

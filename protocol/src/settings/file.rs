@@ -1,7 +1,5 @@
 //! Reads the TOML file of `--config`. It is flat: each key is the name of a setting.
 
-use std::fs;
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Command;
@@ -9,6 +7,7 @@ use toml::{Table, Value};
 
 use super::layers::settings;
 use super::{SettingError, Source};
+use crate::text_file;
 
 const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
@@ -21,7 +20,7 @@ pub(super) struct File {
 impl File {
     pub(super) fn read(path: &Path) -> Result<Self, SettingError> {
         let path = path.to_owned();
-        let text = match read_bounded(&path) {
+        let text = match text_file::read(&path, MAX_FILE_BYTES) {
             Ok(text) => text,
             Err(source) => return Err(SettingError::Unreadable { path, source }),
         };
@@ -83,15 +82,6 @@ impl File {
         };
         self.text.lines().position(has_key).unwrap_or_default() + 1
     }
-}
-
-fn read_bounded(path: &Path) -> io::Result<String> {
-    let mut text = String::new();
-    fs::File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_string(&mut text)?;
-    if text.len() as u64 > MAX_FILE_BYTES {
-        return Err(io::Error::other(format!("longer than {MAX_FILE_BYTES} bytes")));
-    }
-    Ok(text)
 }
 
 fn text(value: &Value) -> Option<String> {

@@ -1,14 +1,14 @@
 //! The file of `raft --peers`: the addresses of a cluster that runs without gossip.
 
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use protocol::client::introduction::MAX_PEERS;
 use protocol::member::MAX_ADDRESS_BYTES;
+use protocol::text_file;
 use serde::Deserialize;
 
 /// Large enough for [`MAX_PEERS`] nodes with the longest addresses.
@@ -89,11 +89,12 @@ impl PeerList {
     /// # Errors
     /// See [`PeerListError`].
     pub fn read(path: &Path, id: usize) -> Result<Self, PeerListError> {
-        let mut text = String::new();
-        File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_string(&mut text)?;
-        if text.len() as u64 > MAX_FILE_BYTES {
-            return Err(PeerListError::TooLong);
-        }
+        let text = match text_file::read(path, MAX_FILE_BYTES) {
+            Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
+                return Err(PeerListError::TooLong);
+            }
+            text => text?,
+        };
         let Content { peers, apis } = serde_json::from_str(&text)?;
         check(&peers, &apis)?;
         let position = id.checked_sub(1).filter(|position| *position < peers.len());
