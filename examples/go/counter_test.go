@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -59,6 +60,14 @@ func TestMain(m *testing.M) {
 		outrigger.Run(&dice{})
 	case "forgetful":
 		outrigger.Run(&forgetful{})
+	case "store":
+		outrigger.Register(registered{})
+		outrigger.Run(&store{})
+	case "callback":
+		outrigger.Run(&struct {
+			dice
+			Done func()
+		}{})
 	default:
 		os.Exit(m.Run())
 	}
@@ -172,6 +181,7 @@ func TestEntryHasTheSameRandomNumbersOnEveryNode(t *testing.T) {
 
 func TestPanicEndsTheProgram(t *testing.T) {
 	for name, message := range map[string]string{
+		"callback":  "func(), which cannot be saved; keep it outside of the machine\n",
 		"dice":      "panic: broken\n",
 		"forgetful": "panic: the field balance of struct { balance int } would not be saved; export it\n",
 	} {
@@ -219,6 +229,7 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if next == drop {
 		panic(http.ErrAbortHandler)
 	}
+	w.Header().Set("Location", "/v1/elsewhere")
 	w.WriteHeader(next.status)
 	io.WriteString(w, next.body)
 }
@@ -301,6 +312,7 @@ func TestOutcomeDecidesTheError(t *testing.T) {
 		{problem(202, "committed"), outrigger.Committed("why")},
 		{answer{204, ""}, outrigger.Committed("it is no longer kept")},
 		{problem(410, "unknown"), outrigger.Unknown("why")},
+		{answer{424, `{"outcome":"unknown","detail":"why","index":7}`}, outrigger.Committed("why")},
 		{problem(504, "unknown"), outrigger.Unknown("why")},
 	} {
 		c := c
@@ -326,4 +338,78 @@ func TestCommandWithoutASessionIsNotSent(t *testing.T) {
 	if _, err := client.Query([]byte("x")); !errors.As(err, &unknown) {
 		t.Errorf("%T: %v", err, err)
 	}
+}
+
+func expectError[E error](t *testing.T, client *outrigger.Client, command, text string) {
+	t.Helper()
+	_, err := client.Submit([]byte(command))
+	if _, isRight := err.(E); !isRight || !strings.Contains(err.Error(), text) {
+		t.Errorf("%T: %v; expected %q", err, err, text)
+	}
+}
+
+func TestRejectionByAProxyIsRefusedAtOnce(t *testing.T) {
+	for _, status := range []int{302, 307, 401, 410, 413} {
+		_, address := serve(t, opened, answer{status, "<html>"}, answer{200, "1"})
+		expectError[outrigger.Refused](t, &outrigger.Client{Nodes: []string{address}}, "x", fmt.Sprint("status ", status))
+	}
+}
+
+func TestRejectionOfARetryLeavesTheOutcomeUnknown(t *testing.T) {
+	for _, first := range []answer{drop, {502, "<html>"}, {504, "{}"}} {
+		_, address := serve(t, opened, first, problem(401, "refused"))
+		expectError[outrigger.Unknown](t, &outrigger.Client{Nodes: []string{address}}, "x", "why")
+	}
+}
+
+func TestExpiredSessionIsReplacedUnlessAnAttemptMayHaveBeenApplied(t *testing.T) {
+	expired := problem(410, "unknown")
+	_, address := serve(t, opened, answer{200, "1"}, expired, opened, answer{200, "2"}, drop, expired)
+	client := &outrigger.Client{Nodes: []string{address}}
+	expect(t, client.Submit, "a", "1")
+	expect(t, client.Submit, "b", "2")
+	expectError[outrigger.Unknown](t, client, "c", "why")
+}
+
+func TestCopyOfAClientHasItsOwnSession(t *testing.T) {
+	_, address := serve(t, opened, answer{200, "1"}, opened, answer{200, "2"})
+	client, copied := &outrigger.Client{Nodes: []string{address}}, &outrigger.Client{}
+	expect(t, client.Submit, "a", "1")
+	reflect.ValueOf(copied).Elem().Set(reflect.ValueOf(client).Elem()) // go vet forbids "=".
+	expect(t, copied.Submit, "b", "2")
+}
+
+func TestLargeCommandIsRefusedBeforeItsBodyIsRead(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ContentLength > 0 {
+			w.WriteHeader(413)
+		}
+		io.WriteString(w, opened.body)
+	}))
+	defer server.Close()
+	client := &outrigger.Client{Nodes: []string{server.URL}}
+	expectError[outrigger.Refused](t, client, strings.Repeat("x", 1<<20), "status 413")
+	expectError[outrigger.Refused](t, client, strings.Repeat("é", 1<<20), "too large")
+}
+
+func TestEndpointCanBeAURL(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, r.URL.Path+" "+r.Header.Get("Authorization"))
+	}))
+	defer server.Close()
+	client := &outrigger.Client{Nodes: []string{server.URL + "/, "}, Token: "t\n"}
+	expect(t, client.Query, "", "/v1/query Bearer t")
+	client.Nodes[0] = "http://a:b%40@" + server.Listener.Addr().String() + "/raft/"
+	expect(t, client.Query, "", "/raft/v1/query Basic YTpiQA==")
+	client.Nodes[0] = "http://a:secret@localhost:x"
+	expectError[outrigger.Refused](t, client, "x", `invalid endpoint "localhost:x"`)
+}
+
+func TestProxyOfTheDefaultTransportIsNotUsed(t *testing.T) {
+	_, proxy := serve(t, answer{200, "proxy"})
+	_, address := serve(t, answer{200, "node"})
+	// Not HTTP_PROXY: Go ignores it for loopback addresses.
+	defer func(original http.RoundTripper) { http.DefaultTransport = original }(http.DefaultTransport)
+	http.DefaultTransport = &http.Transport{Proxy: http.ProxyURL(&url.URL{Scheme: "http", Host: proxy})}
+	expect(t, (&outrigger.Client{Nodes: []string{address}}).Query, "", "node")
 }

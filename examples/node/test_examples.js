@@ -2,7 +2,7 @@
 'use strict';
 
 const assert = require('node:assert/strict');
-const { spawn } = require('node:child_process');
+const { execFileSync, spawn } = require('node:child_process');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const http = require('node:http');
@@ -168,8 +168,7 @@ test('errors of the program end it', async (t) => {
   for (const [machine, message] of [
     [`{ state: 0, apply() { throw new Error('broken') } }`, /Error: broken\n +at /],
     [`{ state: 0, async apply() {} }`, /must not be async/],
-    [`{ state: { words: new Map() } }`, /JSON cannot store words/],
-    [`{ state: [NaN] }`, /JSON cannot store 0/],
+    [`{ state: { words: new WeakMap() } }`, /WeakMap in the state at the key "words".*\n$/],
     [`{ count: 0 }`, /no field "state"/],
   ]) {
     const broken = program(t, machine);
@@ -179,6 +178,79 @@ test('errors of the program end it', async (t) => {
     assert.deepEqual(await once(broken.child, 'close'), [1, null]);
     assert.match(broken.stderr, message);
   }
+});
+
+/** Commands and queries are code, in which `s` is the state. */
+const EVALUATOR = `{
+  state: {},
+  apply(code) { this.query(code); },
+  query(code) { const s = this.state; return eval(code); },
+}`;
+
+const look = async (machine, query) => (await machine.ask('query', { query })).result;
+
+async function restore(machine, file) {
+  assert.deepEqual(await machine.ask('snapshot', { file }), { file: true });
+  await machine.ask('restore', { file });
+  return fs.readFileSync(file, 'utf8');
+}
+
+test('values are restored exactly', async (t) => {
+  const [machine, file] = [program(t, EVALUATOR), temporaryFile(t)];
+  const shown = 'util.inspect([s, Object.isFrozen(s.a)], { depth: 9, breakLength: Infinity })';
+  for (const value of [
+    '-0', 'undefined', '[NaN, -Infinity, 2n ** 70n]', '[1, , 3, ,]', '/(?<b>b)/.exec("ab")', 's',
+    'new Map([[2, new Set([3, 1])], [{}, new Date(5)]])', '[Buffer.from([255]), new Uint8Array(2)]',
+    'Object.freeze([1])', '{ b: 1, a: -0, ["__proto__"]: {} }', '"😀"[0]',
+  ]) {
+    assert.deepEqual(await machine.apply(`s.a = ${value}`), ['']);
+    const before = await look(machine, shown);
+    await restore(machine, file);
+    assert.equal(await look(machine, shown), before);
+  }
+  await machine.apply('s.a = [1, {}]');
+  assert.equal(await restore(machine, file), '{"a":[1,{}]}');
+  await machine.apply('s.b = s.a[1]');
+  await restore(machine, file);
+  assert.equal(await look(machine, 's.b === s.a[1]'), 'true');
+  await machine.apply('delete s.b; for (let n = 0; n < 20000; n++) s.a = [n, s.a]');
+  await restore(machine, file);
+  assert.equal(await look(machine, 's.a[1][0]'), '19998');
+});
+
+test('refusals do not depend on batches or restores', async (t) => {
+  const [together, alone, file] = [program(t, EVALUATOR), program(t, EVALUATOR), temporaryFile(t)];
+  const commands = [
+    's.n = 1', 's.n++; s.job = new (class Job {})()', 'for (let i = 0; i < 999; i++) s[i] = i', '',
+    'for (let i = 0; i < 999; i++) delete s[i]', 's.f = () => 1', 's.a = { get b() {} }', 's.n++',
+  ];
+  const results = await together.apply(...commands);
+  assert.deepEqual([...results.keys()].filter((i) => results[i].refused), [1, 5, 6]);
+  assert.match(results[1].refused, /^instance of Job in the state at the key "job"/);
+  for (const [i, command] of commands.entries()) {
+    assert.deepEqual(await alone.apply(command), [results[i]]);
+    await restore(alone, file);
+  }
+  for (const machine of [together, alone]) assert.equal(await look(machine, 's'), '{"n":2}');
+});
+
+test('failed query or snapshot does not end the program', async (t) => {
+  const machine = program(t, EVALUATOR);
+  assert.deepEqual(await look(machine, 'x'), { refused: 'ReferenceError: x is not defined' });
+  await machine.apply('s.a = Array(999).fill(0)', 's.f = () => 1');
+  const { error } = await machine.ask('snapshot', { file: temporaryFile(t) });
+  assert.match(error, /function in the state at the key "f"/);
+  assert.equal(await machine.end(), 0);
+  assert.ok(machine.stderr.endsWith(`\n${error}\n`));
+});
+
+test('a test can import a file that calls run', async (t) => {
+  const file = `${temporaryFile(t)}.test.js`;
+  fs.writeFileSync(file, `require(${JSON.stringify(require.resolve('./counter'))});
+    require('node:test')('imports', () => {});`);
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
+  const printed = execFileSync(process.execPath, ['--test', file], { env, timeout: 60_000 });
+  assert.match(String(printed), /imports/);
 });
 
 // ---- The client ----
@@ -204,7 +276,7 @@ async function clientOf(t, answers, timeoutMs) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close().closeAllConnections());
   const client = new Client([`127.0.0.1:${server.address().port}`], timeoutMs);
-  return { client, requests };
+  return { client, requests, server };
 }
 
 test('dropped connection is retried with the same sequence number', async (t) => {
@@ -244,6 +316,9 @@ test('outcome decides the error', async (t) => {
     [[204, '', { 'Outrigger-Result': 'not-kept' }], Committed, 'the result is no longer kept'],
     [problem(410, 'unknown'), Unknown, 'it is unknown'],
     [problem(504, 'unknown'), Unknown, 'it is unknown'],
+    [[424, '{"outcome":"unknown","detail":"stuck","index":7}'], Committed, 'stuck'],
+    [[502, '<html>'], Unknown, /status 502/],
+    [[504, 'null'], Unknown, /status 504/],
     [DROP, Unknown, /^no valid answer from http:/],
   ];
   await Promise.all(cases.map(async ([answer, type, message]) => {
@@ -257,4 +332,65 @@ test('command without a session is not sent', async (t) => {
   await assert.rejects(client.submit('x'), Refused);
   assert.ok(requests.every((request) => request === 'sessions  '));
   await assert.rejects(client.query('x'), Unknown);
+});
+
+test('rejection by a proxy is refused at once', async (t) => {
+  for (const status of [302, 307, 401, 410, 413]) {
+    const { client, requests } = await clientOf(t, [SESSION, [status, '<html>', { Location: '/' }]]);
+    await assert.rejects(client.submit('x'), { name: 'Refused', message: RegExp(`status ${status}`) });
+    assert.equal(requests.length, 2);
+  }
+});
+
+test('rejection of a retry leaves the outcome unknown', async (t) => {
+  const { client } = await clientOf(t, [SESSION, DROP, problem(401, 'refused')]);
+  await assert.rejects(client.submit('x'), Unknown);
+});
+
+test('expired session is replaced unless an attempt may have been applied', async (t) => {
+  const expired = problem(410, 'unknown');
+  const { client, requests } = await clientOf(t, [
+    SESSION, [200, '1'], expired, SESSION, [200, '2'], DROP, expired,
+  ]);
+  assert.deepEqual([await client.submit('a'), await client.submit('b')], ['1', '2']);
+  await assert.rejects(client.submit('c'), Unknown);
+  assert.deepEqual(requests.slice(3), ['sessions  ', 'submit 1 b', 'submit 2 c', 'submit 2 c']);
+});
+
+test('large command is refused before its body is read', async (t) => {
+  const { client, server } = await clientOf(t, [SESSION, [200, '1']]);
+  assert.equal(await client.submit('x'.repeat(1 << 20)), '1');
+  server.on('checkContinue', (_, response) => response.writeHead(413).end());
+  await assert.rejects(client.submit('x'.repeat(1 << 20)), { name: 'Refused', message: /413/ });
+  await assert.rejects(client.submit('é'.repeat(1 << 20)), { name: 'Refused', message: /too large/ });
+  assert.equal(await client.submit('x'), '1');
+});
+
+test('values are sent as JSON, and bytes as they were at the call', async (t) => {
+  const { client, requests, server } = await clientOf(t, [SESSION, [200, '1']]);
+  let connections = 0;
+  server.on('connection', () => connections++);
+  assert.deepEqual([await client.submit({ a: [1] }), await client.submit(5)], ['1', '1']);
+  await assert.rejects(client.submit({ a: new Map() }), TypeError);
+  const bytes = Buffer.from('a');
+  await Promise.all([client.submit(bytes), bytes.fill('b')]);
+  assert.deepEqual(requests.slice(1), ['submit 1 {"a":[1]}', 'submit 2 5', 'submit 3 a']);
+  assert.equal(connections, 1);
+});
+
+test('endpoint can be a URL', async (t) => {
+  const { client: { nodes }, server } = await clientOf(t, [[200, '1']]);
+  const seen = [];
+  server.on('request', ({ url, headers }) => seen.push(`${url.split('?')[0]} ${headers.authorization}`));
+  await new Client(` http://${nodes}/, `, undefined, { token: 't\n' }).query();
+  await new Client([`http://a:b%40@${nodes}/raft/`]).query();
+  assert.deepEqual(seen, ['/v1/query Bearer t', '/raft/v1/query Basic YTpiQA==']);
+  assert.throws(() => new Client('http://a:secret@localhost:x'), /invalid endpoint "localhost:x"/);
+});
+
+test('many clients cause one warning', async (t) => {
+  const { client } = await clientOf(t, [SESSION]);
+  const { mock } = t.mock.method(process, 'emitWarning', () => {});
+  for (let i = 0; i < 100; i++) await new Client(client.nodes).submit('x');
+  assert.equal(mock.calls.length, 1);
 });

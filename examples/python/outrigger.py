@@ -25,13 +25,18 @@ import collections
 import contextlib
 import functools
 import http.client
+import itertools
 import json
+import math
 import os
 import random
+import selectors
 import sys
 import threading
 import time
 import traceback
+import urllib.parse
+import warnings
 
 
 class Refused(Exception):
@@ -48,9 +53,11 @@ class Refused(Exception):
 class Machine:
     """A program that keeps its state in memory, in `self.state`.
 
-    Only `self.state` is saved, as JSON. Use only dicts with text keys, lists, text, numbers, booleans
-    and None. For other types, override `snapshot` and `restore`. Other attributes are lost at a
-    restart. So the program stops if there are any, unless their names begin with `_`.
+    Only `self.state` is saved. It can hold dicts, lists, tuples, text, bytes, numbers, booleans and
+    None. They are restored exactly, also a dict or list that the state holds twice. For other
+    types, override `snapshot` and `restore`. Otherwise a command that stores one is undone and
+    refused; in a state of more than 200 values, snapshots fail instead. Other attributes are lost
+    at a restart. So the program stops if there are any, unless their names begin with `_`.
 
     All nodes run the same commands and must reach the same state. So `apply` must not use the
     clock, the module `random`, files or the network. Run the same version of Python on all nodes.
@@ -76,22 +83,22 @@ class Machine:
         raise Refused("this program has no queries")
 
     def snapshot(self):
-        """Returns the state as a value for `json.dumps`."""
+        """Returns the state as a value for `json.dumps`. `restore` gets it from `json.loads`."""
         _check_json(self.state)
         return self.state
 
     def check(self, types=True):
         """Fails if data could not be saved. Called at the start, and after each `apply`.
 
-        `types`: also check the types of all values. Only the first calls do that.
+        `types`: also check the types of all values. Only the first call does that.
         """
-        if type(self).snapshot is Machine.snapshot and type(self).save is Machine.save:
+        if not _overrides(self, "snapshot", "save"):
             kept = ("binary", "cluster", "state")
             lost = [name for name in vars(self) if name not in kept and name[0] != "_"]
             if lost:
                 raise TypeError(f"only self.state is saved: put self.{lost[0]} into it")
-            if types:
-                _check_json(self.state)
+            if types and not _is_json(self.state):
+                _to_table(self.state)
 
     def restore(self, state):
         """Replaces the state with a value that `snapshot` returned."""
@@ -99,13 +106,21 @@ class Machine:
 
     def save(self, file):
         """Writes the state to a new file."""
-        with open(file, "w", encoding="utf-8") as output:
-            output.write(json.dumps(self.snapshot()))
+        if _overrides(self, "snapshot", "load"):
+            value = self.snapshot()
+            text = json.dumps(value)
+            if not _is_json(value):
+                warnings.warn("JSON changes the value of snapshot(): keys become text, tuples "
+                              "become lists, and shared objects become copies")
+        else:
+            text = _to_text(self.state)
+        with open(file, "w", encoding="utf-8", errors="surrogatepass") as output:
+            output.write(text)
 
     def load(self, file):
         """Replaces the state with a file that `save` wrote."""
-        with open(file, encoding="utf-8") as saved:
-            self.restore(json.load(saved))
+        with open(file, encoding="utf-8", errors="surrogatepass") as saved:
+            self.restore(_from_text(saved.read()))
 
 
 class DurableMachine(Machine):
@@ -160,25 +175,39 @@ def run(machine):
     if os.environ.get("PYTHONHASHSEED") != "0":
         # By default, the order of a set is different in each process.
         os.environ["PYTHONHASHSEED"] = "0"
-        os.execv(sys.executable, getattr(sys, "orig_argv", [sys.executable, *sys.argv]))
+        os.execv(sys.executable, [sys.executable, *_interpreter_arguments()])
+    if sys.flags.ignore_environment:
+        warnings.warn("with -E or -I, the order of a set is different on each node")
     machine.check()
-    is_checked = False
+    guard = _Guard(machine)
     requests, answers = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
     sys.stdout = sys.stderr
     for line in requests:
         request = json.loads(line)
-        answer = {"id": request["id"], **_answer(machine, request)}
+        answer = {"id": request["id"], **_answer(machine, guard, request)}
         if request["op"] == "apply":
-            machine.check(types=not is_checked)
-            is_checked = True
+            machine.check(types=False)
         text = json.dumps(answer, ensure_ascii=False)
         answers.write(text.encode("utf-8", "replace") + b"\n")
         answers.flush()
 
 
-def _answer(machine, request):
+def _interpreter_arguments():
+    """Unlike `sys.argv`, they include `-m` and the other options of Python."""
+    if hasattr(sys, "orig_argv"):  # Since Python 3.10.
+        return sys.orig_argv[1:]
+    with contextlib.suppress(OSError), open("/proc/self/cmdline", "rb") as command:
+        return command.read().split(b"\0")[1:-1]
+    return sys.argv
+
+
+def _overrides(machine, *methods):
+    return any(getattr(type(machine), name) is not getattr(Machine, name) for name in methods)
+
+
+def _answer(machine, guard, request):
     operation, durable = request["op"], isinstance(machine, DurableMachine)
     if operation == "hello":
         machine.cluster = request["cluster"]
@@ -191,7 +220,7 @@ def _answer(machine, request):
         position = json.dumps(request["upto"])
         with machine.transaction(position) if durable else contextlib.nullcontext():
             return {"results": [
-                _result(machine, machine.apply, entry["command"], Entry(machine.cluster, entry))
+                guard.apply(entry["command"], Entry(machine.cluster, entry))
                 for entry in request["entries"]
             ]}
     if operation == "query":
@@ -210,6 +239,7 @@ def _answer(machine, request):
             machine.load(request["file"])
         else:
             machine.restore(request["state"])
+        guard.remember()
         if durable:
             with machine.transaction(json.dumps(request["applied"])):
                 pass
@@ -251,14 +281,160 @@ def _result(machine, function, argument, *entry):
         return {"refused": str(reason)}
     if isinstance(result, bytes):
         return {"base64": base64.b64encode(result).decode()}
-    return result if isinstance(result, str) else json.dumps(result)
+    if isinstance(result, str):
+        return result
+    text = json.dumps(result)
+    if "NaN" in text or "Infinity" in text:  # JSON has neither. JavaScript writes null, too.
+        text = json.dumps(json.loads(text, parse_constant=lambda _: None))
+    return text
+
+
+# ---- Saving the state ---------------------------------------------------------------------------
+
+_SMALL_STATE_VALUES = 200  # Must be the same on all nodes.
+_MAX_DEPTH = 100  # Far below the limit of recursion.
+_TABLE_HEADER = '"outrigger-python-1"\n'  # A reader that expects plain JSON fails after this line.
+
+
+class _Guard:
+    """Undoes and refuses a command that makes a small state impossible to save.
+
+    That needs a copy for each command, which is too slow for a large state. Only the state decides
+    whether there is a copy, so all nodes refuse the same commands.
+    """
+
+    def __init__(self, machine):
+        self.machine = machine
+        self.is_on = not _overrides(machine, "check", "snapshot", "save", "load")
+        self.remember()
+
+    def remember(self):
+        try:
+            self.copy = _to_table(self.machine.state, _SMALL_STATE_VALUES) if self.is_on else None
+        except TypeError:
+            self.copy = None
+
+    def apply(self, command, entry):
+        """Returns the result for the protocol."""
+        before = self.copy
+        result = _result(self.machine, self.machine.apply, command, entry)
+        self.remember()
+        if before and not self.copy:
+            try:
+                _to_table(self.machine.state)
+            except TypeError as error:
+                print(f"entry {entry.index} is refused: {error}", file=sys.stderr)
+                self.machine.restore(_from_table(before))
+                self.remember()
+                return {"refused": str(error)}
+        return result
+
+
+def _to_text(state):
+    """Returns plain JSON if that is exact, and otherwise a table."""
+    # With ensure_ascii, two halves of a surrogate pair would come back as one character.
+    encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, check_circular=False).encode
+    if _is_json(state):
+        with contextlib.suppress(ValueError):  # NaN, or thousands of digits.
+            return encode(state)
+    return _TABLE_HEADER + encode(_to_table(state))
+
+
+def _from_text(text):
+    if text.startswith(_TABLE_HEADER):
+        return _from_table(json.loads(text[len(_TABLE_HEADER):]))
+    return json.loads(text)
+
+
+def _is_json(state):
+    """Whether the state is a tree of JSON types. Checks a level at a time, which is fastest."""
+    level, seen, flatten = [state], set(), itertools.chain.from_iterable
+    for _ in range(_MAX_DEPTH):
+        types = set(map(type, level)) - {str, int, float, bool, type(None)}
+        if not types:
+            return True
+        dicts = [value for value in level if type(value) is dict] if dict in types else []
+        lists = [value for value in level if type(value) is list] if list in types else []
+        count = len(seen) + len(dicts) + len(lists)
+        seen.update(map(id, dicts), map(id, lists))
+        if types - {dict, list} or len(seen) < count or set(map(type, flatten(dicts))) - {str}:
+            return False
+        level = [*flatten(map(dict.values, dicts)), *flatten(lists)]
+    return False
+
+
+def _to_table(state, limit=math.inf):
+    """Returns a row for each dict and list, or None if the state has more than `limit` values.
+
+    A row is ["list", value, …] or ["dict", key, value, …]. The first row holds the state. A value
+    that is not plain JSON is [type, content], or [number of a row].
+    """
+    objects, numbers, rows = [[state]], {}, []
+
+    def cell(value, depth=0):
+        nonlocal limit
+        kind = type(value)
+        if kind is int:
+            return value if value.bit_length() < 64 else ["int", hex(value)]
+        if kind is dict or kind is list:
+            if id(value) not in numbers:
+                numbers[id(value)] = len(objects)
+                objects.append(value)
+                limit -= len(value)
+            return [numbers[id(value)]]
+        if kind is str or kind is bool or value is None:
+            return value
+        if kind is float:
+            return value if math.isfinite(value) else ["float", str(value)]
+        if kind is bytes:
+            limit -= len(value) // 100
+            return limit >= 0 and ["bytes", base64.b64encode(value).decode()]
+        if kind is tuple and depth < _MAX_DEPTH:
+            limit -= len(value)
+            return limit >= 0 and ["tuple", [cell(item, depth + 1) for item in value]]
+        keys = [key for key in holder if holder[key] is value] if type(holder) is dict else []
+        place = f" at the key {keys[0]!r}" if keys else ""
+        raise TypeError(f"{kind.__name__} in self.state{place} cannot be saved: "
+                        "use a dict, a list or text, or override snapshot and restore")
+
+    for holder in objects:  # The list grows meanwhile.
+        items = itertools.chain.from_iterable(holder.items()) if type(holder) is dict else holder
+        cells = [item if type(item) is str else cell(item) for item in items]
+        if limit < 0:
+            return None
+        rows.append([type(holder).__name__, *cells])
+    return rows
+
+
+def _from_table(rows):
+    objects = [{} if row[0] == "dict" else [] for row in rows]
+    readers = {
+        "int": lambda digits: int(digits, 16), "float": float, "bytes": base64.b64decode,
+        "tuple": lambda cells: tuple(map(value, cells)),
+    }
+
+    def value(cell):
+        if type(cell) is not list:
+            return cell
+        return objects[cell[0]] if len(cell) == 1 else readers[cell[0]](cell[1])
+
+    for holder, row in zip(objects, rows):
+        items = map(value, row[1:])
+        if type(holder) is dict:
+            holder.update(zip(items, items))
+        else:
+            holder.extend(items)
+    return objects[0][0]
 
 
 # ---- The client ---------------------------------------------------------------------------------
 
 
 class Committed(Exception):
-    """The command is in the log, but its result is not known. Do not submit it again."""
+    """The command is in the log, but its result is not known. Do not submit it again.
+
+    If it breaks the program, an operator can still skip it.
+    """
 
 
 class Unknown(Exception):
@@ -268,117 +444,229 @@ class Unknown(Exception):
 class Client:
     """Sends commands and queries to a cluster, through the HTTP port of any node.
 
+    `endpoints` is a list, or one text with commas. An endpoint is `host:port` or a URL, such as
+    `https://user:password@proxy/path`. Nodes on other machines need HTTPS and a `token`.
+
     The client repeats a request until it gets an answer, for at most `timeout` seconds. A repeated
-    command is applied only once. Threads can share a client, but it sends one request at a time.
+    command is applied only once. Create one client and keep it. Threads can share it, but it sends
+    one request at a time. In a forked process, and as a copy, it opens its own session.
     """
 
-    def __init__(self, endpoints=("127.0.0.1:6003",), timeout=30):
+    def __init__(self, endpoints=("127.0.0.1:6003",), timeout=30, token=None):
         endpoints = endpoints.split(",") if isinstance(endpoints, str) else endpoints
-        nodes = (http.client.HTTPConnection(endpoint, timeout=2) for endpoint in endpoints)
-        self._nodes = collections.deque(nodes)  # The first one is in use.
-        self._timeout, self._last_use = timeout, 0
-        self._session, self._sequence = None, 0
-        self._lock = threading.Lock()
+        self._urls = [_parse_endpoint(text.strip()) for text in endpoints if text.strip()]
+        if not self._urls:
+            raise ValueError("no endpoints: name at least one node, as host:port")
+        self._timeout, self._token = timeout, token
+        self._links = {}  # By process.
+
+    def __getstate__(self):
+        return {**vars(self), "_links": {}}
 
     def submit(self, command):
         """Sends a command. Returns the result: str if the command is str, bytes if it is bytes.
 
         Raises `Refused`, `Committed` or `Unknown`, and no other error of the cluster or network.
         """
-        deadline = time.monotonic() + self._timeout
-        with self._lock:
-            result = None
-            while result is None:
-                if self._session is None:
-                    self._open_session(deadline)
-                self._sequence += 1
-                result = self._request("submit", command, deadline, Refused, {
-                    "Outrigger-Session": self._session,
-                    "Outrigger-Sequence": str(self._sequence),
-                    "Outrigger-Acked-Below": str(self._sequence),
-                })
-        return result
+        return self._call(_Link.submit, command)
 
     def query(self, query=""):
         """Reads the newest state. Returns a result like `submit`.
 
         Raises `Refused`, or `Unknown` if no node answered. You can always repeat a query.
         """
-        deadline = time.monotonic() + self._timeout
-        with self._lock:
-            return self._request("query", query, deadline, Unknown, {})
+        return self._call(_Link.query, query)
 
     def close(self):
         """Closes the connections. The next request opens them again."""
-        with self._lock:
-            for node in self._nodes:
-                node.close()
+        link = self._link()
+        with link.lock:
+            for node in link.nodes:
+                node.connection.close()
 
-    def _open_session(self, deadline):
+    def _call(self, method, body):
+        if not isinstance(body, (str, bytes)):
+            raise TypeError(f"commands and queries are str or bytes, not {type(body).__name__}")
+        data = body.encode() if isinstance(body, str) else body
+        if len(data) > _MAX_BODY_BYTES:
+            raise Refused(f"too large: {len(data)} bytes; the limit is {_MAX_BODY_BYTES}")
+        link, deadline = self._link(), time.monotonic() + self._timeout
+        with link.lock:
+            result = method(link, data, deadline)
+        return result if data is body else result.decode(errors="replace")
+
+    def _link(self):
+        # No lock: a thread that held it at a fork does not exist in the child.
+        process, links = (os.getpid(), len(_forks)), self._links
+        if process not in links:
+            link = _Link([_Node(url, self._token) for url in self._urls], self._timeout / 3)
+            self._links = {process: links.setdefault(process, link)}
+        return links[process]
+
+
+_MAX_BODY_BYTES = 1 << 20
+_MANY_CLIENTS = 100
+_clients = itertools.count(1)  # Those that have submitted a command.
+# A process can get the id of an ancestor. But a server that forks in C may not call this hook.
+_forks = []
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=lambda: _forks.append(None))
+
+
+def _parse_endpoint(text):
+    host, _, port = text.rpartition(":")
+    if ":" in host and not set(host) & set("[/@"):
+        text = f"[{host}]:{port}"
+    with contextlib.suppress(ValueError):
+        url = urllib.parse.urlsplit(text if "://" in text else f"http://{text}")
+        if url.scheme in ("http", "https") and url.hostname and url.port != 0:
+            if not (url.query or url.fragment or "@" in url.path):
+                return url
+    shown = text.rpartition("@")[2]  # Without the password.
+    raise ValueError(f"invalid endpoint {shown!r}: use host:port or http://host:port")
+
+
+class _Link:
+    """The session and the connections of one client in one process."""
+
+    def __init__(self, nodes, attempt_seconds):
+        self.nodes = collections.deque(nodes)  # The first one is in use.
+        self.attempt_seconds = attempt_seconds
+        self.session, self.sequence = None, 0
+        self.lock = threading.Lock()
+
+    def submit(self, data, deadline):
+        result = None
+        while result is None:
+            if self.session is None:
+                self.open_session(deadline)
+            self.sequence += 1
+            result = self.request("submit", data, deadline, Refused, {
+                "Outrigger-Session": self.session,
+                "Outrigger-Sequence": str(self.sequence),
+                "Outrigger-Acked-Below": str(self.sequence),
+            })
+        return result
+
+    def query(self, data, deadline):
+        return self.request("query", data, deadline, Unknown, {})
+
+    def open_session(self, deadline):
         try:
-            opened = self._request("sessions", "", deadline, Refused, {})
-        except Unknown as error:
+            session = json.loads(self.request("sessions", b"", deadline, Refused, {}))["session"]
+        except (Unknown, Committed) as error:
             raise Refused(f"not sent, because no session was opened: {error}") from error
-        self._session, self._sequence = json.loads(opened)["session"], 0
+        except (ValueError, LookupError, TypeError):
+            raise Refused(f"not sent: {self.nodes[0].name} is not an Outrigger node") from None
+        if self.sequence == 0 and next(_clients) == _MANY_CLIENTS:
+            warnings.warn(f"{_MANY_CLIENTS} Outrigger clients have each opened a session: "
+                          "create one Client and keep it", stacklevel=5)
+        self.sequence, self.session = 0, session
 
-    def _request(self, route, body, deadline, known, headers):
+    def request(self, route, data, deadline, known, headers):
         """Repeats a request until an answer is final.
 
         `known` is the error to raise if time runs out. It changes when an attempt may have been
         applied. Returns None if the session has expired and no attempt was applied.
         """
-        if not isinstance(body, (str, bytes)):
-            raise TypeError(f"commands and queries are str or bytes, not {type(body).__name__}")
-        data = body.encode() if isinstance(body, str) else body
-        reason, pause = "no time left", 0.05
+        reason, pause, rejections = "no time left", 0.05, 0
         while (left := deadline - time.monotonic()) > 0.01:
-            status, answer = self._attempt(route, data, headers, min(left, self._timeout / 3))
-            if status in (200, 201):
-                return answer if data is body else answer.decode(errors="replace")
-            if status == 204:
-                raise Committed("the command was applied, but its result is no longer kept")
-            error, reason = _attempt_error(status, answer)
-            if status == 410:
-                self._session = None
-                if known is Refused:
-                    return None
-            if 400 <= status < 500 and status not in (408, 421):
-                raise error(reason)
+            node = self.nodes[0]
+            try:
+                return node.post(route, data, headers, min(left, self.attempt_seconds))
+            except _Failure as failure:
+                error, reason, status, is_foreign = failure.args
+            if is_foreign:  # Another endpoint may work.
+                rejections += error is Refused and status not in (0, *_TRY_AGAIN)
+                is_final = rejections == len(self.nodes) or status == 413
+            else:
+                is_final = status < 500 and status not in _TRY_AGAIN
+                if status in (413, 422):  # These hold for earlier attempts, too.
+                    raise error(reason)
+                if headers and status in (409, 410):
+                    self.session = None
+                    if status == 410 and known is Refused:
+                        return None
             if error is not Refused and known is not Committed:
                 known = error
-            self._nodes[0].close()
-            self._nodes.rotate(-1)
+            if is_final:
+                raise (known if headers else error)(reason)
+            node.connection.close()
+            self.nodes.rotate(-1)
             time.sleep(min(pause, left))
             pause = min(2 * pause, 1)
         raise known(reason)
 
-    def _attempt(self, route, data, headers, wait):
-        """Sends a request once. Returns the status and the body; status 0 if there is no answer."""
-        node, outcome = self._nodes[0], "refused"
+
+_TRY_AGAIN = (202, 408, 421, 429)  # And all statuses from 500.
+
+
+class _Failure(Exception):
+    """Of one attempt: its outcome, the reason, the status or 0, and whether no node answered."""
+
+
+class _Node:
+    """A kept connection. `http.client` follows no redirect and uses no proxy of the environment."""
+
+    def __init__(self, url, token):
+        kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
+        self.connection = kind(url.hostname, url.port or kind.default_port)
+        self.name, self.path = url.netloc.rpartition("@")[2], url.path.rstrip("/")
+        self.usable_until = -math.inf
+        self.headers = {"Authorization": f"Bearer {token.strip()}"} if token else {}
+        if url.username:
+            login = urllib.parse.unquote_to_bytes(f"{url.username}:{url.password or ''}")
+            self.headers = {"Authorization": f"Basic {base64.b64encode(login).decode()}"}
+
+    def post(self, route, data, headers, wait):
+        """Sends a request once. Returns the result, or raises `_Failure`."""
+        path, outcome = f"{self.path}/v1/{route}?timeout_ms={int(wait * 900) + 1}", Refused
         try:
-            if time.monotonic() - self._last_use > 20:  # Nodes close idle connections after 30 s.
-                node.close()
-            if node.sock is None:
-                node.connect()
-            outcome = "unknown"
-            node.sock.settimeout(wait)
-            node.request("POST", f"/v1/{route}?timeout_ms={int(wait * 900) + 1}", data, headers)
-            response = node.getresponse()
-            answer = response.read()
-            self._last_use = time.monotonic()
-            return response.status, answer
+            self.connect(wait)
+            outcome = Unknown
+            try:
+                self.connection.request("POST", path, data, {**self.headers, **headers})
+            except OSError:  # A server can answer before it has read the body.
+                self.connection.sock.settimeout(0.1)
+            with self.connection.getresponse() as response:
+                status, answer = response.status, response.read()
         except (OSError, http.client.HTTPException) as error:
-            detail = f"{node.host}:{node.port}: {error or type(error).__name__}"
-            return 0, json.dumps({"outcome": outcome, "detail": detail})
+            reason = f"{self.name}: {str(error) or type(error).__name__}"
+            raise _Failure(outcome, reason, 0, True) from None
+        if status in (200, 201, 422):
+            self.usable_until = time.monotonic() + 20  # Firewalls forget idle connections.
+        if status in (200, 201):
+            return answer
+        raise self.failure(status, answer)
 
+    def connect(self, wait):
+        # Only a complete answer makes it usable again: any exception can interrupt a request.
+        is_usable, self.usable_until = time.monotonic() < self.usable_until, -math.inf
+        if is_usable and self.connection.sock:
+            with selectors.DefaultSelector() as selector:
+                selector.register(self.connection.sock, selectors.EVENT_READ)
+                is_usable = not selector.select(0)  # Readable: the other side has closed it.
+        if not (is_usable and self.connection.sock):
+            old = self.connection
+            old.close()
+            # A new object, because `close` keeps the headers of an interrupted request.
+            self.connection = type(old)(old.host, old.port, timeout=min(wait, 2))
+            self.connection.connect()
+        self.connection.sock.settimeout(wait)
 
-def _attempt_error(status, answer):
-    """Returns what is known about this attempt, without the earlier ones, and the reason."""
-    try:
-        problem = json.loads(answer)
-        outcome, reason = problem["outcome"], problem["detail"]
-    except (ValueError, LookupError, TypeError):
-        return Unknown, f"status {status}, not from Outrigger"
-    if status in (408, 421, 503):  # `unknown` would only mean an earlier attempt.
-        return Refused, reason
-    return {"refused": Refused, "committed": Committed}.get(outcome, Unknown), reason
+    def failure(self, status, answer):
+        if status == 204:
+            reason = "the command was applied, but its result is no longer kept"
+            return _Failure(Committed, reason, status, False)
+        errors = dict(refused=Refused, committed=Committed, applied=Committed, unknown=Unknown)
+        try:
+            problem = json.loads(answer)
+            error, reason = errors[problem["outcome"]], problem["detail"]
+        except (ValueError, LookupError, TypeError):
+            meaning = http.client.responses.get(status, "")
+            reason = f"{self.name}: status {status} {meaning}, not from Outrigger"
+            return _Failure(Refused if 300 <= status < 500 else Unknown, reason, status, True)
+        if status == 424 and problem.get("index"):
+            error = Committed
+        # With these, `unknown` would only mean an earlier attempt.
+        return _Failure(Refused if status in (408, 421, 503) else error, reason, status, False)

@@ -4,6 +4,8 @@ import contextlib
 import http.server
 import json
 import os
+import pickle
+import signal
 import socket
 import sqlite3
 import subprocess
@@ -12,6 +14,8 @@ import tempfile
 import threading
 import unittest
 import unittest.mock
+import warnings
+from copy import copy as shallow_copy
 
 import outrigger
 
@@ -188,7 +192,7 @@ class Helper(ProgramTest):
 
     def test_data_that_would_be_lost_is_refused(self):
         for name, value, reason in (
-            ("state", {1: 2}, "not text"),
+            ("state", {1: set()}, "set in self.state at the key 1"),
             ("left", 10, "put self.left into it"),
         ):
             machine = outrigger.Machine()
@@ -199,13 +203,104 @@ class Helper(ProgramTest):
 
     def test_program_whose_data_would_be_lost_stops_at_the_first_command(self):
         probe = self.probe("""
-            state = {}
             def apply(self, command, entry):
-                self.state[7] = command
+                self.last = command
         """)
         with self.assertRaises(EOFError):
             probe.apply("")
-        self.assertIn("not text", probe.end()[1])
+        self.assertTrue(probe.end()[1].endswith("put self.last into it\n"))
+
+    def test_module_is_started_again_with_the_same_options(self) -> None:
+        os.mkdir(os.path.join(self.directory, "app"))
+        with open(os.path.join(self.directory, "app", "main.py"), "w") as source:
+            source.write("import sys, outrigger\n"
+                         "vars(sys).pop('orig_argv', None)\n"  # As in Python 3.9.
+                         "outrigger.run(outrigger.Machine())\n"
+                         "print(__package__, sys.flags.optimize, sys.argv[1:])")
+        printed = subprocess.check_output(
+            [sys.executable, "-O", "-m", "app.main", "a b", ""], cwd=self.directory, input=b"",
+            env={**os.environ, "PYTHONPATH": HERE, "PYTHONHASHSEED": "1"}, stderr=subprocess.STDOUT,
+        )
+        self.assertEqual(printed, b"app 1 ['a b', '']\n")
+
+
+class State(ProgramTest):
+    def evaluator(self, methods: str = "") -> Program:
+        """Commands and queries are code, in which `s` is the state."""
+        return self.probe("""
+            state = {}
+            def apply(self, command, entry):
+                exec(command, {"s": self.state})
+            def query(self, query):
+                return eval(query, {"s": self.state})
+            """ + methods)
+
+    def restore(self, program: Program) -> bytes:
+        file = os.path.join(self.directory, "snapshot")
+        self.assertEqual(program.ask("snapshot", file=file), {"file": True})
+        program.ask("restore", file=file)
+        with open(file, "rb") as saved:
+            return saved.read()
+
+    def test_values_are_restored_exactly(self) -> None:
+        program = self.evaluator()
+        for value in [
+            "{1: 2, '1': 3, None: 4, (1, b'a'): 5}", "(1, [2, ()])", "b'\\xff'", "{'b': 1, 'a': 2}",
+            "[float('nan'), -1e999, -0.0, 1.0, True, -2**70]", "chr(0xd83d) + chr(0xde00)",
+        ]:
+            self.assertEqual(program.apply(f"s['a'] = {value}"), ["null"])
+            self.restore(program)
+            self.assertEqual(program.query("ascii(s['a'])"), ascii(eval(value)))
+
+    def test_shared_deep_and_huge_values_are_restored(self) -> None:
+        program = self.evaluator()
+        for command, check in [
+            ("s['a'] = {}; s['b'] = [s['a']]", "s['a'] is s['b'][0]"),
+            ("s['a'] = (s,)", "s['a'][0] is s"),
+            ("s['a'] = 10**5000", "s['a'] == 10**5000"),
+            ("for n in range(5000): s['a'] = [n, s.get('a')]", "s['a'][1][0] == 4998"),
+        ]:
+            program.apply("s.clear()", command)
+            self.restore(program)
+            self.assertEqual(program.query(check), "true", command)
+
+    def test_only_a_json_state_is_readable_as_json(self) -> None:
+        program = self.evaluator()
+        program.apply("s['a'] = [1, {}]")
+        self.assertEqual(self.restore(program), b'{"a": [1, {}]}')
+        program.apply("s[1] = 1")
+        self.assertRaises(ValueError, json.loads, self.restore(program))
+
+    def test_refusals_do_not_depend_on_batches_or_restores(self) -> None:
+        bad = "s['n'] += 1; s['tags'] = set()"
+        commands = ["s['n'] = 1", bad, "s['a'] = [0] * 999", "del s['a']", bad,
+                    "s['a'] = [[0] * 999, [len]]", "s['n'] += 1"]
+        together, alone = self.evaluator(), self.evaluator()
+        results = together.apply(*commands)
+        self.assertEqual([i for i, result in enumerate(results) if result != "null"], [1, 4, 5])
+        self.assertIn("set in self.state at the key 'tags'", results[1]["refused"])
+        for command, result in zip(commands, results):
+            self.assertEqual(alone.apply(command), [result])
+            self.restore(alone)
+        self.assertEqual([together.query("s"), alone.query("s")], ['{"n": 2}'] * 2)
+
+    def test_snapshot_of_a_large_state_fails_with_the_reason(self) -> None:
+        program = self.evaluator()
+        program.apply("s['a'] = [0] * 999", "s['tags'] = set()")
+        error = program.ask("snapshot", file=os.path.join(self.directory, "failed"))["error"]
+        self.assertIn("set in self.state at the key 'tags'", error)
+        program.apply("del s['tags']")
+        self.restore(program)
+        self.assertEqual(program.end()[1].splitlines()[-1], error)
+
+    def test_own_snapshot_is_json_with_a_warning_if_that_changes_it(self) -> None:
+        program = self.evaluator("def snapshot(self): return {1: (2,)}")
+        self.assertEqual(self.restore(program), b'{"1": [2]}')
+        self.assertIn("JSON changes the value of snapshot()", program.end()[1])
+
+    def test_nan_in_a_result_is_null(self) -> None:
+        result = self.evaluator().query("[float('nan'), -1e999, 'NaN']")
+        self.assertEqual(result, '[null, null, "NaN"]')
 
 
 class Sqlite(ProgramTest):
@@ -319,8 +414,12 @@ class Node(http.server.BaseHTTPRequestHandler):
     """Gives the prepared answers, one after the other. Repeats the last one."""
 
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def do_POST(self):
+        self.server.login = self.headers["Authorization"]
+        if int(self.headers["Content-Length"]) > 100_000:
+            return self.send_error(413)
         body = self.rfile.read(int(self.headers["Content-Length"]))
         session = self.headers["Outrigger-Session"], self.headers["Outrigger-Sequence"]
         self.server.requests.append((self.path.split("?")[0], *session, body.decode()))
@@ -332,6 +431,7 @@ class Node(http.server.BaseHTTPRequestHandler):
         self.send_response(answer[0])
         self.send_header("Content-Length", str(len(answer[1].encode())))
         self.end_headers()
+        self.server.connection = self.connection
         self.wfile.write(answer[1].encode())
 
     def log_message(self, *_):
@@ -417,6 +517,11 @@ class Client(unittest.TestCase):
             (outrigger.Unknown, [DROPPED, problem(503, "unknown")]),
             (outrigger.Unknown, [problem(504, "unknown")]),
             (outrigger.Unknown, [(503, "from a proxy")]),
+            (outrigger.Unknown, [(502, "from a proxy"), (401, "from a proxy")]),
+            (outrigger.Unknown, [(504, "from a proxy")]),
+            (outrigger.Unknown, [DROPPED, problem(401, "refused")]),
+            (outrigger.Refused, [DROPPED, problem(422, "refused")]),
+            (outrigger.Committed, [(424, '{"outcome": "unknown", "detail": "", "index": 7}')]),
             (outrigger.Committed, [problem(202, "committed"), DROPPED]),
         ]:
             with self.subTest(answers):
@@ -436,6 +541,83 @@ class Client(unittest.TestCase):
         client = self.client(SESSION, DROPPED, problem(410, "unknown"), SESSION, (200, "2"))
         self.assertRaises(outrigger.Unknown, client.submit, "a")
         self.assertEqual(client.submit("b"), "2")
+
+    def test_forked_process_has_its_own_session_although_a_request_is_in_progress(self) -> None:
+        client = self.client(SESSION, DROPPED, (201, '{"session": "child"}'), (200, "1"))
+
+        def fork(_seconds: float) -> None:
+            if (child := os.fork()) == 0:
+                try:
+                    signal.alarm(20)
+                    client.submit("b")
+                finally:
+                    os._exit(0)
+            os.waitpid(child, 0)
+
+        with unittest.mock.patch.object(outrigger.time, "sleep", fork):
+            client.submit("a")
+        self.assertEqual([request[1:] for request in self.server.requests[3:]],
+                         [("child", "1", "b"), ("000000000000000d", "1", "a")])
+
+    def test_copy_has_its_own_session(self) -> None:
+        client = self.client(SESSION)
+        client.submit("a")
+        for other in [shallow_copy(client), pickle.loads(pickle.dumps(client))]:
+            self.closed_later(other).submit("b")
+        self.assertEqual([request[2] for request in self.server.requests], [None, "1"] * 3)
+
+    def test_rejection_by_a_proxy_is_refused_at_once(self) -> None:
+        for status in [302, 307, 401, 410, 413]:
+            with self.assertRaisesRegex(outrigger.Refused, f"status {status}"):
+                self.client(SESSION, (status, "<html>")).submit("a")
+            self.assertEqual(len(self.server.requests), 2)
+        self.assertRaises(outrigger.Refused, self.client((200, "<html>")).submit, "a")
+
+    def test_large_command_is_refused_at_once(self) -> None:
+        client = self.client(SESSION, (200, "1"))
+        client.submit("a")
+        connection = client._link().nodes[0].connection
+        connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)  # The write fails.
+        self.assertRaisesRegex(outrigger.Refused, "status 413", client.submit, bytes(1 << 20))
+        self.assertRaisesRegex(outrigger.Refused, "too large", client.submit, bytes(9 << 20))
+        self.assertEqual((client.submit("a"), outrigger.time.now), ("1", 0))
+
+    def test_endpoint_can_be_a_url(self) -> None:
+        self.client((200, "1"))
+        for endpoint, token, path, login in [
+            (" http://127.0.0.1:{}/, ", "t\n", "/v1/query", "Bearer t"),
+            ("http://a:b%40@127.0.0.1:{}/raft/", None, "/raft/v1/query", "Basic YTpiQA=="),
+        ]:
+            self.closed_later(outrigger.Client(endpoint.format(self.port), token=token)).query()
+            self.assertEqual((self.server.requests[-1][0], self.server.login), (path, login))
+        with self.assertRaisesRegex(ValueError, "^invalid endpoint 'localhost:x'"):
+            outrigger.Client("http://a:secret@localhost:x")
+
+    def test_interrupted_request_does_not_break_the_next(self) -> None:
+        for step in ["endheaders", "getresponse"]:
+            client = self.client(SESSION, (200, "1"))
+            self.server.handle_error = lambda *_: None
+            client.submit("a")
+            method = f"http.client.HTTPConnection.{step}"
+            with unittest.mock.patch(method, side_effect=KeyboardInterrupt):
+                self.assertRaises(KeyboardInterrupt, client.submit, "b")
+            self.assertEqual((client.submit("c"), outrigger.time.now), ("1", 0))
+            self.assertIn(("/v1/submit", "000000000000000d", "3", "c"), self.server.requests)
+
+    def test_connection_that_the_server_closed_makes_nothing_unknown(self) -> None:
+        client = self.client(SESSION, (200, "1"), problem(503, "unknown"))
+        client.submit("a")
+        self.server.connection.shutdown(socket.SHUT_RDWR)
+        client._link().nodes[0].connection.sock.recv(1)  # Waits for the end.
+        self.assertRaises(outrigger.Refused, client.submit, "b")
+
+    def test_many_clients_cause_one_warning(self) -> None:
+        client = self.client(SESSION)
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            for _ in range(100):
+                self.closed_later(shallow_copy(client)).submit("a")
+        self.assertEqual(sum("create one Client" in str(each.message) for each in caught), 1)
 
 
 if __name__ == "__main__":
