@@ -81,6 +81,7 @@ var others = map[string]func(*store){
 	"shared":   func(s *store) { s.Jobs = []job{{Next: &job{}}}; s.Index = map[string]*job{"a": s.Jobs[0].Next} },
 	"element":  func(s *store) { s.Jobs = []job{{}}; s.Index = map[string]*job{"a": &s.Jobs[0]} },
 	"field":    func(s *store) { s.Both = &both{}; s.Index = map[string]*job{"a": &s.Both.job} },
+	"number":   func(s *store) { s.Index = map[string]*job{"a": {}}; s.Any = &s.Index["a"].ID },
 	"finish":   func(s *store) { s.Index["a"].ID = 7 },
 }
 
@@ -135,7 +136,7 @@ func TestValuesAreRestoredExactly(t *testing.T) {
 
 func TestSharedValuesStayShared(t *testing.T) {
 	p := start(t, "store")
-	for _, name := range []string{"shared", "element", "field"} {
+	for _, name := range []string{"shared", "element", "field", "number"} {
 		p.change("clear," + name)
 		p.restore()
 		p.change("finish")

@@ -236,6 +236,7 @@ type description struct {
 	hasOwnFormat bool // Its methods write or read it.
 	needsAddress bool // Package json finds its methods only through a pointer.
 	isNeverJSON  bool // Package json can change any value of it.
+	hasPointers  bool // The state can have a pointer to a value of it.
 	fields       []field
 }
 
@@ -287,7 +288,9 @@ func describe(t reflect.Type) *description {
 		panic(fmt.Sprintf("the state has a %s, which cannot be saved; keep it outside of the machine", t))
 	case reflect.Interface:
 		hasInterfaces = true
-	case reflect.Array, reflect.Pointer, reflect.Slice:
+	case reflect.Pointer:
+		describe(t.Elem()).hasPointers = true
+	case reflect.Array, reflect.Slice:
 		describe(t.Elem())
 	case reflect.Map:
 		describe(t.Elem())
@@ -506,7 +509,10 @@ type inspection struct {
 
 func inspect(state reflect.Value, limit int) *inspection {
 	s := &inspection{isJSON: true, isLimited: limit < math.MaxInt, left: limit, isPart: map[object]bool{}}
-	s.visit(state.Addr(), 0)
+	described := len(descriptions)
+	if s.visit(state.Addr(), 0); len(descriptions) > described {
+		return inspect(state, limit) // An interface had a new type, which can change hasPointers.
+	}
 	for _, part := range s.parts {
 		if _, hasPointer := s.isPart[part]; hasPointer {
 			s.isPart[part], s.isJSON = true, false
@@ -545,9 +551,10 @@ func (s *inspection) visitContent(v reflect.Value, d *description, depth int) {
 	}
 	if isReference(v) {
 		if o, canShare := objectOf(v); canShare {
-			_, isShared := s.isPart[o]
-			s.jsonNeeds(!isShared)
+			count := len(s.isPart)
 			s.isPart[o] = false
+			isShared := len(s.isPart) == count
+			s.jsonNeeds(!isShared)
 			// A shared slice counts twice, because its capacity can decide whether it is shared.
 			if isShared && !(s.isLimited && v.Kind() == reflect.Slice) {
 				return
@@ -588,7 +595,7 @@ func (s *inspection) visitContent(v reflect.Value, d *description, depth int) {
 }
 
 func (s *inspection) visitPart(v reflect.Value, depth int) {
-	if v.CanAddr() {
+	if v.CanAddr() && (v.Kind() == reflect.Array || describe(v.Type()).hasPointers) {
 		s.parts = append(s.parts, object{v.UnsafeAddr(), -1, v.Type()})
 	}
 	s.visit(v, depth)
@@ -598,9 +605,10 @@ func (s *inspection) visitInterface(content reflect.Value, depth int) {
 	switch content.Interface().(type) {
 	case bool, float64, string, []any, map[string]any:
 		s.jsonNeeds(!isNil(content))
-	default:
-		s.isJSON = false
+		s.visit(content, depth)
+		return
 	}
+	s.isJSON = false
 	if typeNamed(content.Type().String()) == content.Type() {
 		s.visit(content, depth)
 		return
@@ -720,7 +728,7 @@ func (w *tableWriter) content(v reflect.Value) any {
 }
 
 func (w *tableWriter) part(v reflect.Value) any {
-	if v.CanAddr() && w.isPart[object{v.UnsafeAddr(), -1, v.Type()}] {
+	if v.CanAddr() && describe(v.Type()).hasPointers && w.isPart[object{v.UnsafeAddr(), -1, v.Type()}] {
 		return map[string]any{",here": w.row(v.Addr())}
 	}
 	return w.cell(v)
