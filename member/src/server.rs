@@ -16,8 +16,6 @@ pub(crate) const MAX_COMMANDS: usize = 64;
 /// Maximum number of open connections. Further connections are closed at once. TCP and the Unix
 /// socket have separate limits, so that clients on the network cannot block `raft` on this node.
 pub(crate) const MAX_CONNECTIONS: usize = 64;
-/// Pause after a failed accept, for example because of too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// A waiting `watch` is answered this long before the caller's deadline, so that the answer arrives
 /// in time.
 const ANSWER_AHEAD: Duration = Duration::from_millis(100);
@@ -93,14 +91,7 @@ async fn accept(listener: Listener, server: MemberServer) {
     let free = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut connections = JoinSet::new();
     loop {
-        let io = match listener.accept().await {
-            Ok(io) => io,
-            Err(error) => {
-                warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
-            }
-        };
+        let io = listener.next_connection().await;
         while connections.try_join_next().is_some() {}
         let Ok(place) = Arc::clone(&free).try_acquire_owned() else {
             warn!(MAX_CONNECTIONS, "connection closed: too many connections");

@@ -115,6 +115,30 @@ impl Token {
         Duration::from_secs(self.claims.expires_s.saturating_sub(now_s()))
     }
 
+    /// Returns how long ago the token expired, by the clock of this machine. Zero if it is valid.
+    pub fn time_since_expiry(&self) -> Duration {
+        Duration::from_secs(now_s().saturating_sub(self.claims.expires_s))
+    }
+
+    /// Says why a node refuses this token, although it has the key of the token.
+    pub(crate) fn explain_refusal(&self) -> String {
+        let role = self.claims.role;
+        if self.is_expired() {
+            format!(
+                "the token expired {} s ago. Get a new one with `outrigger token {role}`. If the \
+                 token is new, check the clock of the machine that made it",
+                self.time_since_expiry().as_secs()
+            )
+        } else {
+            format!(
+                "the token has expired by the clock of the node, or was changed. By the clock of \
+                 this machine, it is valid for {} s more. Compare the clocks, or get a new token \
+                 with `outrigger token {role}`",
+                self.time_left().as_secs()
+            )
+        }
+    }
+
     /// Returns the role of the token, if it is valid for a cluster with these keys.
     pub fn check(&self, keys: &ClusterKeys) -> Option<Role> {
         (self.is_of(keys) && !self.is_expired()).then_some(self.claims.role)

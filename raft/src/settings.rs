@@ -21,6 +21,10 @@ const HEARTBEAT_MS: u32 = 50;
 /// that is the default.
 const ELECTION_TIMEOUT_MAX_MS: u32 = 600;
 
+/// Default time that an idle HTTP connection stays open, in milliseconds. The client should close
+/// it first: load balancers keep theirs for 60 s, Go for 90 s.
+pub(crate) const HTTP_IDLE_TIMEOUT_MS: u32 = 120_000;
+
 /// Timings for slow links, taken from the program that Outrigger is modelled on.
 const ORIGINAL: Preset = Preset {
     name: "original",
@@ -119,6 +123,14 @@ pub struct Settings {
     /// rebinding
     #[arg(long, env = "OUTRIGGER_HTTP_HOST", value_name = "NAME", value_delimiter = ',')]
     pub http_host: Vec<String>,
+    /// Origins of web pages that may read and write through HTTP (CORS), separated by commas. For
+    /// example `https://app.example.org`
+    #[arg(long, env = "OUTRIGGER_HTTP_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',')]
+    pub http_allow_origin: Vec<String>,
+    /// Close an HTTP connection after this long without a request, 100–86400000 ms. Choose more
+    /// than the idle timeout of your load balancer
+    #[arg(long, env = "OUTRIGGER_HTTP_IDLE_TIMEOUT_MS", value_name = "MS", default_value_t = HTTP_IDLE_TIMEOUT_MS, value_parser = within::<u32>(100..=86_400_000))]
+    pub http_idle_timeout_ms: u32,
     /// Name of the node, for people [default: host name, or node1, node2… with --peers]
     #[arg(long, env = "OUTRIGGER_NAME")]
     pub name: Option<String>,

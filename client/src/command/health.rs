@@ -33,7 +33,12 @@ pub(crate) async fn probe(
     is_local: bool,
 ) -> Result<(), String> {
     let began = Instant::now();
-    let status = client.status().await.map_err(|error| {
+    let status = tokio::select! {
+        Some(status) = status_for_health_checks(options) => Ok(status),
+        // Older nodes only answer this.
+        status = client.status() => status,
+    };
+    let status = status.map_err(|error| {
         // The advice of this error is for a whole cluster.
         if let Error::NoLeader { tried, .. } = &error {
             format!("the node does not answer ({tried})")
@@ -48,6 +53,13 @@ pub(crate) async fn probe(
     let left = options.timeout.saturating_sub(began.elapsed());
     let health = timeout(left, ask(options, &options.endpoints, &status)).await;
     health.ok().flatten().ok_or(UNKNOWN)?.failure.map_or(Ok(()), Err)
+}
+
+/// Gets an answer also from a node that accepts no more clients.
+async fn status_for_health_checks(options: &Options) -> Option<NodeStatus> {
+    let (endpoint, credentials) = (options.endpoints.first()?, options.credentials.as_ref());
+    let node = contract::connect(endpoint, credentials, LIMIT).await.ok()?;
+    node.client.node_status(tarpc::context::current()).await.ok()
 }
 
 /// Returns the health of the node that has this status, and one of these endpoints.

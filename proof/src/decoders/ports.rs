@@ -253,8 +253,7 @@ fn with_checksum(mut bytes: Vec<u8>, node: NodeId) -> Vec<u8> {
 /// HTTP port.
 pub(super) fn http_port(bytes: &[u8]) -> bool {
     let ports = PORTS.lock().unwrap();
-    // The server need not answer after the client has closed its sending side. So a complete
-    // request is followed by one that asks the server to close the connection.
+    // A complete request is followed by one that asks the server to close the connection.
     let is_complete = http_port_seeds().iter().any(|seed| seed == bytes);
     let (received, has_ended) = if is_complete {
         let bytes =
@@ -263,7 +262,9 @@ pub(super) fn http_port(bytes: &[u8]) -> bool {
     } else {
         ports.exchange(&ports.http, bytes, true)
     };
-    assert!(has_ended, "the connection stays open after the last request");
+    let text = String::from_utf8_lossy(bytes);
+    let waits_for_changes = text.contains("/v1/watch") || text.contains("after_index");
+    assert!(has_ended || waits_for_changes, "the connection stays open after the last request");
     assert!(received.is_empty() || received.starts_with(b"HTTP/1."), "the answer is not HTTP");
     !received.is_empty()
 }

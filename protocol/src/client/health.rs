@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::NodeStatus;
 use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io, Service};
 
 /// RPC service of `raft` for health checks.
@@ -12,6 +13,8 @@ use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, 
 pub trait HealthService {
     /// Returns the health of this node. Does not wait for other nodes.
     async fn health() -> Health;
+    /// Returns the status of this node, also when clients use all of their connections.
+    async fn node_status() -> NodeStatus;
 }
 
 /// Health of a node, as the node itself sees it.

@@ -10,7 +10,7 @@ use tarpc::{ClientMessage, Response};
 use tokio::task::JoinHandle;
 
 use super::codec::{Transport, client_transport};
-use super::{Credentials, Endpoint, Hello, HelloError};
+use super::{Credentials, Endpoint, Hello, HelloError, HelloRefusal};
 
 /// A connection to a server. It does not reconnect: after it closes, every call fails.
 #[derive(Debug)]
@@ -78,6 +78,14 @@ where
     let mut io =
         connected.map_err(|source| ConnectError::Io { endpoint: endpoint.clone(), source })?;
     let answered = hello.open(&mut io).await;
+    // The node has proved that it has the token's key. Released clients know no other refusal for
+    // a token, so the reason is found here.
+    if let Err(HelloError::RefusedByPeer { refusal: HelloRefusal::Unauthenticated, .. }) = answered
+        && let Some(token) = credentials.and_then(|credentials| credentials.token.as_ref())
+    {
+        let source = io::Error::new(io::ErrorKind::PermissionDenied, token.explain_refusal());
+        return Err(ConnectError::Io { endpoint: endpoint.clone(), source });
+    }
     let theirs =
         answered.map_err(|source| ConnectError::Hello { endpoint: endpoint.clone(), source })?;
     let NewClient { client, dispatch } = new_client(Config::default(), client_transport(io));

@@ -9,11 +9,14 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use tokio::net::{UnixListener, UnixStream};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::io::Io;
 use super::net::{self, TcpListener, TcpStream};
 use super::tls::Credentials;
+
+/// Pause after a failed accept, to avoid a busy loop.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Address of a service: `host:port`, or `unix:/path` for a Unix socket.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -165,6 +168,23 @@ impl Listener {
         match self {
             Self::Tcp(listener) => listener.local_addr().ok(),
             Self::Unix(_) => None,
+        }
+    }
+
+    /// Like [`Self::accept`], but retries after errors. Logs their beginning and their end.
+    pub async fn next_connection(&self) -> Io {
+        match self.accept().await {
+            Ok(io) => return io,
+            Err(error) => {
+                tracing::warn!(listener = ?self, %error, "cannot accept a connection; retrying")
+            }
+        }
+        loop {
+            sleep(ACCEPT_PAUSE).await;
+            if let Ok(io) = self.accept().await {
+                tracing::info!(listener = ?self, "accepting connections again");
+                return io;
+            }
         }
     }
 

@@ -61,8 +61,8 @@ impl PublicKey {
 #[derive(Clone)]
 pub struct Credentials {
     connector: TlsConnector,
-    /// Text of the token, if the client has no cluster key.
-    token: Option<Arc<str>>,
+    /// The token, if the client has no cluster key.
+    pub(super) token: Option<Arc<Token>>,
 }
 
 impl fmt::Debug for Credentials {
@@ -86,7 +86,7 @@ impl Credentials {
         let provider = Arc::new(provider());
         let known = KnownKeys::new(vec![token.cluster().clone()], &provider);
         let connector = connector(&provider, &known, None);
-        Self { connector, token: Some(token.to_string().into()) }
+        Self { connector, token: Some(Arc::new(token.clone())) }
     }
 
     pub(super) async fn connect(&self, stream: TcpStream) -> io::Result<Io> {
@@ -94,6 +94,7 @@ impl Credentials {
         let mut stream =
             self.connector.connect(name, stream).await.map_err(describe_key_mismatch)?;
         if let Some(token) = &self.token {
+            let token = token.to_string();
             let length = u16::try_from(token.len()).expect("tokens are short");
             stream.write_u16(length).await?;
             stream.write_all(token.as_bytes()).await?;

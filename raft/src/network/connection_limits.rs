@@ -1,14 +1,12 @@
 //! Limits on connections. Clients must not use all file descriptors: without a free one, the log
-//! fails and the process ends.
+//! cannot continue.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
+use protocol::wire::Io;
 use protocol::wire::net::limit_unacknowledged;
-use protocol::wire::{Io, Listener};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::oneshot;
-use tokio::time::sleep;
 
 /// Maximum number of clients.
 const MAX_CLIENTS: u64 = 1024;
@@ -16,23 +14,13 @@ const MAX_CLIENTS: u64 = 1024;
 const MAX_HTTP: u64 = 512;
 /// Maximum number of connections that have not sent their hello.
 const MAX_UNAUTHENTICATED: u64 = 256;
-/// Pause after a failed accept, for example with too many open files, to avoid a busy loop.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Longest time that sent bytes may stay without acknowledgement, in milliseconds. A client that
 /// reads nothing must not occupy a connection forever.
 pub const WRITE_TIMEOUT_MS: u32 = 30_000;
 
-/// Returns the next connection. Retries after an error.
-pub async fn accept(listener: &Listener) -> Io {
-    loop {
-        match listener.accept().await {
-            Ok(io) => return io,
-            Err(error) => {
-                tracing::warn!(address = ?listener.local_address(), %error, "cannot accept a connection; retrying");
-                sleep(ACCEPT_PAUSE).await;
-            }
-        }
-    }
+/// Returns how many connections a port keeps for health checks, beyond its `limit` for clients.
+pub fn for_health_checks(limit: usize) -> usize {
+    (limit / 16).max(2)
 }
 
 /// Closes the connection if the client reads no answer for `timeout_ms`.

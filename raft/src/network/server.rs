@@ -28,7 +28,7 @@ use crate::membership::leaving::Leaving;
 use crate::membership::node::Node;
 use crate::membership::peer_search::Introductions;
 use crate::network::connection_limits::{
-    ConnectionLimits, SilentConnections, WRITE_TIMEOUT_MS, accept, close_if_unread,
+    ConnectionLimits, SilentConnections, WRITE_TIMEOUT_MS, close_if_unread, for_health_checks,
 };
 use crate::network::inbound::{Admitted, GRACE, Inbound};
 use crate::network::peer_contract as contract;
@@ -121,7 +121,7 @@ pub async fn run(listener: Listener, shared: Shared, limits: ConnectionLimits) {
     let server = Server::new(shared, limits.clients);
     let mut unauthenticated = SilentConnections::new(limits.unauthenticated);
     loop {
-        let io = accept(&listener).await;
+        let io = listener.next_connection().await;
         tokio::spawn(server.clone().serve(io, unauthenticated.add()));
     }
 }
@@ -132,13 +132,22 @@ struct Server {
     shared: Shared,
     inbound: Inbound,
     client_slots: Arc<Semaphore>,
+    /// For health checks, when clients use all of their slots.
+    spare_slots: Arc<Semaphore>,
     refusals: Arc<RefusalLog>,
 }
 
 impl Server {
     fn new(shared: Shared, max_clients: usize) -> Self {
         let client_slots = Arc::new(Semaphore::new(max_clients));
-        Self { shared, inbound: Inbound::default(), client_slots, refusals: Arc::default() }
+        let spare_slots = Arc::new(Semaphore::new(for_health_checks(max_clients)));
+        Self {
+            shared,
+            inbound: Inbound::default(),
+            client_slots,
+            spare_slots,
+            refusals: Arc::default(),
+        }
     }
 
     /// Serves a connection until it ends. Before the hello, the connection also ends when the
@@ -168,7 +177,10 @@ impl Server {
             if theirs.service == Service::Peer {
                 admitted = Some(self.admit(theirs)?);
             } else {
-                let free = Arc::clone(&self.client_slots).try_acquire_owned();
+                let is_spare =
+                    theirs.service == Service::Health && self.client_slots.available_permits() == 0;
+                let slots = if is_spare { &self.spare_slots } else { &self.client_slots };
+                let free = Arc::clone(slots).try_acquire_owned();
                 slot = Some(free.map_err(|_none| HelloRefusal::Busy)?);
             }
             Ok(())
@@ -180,6 +192,9 @@ impl Server {
         };
         let theirs = match answered {
             Ok(theirs) => theirs,
+            Err(HelloError::Refused { .. }) if role.is_none() && matches!(io, Io::Tls(_)) => {
+                return self.refusals.report_token(&tcp_address(&io).unwrap_or_default());
+            }
             Err(error) => return self.refused(&error),
         };
         drop(evicted);
@@ -324,6 +339,12 @@ impl RefusalLog {
             }
         };
         self.warn(source, error);
+    }
+
+    fn report_token(&self, client: &str) {
+        let error =
+            format!("the token of {client} has expired by this node's clock, or is invalid");
+        self.warn((0, HelloRefusal::Unauthenticated as u8), &error);
     }
 
     /// Logs that a client has another cluster key.

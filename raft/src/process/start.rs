@@ -176,7 +176,8 @@ impl Opened {
         let local_snapshots = LocalSnapshots::new(store.clone(), failed.clone());
         let leaving = Arc::<Leaving>::default();
         let (introductions, callers) = Introductions::new(config.peers());
-        let connections = http::Connections::new(stopping.clone());
+        let connections =
+            http::Connections::new(stopping.clone()).with_head_timeout(config.http_idle_timeout);
         let on_log_event = log_events(inbox.clone(), synced, failed.clone(), Arc::clone(&metrics));
         let log = Writer::spawn(wal, on_log_event)?;
 

@@ -14,7 +14,7 @@ use rustls::ServerConfig;
 
 use super::{Bootstrap, ClientAuth, ELECTION_TIMEOUT_MAX_MS, HEARTBEAT_MS, ORIGINAL, Settings};
 use crate::membership::peer_list::{PeerList, PeerListError};
-use crate::network::http::https;
+use crate::network::http::{cors, https};
 use crate::snapshots::capture::Schedule;
 
 /// Access of clients to a node.
@@ -26,6 +26,8 @@ pub struct ClientAccess {
     pub https: Option<Arc<ServerConfig>>,
     /// Host names of the node in URLs.
     pub http_hosts: Vec<String>,
+    /// Origins of the web pages that may use the HTTP port.
+    pub http_origins: Vec<String>,
 }
 
 /// How a node finds its peers.
@@ -60,6 +62,8 @@ pub struct Config {
     pub raft_port: u16,
     /// Port for HTTP; zero = any free port.
     pub http_port: u16,
+    /// How long an HTTP connection stays open without a request.
+    pub http_idle_timeout: Duration,
     /// How this node finds its peers.
     pub discovery: Discovery,
     /// Address of the state machine.
@@ -185,7 +189,9 @@ impl DaemonSettings for Settings {
                 auth: self.client_auth,
                 https: self.checked_certificate(sources)?,
                 http_hosts: self.http_host.iter().cloned().chain(own_hosts).collect(),
+                http_origins: self.checked_origins(sources)?,
             },
+            http_idle_timeout: millis(self.http_idle_timeout_ms),
             name: self.name.get_or_insert(host_name).clone(),
             advertise,
             bind,
@@ -271,6 +277,14 @@ impl Settings {
             self.bind = list.bind();
         }
         Ok(Some(list))
+    }
+
+    fn checked_origins(&self, sources: &Sources) -> Result<Vec<String>, SettingError> {
+        let wanted = "must be like https://app.example.org or http://localhost:3000, without a \
+                      path and without *";
+        let wrong = |text| sources.wrong("http_allow_origin", format_args!("{text:?}"), wanted);
+        let origins = self.http_allow_origin.iter();
+        origins.map(|text| cors::parse_origin(text).ok_or_else(|| wrong(text))).collect()
     }
 
     fn checked_certificate(
@@ -439,6 +453,7 @@ mod tests {
             ("election_timeout_min_ms = 10", "50 to 60000"),
             ("election_timeout_max_ms = 300", "310 to 120000"),
             ("member = \"nowhere\"", "member"),
+            ("http_allow_origin = [\"*\"]", "without *"),
             ("tick_ms = \"ten\"", "tick_ms"),
             ("tick_ms = 100\nelection_timeout_min_ms = 150", "tick_ms = 100: must be 1 to 75"),
             ("advertise = \"host:6004\"", "without a port"),

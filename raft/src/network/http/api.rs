@@ -155,7 +155,7 @@ impl Api {
         let options = self.options_within(head, timeout_ms)?;
         let request = OpenSession { forward: options.forward, ttl_ms: ttl_ms.unwrap_or_default() };
         let opened = self.server.clone().open_session(options.context(), request).await;
-        opened.map_err(|error| self.submit_problem(options, &error))
+        self.explain(opened.map_err(|error| self.submit_problem(options, &error))).await
     }
 
     pub(super) async fn change_session(
@@ -167,7 +167,7 @@ impl Api {
         let options = self.options(head)?;
         let request = ChangeSession { session, change, forward: options.forward };
         let changed = self.server.clone().change_session(options.context(), request).await;
-        changed.map_err(|error| self.submit_problem(options, &error))
+        self.explain(changed.map_err(|error| self.submit_problem(options, &error))).await
     }
 
     pub(super) async fn submit(
@@ -179,8 +179,9 @@ impl Api {
         let RequestOptions { forward, for_kv, .. } = options;
         let request = Submit { session, sequence, acked_below, command, forward, for_kv };
         let submitted = self.one_request().submit(options.context(), request).await;
-        let submitted = submitted
-            .map_err(|error| options.with_earlier_attempts(self.submit_problem(options, &error)))?;
+        let submitted = submitted.map_err(|error| self.submit_problem(options, &error));
+        let submitted = self.explain(submitted).await;
+        let submitted = submitted.map_err(|problem| options.with_earlier_attempts(problem))?;
         let index = submitted.index;
         match submitted.outcome {
             Outcome::Done(result) => Ok(Applied { index, result: Some(result) }),
@@ -198,11 +199,22 @@ impl Api {
         let request = Query { query, after_index, forward, for_kv };
         let answer = self.one_request().query(options.context(), request).await;
         let Answer { read_index: index, outcome } =
-            answer.map_err(|error| self.query_problem(options, &error))?;
+            self.explain(answer.map_err(|error| self.query_problem(options, &error))).await?;
         match outcome {
             Outcome::Done(result) => Ok(Answered { index, result }),
             Outcome::AlreadyApplied => Ok(Answered { index, result: Bytes::new() }),
             Outcome::Refused(reason) => Err(refused_by_machine(index, &reason)),
+        }
+    }
+
+    /// Adds to an error what this node knows about the leader and the majority.
+    async fn explain<T>(&self, result: Result<T, Problem>) -> Result<T, Problem> {
+        match result {
+            Err(problem) if problem.may_lack_a_leader() => {
+                let condition = tokio::time::timeout(CAUSE_TIMEOUT, self.server.condition()).await;
+                Err(problem.with_cause(condition.ok().flatten().and_then(|found| found.failure)))
+            }
+            result => result,
         }
     }
 
@@ -248,3 +260,5 @@ pub(super) fn parameters<T: serde::de::DeserializeOwned>(head: &Parts) -> Result
 
 /// The maximum of `--request-timeout-ms`.
 const MAX_TIMEOUT: Duration = Duration::from_hours(1);
+/// Longest wait for the cause of an error.
+const CAUSE_TIMEOUT: Duration = Duration::from_millis(50);

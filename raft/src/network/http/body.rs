@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::BytesMut;
 use futures_util::StreamExt;
 use protocol::client::MAX_COMMAND_BYTES;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::api::Api;
@@ -57,6 +58,14 @@ async fn gather(body: Body, limit_bytes: usize) -> Result<Bytes, Problem> {
         whole.extend_from_slice(&piece);
     }
     if whole.len() > limit_bytes { Err(too_large(limit_bytes)) } else { Ok(whole.freeze()) }
+}
+
+/// Parses a body. Editors on Windows begin a file with a byte order mark (RFC 8259 §8.1).
+pub(super) fn parse_json<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
+    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = body {
+        return Err(serde::de::Error::custom("it is UTF-16; send it as UTF-8"));
+    }
+    serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body))
 }
 
 fn too_large(limit_bytes: usize) -> Problem {

@@ -3,7 +3,7 @@
 use axum::http::header::{
     ETAG, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE,
 };
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::Response;
 use bytes::Bytes;
 use protocol::kv::command::Command;
@@ -40,11 +40,21 @@ pub(super) fn refuse(headers: &HeaderMap) -> Result<(), Problem> {
     }
 }
 
+/// Returns whether `If-Match` allows a read of this version. Weak tags never match.
+pub(super) fn is_wanted(headers: &HeaderMap, index: u64) -> bool {
+    !headers.contains_key(IF_MATCH)
+        || tags(headers, IF_MATCH).any(|tag| tag == "*" || self::index(tag) == Some(index))
+}
+
 /// Returns whether the client of a read already has this version.
 pub(super) fn is_known(headers: &HeaderMap, index: u64) -> bool {
-    let tags = headers.get_all(IF_NONE_MATCH).iter().filter_map(|tags| tags.to_str().ok());
     let known = |tag: &str| tag == "*" || self::index(tag.trim_start_matches("W/")) == Some(index);
-    tags.flat_map(|tags| tags.split(',')).any(|tag| known(tag.trim()))
+    tags(headers, IF_NONE_MATCH).any(known)
+}
+
+fn tags(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
+    let lists = headers.get_all(name).into_iter().filter_map(|list| list.to_str().ok());
+    lists.flat_map(|list| list.split(',')).map(str::trim)
 }
 
 pub(super) fn with_etag(mut response: Response, index: u64) -> Response {
@@ -67,8 +77,6 @@ fn unsupported() -> Problem {
 
 #[cfg(test)]
 mod tests {
-    use axum::http::HeaderName;
-
     use super::*;
 
     fn headers(fields: &[(HeaderName, &str)]) -> HeaderMap {

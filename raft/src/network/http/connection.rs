@@ -1,12 +1,15 @@
 //! HTTP connections, with limits on time and size. At shutdown, requests in progress are finished.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use axum::http::HeaderValue;
 use axum::http::header::CONNECTION;
-use futures_util::TryFutureExt;
+use axum::response::IntoResponse;
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -18,11 +21,19 @@ use tokio_util::task::TaskTracker;
 use protocol::wire::Io;
 use protocol::wire::net::write_at_once;
 
+use super::headers::SESSION;
+use super::problem::{Kind, Problem};
 use super::routes::Routers;
+use super::unread::{self, Unread};
 use crate::network::connection_limits::{WRITE_TIMEOUT_MS, close_if_unread};
+use crate::settings::HTTP_IDLE_TIMEOUT_MS;
 
-/// Longest wait for the head of a request. It also limits how long an idle connection stays open.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// The routes that a spare connection serves.
+const MONITORING_ROUTES: [&str; 3] = ["/livez", "/readyz", "/metrics"];
+/// Longest wait for the client of a spare connection.
+const SPARE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a client may still send after the last answer.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of header fields in a request.
 const MAX_HEADERS: usize = 64;
 /// Maximum size of a request's head, in bytes. The longest key needs 12 KiB if every byte is
@@ -36,6 +47,14 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 const BUSY_RESPONSE: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-length: 0\r\nretry-after: 1\r\n\r\n";
 
+/// Which limit a connection counts towards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Slot {
+    Regular,
+    /// All regular slots are in use. The connection serves one health check, or answers 503.
+    Spare,
+}
+
 /// All HTTP connections of the process.
 #[derive(Clone, Debug)]
 pub struct Connections {
@@ -48,12 +67,16 @@ impl Connections {
     /// Starts without connections. When `stopping` becomes true, each connection ends after its
     /// next response, or soon if it is idle.
     pub fn new(stopping: watch::Receiver<bool>) -> Self {
-        Self { tracker: TaskTracker::new(), stopping, head_timeout: HEAD_TIMEOUT }
+        Self {
+            tracker: TaskTracker::new(),
+            stopping,
+            head_timeout: Duration::from_millis(HTTP_IDLE_TIMEOUT_MS.into()),
+        }
     }
 
-    /// Sets a shorter time limit for tests.
-    #[cfg(test)]
-    pub(super) fn with_head_timeout(self, head_timeout: Duration) -> Self {
+    /// Sets the longest wait for the head of a request. An idle connection stays open this long.
+    #[must_use]
+    pub fn with_head_timeout(self, head_timeout: Duration) -> Self {
         Self { head_timeout, ..self }
     }
 
@@ -78,24 +101,42 @@ impl Connections {
     /// dropped.
     pub(super) fn spawn<T: Send + 'static>(
         &self,
-        io: Io,
+        mut io: Io,
+        slot: Slot,
         routers: Arc<Routers>,
         mut evicted: oneshot::Receiver<()>,
         held: T,
     ) {
-        let (stopping, head_timeout) = (self.stopping(), self.head_timeout);
+        let stopping = self.stopping();
+        let head_timeout = if slot == Slot::Spare { SPARE_TIMEOUT } else { self.head_timeout };
         close_if_unread(&io, WRITE_TIMEOUT_MS);
         self.tracker.spawn(async move {
+            if slot == Slot::Spare {
+                let has_sent = tokio::select! {
+                    biased;
+                    sent = timeout(head_timeout, io.begins_with_tls()) => sent.is_ok(),
+                    _ = &mut evicted => false,
+                };
+                if !has_sent {
+                    return refuse(io);
+                }
+            }
             let accepted = tokio::select! {
+                biased;
                 accepted = timeout(head_timeout, routers.accept(io)) => accepted,
                 _ = &mut evicted => return,
                 () = end_of_grace(stopping.clone()) => return,
             };
             drop(evicted);
             match accepted {
-                Ok(Ok((io, router))) => {
-                    if let Err(error) = serve(io, router, stopping, head_timeout).await {
-                        tracing::debug!(%error, "HTTP connection dropped");
+                Ok(Ok((mut io, router))) => {
+                    let unread = Unread::default();
+                    let end = serve(&mut io, slot, router, &unread, stopping, head_timeout).await;
+                    let end =
+                        end.inspect_err(|error| tracing::debug!(%error, "HTTP connection dropped"));
+                    if unread.is_left() || end.is_err_and(|error| error.is_parse_too_large()) {
+                        let limit = LINGER_TIMEOUT.min(head_timeout);
+                        let _ended = timeout(limit, unread::discard(&mut io)).await;
                     }
                 }
                 Ok(Err(error)) => tracing::debug!(%error, "HTTP connection not accepted"),
@@ -107,23 +148,30 @@ impl Connections {
 }
 
 async fn serve(
-    io: Io,
+    io: &mut Io,
+    slot: Slot,
     router: Router,
+    unread: &Unread,
     stopping: watch::Receiver<bool>,
     head_timeout: Duration,
 ) -> Result<(), hyper::Error> {
     let routes = TowerToHyperService::new(router);
-    let service = service_fn(|request| {
-        routes.call(request).map_ok(|mut response| {
-            if *stopping.borrow() {
-                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-            }
-            response
-        })
+    let (routes, stopping) = (&routes, &stopping);
+    let service = service_fn(|request: Request<Incoming>| async move {
+        let request = request.map(|body| unread.track(body));
+        let is_served = slot == Slot::Regular || MONITORING_ROUTES.contains(&request.uri().path());
+        let mut response =
+            if is_served { routes.call(request).await? } else { busy(&request).into_response() };
+        // Without this header, the client would send its next command into a closed connection.
+        if *stopping.borrow() || unread.is_left() || slot == Slot::Spare {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        Ok::<_, Infallible>(response)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(head_timeout)
+        .half_close(true)
         .max_headers(MAX_HEADERS)
         .max_buf_size(MAX_HEAD_BYTES)
         .serve_connection(TokioIo::new(io), service);
@@ -134,6 +182,12 @@ async fn serve(
         () = end_of_grace(stopping.clone()) => connection.as_mut().graceful_shutdown(),
     }
     connection.await
+}
+
+fn busy<B>(request: &Request<B>) -> Problem {
+    let detail = "this node has too many HTTP connections; close unused ones, or try another node";
+    let problem = Problem::new(Kind::Busy, detail);
+    if request.headers().contains_key(SESSION) { problem.after_earlier_attempts() } else { problem }
 }
 
 async fn end_of_grace(mut stopping: watch::Receiver<bool>) {

@@ -37,7 +37,7 @@ async fn submit_entry(api: &Api, request: Request) -> Result<Applied, Problem> {
     let options = api.options(&head)?;
     conditions::refuse(&head.headers)?;
     let body = options.body(body, body::MAX_JSON_BYTES).await?;
-    let Submission { entry } = serde_json::from_slice(&body).map_err(|error| {
+    let Submission { entry } = body::parse_json(&body).map_err(|error| {
         Problem::bad_request(format!("the body must be JSON, {{\"entry\": \"TEXT\"}}: {error}"))
     })?;
     api.submit(options, entry.into()).await

@@ -51,6 +51,10 @@ pub(super) async fn get(State(api): State<Api>, request: Request) -> Result<Resp
     let (options, key) = (api.read_options(&head)?, key(&head.uri)?);
     let Answered { index, result } = api.query(options, encode(&Command::Gets { key })?).await?;
     match decode_versioned(&result) {
+        Ok(Some(found)) if !conditions::is_wanted(&head.headers, found.index) => {
+            let detail = format!("the key was last changed at index {}", found.index);
+            Err(Problem::new(Kind::PreconditionFailed, detail).at(index))
+        }
         Ok(Some(found)) => {
             let response = if conditions::is_known(&head.headers, found.index) {
                 (StatusCode::NOT_MODIFIED, body::raw(index, Bytes::new())).into_response()

@@ -17,6 +17,9 @@ use super::kv::{encode, transact, wrong_machine};
 use super::problem::Problem;
 use super::{body, conditions};
 
+/// JavaScript rounds larger numbers.
+const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Listing {
@@ -64,7 +67,7 @@ pub(super) async fn apply(State(api): State<Api>, request: Request) -> Result<Re
     let options = api.options(&head)?;
     conditions::refuse(&head.headers)?;
     let body = options.body(body, body::MAX_JSON_BYTES).await?;
-    let document = serde_json::from_slice(&body)
+    let document = body::parse_json(&body)
         .map_err(|error| Problem::bad_request(format!("the body is not valid JSON: {error}")))?;
     drop(body);
     let (documents, is_one) = if let Value::Array(documents) = document {
@@ -98,7 +101,9 @@ fn operation(document: Value) -> Result<Command, String> {
         "delete" => Command::Del { key },
         "append" => Command::Append { key, value: required(&mut members, "value")? },
         "incr" => {
-            let by = members.remove("by").map_or(Some(1), |by| by.as_i64());
+            let by = members
+                .remove("by")
+                .map_or(Some(1), |by| by.as_i64().or_else(|| by.as_str()?.parse().ok()));
             Command::Incr { key, by: by.ok_or("by: must be a 64-bit integer")? }
         }
         "cas" => {
@@ -133,6 +138,9 @@ fn required(members: &mut Map<String, Value>, name: &str) -> Result<Bytes, Strin
 fn result(operation: &Command, answer: &Bytes, index: u64) -> Option<Value> {
     let number = || serde_json::from_slice::<i64>(answer).ok();
     Some(match operation {
+        Command::Incr { .. } if number()?.unsigned_abs() > MAX_SAFE_INTEGER => {
+            json!({ "index": index, "value": number()?, "value_text": number()?.to_string() })
+        }
         Command::Incr { .. } => json!({ "index": index, "value": number()? }),
         Command::Append { .. } => json!({ "index": index, "bytes": number()? }),
         Command::Del { .. } => json!({ "index": index, "removed": number()? == 1 }),

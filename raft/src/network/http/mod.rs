@@ -14,14 +14,15 @@
 //! | `status`, `health`, `prometheus` | handlers for monitoring |
 //! | `headers`, `conditions`, `body` | parts of requests and responses |
 //! | `api`, `problem` | translation of requests, results and errors |
-//! | `access`, `https` | which clients may use the port |
-//! | `connection` | limits of connections, and their end at shutdown |
+//! | `access`, `cors`, `https` | which clients may use the port |
+//! | `connection`, `unread` | limits of connections, and their end at shutdown |
 
 mod access;
 mod api;
 mod body;
 mod conditions;
 mod connection;
+pub(crate) mod cors;
 mod headers;
 mod health;
 mod httpraft;
@@ -36,6 +37,7 @@ mod routes;
 mod status;
 #[cfg(test)]
 mod tests;
+mod unread;
 mod watch;
 
 use std::sync::Arc;
@@ -47,14 +49,18 @@ use tokio::time::{Instant, timeout};
 
 pub use self::connection::Connections;
 
+use self::connection::Slot;
 use self::routes::Routers;
-use crate::network::connection_limits::{SilentConnections, accept};
+use crate::network::connection_limits::{SilentConnections, for_health_checks};
 use crate::network::server::Shared;
 
 /// A stopping process closes the port when no client has connected for this time.
 const CLOSE_PAUSE: Duration = Duration::from_millis(20);
 /// Longest wait for such a pause.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// Longest wait for a spare slot. Their connections are short.
+const SPARE_WAIT: Duration = Duration::from_millis(20);
 
 /// Accepts connections until the process stops. Then it closes the port, and requests in progress
 /// are finished.
@@ -70,22 +76,36 @@ pub async fn run(
     // At most half of the connections may be silent. The rest is for clients that send requests.
     let mut silent = SilentConnections::new(max_connections.div_ceil(2));
     let mut stopping = connections.stopping();
-    let admit = |io| {
-        if let Ok(slot) = Arc::clone(&slots).try_acquire_owned() {
-            return Some((io, (slot, metrics.http_connections.issue())));
+    let max_spares = for_health_checks(max_connections);
+    let spares = Arc::new(Semaphore::new(max_spares));
+    let mut silent_spares = SilentConnections::new(max_spares.div_ceil(2));
+    let (slots, spares, metrics) = (&slots, &spares, &metrics);
+    let admit = |io| async move {
+        if let Ok(permit) = Arc::clone(slots).try_acquire_owned() {
+            return Some((io, Slot::Regular, permit));
         }
         metrics.http_turned_away.inc();
+        // Earlier connections must see their first bytes before they are closed as silent.
+        tokio::task::yield_now().await;
+        if let Ok(Ok(permit)) = timeout(SPARE_WAIT, Arc::clone(spares).acquire_owned()).await {
+            return Some((io, Slot::Spare, permit));
+        }
         connection::refuse(io);
         None
+    };
+    let mut serve = |(io, slot, permit)| {
+        let evicted = if slot == Slot::Spare { silent_spares.add() } else { silent.add() };
+        let held = (permit, metrics.http_connections.issue());
+        connections.spawn(io, slot, Arc::clone(&routers), evicted, held);
     };
     loop {
         let io = tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => break,
-            io = accept(&listener) => io,
+            io = listener.next_connection() => io,
         };
-        if let Some((io, held)) = admit(io) {
-            connections.spawn(io, Arc::clone(&routers), silent.add(), held);
+        if let Some(admitted) = admit(io).await {
+            serve(admitted);
         }
     }
     // Closing the port resets the connections in its queue, whose clients may have sent a command.
@@ -93,14 +113,12 @@ pub async fn run(
     // connect again.
     let (mut last, closes_by) = (Vec::new(), Instant::now() + CLOSE_TIMEOUT);
     while Instant::now() < closes_by
-        && let Ok(io) = timeout(CLOSE_PAUSE, accept(&listener)).await
+        && let Ok(io) = timeout(CLOSE_PAUSE, listener.next_connection()).await
     {
-        last.extend(admit(io));
+        last.extend(admit(io).await);
     }
     drop(listener);
-    for (io, held) in last {
-        connections.spawn(io, Arc::clone(&routers), silent.add(), held);
-    }
+    last.into_iter().for_each(serve);
     // Dropping `silent` earlier would end the connections whose request has not arrived yet.
     connections.finish().await;
 }

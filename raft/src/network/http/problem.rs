@@ -190,6 +190,26 @@ impl Problem {
         Self { detail, outcome: Outcome::Unknown, ..self }
     }
 
+    /// Returns whether a missing leader or majority can be the cause.
+    pub(super) fn may_lack_a_leader(&self) -> bool {
+        matches!(self.kind, Kind::NoLeader | Kind::Unknown | Kind::Unavailable)
+    }
+
+    /// Adds why this node cannot commit, if it knows, and the next step.
+    pub(super) fn with_cause(self, failure: Option<String>) -> Self {
+        let cause = match (self.kind == Kind::NoLeader, failure) {
+            (true, Some(failure)) => failure,
+            (true, None) => "this node reaches no leader".to_owned(),
+            (false, Some(failure)) => format!("{}; {failure}", self.detail),
+            (false, None) => return self,
+        };
+        let detail = format!(
+            "{cause}. If this lasts, start or reconnect the nodes that `outrigger status --all` \
+             shows as missing"
+        );
+        Self { detail, ..self }
+    }
+
     /// Adds the log index of the command, or the index up to which a read saw the log.
     pub(super) fn at(self, index: u64) -> Self {
         Self { index: Some(index), ..self }

@@ -10,7 +10,7 @@ use protocol::wire::Io;
 use super::api::Api;
 use super::problem::{Kind, Problem};
 use super::{
-    access, body, health, httpraft, https, kv, kv_json, log, prometheus, raw, status, watch,
+    access, body, cors, health, httpraft, https, kv, kv_json, log, prometheus, raw, status, watch,
 };
 use crate::network::server::Shared;
 
@@ -59,7 +59,11 @@ impl Routes {
         let api = Api::new(shared, is_encrypted);
         let refuse = middleware::from_fn_with_state(api.clone(), access::refuse_other_sites);
         let require = middleware::from_fn_with_state(api.clone(), access::require_token);
-        Self { open: router(api.clone()).layer(refuse), with_token: router(api).layer(require) }
+        let cors = middleware::from_fn_with_state(api.clone(), cors::answer);
+        Self {
+            open: router(api.clone()).layer(refuse).layer(cors.clone()),
+            with_token: router(api).layer(require).layer(cors),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests the HTTP port with real connections. A scripted stage answers the requests.
 
+mod access;
 mod commands;
 mod connections;
 mod kv;
@@ -53,6 +54,7 @@ struct Script {
     log: Vec<Entry>,
     /// Last committed entry. The channel is closed, unless a test keeps its sender.
     committed: watch::Receiver<Index>,
+    condition: Condition,
 }
 
 impl Default for Script {
@@ -63,6 +65,7 @@ impl Default for Script {
             submit: Ok((Index(5), done())),
             query: Ok(answer),
             log: Vec::new(),
+            condition: Condition::default(),
             committed: watch::channel(Index(9)).1,
         }
     }
@@ -161,7 +164,7 @@ impl Stage {
             } else if let EntriesEvent::Status(reply) = event {
                 drop(reply.send(self.status()));
             } else if let EntriesEvent::Condition(reply) = event {
-                drop(reply.send(Condition::default()));
+                drop(reply.send(self.script.condition.clone()));
             } else {
                 panic!("unexpected: {event:?}");
             }

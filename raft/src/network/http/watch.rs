@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
-use axum::http::HeaderName;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use protocol::client::{CommittedEntry, WatchError, WatchResponse};
@@ -24,19 +24,31 @@ use crate::network::backlog::Backlog;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// Request header with the `id` of the last event that the client received.
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
+/// Response header. Without it, nginx holds events back until its buffer is full.
+const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
+/// The `id` of the last event for an `EventSource`, which sends it back when it connects again.
+const COMPACTED_ID: &str = "compacted";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Start {
     from: Option<NonZeroU64>,
+    /// Not the default: other watchers take each unnamed event for a command, and each `id` for an
+    /// index.
+    #[serde(default)]
+    eventsource: bool,
 }
 
 /// Sends each command as an event. The next commands are read from the log only when the connection
 /// has taken the previous ones, so a slow client does not fill the memory.
 pub(super) async fn watch(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
     let (head, _) = request.into_parts();
-    let Start { from } = parameters(&head)?;
+    let Start { from, eventsource } = parameters(&head)?;
     let from = match single_value(&head.headers, &LAST_EVENT_ID)? {
+        // With this status, an `EventSource` stops connecting.
+        Some(COMPACTED_ID) => {
+            return Ok((StatusCode::NO_CONTENT, [(CACHE_CONTROL, "no-store")]).into_response());
+        }
         Some(id) => after_event(id)?,
         None => from.map_or(0, NonZeroU64::get),
     };
@@ -53,14 +65,15 @@ pub(super) async fn watch(State(api): State<Api>, request: Request) -> Result<Re
     let events = stream::unfold(Some(from), move |from| {
         let (api, token) = (api.clone(), token.clone());
         async move {
-            let next = next_events(api.clone(), from).await?;
+            let next = next_events(api.clone(), from, eventsource).await?;
             // The token was valid at the start. It can expire, or its key can be replaced.
             let is_allowed =
                 token.is_none_or(|token| token.check(&api.shared().node.keys()).is_some());
             is_allowed.then_some(next)
         }
     });
-    let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-store")];
+    let headers =
+        [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-store"), (BUFFERING, "no")];
     Ok((headers, Body::from_stream(events)).into_response())
 }
 
@@ -76,6 +89,7 @@ fn after_event(id: &str) -> Result<u64, Problem> {
 async fn next_events(
     api: Api,
     from: Option<u64>,
+    eventsource: bool,
 ) -> Option<(Result<Bytes, Infallible>, Option<u64>)> {
     let due = Instant::now() + HEARTBEAT_INTERVAL;
     let (events, next) = match api.server.watch_until(due, from?).await {
@@ -86,6 +100,10 @@ async fn next_events(
         Ok(WatchResponse { entries, next }) => {
             let commands = entries.iter().filter(|entry| entry.is_command());
             (commands.map(event).collect(), Some(next))
+        }
+        Err(WatchError::Compacted { first }) if eventsource => {
+            let data = json!({ "kind": "compacted", "first_index": first });
+            (format!("id: {COMPACTED_ID}\ndata: {data}\n\n"), None)
         }
         Err(WatchError::Compacted { first }) => {
             (format!("event: compacted\ndata: {}\n\n", json!({ "first_index": first })), None)

@@ -72,6 +72,10 @@ impl ClientServer {
 }
 
 impl HealthService for ClientServer {
+    async fn node_status(self, context: Context) -> NodeStatus {
+        self.status(context).await
+    }
+
     async fn health(self, _: Context) -> Health {
         match self.readiness().await {
             Some(readiness) => readiness.health,

@@ -191,10 +191,23 @@ async fn peers_can_connect_when_the_client_limit_is_reached() {
     let _first = client::connect(&endpoint, None, 0, TIMEOUT).await.unwrap();
     let refused = client::connect(&endpoint, None, 0, TIMEOUT).await.expect_err("one too many");
     assert!(refused.to_string().contains(&HelloRefusal::Busy.to_string()), "{refused}");
+    assert!(health::connect(&endpoint, None, TIMEOUT).await.is_ok());
     let credentials = shared.node.credentials();
     for boot in 1..4 {
         let hello = hello(&shared, boot);
         assert!(contract::connect(&endpoint, &credentials, hello, TIMEOUT).await.is_ok());
+    }
+}
+
+#[tokio::test]
+async fn refusal_of_a_token_names_expiry_and_clocks() {
+    let (_dir, shared, _events) = Shared::for_tests();
+    let endpoint = serve(&shared).await;
+    let token = Token::new(&shared.node.keys(), Role::Write, Duration::ZERO, &[]);
+    let credentials = Credentials::from_token(&token);
+    let refused = client::connect(&endpoint, Some(&credentials), 0, TIMEOUT).await.unwrap_err();
+    for words in ["the token expired", "`outrigger token write`", "check the clock"] {
+        assert!(refused.to_string().contains(words), "{refused}");
     }
 }
 

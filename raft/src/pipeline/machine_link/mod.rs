@@ -155,10 +155,10 @@ impl Link {
         let connection = match connecting.await {
             Ok(connection) => connection,
             Err(error @ ConnectError::Io { .. }) => {
-                return Err(Down::Unreachable(format!("cannot connect: {error}")));
+                return Err(Down::Unreachable(error.to_string()));
             }
             Err(error @ ConnectError::Hello { .. }) => {
-                return Err(Down::Broken(format!("cannot connect: {error}")));
+                return Err(Down::Broken(format!("cannot connect to {error}")));
             }
         };
         let attach = Attach { contract: CONTRACT_VERSION, cluster, node: node.0, boot };

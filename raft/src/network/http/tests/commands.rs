@@ -146,3 +146,19 @@ async fn request_without_forwarding_gets_the_leader_address() {
         assert_eq!(reply.header("outrigger-leader"), Some("http://other:6003"), "{line}");
     }
 }
+
+#[tokio::test]
+async fn answer_without_a_majority_names_the_missing_nodes() {
+    let script = Script {
+        submit: Err(StageError::NotLeader { leader: None }),
+        query: Err(StageError::NotLeader { leader: None }),
+        condition: Condition { failure: Some("missing: b, c".to_owned()), ..Condition::default() },
+        ..Script::default()
+    };
+    let served = serve(script).await;
+    for line in ["POST /v1/submit", "POST /v1/sessions", "GET /v1/kv/k"] {
+        let problem = served.ask(line, &[], "").await.json();
+        let detail = problem["detail"].as_str().unwrap();
+        assert!(detail.starts_with("missing: b, c. If this lasts, start"), "{detail}");
+    }
+}

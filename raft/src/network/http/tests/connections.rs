@@ -69,7 +69,7 @@ async fn http_connection_over_the_limit_gets_503() {
     drop(open);
     let started = tokio::time::Instant::now();
     loop {
-        let request = b"GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+        let request = b"GET /v1/status HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
         if served.exchange(request).await.starts_with(b"HTTP/1.1 200") {
             break;
         }
@@ -130,4 +130,49 @@ async fn write_that_crosses_the_shutdown_is_answered() {
         );
     }
     assert_eq!(served.commands.lock().unwrap().len(), 3);
+}
+
+/// Found with Python, which reads no answer before it has sent the whole body.
+#[tokio::test]
+async fn client_that_still_sends_can_read_its_refusal() {
+    let served = serve(Script::default()).await;
+    // More than the kernel buffers on both sides.
+    let body = "x".repeat(32 << 20);
+    for (path, status) in [("/v1/submit", 413), ("/nowhere", 404)] {
+        let head =
+            format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", body.len());
+        let mut stream = served.connect().await;
+        stream.write_all((head + &body).as_bytes()).await.unwrap();
+        let reply = Reply::parse(&read_all(&mut stream).await);
+        assert_eq!((reply.status, reply.header("connection")), (status, Some("close")));
+    }
+}
+
+#[tokio::test]
+async fn half_closed_connection_gets_its_answer() {
+    let served = serve(Script::default()).await;
+    let mut stream = served.connect().await;
+    let request = b"POST /v1/submit HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx";
+    stream.write_all(request).await.unwrap();
+    stream.shutdown().await.unwrap();
+    let reply = Reply::parse(&read_all(&mut stream).await);
+    assert_eq!((reply.status, reply.header("connection")), (200, None));
+}
+
+#[tokio::test]
+async fn health_checks_pass_when_clients_use_all_connections() {
+    let (served, mut open) = (serve(Script::default()).await, Vec::new());
+    for _ in 0..MAX_CONNECTIONS {
+        open.push(served.keep_alive().await);
+    }
+    for _ in 0..8 {
+        open.push(served.connect().await);
+    }
+    for path in ["/livez", "/metrics"] {
+        let reply = served.send(format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n")).await;
+        assert_eq!((reply.status, reply.header("connection")), (200, Some("close")), "{path}");
+    }
+    assert!(served.ask("GET /readyz", &[], "").await.body.starts_with(b"[-]membership"));
+    assert_eq!(served.ask("POST /v1/submit", &[], "x").await.problem(), "503 busy refused");
+    assert!(served.commands.lock().unwrap().is_empty());
 }

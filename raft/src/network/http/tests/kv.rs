@@ -185,3 +185,32 @@ async fn reads_can_wait_for_a_change() {
         assert_eq!(served.ask(&format!("{line}?after_index=9"), &[], "").await.status, 400);
     }
 }
+
+#[tokio::test]
+async fn read_with_a_false_if_match_answers_412() {
+    let served = serve(answer(b"\x01\x03\0\0\0\0\0\0\0v")).await;
+    for (tags, status) in [("\"2\"", 412), ("W/\"3\"", 412), ("\"2\", \"3\"", 200), ("*", 200)] {
+        let reply = served.ask("GET /v1/kv/k", &[&format!("If-Match: {tags}")], "").await;
+        assert_eq!(reply.status, status, "{tags}");
+    }
+}
+
+#[tokio::test]
+async fn numbers_that_javascript_rounds_are_also_text() {
+    let served = serve(answer(b"\x02\x10\0\0\x009007199254740993")).await;
+    let incr = r#"{"op":"incr","key":"k","by":"9007199254740993"}"#;
+    let number = (1_u64 << 53) + 1;
+    let expected = json!({ "index": 5, "value": number, "value_text": "9007199254740993" });
+    assert_eq!(served.ask("POST /v1/kv", &[], incr).await.json(), expected);
+    assert!(served.commands.lock().unwrap()[0].body.ends_with(&number.to_le_bytes()));
+}
+
+#[tokio::test]
+async fn json_from_a_windows_editor_is_accepted() {
+    let served = serve(answer(b"\x02\x02\0\0\x0042")).await;
+    for (line, json) in
+        [("POST /v1/kv", r#"{"op":"incr","key":"k"}"#), ("POST /request", r#"{"entry":"x"}"#)]
+    {
+        assert_eq!(served.ask(line, &[], &format!("\u{feff}\r\n{json}\r\n\r\n")).await.status, 200);
+    }
+}

@@ -54,6 +54,16 @@ data: {"command":"PUT a\nb","index":3,"kind":"command","sequence":null,"session"
     }
 }
 
+#[tokio::test]
+async fn eventsource_learns_of_a_compaction_and_stops() {
+    let (served, line) = (serve(Script::default()).await, "GET /v1/watch?from=2&eventsource=true");
+    let reply = served.ask(line, &[], "").await;
+    let event = "id: compacted\ndata: {\"first_index\":7,\"kind\":\"compacted\"}\n\n";
+    assert_eq!(unchunked(&reply.body), event);
+    assert_eq!(reply.header("x-accel-buffering"), Some("no"));
+    assert_eq!(served.ask(line, &["Last-Event-ID: compacted"], "").await.status, 204);
+}
+
 /// Serves a log with the entries 7 to 9. Earlier entries are compacted.
 async fn serve_log() -> (watch::Sender<Index>, Served) {
     let log = vec![
