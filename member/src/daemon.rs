@@ -14,15 +14,16 @@ use std::time::Duration;
 
 use protocol::keys::ClusterKeys;
 use protocol::member::{PEERS_FILE, Tags, View};
-use protocol::wire::Listener;
-use protocol::wire::net::lookup_host;
+use protocol::shortage;
+use protocol::wire::{Hosts, Listener};
 use rand::RngExt;
 use serde::Serialize;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 use tracing::info;
 
+use crate::advertised::Advertised;
 use crate::key::KeyRing;
 use crate::peers::Peers;
 use crate::persistent_state::PersistentState;
@@ -34,9 +35,6 @@ use crate::sockets::{BindError, ReceivedDatagram, SocketKind, Sockets};
 use crate::store::{Store, StoreError};
 use crate::swim::{Output, Profile, Start, Swim};
 use crate::view::view_of;
-
-/// Longest time to resolve the advertised host name.
-const ADVERTISE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why the process cannot start or must stop.
 #[derive(Debug, thiserror::Error)]
@@ -68,6 +66,9 @@ pub enum DaemonError {
         /// The system's error.
         source: io::Error,
     },
+    /// File descriptors, memory or threads are used up.
+    #[error("{0}. {advice}", advice = shortage::ADVICE)]
+    Shortage(String),
     /// Another system error.
     #[error("{what}: {source}")]
     System {
@@ -79,12 +80,33 @@ pub enum DaemonError {
 }
 
 impl DaemonError {
-    /// Returns the exit code of the process: 1 unexpected, 3 address, 4 directory, 11 damaged file.
+    /// Replaces an error that a shortage has caused. Its advice and its exit code would be wrong.
+    pub(crate) fn or_shortage(self) -> Self {
+        let (what, source) = match &self {
+            Self::Bind(BindError { source, .. }) | Self::Socket(source) => {
+                ("cannot listen".to_owned(), source)
+            }
+            Self::Store(StoreError::Unusable { path, source })
+            | Self::ReadyFile { path, source } => {
+                (format!("cannot use {}", path.display()), source)
+            }
+            Self::System { what, source } => ((*what).to_owned(), source),
+            Self::Store(_) | Self::Advertise { .. } | Self::Shortage(_) => return self,
+        };
+        if shortage::is_cause_of(source) {
+            Self::Shortage(format!("{what}: {source}"))
+        } else {
+            self
+        }
+    }
+
+    /// Returns the exit code of the process; see [`crate::process`].
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Bind(_) | Self::Socket(_) => 3,
             Self::Store(StoreError::Unusable { .. } | StoreError::Locked { .. }) => 4,
             Self::Store(StoreError::Damaged { .. }) => 11,
+            Self::Shortage(_) => shortage::EXIT_CODE,
             Self::Advertise { .. } | Self::ReadyFile { .. } | Self::System { .. } => 1,
         }
     }
@@ -116,7 +138,8 @@ pub struct Daemon {
     addresses: Addresses,
     started: Instant,
     keys: watch::Receiver<ClusterKeys>,
-    /// Accept loops, and the task that follows the key file. They stop when this is dropped.
+    advertised: watch::Receiver<SocketAddr>,
+    /// Accept loops, and the tasks that follow key file and address. They stop when this is dropped.
     _services: JoinSet<()>,
 }
 
@@ -136,6 +159,11 @@ impl Daemon {
             what: "cannot read the address of the socket",
             source,
         })?;
+        let advertised = Advertised::new(Hosts::open(&directory), &config.advertise, gossip);
+        let gossip = advertised.first().await.ok_or_else(|| DaemonError::Advertise {
+            host: config.advertise.clone(),
+            reason: format!("no address has the IP version of --bind {}", config.bind),
+        })?;
         let socket = config.data_dir.join("member.sock");
         let unix = Listener::unix(&socket).await.map_err(DaemonError::Socket)?;
         let tcp = match config.rpc_port {
@@ -145,7 +173,7 @@ impl Daemon {
         let addresses = Addresses {
             pid: std::process::id(),
             id: persistent.id().to_string(),
-            gossip: advertised(&config, gossip).await?,
+            gossip,
             introducer,
             rpc: tcp.as_ref().and_then(Listener::local_address),
             socket,
@@ -170,6 +198,8 @@ impl Daemon {
         let mut services = serve([Some(unix), tcp], &server);
         let (changed, changes) = watch::channel(keys.clone());
         services.spawn(config.key_file.clone().follow(keys, move |keys| drop(changed.send(keys))));
+        let (moved, moves) = watch::channel(gossip);
+        services.spawn(advertised.follow(moved));
         announce(&config, &addresses)?;
         Ok(Self {
             swim,
@@ -183,6 +213,7 @@ impl Daemon {
             addresses,
             started,
             keys: changes,
+            advertised: moves,
             _services: services,
         })
     }
@@ -226,6 +257,10 @@ impl Daemon {
                 self.swim.set_keys(KeyRing::of_cluster(&self.keys.borrow_and_update()));
                 // With a join token, `raft` writes the addresses of members before the key.
                 self.peers.reload();
+            }
+            Ok(()) = self.advertised.changed() => {
+                self.addresses.gossip = *self.advertised.borrow_and_update();
+                self.swim.set_address(self.addresses.gossip);
             }
             received = self.sockets.receive() => self.on_datagram(&received),
         }
@@ -321,22 +356,6 @@ impl Daemon {
 async fn listen_on_tcp(address: SocketAddr) -> Result<Listener, BindError> {
     let listener = Listener::tcp(&address.to_string()).await;
     listener.map_err(|source| BindError { address, protocol: "tcp", source })
-}
-
-/// Returns the address for the other members: the advertised host, resolved to the IP version of
-/// the socket, and the port of the socket.
-async fn advertised(config: &Config, bound: SocketAddr) -> Result<SocketAddr, DaemonError> {
-    let host = config.advertise.trim_start_matches('[').trim_end_matches(']');
-    let failed = |reason: String| DaemonError::Advertise { host: host.to_owned(), reason };
-    let lookup = timeout(ADVERTISE_TIMEOUT, lookup_host((host, bound.port()))).await;
-    let mut found = match lookup {
-        Ok(Ok(found)) => found,
-        Ok(Err(error)) => return Err(failed(error.to_string())),
-        Err(_elapsed) => return Err(failed("no answer from the name server".to_owned())),
-    };
-    found
-        .find(|address| address.is_ipv4() == bound.is_ipv4())
-        .ok_or_else(|| failed(format!("no address has the IP version of --bind {}", config.bind)))
 }
 
 fn announce(config: &Config, addresses: &Addresses) -> Result<(), DaemonError> {

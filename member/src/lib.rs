@@ -15,9 +15,10 @@
 //! - [`swim`]: the protocol, without I/O.
 //! - [`codec`], [`key`]: format and encryption of datagrams.
 //! - [`daemon`]: the event loop. It uses `sockets`, `seeds`, `server`, `persistent_state`, `store`,
-//!   `peers` and `report`.
+//!   `advertised`, `peers` and `report`.
 //! - [`settings`], `process`: the settings, and the whole process.
 
+mod advertised;
 pub mod codec;
 pub mod daemon;
 pub mod key;

@@ -1,14 +1,14 @@
 //! The whole `member` process, as a function for `main`: settings, log, signals, exit code.
 //!
 //! Exit codes: 0 stopped · 1 unexpected error · 2 invalid flag or configuration · 3 address not
-//! available · 4 data directory not writable or locked · 11 damaged file.
+//! available · 4 data directory not writable or locked · 11 damaged file · 16 no free file
+//! descriptor, memory or thread.
 
 use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use protocol::settings::{self, Loaded};
-use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
@@ -20,7 +20,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
 /// Runs the program `member`.
 pub fn main() -> ExitCode {
-    settings::main::<Flags>(|loaded| match run(loaded) {
+    settings::main::<Flags>(|loaded| match run(loaded).map_err(DaemonError::or_shortage) {
         Ok(()) => 0,
         Err(error) => {
             error!("{error}");
@@ -31,10 +31,7 @@ pub fn main() -> ExitCode {
 
 fn run(loaded: Loaded<Flags>) -> Result<(), DaemonError> {
     let failed = |what| move |source| DaemonError::System { what, source };
-    let runtime = Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(failed("cannot start the runtime"))?;
+    let runtime = protocol::shortage::runtime().map_err(failed("cannot start the runtime"))?;
     let outcome = runtime.block_on(async {
         let mut terminate =
             signal(SignalKind::terminate()).map_err(failed("cannot listen for SIGTERM"))?;

@@ -18,6 +18,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use protocol::member::Tags;
+use protocol::shortage::retry;
 use serde::{Deserialize, Serialize};
 
 use crate::swim::{Incarnation, MemberId};
@@ -148,7 +149,7 @@ impl Disk for RealDisk {
     }
 
     fn write_synced(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let mut file = File::create(path)?;
+        let mut file = retry(|| File::create(path))?;
         file.write_all(bytes)?;
         file.sync_all()
     }
@@ -158,7 +159,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        File::open(directory)?.sync_all()
+        retry(|| File::open(directory))?.sync_all()
     }
 }
 

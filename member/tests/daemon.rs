@@ -372,7 +372,7 @@ async fn invalid_start_exits_with_documented_code() {
         (&second, vec!["--seed=nowhere"], 2, "host:port"),
         (&second, vec!["--no-such-flag"], 2, "--no-such-flag"),
         (&second, vec![&toml], 2, "bindd"),
-        (&second, vec![any, "--bind=0.0.0.0", "--advertise=name.invalid"], 1, "name.invalid"),
+        (&second, vec![any, "--bind=0.0.0.0", "--advertise=::1"], 1, "IP version"),
         (&root.path().join("damaged"), vec![any], 11, "identity is damaged"),
     ] {
         let (exit_code, log) = fail(directory, &args);

@@ -10,7 +10,7 @@
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, chown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
@@ -272,6 +272,10 @@ impl KeyFile {
                     path = %self.0.display(),
                     "the key file was deleted; restore it before the next restart"
                 ),
+                Err(error) if crate::shortage::is_cause_of(&error.source) => {
+                    tracing::warn!(%error, "cannot read the key file; retrying");
+                    seen = None;
+                }
                 Err(error) => {
                     tracing::error!(%error, "cannot read the changed key file; using the previous key");
                 }
@@ -288,7 +292,11 @@ impl KeyFile {
     /// Writes the keys into a temporary file beside this one. Only its owner can read it.
     fn prepare(&self, keys: &ClusterKeys) -> io::Result<NamedTempFile> {
         fs::create_dir_all(self.directory())?;
-        let mut new = NamedTempFile::with_prefix_in(".cluster.key.", self.directory())?;
+        // The constructors of `NamedTempFile` would hide whether an error is a shortage.
+        let create =
+            |path: &Path| File::options().write(true).create_new(true).mode(0o600).open(path);
+        let mut new =
+            tempfile::Builder::new().prefix(".cluster.key.").make_in(self.directory(), create)?;
         new.write_all(keys.to_text().as_bytes())?;
         new.as_file().sync_all()?;
         Ok(new)

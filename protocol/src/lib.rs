@@ -11,6 +11,7 @@
 //! | [`token`] | rights of clients on other machines; how a new node gets the key |
 //! | [`settings`] | settings of a daemon, its log, and their reload by SIGHUP |
 //! | [`text_file`] | reads the files that people write |
+//! | [`shortage`] | no free file descriptor, memory or thread |
 //! | [`warning_throttle`] | repeated warnings, logged once a minute |
 //!
 //! The RPCs between `raft` processes are in the `raft` crate. They use the types of its consensus
@@ -24,6 +25,7 @@ pub mod machine;
 pub mod member;
 pub mod settings;
 pub mod text_file;
+pub mod shortage;
 pub mod token;
 pub mod warning_throttle;
 pub mod wire;

@@ -263,4 +263,5 @@ Exit codes:
   13  a write or sync of the log failed
   14  no space left on the disk
   15  old or copied data directory: the node must start over as a new node
+  16  no free file descriptor, memory or thread
 A restart does not help after 2, 11, 12 or 13.";

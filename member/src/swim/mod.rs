@@ -270,6 +270,16 @@ impl Swim {
         let codec = self.codec.clone();
         let foreign = self.table.retain(|entry| codec.is_compatible(entry.profile.tags.cluster));
         self.drop_updates(&foreign);
+        self.announce_profile();
+    }
+
+    /// Changes the address at which the other members reach this one.
+    pub fn set_address(&mut self, address: SocketAddr) {
+        self.profile.address = address;
+        self.announce_profile();
+    }
+
+    fn announce_profile(&mut self) {
         match self.own.state {
             State::Left => self.view_version += 1,
             State::Alive | State::Suspect | State::Dead => {

@@ -76,6 +76,7 @@ impl fmt::Display for Exit {
             13 => "a write or sync failed",
             14 => "no space left on the disk",
             15 => "old or copied data directory",
+            16 => "no free file descriptor, memory or thread",
             _ => "unexpected failure",
         };
         write!(f, "exit code {}: {meaning}", self.code())

@@ -13,5 +13,6 @@ mod programs;
 mod releases;
 mod repair;
 mod restore;
+mod shortages;
 mod signs;
 mod stopping;

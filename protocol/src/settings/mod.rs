@@ -95,6 +95,11 @@ pub fn main<S: DaemonSettings>(run: impl FnOnce(Loaded<S>) -> u8) -> ExitCode {
         Err(SettingError::Usage(usage)) => {
             usage.print().map(|()| if usage.use_stderr() { BAD_CONFIGURATION } else { 0 })
         }
+        Err(SettingError::Unreadable { path, source }) if crate::shortage::is_cause_of(&source) => {
+            let (path, advice) = (path.display(), crate::shortage::ADVICE);
+            let written = writeln!(io::stderr(), "cannot read {path}: {source}. {advice}");
+            written.map(|()| crate::shortage::EXIT_CODE)
+        }
         Err(error) => writeln!(io::stderr(), "{}: {error}", S::command().get_name())
             .map(|()| BAD_CONFIGURATION),
     };

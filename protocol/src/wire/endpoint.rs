@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::io::Io;
 use super::net::{self, TcpListener, TcpStream};
 use super::tls::Credentials;
+use crate::shortage;
 
 /// Pause after a failed accept, to avoid a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -131,9 +132,10 @@ impl Listener {
     /// # Errors
     /// Names the address; most often it is in use.
     pub async fn tcp(address: &str) -> io::Result<Self> {
-        TcpListener::bind(address).await.map(Self::Tcp).map_err(|error| {
-            io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"))
-        })
+        TcpListener::bind(address)
+            .await
+            .map(Self::Tcp)
+            .map_err(|error| cannot_listen(address, error))
     }
 
     /// Listens on a Unix socket. Replaces a socket file that no process listens on.
@@ -142,15 +144,15 @@ impl Listener {
     /// Names the path: another process listens on it, it is too long (about 100 bytes), or not
     /// writable.
     pub async fn unix(path: &Path) -> io::Result<Self> {
-        let explain = |error: io::Error| {
-            io::Error::new(
-                error.kind(),
-                format!("cannot listen on unix:{}: {error}", path.display()),
-            )
-        };
-        if UnixStream::connect(path).await.is_ok() {
-            let in_use = io::Error::new(io::ErrorKind::AddrInUse, "another process uses it");
-            return Err(explain(in_use));
+        let explain = |error| cannot_listen(&format!("unix:{}", path.display()), error);
+        match UnixStream::connect(path).await {
+            Ok(_) => {
+                let in_use = io::Error::new(io::ErrorKind::AddrInUse, "another process uses it");
+                return Err(explain(in_use));
+            }
+            // This does not show that the socket is unused.
+            Err(error) if shortage::is_cause_of(&error) => return Err(error),
+            Err(_unused) => {}
         }
         if path.symlink_metadata().is_ok_and(|file| !file.file_type().is_socket()) {
             let other = io::Error::new(io::ErrorKind::AlreadyExists, "the file is not a socket");
@@ -176,7 +178,7 @@ impl Listener {
         match self.accept().await {
             Ok(io) => return io,
             Err(error) => {
-                tracing::warn!(listener = ?self, %error, "cannot accept a connection; retrying")
+                tracing::warn!(listener = ?self, %error, "cannot accept a connection; retrying");
             }
         }
         loop {
@@ -202,6 +204,14 @@ impl Listener {
             Self::Unix(listener) => listener.accept().await.map(|(stream, _)| Io::Unix(stream)),
         }
     }
+}
+
+/// Adds the address, unless it is not the cause.
+fn cannot_listen(address: &str, error: io::Error) -> io::Error {
+    if shortage::is_cause_of(&error) {
+        return error;
+    }
+    io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ mod codec;
 mod connection;
 mod endpoint;
 mod hello;
+mod hosts;
 mod io;
 pub mod net;
 mod tls;
@@ -25,5 +26,6 @@ pub use codec::{
 pub use connection::{ConnectError, Connection, ServeError, connect};
 pub use endpoint::{Endpoint, EndpointError, Listener};
 pub use hello::{HELLO_TIMEOUT, Hello, HelloError, HelloRefusal, Service};
+pub use hosts::Hosts;
 pub use io::Io;
 pub use tls::{Authenticator, Credentials, Grant, PublicKey, provider};

@@ -166,7 +166,7 @@ impl DataDir {
             Err(error) => return Err(failed(&file)(error)),
         };
         let data_dir = Self { disk, path: path.to_owned(), identity, _lock: lock };
-        if identity.boot > 0 && !data_dir.holds_log() {
+        if identity.boot > 0 && !data_dir.holds_log()? {
             return Err(IdentityError::LogMissing { path: file, node: identity.node });
         }
         Ok(data_dir)
@@ -192,11 +192,14 @@ impl DataDir {
         self.identity
     }
 
-    fn holds_log(&self) -> bool {
+    fn holds_log(&self) -> Result<bool, IdentityError> {
         // A lock file or a prepared segment is no log: both remain if an operator deletes the
         // segments.
         let is_segment = |name: &String| Path::new(name).extension().is_some_and(|e| e == "wal");
-        self.disk.list(&self.wal()).is_ok_and(|names| names.iter().any(is_segment))
+        match self.disk.list(&self.wal()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            names => Ok(names.map_err(failed(&self.wal()))?.iter().any(is_segment)),
+        }
     }
 
     /// Deletes log and snapshots, which an interrupted `--load` has written.
@@ -478,6 +481,16 @@ mod tests {
         let mut again = DataDir::open_on(Arc::new(NoWriting), dir.path()).unwrap();
         again.begin_boot(true).unwrap();
         assert_eq!(again.identity().boot, 2);
+    }
+
+    /// The advice for a missing log is to delete the directory.
+    #[test]
+    fn log_that_cannot_be_listed_is_not_missing() {
+        let dir = tempfile::tempdir().unwrap();
+        DataDir::open(dir.path()).unwrap().begin_boot(true).unwrap();
+        std::os::unix::fs::symlink("wal", dir.path().join("wal")).unwrap();
+        let error = DataDir::open(dir.path()).unwrap_err();
+        assert!(matches!(error, IdentityError::Io { .. }), "{error}");
     }
 
     /// Refuses to open files for writing, like read-only permissions.

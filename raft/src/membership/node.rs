@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard};
 
 use protocol::keys::ClusterKeys;
-use protocol::wire::{Authenticator, Credentials, Hello, Service};
+use protocol::wire::{Authenticator, Credentials, Hello, Hosts, Service};
 use tokio::sync::watch;
 
 use crate::consensus::NodeId;
@@ -28,6 +28,8 @@ pub struct Node {
     security: Mutex<Security>,
     /// Changes when an accepted cluster key is removed.
     key_removals: watch::Sender<()>,
+    /// Addresses of the peers' host names.
+    pub(crate) hosts: Hosts,
     data_dir: Mutex<DataDir>,
     cluster: watch::Sender<Option<u128>>,
     /// A cluster that is known to exist. It is not necessarily the cluster of this node.
@@ -54,6 +56,7 @@ impl Node {
             is_refused: AtomicBool::new(false),
             security: Mutex::new(Security::new(keys)),
             key_removals: watch::Sender::new(()),
+            hosts: Hosts::open(data_dir.path()),
             data_dir: Mutex::new(data_dir),
             cluster,
             discovered_cluster: watch::Sender::new(None),

@@ -54,8 +54,10 @@ pub fn move_aside(directory: &Path) -> io::Result<Option<PathBuf>> {
         }
         if part == "member" {
             fs::create_dir_all(&from)?;
-            if let Ok(peers) = fs::read(to.join(PEERS_FILE)) {
-                fs::write(from.join(PEERS_FILE), peers)?;
+            match fs::read(to.join(PEERS_FILE)) {
+                Ok(peers) => fs::write(from.join(PEERS_FILE), peers)?,
+                Err(error) if protocol::shortage::is_cause_of(&error) => return Err(error),
+                Err(_no_hint) => {}
             }
             File::create(from.join(STARTED_OVER))?;
             File::open(&from)?.sync_all()?;

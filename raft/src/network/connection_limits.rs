@@ -14,6 +14,8 @@ const MAX_CLIENTS: u64 = 1024;
 const MAX_HTTP: u64 = 512;
 /// Maximum number of connections that have not sent their hello.
 const MAX_UNAUTHENTICATED: u64 = 256;
+/// Files that are kept from clients even if the limit of open files is low.
+const OWN_FILES: u64 = 64;
 /// Longest time that sent bytes may stay without acknowledgement, in milliseconds. A client that
 /// reads nothing must not occupy a connection forever.
 pub const WRITE_TIMEOUT_MS: u32 = 30_000;
@@ -66,8 +68,10 @@ impl ConnectionLimits {
     }
 
     /// Divides the open files: 3/8 for clients, 1/8 for HTTP, 2/8 for connections before their
-    /// hello. The rest is for the log, the peers and the other processes of the node.
+    /// hello. The rest is for the log, health checks, the peers and the other processes of the node.
     fn within(open_files: u64) -> Self {
+        let shared = (open_files.saturating_sub(OWN_FILES) / 3).saturating_mul(4);
+        let open_files = open_files.min(shared).max(16);
         let at_most = |files: u64, most| usize::try_from(files.min(most)).unwrap_or(usize::MAX);
         Self {
             clients: at_most(open_files / 8 * 3, MAX_CLIENTS),
@@ -127,7 +131,7 @@ mod tests {
     #[test]
     fn connection_limits_leave_a_quarter_of_files_free() {
         for (open_files, clients, http, unauthenticated) in
-            [(64, 24, 8, 16), (256, 96, 32, 64), (1024, 384, 128, 256), (1 << 20, 1024, 512, 256)]
+            [(64, 6, 2, 4), (256, 96, 32, 64), (1024, 384, 128, 256), (1 << 20, 1024, 512, 256)]
         {
             assert_eq!(
                 ConnectionLimits::within(open_files),

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, poll_immediate};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use protocol::wire::{Connection, Endpoint, Service};
+use protocol::wire::{ConnectError, Connection, Service};
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -203,6 +203,18 @@ impl Peers {
     }
 }
 
+/// Opens a connection to a peer, also while its host name does not resolve.
+pub(crate) async fn connect(
+    node: &Node,
+    peer: NodeId,
+    address: &str,
+    limit: Duration,
+) -> Result<Connection<PeerServiceClient>, ConnectError> {
+    let (hello, credentials) = (node.hello(Service::Peer).expecting(peer.0), &node.credentials());
+    let connect = |at| async move { contract::connect(&at, credentials, hello, limit).await };
+    node.hosts.connect(address, connect).await
+}
+
 /// The task of one connection.
 struct Task {
     connected_to: watch::Sender<Option<String>>,
@@ -260,12 +272,8 @@ impl Task {
         address: &str,
         greeter: &Greeter,
     ) -> Result<Connection<PeerServiceClient>, String> {
-        let endpoint: Endpoint = address.parse().map_err(|error| format!("{error}"))?;
-        let hello = self.node.hello(Service::Peer).expecting(self.peer.0);
-        let connection =
-            contract::connect(&endpoint, &self.node.credentials(), hello, CONNECT_TIMEOUT)
-                .await
-                .map_err(|error| error.to_string())?;
+        let connection = connect(&self.node, self.peer, address, CONNECT_TIMEOUT).await;
+        let connection = connection.map_err(|error| error.to_string())?;
         let trusted = {
             let mut greetings = pin!(greeter.until_trusted(&connection.client));
             // Usually this takes two round trips. Meanwhile, messages stay in their queue.

@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use protocol::keys::KeyFileError;
+use protocol::shortage;
 
 use crate::consensus::LogId;
 use crate::membership::identity::IdentityError;
@@ -124,6 +125,9 @@ pub enum RunError {
     /// The settings name another cluster than the data directory.
     #[error(transparent)]
     OtherCluster(#[from] OtherCluster),
+    /// File descriptors, memory or threads are used up.
+    #[error("{0}. {advice}", advice = shortage::ADVICE)]
+    Shortage(String),
     /// A task that owns state panicked.
     #[error("internal error, please report it: {0}")]
     Panic(String),
@@ -145,6 +149,39 @@ impl From<FatalError> for RunError {
 }
 
 impl RunError {
+    /// Replaces an error that a shortage has caused. Its advice and its exit code would be wrong.
+    pub(super) fn or_shortage(self) -> Self {
+        match self.system_error().filter(|(_, source)| shortage::is_cause_of(source)) {
+            Some((action, source)) => Self::Shortage(format!("cannot {action}: {source}")),
+            None => self,
+        }
+    }
+
+    /// Returns what the operating system has refused, and its error.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the others contain no such error")]
+    fn system_error(&self) -> Option<(String, &io::Error)> {
+        match self {
+            Self::Log(OpenError::Disk(error) | OpenError::Unreadable(ReadError::Disk(error)))
+            | Self::LogFailed(
+                FatalError::Write(WriteError::Disk(error))
+                | FatalError::Read(ReadError::Disk(error)),
+            )
+            | Self::Snapshots(SnapshotError::Disk(error))
+            | Self::Load { source: SnapshotError::Disk(error), .. } => {
+                Some((format!("{} {}", error.action, error.path.display()), &error.source))
+            }
+            Self::Identity(IdentityError::Io { path, source })
+            | Self::Key(KeyFileError { path, source }) => {
+                Some((format!("use {}", path.display()), source))
+            }
+            Self::ReadyFile { path, source } => Some((format!("write {path}"), source)),
+            Self::Listen(source) => Some(("listen".to_owned(), source)),
+            Self::System(source) => Some(("start".to_owned(), source)),
+            Self::LoadNode { source, .. } => source.system_error(),
+            _ => None,
+        }
+    }
+
     /// Returns the documented exit code.
     pub fn exit_code(&self) -> u8 {
         match self {
@@ -157,6 +194,7 @@ impl RunError {
             | Self::UnfinishedLoad { .. }
             | Self::StartedWithoutLoad { .. } => 2,
             Self::Listen(_) => 3,
+            Self::Shortage(_) => shortage::EXIT_CODE,
             Self::Identity(IdentityError::Io { .. } | IdentityError::Locked { .. })
             | Self::Log(OpenError::Locked { .. }) => 4,
             Self::Identity(

@@ -17,7 +17,7 @@ pub fn main() -> ExitCode {
     if let Some(code) = offline::main(std::env::args_os()) {
         return code;
     }
-    settings::main::<Settings>(|loaded| match start(loaded) {
+    settings::main::<Settings>(|loaded| match start(loaded).map_err(RunError::or_shortage) {
         Ok(()) => 0,
         Err(error) => {
             tracing::error!("{error}");
@@ -27,7 +27,7 @@ pub fn main() -> ExitCode {
 }
 
 fn start(loaded: Loaded<Settings>) -> Result<(), RunError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = protocol::shortage::runtime()?;
     let outcome = runtime.block_on(async {
         let (mode, modes) = watch::channel(RunMode::Run);
         let (leaves, leave_limit) = (loaded.config.leave_on_terminate, loaded.config.leave_timeout);

@@ -87,13 +87,13 @@ impl Running {
     ) -> Result<Option<Self>, RunError> {
         let mut stopped = mode.clone();
         let keys = tokio::select! {
-            keys = joining::cluster_keys(&config) => keys?,
+            keys = joining::cluster_keys(&config) => keys.map_err(|error| RunError::Key(error).or_shortage())?,
             _ = stopped.wait_for(|mode| *mode != RunMode::Run) => return Ok(None),
         };
-        let opened = Opened::open(config, &keys).await?;
+        let opened = Opened::open(config, &keys).await.map_err(RunError::or_shortage)?;
         Ok(Some(Self(match opened.jump {
             Some(_) => Phase::Replay(Box::new((opened.config, keys)), mode),
-            None => Phase::Serving(opened.serve(mode)?),
+            None => Phase::Serving(opened.serve(mode).map_err(RunError::or_shortage)?),
         })))
     }
 
@@ -103,10 +103,11 @@ impl Running {
     /// # Errors
     /// See [`RunError`]. No error loses an acknowledged write.
     pub async fn wait(self) -> Result<(), RunError> {
-        match self.0 {
+        let end = match self.0 {
             Phase::Replay(node, mode) => Box::pin(replay::run(node.0, node.1, mode)).await,
             Phase::Serving(tasks) => tasks.wait().await,
-        }
+        };
+        end.map_err(RunError::or_shortage)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Checks the settings, and derives the values that are not set.
 
 use std::fmt::Display;
+use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -247,13 +248,16 @@ impl Settings {
             }
             (None, Some(id)) => return Err(sources.wrong("id", id, "also needs --peers FILE")),
         };
-        let list = PeerList::read(path, id).map_err(|error| {
-            if matches!(error, PeerListError::NoSuchId { .. }) {
-                sources.wrong("id", id, format_args!("{}: {error}", path.display()))
-            } else {
-                sources.wrong("peers", path.display(), error)
+        let list = match PeerList::read(path, id) {
+            Ok(list) => list,
+            Err(error @ PeerListError::NoSuchId { .. }) => {
+                return Err(sources.wrong("id", id, format_args!("{}: {error}", path.display())));
             }
-        })?;
+            Err(PeerListError::Unreadable(source)) => {
+                return Err(unreadable("peers", path, source, sources));
+            }
+            Err(error) => return Err(sources.wrong("peers", path.display(), error)),
+        };
         if let Some(file) = self.load.as_ref().filter(|_| id != 1) {
             let reason = "with --peers, only the node with --id 1 creates a cluster";
             return Err(sources.wrong("load", file.display(), reason));
@@ -307,6 +311,14 @@ impl Settings {
         read.map(Some)
             .map_err(|error| sources.wrong("http_certificate", certificate.display(), error))
     }
+}
+
+/// The setting is wrong, unless a shortage is the cause.
+fn unreadable(key: &str, path: &Path, source: io::Error, sources: &Sources) -> SettingError {
+    if protocol::shortage::is_cause_of(&source) {
+        return SettingError::Unreadable { path: path.to_owned(), source };
+    }
+    sources.wrong(key, path.display(), format_args!("cannot read the file: {source}"))
 }
 
 fn millis(ms: u32) -> Duration {

@@ -6,6 +6,8 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use protocol::shortage::retry;
+
 /// A file system. File names are durable only after [`Disk::sync_dir`].
 pub trait Disk: Send + Sync {
     /// Creates a directory and its parents if they are missing, and makes their names durable.
@@ -108,7 +110,7 @@ pub trait DiskFile: Send + Sync {
     fn sync_data(&self) -> io::Result<()>;
 }
 
-/// The real file system.
+/// The real file system. It waits a short time for a free file descriptor.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealDisk;
 
@@ -121,20 +123,23 @@ impl Disk for RealDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        let names = std::fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().into_string().ok()));
+        let names = retry(|| std::fs::read_dir(dir))?
+            .map(|entry| Ok(entry?.file_name().into_string().ok()));
         names.filter_map(Result::transpose).collect()
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(OpenOptions::new().read(true).write(true).create_new(true).open(path)?))
+        Ok(Box::new(retry(|| {
+            OpenOptions::new().read(true).write(true).create_new(true).open(path)
+        })?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(OpenOptions::new().read(true).write(true).open(path)?))
+        Ok(Box::new(retry(|| OpenOptions::new().read(true).write(true).open(path))?))
     }
 
     fn open_to_read(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(File::open(path)?))
+        Ok(Box::new(retry(|| File::open(path))?))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -146,7 +151,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        File::open(dir)?.sync_all()
+        retry(|| File::open(dir))?.sync_all().map_err(failed_sync)
     }
 
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
@@ -157,7 +162,8 @@ impl Disk for RealDisk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send>> {
-        let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+        let file =
+            retry(|| OpenOptions::new().write(true).create(true).truncate(false).open(path))?;
         match file.try_lock() {
             Ok(()) => Ok(Box::new(file)),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
@@ -187,8 +193,13 @@ impl DiskFile for File {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        Self::sync_data(self)
+        Self::sync_data(self).map_err(failed_sync)
     }
+}
+
+/// Wraps the error, so that it never counts as a shortage: written data may be lost.
+fn failed_sync(error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), error)
 }
 
 /// The parent of a relative name is the empty path, which system calls reject.
@@ -202,5 +213,15 @@ fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     match rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, bytes) {
         Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
         Err(error) => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_sync_is_no_shortage() {
+        assert!(!protocol::shortage::is_cause_of(&failed_sync(rustix::io::Errno::NOMEM.into())));
     }
 }

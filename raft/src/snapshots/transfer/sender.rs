@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use protocol::wire::{Endpoint, EndpointError, Service};
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -17,10 +16,9 @@ use crate::deadline;
 use crate::membership::node::Node;
 use crate::network::backoff::Backoff;
 use crate::network::peer_contract::{
-    self as contract, InstallReply, InstallSnapshot, PeerServiceClient, SnapshotOffer,
-    SnapshotPiece, SnapshotRefusal,
+    InstallReply, InstallSnapshot, PeerServiceClient, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
-use crate::network::peers::Routes;
+use crate::network::peers::{self, Routes};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::process::counters::Metrics;
 use crate::snapshots::local::LocalSnapshots;
@@ -261,10 +259,8 @@ impl Sender {
     async fn connect(&self) -> Result<PeerServiceClient, Failure> {
         let route = self.context.routes.borrow().get(&self.peer).map(|route| route.address.clone());
         let address = route.ok_or_else(|| refused(&"the node is no longer a peer"))?;
-        let endpoint: Endpoint = address.parse().map_err(|error: EndpointError| broken(&error))?;
-        let hello = self.context.node.hello(Service::Peer).expecting(self.peer.0);
-        let credentials = self.context.node.credentials();
-        let connection = contract::connect(&endpoint, &credentials, hello, CONNECT_TIMEOUT).await;
+        let connection =
+            peers::connect(&self.context.node, self.peer, &address, CONNECT_TIMEOUT).await;
         Ok(connection.map_err(|error| broken(&error))?.client)
     }
 
