@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use protocol::member::{MAX_SEEDS, State, View};
+use protocol::shortage::retry;
 use protocol::text_file;
 use tracing::debug;
 
@@ -23,7 +24,7 @@ pub(crate) struct Peers {
 impl Peers {
     pub(crate) fn open(path: PathBuf) -> Self {
         // At the first start, there is no file.
-        let text = text_file::read(&path, MAX_FILE_BYTES).unwrap_or_else(|error| {
+        let text = retry(|| text_file::read(&path, MAX_FILE_BYTES)).unwrap_or_else(|error| {
             debug!(%error, path = %path.display(), "cannot read the remembered members");
             String::new()
         });
@@ -57,7 +58,7 @@ impl Peers {
         self.addresses = addresses;
         // The event loop must not wait for the disk.
         tokio::task::spawn_blocking(move || {
-            if let Err(error) = fs::write(&path, lines.join("\n")) {
+            if let Err(error) = retry(|| fs::write(&path, lines.join("\n"))) {
                 debug!(%error, path = %path.display(), "cannot remember the members");
             }
         });

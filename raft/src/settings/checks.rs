@@ -307,9 +307,11 @@ impl Settings {
                 return Err(sources.wrong("http_certificate_key", file.display(), reason));
             }
         };
-        let read = https::read(certificate, key);
-        read.map(Some)
-            .map_err(|error| sources.wrong("http_certificate", certificate.display(), error))
+        https::load(certificate, key).map(Some).map_err(|(file, error)| {
+            let setting =
+                if file == certificate { "http_certificate" } else { "http_certificate_key" };
+            unreadable(setting, file, error, sources)
+        })
     }
 }
 

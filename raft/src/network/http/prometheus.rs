@@ -289,7 +289,7 @@ impl Scrape {
         page.gauge("outrigger_http_connections", "Open HTTP connections", connections)?;
         page.metric(
             "outrigger_http_turned_away",
-            "HTTP connections refused because of the limit",
+            "HTTP connections over the limit, which only serve health checks",
             &self.metrics.http_turned_away,
         )
     }
