@@ -338,7 +338,7 @@ async fn ask_status(
     client.status(context).await.map(Ok)
 }
 
-async fn ask_members(
+pub(crate) async fn ask_members(
     client: ClientServiceClient,
     context: Context,
 ) -> Result<Result<Vec<MemberStatus>, Infallible>, RpcError> {

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use protocol::settings::environment;
 use protocol::text_file;
 use protocol::wire::{Endpoint, EndpointError};
 
@@ -51,8 +52,9 @@ impl Sources {
         Self {
             list,
             file,
-            environment_list: std::env::var(ENDPOINTS_VARIABLE).ok(),
-            environment_file: std::env::var_os(ENDPOINTS_FILE_VARIABLE).map(PathBuf::from),
+            environment_list: environment::value(ENDPOINTS_VARIABLE)
+                .map(|list| list.display().to_string()),
+            environment_file: environment::value(ENDPOINTS_FILE_VARIABLE).map(PathBuf::from),
             default_file: DEFAULT_FILE.into(),
         }
     }
@@ -90,7 +92,9 @@ fn read(path: &Path) -> Result<Vec<Endpoint>, EndpointsError> {
 /// Reads endpoints that are separated by commas or line ends; `#` begins a comment.
 fn parse(text: &str, place: &str) -> Result<Vec<Endpoint>, EndpointsError> {
     let endpoints = text_file::lines(text)
-        .flat_map(|(line, content)| content.split(',').map(move |word| (line, word.trim())))
+        .flat_map(|(line, content)| {
+            content.split(',').flat_map(words).map(move |word| (line, word.trim()))
+        })
         .filter(|(_, word)| !word.is_empty())
         .map(|(line, word)| {
             let place =
@@ -102,6 +106,12 @@ fn parse(text: &str, place: &str) -> Result<Vec<Endpoint>, EndpointsError> {
         return Err(EndpointsError::Empty { place: place.to_owned() });
     }
     Ok(endpoints)
+}
+
+/// Splits at spaces and semicolons, and removes quotes. The path of a socket can contain them.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let is_path = text.trim_start().starts_with("unix:");
+    text.split(move |c: char| !is_path && (c.is_whitespace() || ";\"'".contains(c)))
 }
 
 #[cfg(test)]
@@ -171,6 +181,24 @@ mod tests {
         ] {
             let text = resolve(&sources);
             assert!(text.contains(part), "{part:?} is missing in: {text}");
+        }
+    }
+
+    #[test]
+    fn endpoints_can_be_separated_in_the_usual_ways() {
+        let expected = ["a:1", "b:2", "c:3", "unix:/d e"].map(|text| text.parse().unwrap());
+        assert_eq!(parse("a:1 b:2;\"c:3\", unix:/d e", "").unwrap(), expected);
+    }
+
+    #[test]
+    fn url_is_answered_with_the_raft_address() {
+        for (url, address) in [
+            ("http://a:7003", "a:7004"),
+            ("HTTPS://[::1]:6003/v1", "[::1]:6004"),
+            ("http://a/", "a:6004"),
+        ] {
+            let error = parse(url, "").unwrap_err().to_string();
+            assert!(error.ends_with(&format!("port + 1: {address}")), "{error}");
         }
     }
 }

@@ -2,24 +2,25 @@
 
 use std::ffi::OsString;
 use std::io::{self, Write};
-use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{self, ExitCode};
 
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use raft_client::DEFAULT_ENDPOINT;
+use protocol::settings::environment;
 use rustix::fs::Mode;
 
 use crate::check::{self, Check};
+use crate::client::{data_at, with_cluster};
 use crate::cluster;
 use crate::commands::{self, ClusterArgs, CommandError, Logs, Selection, Target};
-use crate::control::{self, ControlError};
 use crate::dev::{self, Dev};
-use crate::maintenance::{self, Save, Upgrade};
+use crate::maintenance::{self, Upgrade};
 use crate::node::{self, Node};
+use crate::save::{self, Save};
 use crate::supervisor::{Program, this_executable};
+use crate::variables;
 
 const AFTER_HELP: &str = "\
 Commands for clients find a cluster on this machine automatically. For a cluster on other machines, \
@@ -89,11 +90,15 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
         return fail(&run_program(verb, &arguments[2..]));
     }
     if let Some(own) = own_command_after_options(arguments).filter(|_| is_option) {
+        if own == "save" {
+            return fail(&CommandError::Usage(save::ONLY_LOCAL.to_owned()));
+        }
         return fail(&CommandError::Usage(format!(
             "write the command first: outrigger {own}. Options such as --endpoints are only for client commands"
         )));
     }
     if is_option || is_client_command(verb) {
+        variables::warn_of_misspelt();
         return match with_cluster(arguments) {
             Ok(arguments) => raft_client::command::main(&arguments),
             Err(error) => {
@@ -102,9 +107,13 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
             }
         };
     }
-    let matches = with_grouped_help(definition()).get_matches_from(arguments);
+    if verb == "dev" {
+        variables::warn_of_misspelt();
+    }
+    let definition = definition().mut_subcommands(environment::without_irregular);
+    let matches = with_grouped_help(definition).get_matches_from(arguments);
     let outcome = match Cli::from_arg_matches(&matches) {
-        Ok(cli) => run(cli.verb),
+        Ok(cli) => run(cli.verb, arguments),
         Err(error) => error.exit(),
     };
     match outcome {
@@ -128,14 +137,15 @@ fn run_program(name: &str, arguments: &[OsString]) -> CommandError {
     }
 }
 
-fn run(verb: Verb) -> Result<ExitCode, CommandError> {
+fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode, CommandError> {
     if matches!(verb, Verb::Dev(_) | Verb::Node(_) | Verb::Supervise { .. }) {
         // Only this user may read the settings and the logs.
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
     }
     match verb {
         Verb::Dev(dev) => dev::run(&dev),
-        Verb::Node(node) => node::run(*node),
+        // It parses the arguments again, together with its file.
+        Verb::Node(_) => node::run(&arguments[1..]),
         Verb::Kill(target) => commands::kill(&target),
         Verb::Stop(target) => commands::stop(&target),
         Verb::Start(target) => commands::start(&target),
@@ -143,7 +153,7 @@ fn run(verb: Verb) -> Result<ExitCode, CommandError> {
         Verb::Logs(logs) => commands::show_logs(&logs),
         Verb::Ps(place) => commands::list(&place),
         Verb::Upgrade(upgrade) => maintenance::upgrade(&upgrade),
-        Verb::Save(save) => maintenance::save(&save),
+        Verb::Save(save) => save::run(&save),
         Verb::Check(check) => check::run(&check),
         Verb::Completions { shell } => {
             clap_complete::generate(shell, &mut definition(), "outrigger", &mut io::stdout());
@@ -176,7 +186,7 @@ fn is_client_command(verb: &str) -> bool {
 }
 
 /// Returns all commands, including the commands of `raft-client`.
-fn definition() -> Command {
+pub(crate) fn definition() -> Command {
     let own = Cli::command();
     let first = own.get_subcommands().count();
     let client = raft_client::command::definition();
@@ -200,88 +210,18 @@ fn with_grouped_help(definition: Command) -> Command {
         .after_help(format!("Commands for clients:\n{list}\n{AFTER_HELP}"))
 }
 
-/// Adds the addresses and the key of the cluster that runs on this machine, unless the user named
-/// nodes or credentials. `--data` has priority over the environment.
-fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, ControlError> {
-    let mut arguments = arguments.to_vec();
-    let data = take_data(&mut arguments);
-    let words: Vec<_> = arguments.iter().skip(1).filter_map(|word| word.to_str()).collect();
-    let command = words.iter().find(|word| **word == "help" || is_client_command(word));
-    let asks_for_help = words.iter().any(|word| INFORMATION.contains(word));
-    let Some(command) = command.filter(|command| **command != "help" && !asks_for_help) else {
-        return Ok(arguments);
-    };
-    // It needs the key, but no node that answers.
-    let makes_token = command.eq_ignore_ascii_case("token");
-    let is_given = |flag: &str| words.iter().any(|word| word.starts_with(flag));
-    let is_set = |variable: &str| std::env::var_os(variable).is_some();
-    let has_credentials = is_given("--key-file") || is_given("--token");
-    let names_nodes = is_set("OUTRIGGER_ENDPOINTS") || is_set("OUTRIGGER_ENDPOINTS_FILE");
-    if is_given("--endpoint") || (data.is_none() && (has_credentials || names_nodes)) {
-        return Ok(arguments);
-    }
-    let found = match control::find(data.as_deref()) {
-        Ok(found) => found,
-        // A command must not go to the wrong cluster.
-        Err(error) if data.is_some() => return Err(error),
-        Err(error @ (ControlError::Several(_) | ControlError::NotThere { .. })) => {
-            return Err(error);
-        }
-        Err(ControlError::NoneRuns) if !makes_token && !answers_default_endpoint() => {
-            return Err(ControlError::NoneRuns);
-        }
-        Err(_none) => return Ok(arguments),
-    };
-    if found.description.is_down() && !makes_token {
-        return Err(ControlError::NodeStopped);
-    }
-    let nodes = found.description.nodes.iter();
-    let endpoints: Vec<_> = nodes.map(|node| node.endpoint().to_string()).collect();
-    let mut cluster: Vec<OsString> = vec!["--endpoints".into(), endpoints.join(",").into()];
-    let key_file = found.description.nodes.first().map(|node| node.key_file.clone());
-    let wants_key = !has_credentials && (data.is_some() || !is_set("OUTRIGGER_KEY_FILE"));
-    if let Some(key_file) = key_file.filter(|_| wants_key) {
-        cluster.extend(["--key-file".into(), key_file.into()]);
-        if data.is_some() {
-            // A token in the environment is for another cluster.
-            cluster.push("--token=".into());
-        }
-    }
-    arguments.splice(1..1, cluster);
-    Ok(arguments)
-}
-
 /// Moves `--data DIR` behind the command, where clap expects it. Leaves the commands of
 /// `raft-client` unchanged.
 fn with_data_last(arguments: &[OsString]) -> Vec<OsString> {
-    let mut moved = arguments.to_vec();
     let is_own =
         |verb: &OsString| Cli::command().get_subcommands().any(|own| *verb == *own.get_name());
-    if let Some(data) = take_data(&mut moved)
+    if let Some((data, mut moved)) = data_at(arguments, 1)
         && moved.get(1).is_some_and(is_own)
     {
         moved.splice(2..2, ["--data".into(), data.into()]);
         return moved;
     }
     arguments.to_vec()
-}
-
-/// Removes `--data DIR` in front of the command, and returns the directory. `raft-client` does not
-/// know this option.
-fn take_data(arguments: &mut Vec<OsString>) -> Option<PathBuf> {
-    let first = arguments.get(1)?.to_str()?;
-    if let Some(data) = first.strip_prefix("--data=") {
-        let data = PathBuf::from(data);
-        arguments.remove(1);
-        return Some(data);
-    }
-    let is_given = first == "--data" && arguments.len() > 2;
-    is_given.then(|| arguments.drain(1..3).next_back().unwrap_or_default().into())
-}
-
-/// Whether a node listens at the default address. Nodes can run without a supervisor.
-fn answers_default_endpoint() -> bool {
-    TcpStream::connect(DEFAULT_ENDPOINT).is_ok()
 }
 
 #[cfg(test)]

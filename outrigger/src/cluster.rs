@@ -173,9 +173,11 @@ impl Cluster {
             // If the disk is full, the old file stays.
             let mut new = NamedTempFile::new_in(&self.directory)?;
             new.write_all(text.as_bytes())?;
-            new.persist(&path).map_err(|error| error.error)
+            new.as_file().sync_all()?;
+            new.persist(&path)?;
+            fs::File::open(&self.directory)?.sync_all()
         };
-        write().map(drop).map_err(|error| {
+        write().map_err(|error| {
             CommandError::Failed(format!("cannot write {}: {error}", path.display()))
         })
     }
@@ -218,6 +220,7 @@ impl NodeProvider for Cluster {
             name: format!("node{number}"),
             dir: directory.join(format!("node{number}")),
             port_base,
+            raft_port: None,
             bind: None,
             advertise: None,
             seeds: others.map(|base| format!("127.0.0.1:{base}")).collect(),
@@ -230,6 +233,7 @@ impl NodeProvider for Cluster {
                 _ => Bootstrap::Never,
             },
             programs: self.programs.clone(),
+            variables: Vec::new(),
             promotes_at_once: true,
             logs_to_stderr: false,
         })

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use protocol::spelling::nearest;
 use raft_client::Client;
 use tokio::runtime::Runtime;
 
@@ -321,14 +322,17 @@ fn table(cluster: &Description) -> String {
 }
 
 pub(crate) fn find_node(cluster: &Description, name: &str) -> Result<usize, CommandError> {
-    if name == "leader" {
+    if name.eq_ignore_ascii_case("leader") {
         return find_leader(cluster);
     }
     let number = name.parse().ok().filter(|number| (1..=cluster.nodes.len()).contains(number));
-    let named = || cluster.nodes.iter().position(|node| node.name == name);
+    let named = || cluster.nodes.iter().position(|node| node.name.eq_ignore_ascii_case(name));
     number.or_else(|| named().map(|index| index + 1)).ok_or_else(|| {
         let names: Vec<_> = cluster.nodes.iter().map(|node| node.name.as_str()).collect();
-        CommandError::Failed(format!("there is no node \"{name}\" here, only {}", names.join(", ")))
+        let meant = nearest(name, names.iter().copied().chain(["leader"]));
+        let meant = meant.map(|meant| format!(". Did you mean {meant}?")).unwrap_or_default();
+        let names = names.join(", ");
+        CommandError::Failed(format!("there is no node \"{name}\" here, only {names}{meant}"))
     })
 }
 
@@ -342,10 +346,13 @@ fn find_leader(cluster: &Description) -> Result<usize, CommandError> {
     let deadline = Instant::now() + ELECTION_LIMIT;
     loop {
         let leader = runtime.block_on(Client::new(cluster.client_options()).leader());
-        if let Some((leader, _)) = leader {
+        if let Some((leader, status)) = leader {
             let node = cluster.nodes.iter().position(|node| node.endpoint() == leader);
             return node.map(|index| index + 1).ok_or_else(|| {
-                CommandError::Failed(format!("the leader is on another machine: {leader}"))
+                CommandError::Failed(format!(
+                    "the leader is on another machine: {} at {leader}",
+                    status.name
+                ))
             });
         }
         if Instant::now() > deadline {

@@ -10,7 +10,7 @@ use std::future::pending;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::{SocketAddr as UnixAddress, UnixListener, UnixStream};
@@ -20,7 +20,7 @@ use std::time::{Duration, SystemTime};
 use raft_client::{Credentials, Endpoint, KeyFile, Options};
 use rustix::net::sockopt::socket_peercred;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, socket_with};
-use rustix::process::{Pid, geteuid};
+use rustix::process::{Pid, PidfdFlags, geteuid, pidfd_open};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
@@ -97,6 +97,8 @@ pub(crate) struct NodeDescription {
     /// Address at which this machine reaches the node.
     pub(crate) address: IpAddr,
     pub(crate) port_base: u16,
+    /// `None`: at its offset from the port base.
+    pub(crate) raft_port: Option<u16>,
     pub(crate) key_file: PathBuf,
     /// The state machine, if it is a program.
     pub(crate) program: Vec<String>,
@@ -164,7 +166,8 @@ impl Description {
 
 impl NodeDescription {
     pub(crate) fn endpoint(&self) -> Endpoint {
-        let address = SocketAddr::new(self.address, self.port_base + RAFT_OFFSET);
+        let address =
+            SocketAddr::new(self.address, self.raft_port.unwrap_or(self.port_base + RAFT_OFFSET));
         address.to_string().parse().expect("an IP address and a port are an endpoint")
     }
 
@@ -184,10 +187,13 @@ pub(crate) struct Control {
 
 impl Control {
     /// Starts to accept requests. Needs a runtime.
-    pub(crate) fn listen() -> io::Result<Self> {
+    pub(crate) fn listen(description: &Description) -> io::Result<Self> {
         // Process ids are not unique if containers share a network.
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let name = format!("{PREFIX}{}-{now:x}", std::process::id());
+        // Other users get no answer, but they can see the name.
+        let endpoint = description.nodes.first().map(|node| node.endpoint().to_string());
+        let name =
+            format!("{PREFIX}{}-{now:x}/{}", std::process::id(), endpoint.unwrap_or_default());
         let listener = UnixListener::bind_addr(&UnixAddress::from_abstract_name(name)?)?;
         listener.set_nonblocking(true)?;
         let listener = tokio::net::UnixListener::from_std(listener)?;
@@ -226,13 +232,18 @@ fn accepts(peer: &impl AsFd) -> bool {
 /// Whether a process is in the same process namespace as this one.
 fn is_on_this_system(process: Pid) -> bool {
     // A process has one id for each nested namespace. All users can read this, unlike `ns/pid`.
-    let depth = |process: &str| {
-        let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    let depth = |file: &str| {
+        let status = fs::read_to_string(format!("/proc/{file}")).ok()?;
         let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
-        Some(ids.split_whitespace().count())
+        // A process that has ended has the id -1.
+        (!ids.contains('-')).then(|| ids.split_whitespace().count())
     };
-    let theirs = depth(&process.as_raw_nonzero().to_string());
-    theirs.is_some() && theirs == depth("self")
+    let theirs = depth(&format!("{}/status", process.as_raw_nonzero())).or_else(|| {
+        // The mount option `hidepid` hides the processes of other users, but not our own files.
+        let handle = pidfd_open(process, PidfdFlags::empty()).ok()?;
+        depth(&format!("self/fdinfo/{}", handle.as_raw_fd()))
+    });
+    theirs.is_some() && theirs == depth("self/status")
 }
 
 /// Returns an absolute path without symbolic links. The directory itself may have been deleted.
@@ -290,6 +301,13 @@ pub(crate) enum ControlError {
         "a cluster or node is running, but does not answer. It hangs, or belongs to another user: try it as root"
     )]
     Hidden,
+    /// Like `Hidden`, for the command of a client.
+    #[error(
+        "a cluster or node is running, but it belongs to another user, or hangs. To use it, add {}. To \
+         operate it, run the command as its user or as root",
+        endpoint_flags(&names())
+    )]
+    HiddenFromClient,
     #[error("{0}")]
     Refused(String),
     #[error("the supervisor does not answer: {0}")]
@@ -351,7 +369,7 @@ pub(crate) fn find(directory: Option<&Path>) -> Result<RunningSupervisor, Contro
 
 /// Returns the names of the sockets of all supervisors.
 fn names() -> Vec<String> {
-    let sockets = fs::read_to_string("/proc/net/unix").unwrap_or_default();
+    let sockets = fs::read_to_string("/proc/self/net/unix").unwrap_or_default();
     let names = sockets.lines().filter_map(|line| line.rsplit_once(" @").map(|(_, name)| name));
     let mut names: Vec<_> =
         names.filter(|name| name.starts_with(PREFIX)).map(str::to_owned).collect();
@@ -359,6 +377,14 @@ fn names() -> Vec<String> {
     names.sort_unstable();
     names.dedup();
     names
+}
+
+/// Returns the flags for the nodes in the names of these sockets. Any user can create such a name,
+/// so no command follows it by itself.
+fn endpoint_flags(names: &[String]) -> String {
+    let addresses = names.iter().filter_map(|name| name.rsplit('/').next()?.parse().ok());
+    let flags: Vec<_> = addresses.map(|at: SocketAddr| format!("--endpoints {at}")).collect();
+    if flags.is_empty() { "--endpoints HOST:6004".to_owned() } else { flags.join(" or ") }
 }
 
 fn ask(name: &str, request: &Request) -> Result<Description, ControlError> {
@@ -394,4 +420,17 @@ fn connect(name: &str) -> io::Result<UnixStream> {
     let stream = UnixStream::from(socket);
     stream.set_nonblocking(false)?;
     Ok(stream)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_user_is_told_the_endpoints() {
+        let names = ["outrigger/7-1a", "outrigger/8-1b/10.0.0.1:7004", "outrigger/9-1c/[::1]:6004"];
+        let names = names.map(str::to_owned);
+        assert_eq!(endpoint_flags(&names), "--endpoints 10.0.0.1:7004 or --endpoints [::1]:6004");
+        assert_eq!(endpoint_flags(&names[..1]), "--endpoints HOST:6004");
+    }
 }

@@ -6,18 +6,21 @@
 //! | module | content |
 //! |---|---|
 //! | [`cli`] | the commands |
+//! | [`client`] | finds the cluster for the commands of `raft-client` |
+//! | [`variables`] | finds misspelt environment variables |
 //! | [`dev`], [`cluster`] | a cluster on this machine |
 //! | [`node`] | a node of a cluster on several machines |
 //! | [`supervisor`] | starts, restarts and stops the processes of nodes |
 //! | [`control`] | requests from the other commands to a supervisor |
 //! | [`commands`] | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
-//! | [`maintenance`] | `save`, `upgrade` |
+//! | [`save`], [`maintenance`] | `save`, `upgrade` |
 //! | [`check`] | finds programs whose copies differ |
 //! | [`readiness`] | checks whether a cluster is ready, and why not |
 //! | [`ports`], [`logs`], [`signals`], [`notify`] | ports in use; log files; signals; messages to systemd |
 
 mod check;
 mod cli;
+mod client;
 mod cluster;
 mod commands;
 mod control;
@@ -28,8 +31,10 @@ mod node;
 mod notify;
 mod ports;
 mod readiness;
+mod save;
 mod signals;
 mod supervisor;
+mod variables;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -38,7 +43,14 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let name = arguments.first().and_then(|path| Path::new(path).file_name());
-    match name.and_then(|name| name.to_str()) {
+    let name = name.and_then(|name| name.to_str());
+    // A supervisor has warned already.
+    if matches!(name, Some("raft" | "member" | "state-machine" | "raft-client"))
+        && std::env::var_os(protocol::settings::SUPERVISOR_VARIABLE).is_none()
+    {
+        variables::warn_of_misspelt();
+    }
+    match name {
         Some("raft") => raft::main(),
         Some("member") => member::main(),
         Some("state-machine") => state_machine::main(),

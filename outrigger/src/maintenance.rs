@@ -1,21 +1,15 @@
-//! `save` and `upgrade`: work on a running cluster, node by node.
+//! `upgrade`, and the snapshots that it and `save` take: work on a running cluster, node by node.
 
-use std::fs::{self, File};
-use std::io;
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use protocol::machine::KV_TYPE;
 use protocol::wire::MAX_DEADLINE;
-use raft::snapshots::storage;
-use raft::wal::RealDisk;
 use raft_client::{Client, Options};
-use tempfile::NamedTempFile;
 use tokio::runtime::Runtime;
 
-use crate::commands::{self, ClusterArgs, CommandError, print, print_line, runtime};
+use crate::commands::{self, ClusterArgs, CommandError, print, runtime};
 use crate::control::{Description, NodeDescription, Request, RunningSupervisor, pause};
 use crate::logs;
 use crate::readiness::{self, CatchUp, PROGRAM_ENDED, PROGRAM_FAILS_AFTER, SHOWN_LINES};
@@ -26,15 +20,6 @@ const STALL_LIMIT: Duration = Duration::from_mins(2);
 const INTERVAL: Duration = Duration::from_millis(50);
 const WITHOUT_SNAPSHOT: &str =
     "If the new program gives old commands the same results, use `upgrade --no-snapshot`.";
-
-/// Arguments of `outrigger save`.
-#[derive(Args, Debug)]
-pub(crate) struct Save {
-    /// File to write. It must not exist
-    file: PathBuf,
-    #[command(flatten)]
-    cluster: ClusterArgs,
-}
 
 /// Arguments of `outrigger upgrade`.
 #[derive(Args, Debug)]
@@ -51,37 +36,9 @@ pub(crate) struct Upgrade {
     program: Vec<String>,
 }
 
-pub(crate) fn save(save: &Save) -> Result<ExitCode, CommandError> {
-    if save.file.exists() {
-        let file = save.file.display();
-        return Err(CommandError::Failed(format!("{file} exists. Choose another name")));
-    }
-    let cluster = save.cluster.find()?.description;
-    let runtime = runtime()?;
-    let wanted = runtime.block_on(commit_index(&cluster))?;
-    let mut reasons = Vec::new();
-    for node in &cluster.nodes {
-        match runtime.block_on(take_snapshot(&cluster, node, wanted)) {
-            Ok(index) => {
-                let (file, bytes) = (save.file.display(), copy_snapshot(node, &save.file)?);
-                let (outrigger, program) = (commands::invoked_as(), node.program.join(" "));
-                let program = if program.is_empty() { program } else { format!(" -- {program}") };
-                let start = if cluster.is_whole_cluster { "dev" } else { "node NEW_DIR" };
-                return print_line(&format!(
-                    "Saved the state up to entry {index} in {file} ({bytes} bytes).\nTo begin a new \
-                     cluster with it: {outrigger} {start} --load {file}{program}"
-                ));
-            }
-            Err(error) => reasons.push(format!("{}: {error}", node.name)),
-        }
-    }
-    let reasons = reasons.join("\n");
-    Err(CommandError::Failed(format!("no node here can take a snapshot:\n{reasons}")))
-}
-
 /// Returns the last committed entry that the leader knows. All acknowledged commands are at or
 /// before this index.
-async fn commit_index(cluster: &Description) -> Result<u64, CommandError> {
+pub(crate) async fn commit_index(cluster: &Description) -> Result<u64, CommandError> {
     let leader = Client::new(cluster.client_options()).leader().await;
     leader.map(|(_, status)| status.commit_index).ok_or_else(|| {
         CommandError::Failed("no leader answers, so the newest state is not known".to_owned())
@@ -95,7 +52,7 @@ fn client_of(cluster: &Description, node: &NodeDescription) -> Client {
 }
 
 /// Takes a snapshot that contains at least the entry `wanted`. Returns its last index.
-async fn take_snapshot(
+pub(crate) async fn take_snapshot(
     cluster: &Description,
     node: &NodeDescription,
     wanted: u64,
@@ -114,31 +71,6 @@ async fn take_snapshot(
         }
         tokio::time::sleep(INTERVAL).await;
     }
-}
-
-/// Copies the newest snapshot file of a node, and checks the copy. Returns its size.
-fn copy_snapshot(node: &NodeDescription, to: &Path) -> Result<u64, CommandError> {
-    let directory = node.directory.join("raft/snapshots");
-    let files = fs::read_dir(&directory)?.flatten().map(|entry| entry.path());
-    let snapshots = files.filter(|path| path.extension().is_some_and(|end| end == "snapshot"));
-    // File names begin with the index, in a fixed length.
-    let newest = snapshots.max().ok_or_else(|| {
-        CommandError::Failed(format!("there is no snapshot in {}", directory.display()))
-    })?;
-    let beside = to.parent().filter(|parent| !parent.as_os_str().is_empty());
-    // Only this user can read it.
-    let mut copy = NamedTempFile::new_in(beside.unwrap_or(Path::new(".")))?;
-    let bytes = io::copy(&mut File::open(newest)?, &mut copy)?;
-    copy.as_file().sync_all()?;
-    let fault = match storage::inspect(&RealDisk, copy.path()) {
-        Ok(found) => found.fault,
-        Err(error) => Some(error),
-    };
-    if let Some(fault) = fault {
-        return Err(CommandError::Failed(format!("the copy is not usable: {fault}")));
-    }
-    copy.persist_noclobber(to).map_err(|error| error.error)?;
-    Ok(bytes)
 }
 
 pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode, CommandError> {

@@ -1,34 +1,45 @@
 //! `outrigger node`: one node of a cluster on several machines.
 
-use std::io::{self, IsTerminal};
+mod config;
+
+use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::NonEmptyStringValueParser;
+use protocol::settings::{Common, log};
+use serde::Serialize;
 
-use crate::commands::CommandError;
+use self::config::Config;
+use crate::commands::{CommandError, print_line};
 use crate::control::{self, ControlError};
-use crate::ports;
 use crate::supervisor::{self, Bootstrap, NodeProvider, NodeSettings, Programs, check_load, lock};
+use crate::{ports, variables};
 
 const DEFAULT_PORT_BASE: u16 = 6000;
 
 /// Arguments of `outrigger node`.
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Serialize)]
 pub(crate) struct Node {
     /// Data directory of the node. It is created if it does not exist
+    /// [default: `data_dir` in the file of --config]
     #[arg(value_name = "DIR")]
-    directory: PathBuf,
+    data_dir: Option<PathBuf>,
+    /// TOML file for the whole node: these settings, and those of raft, member and state-machine.
+    /// Write names with underscores (`port_base = 6000`)
+    #[arg(long, value_name = "FILE", env = "OUTRIGGER_CONFIG")]
+    #[serde(skip)]
+    config: Option<PathBuf>,
     /// Another node to join: its host name or address, with its gossip port if that is not 6000.
     /// Give several, separated by commas, in case one of them is down
-    #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = host)]
     join: Vec<String>,
     /// Token for the first start of a node that joins. `outrigger token join` prints one. Prefer
     /// the environment variable: other users can see flags
     #[arg(long, value_name = "TOKEN", env = "OUTRIGGER_JOIN_TOKEN", hide_env_values = true)]
+    #[serde(skip)]
     join_token: Option<String>,
     /// Create a new cluster with saved data: a file from `outrigger save`, or the directory of a
     /// stopped node. Remove this flag after the first start. Otherwise, the node creates another
@@ -61,6 +72,10 @@ pub(crate) struct Node {
     #[arg(long, value_name = "S", default_value_t = 20)]
     stop_grace_s: u64,
     #[command(flatten)]
+    #[serde(flatten)]
+    common: Common,
+    #[command(flatten)]
+    #[serde(flatten)]
     programs: Programs,
 }
 
@@ -80,7 +95,7 @@ impl NodeProvider for OneNode {
     }
 
     fn replace(&mut self, _program: &[String]) -> Result<(), String> {
-        Err("change the program in the command line of the service, and restart it".to_owned())
+        Err("change the program in the settings of the service, and restart it".to_owned())
     }
 
     fn is_whole_cluster(&self) -> bool {
@@ -88,9 +103,18 @@ impl NodeProvider for OneNode {
     }
 }
 
-pub(crate) fn run(node: Node) -> Result<ExitCode, CommandError> {
-    tracing_subscriber::fmt().with_writer(io::stderr).with_ansi(io::stderr().is_terminal()).init();
-    let directory = control::real_path(&node.directory)?;
+/// Runs the node. `arguments` begins with the word `node`.
+pub(crate) fn run(arguments: &[OsString]) -> Result<ExitCode, CommandError> {
+    let config = Config::read(arguments)?;
+    log::install(&config.given.common);
+    for warning in [variables::warnings(), config.warnings()].concat() {
+        tracing::warn!("{warning}");
+    }
+    if config.given.common.print_config {
+        return print_line(&config.to_text());
+    }
+    let Config { given, node, .. } = config;
+    let directory = control::real_path(&node.dir)?;
     match control::find(Some(&directory)) {
         Ok(found) => {
             let (place, pid) = (directory.display(), found.description.supervisor);
@@ -112,20 +136,20 @@ pub(crate) fn run(node: Node) -> Result<ExitCode, CommandError> {
             "port {port} is in use by {owner}. Stop it, or use other ports: --port-base"
         )));
     }
-    let grace = Duration::from_secs(node.stop_grace_s);
-    supervisor::run(OneNode(settings(node)), 1, grace)
+    let grace = Duration::from_secs(given.stop_grace_s);
+    supervisor::run(OneNode(node), 1, grace)
 }
 
 /// Finds mistakes that would otherwise only appear in the log.
-fn check_arguments(node: &Node) -> Result<(), CommandError> {
-    if node.directory.exists() && !node.directory.is_dir() {
-        let path = node.directory.display();
+fn check_arguments(node: &NodeSettings) -> Result<(), CommandError> {
+    if node.dir.exists() && !node.dir.is_dir() {
+        let path = node.dir.display();
         return Err(CommandError::Usage(format!(
             "{path} is a file, not a directory. Name the directory of the node first: node DIR -- PROGRAM"
         )));
     }
     // Only at the first start. Later, the node can vote even if its program is missing.
-    let is_new = !node.directory.join("raft").exists();
+    let is_new = !node.dir.join("raft").exists();
     if is_new {
         node.programs.check()?;
         check_load(node.load.as_deref())?;
@@ -136,26 +160,27 @@ fn check_arguments(node: &Node) -> Result<(), CommandError> {
         .map_err(|error| CommandError::Failed(format!("cannot listen on {bind} (--bind): {error}")))
 }
 
-fn settings(node: Node) -> NodeSettings {
-    let join_token = node.join_token.filter(|token| !token.trim().is_empty());
+/// Fills in the defaults that depend on other settings.
+fn settings(node: &mut Node, dir: PathBuf) -> NodeSettings {
+    let join_token = node.join_token.clone().filter(|token| !token.trim().is_empty());
     let joins = !node.join.is_empty() || join_token.is_some();
-    let seeds = node.join.into_iter().map(with_port);
+    let bootstrap = if joins { Bootstrap::Never } else { Bootstrap::IfNone };
+    let name = node.name.as_deref().map(str::trim).filter(|name| !name.is_empty());
+    let name = name.map_or_else(|| default_name(node.port_base), str::to_owned);
     NodeSettings {
-        name: node.name.unwrap_or_else(|| default_name(node.port_base)),
-        dir: node.directory,
+        name: node.name.insert(name).clone(),
+        dir,
         port_base: node.port_base,
+        raft_port: None,
         bind: node.bind,
-        advertise: node.advertise,
-        seeds: seeds.collect(),
-        key_file: node.key_file,
+        advertise: node.advertise.clone(),
+        seeds: node.join.iter().cloned().map(with_port).collect(),
+        key_file: node.key_file.clone(),
         join_token,
-        load: node.load,
-        bootstrap: node.bootstrap.unwrap_or(if joins {
-            Bootstrap::Never
-        } else {
-            Bootstrap::IfNone
-        }),
-        programs: node.programs,
+        load: node.load.clone(),
+        bootstrap: *node.bootstrap.get_or_insert(bootstrap),
+        programs: node.programs.clone(),
+        variables: Vec::new(),
         promotes_at_once: false,
         logs_to_stderr: !node.log_files,
     }
@@ -168,12 +193,21 @@ fn default_name(port_base: u16) -> String {
     if port_base == DEFAULT_PORT_BASE { host.into_owned() } else { format!("{host}-{port_base}") }
 }
 
+/// Checks a value of `--join`, for clap.
+fn host(text: &str) -> Result<String, &'static str> {
+    let host = text.trim();
+    if host.is_empty() || host.contains(['/', ' ']) {
+        return Err("write HOST or HOST:GOSSIP_PORT, without http://. Separate several by commas");
+    }
+    Ok(host.to_owned())
+}
+
 /// Adds the default gossip port to a host name or address without one.
 fn with_port(host: String) -> String {
     let port = DEFAULT_PORT_BASE;
     match host.parse::<IpAddr>() {
         Ok(IpAddr::V6(address)) => format!("[{address}]:{port}"),
-        _ if host.contains(':') => host,
+        _ if host.contains(':') && !host.ends_with(']') => host,
         _ => format!("{host}:{port}"),
     }
 }
@@ -188,6 +222,7 @@ mod tests {
             ("node2", "node2:6000"),
             ("node2:7000", "node2:7000"),
             ("10.0.0.2", "10.0.0.2:6000"),
+            ("[::1]", "[::1]:6000"),
             ("::1", "[::1]:6000"),
             ("[::1]:7000", "[::1]:7000"),
         ] {

@@ -10,6 +10,7 @@
 //! | [`keys`] | the key that all nodes of a cluster share |
 //! | [`token`] | rights of clients on other machines; how a new node gets the key |
 //! | [`settings`] | settings of a daemon, its log, and their reload by SIGHUP |
+//! | [`spelling`], [`hex`] | the right name for a misspelt one; bytes as hexadecimal digits |
 //! | [`text_file`] | reads the files that people write |
 //! | [`shortage`] | no free file descriptor, memory or thread |
 //! | [`warning_throttle`] | repeated warnings, logged once a minute |
@@ -18,13 +19,14 @@
 //! core.
 
 pub mod client;
-mod hex;
+pub mod hex;
 pub mod keys;
 pub mod kv;
 pub mod machine;
 pub mod member;
 pub mod settings;
 pub mod shortage;
+pub mod spelling;
 pub mod text_file;
 pub mod token;
 pub mod warning_throttle;

@@ -9,10 +9,13 @@ use std::time::Duration;
 use clap::builder::BoolishValueParser;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, ValueEnum};
-use protocol::settings::{Common, DaemonSettings, SettingError, Sources, within};
+use protocol::settings::{Common, DaemonSettings, Retired, SettingError, Sources, within};
 use serde::Serialize;
 
 use crate::worker::SyncPolicy;
+
+const USE_SOCKET: &str =
+    "raft connects to machine.sock in the data directory; start it without --state-machine";
 
 /// Runs the replicated state machine of a node, in place of the program `state-machine`
 ///
@@ -133,6 +136,11 @@ pub struct Config {
 
 impl DaemonSettings for ProcessFlags {
     type Config = ProcessConfig;
+    const RETIRED: &'static [Retired] = &[
+        Retired { flag: "bind", variable: None, advice: USE_SOCKET },
+        Retired { flag: "port-base", variable: None, advice: USE_SOCKET },
+        Retired { flag: "port", variable: Some("OUTRIGGER_MACHINE_PORT"), advice: USE_SOCKET },
+    ];
 
     fn common(&self) -> &Common {
         &self.common
@@ -153,6 +161,7 @@ impl DaemonSettings for ProcessFlags {
 
 impl DaemonSettings for Flags {
     type Config = Config;
+    const RETIRED: &'static [Retired] = ProcessFlags::RETIRED;
 
     fn common(&self) -> &Common {
         self.process.common()

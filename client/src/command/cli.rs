@@ -1,13 +1,12 @@
 //! Command-line arguments.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::bench::Workload;
 use crate::{CommandId, DEFAULT_LIST_PAIRS, Endpoint, MAX_LIST_PAIRS};
-use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 use protocol::token::Role;
 
 use super::output::Format;
@@ -37,7 +36,7 @@ next request. The load writes keys that begin with bench/ and does not delete th
 Exit codes:
   0  at least one request succeeded
   1  --watch-term detected an election
-  If no request succeeded, the code is that of the first error; `raft-client --help` lists the codes.";
+  If no request succeeded, the code is that of the first error: 1 refused, 3 unknown, 4 no leader.";
 
 /// Command-line client for an Outrigger cluster
 #[derive(Debug, Parser)]
@@ -87,12 +86,18 @@ pub(crate) struct Common {
     /// Send requests directly to the leader; other nodes do not forward them
     #[arg(long, global = true)]
     pub(crate) no_forward: bool,
+    /// KEY, PREFIX and --after are hexadecimal, two digits for each byte
+    #[arg(long, global = true)]
+    pub(crate) key_hex: bool,
     /// Session id that an earlier attempt printed. With it, a retried write is not applied twice
     #[arg(long, global = true, value_name = "HEX", requires = "sequence", value_parser = session_id)]
     pub(crate) session: Option<u64>,
     /// Sequence number that an earlier attempt printed, 1 or more
     #[arg(long, global = true, value_name = "N", requires = "session", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) sequence: Option<u64>,
+    /// The command line has `--`: the words after it are only text.
+    #[arg(skip)]
+    pub(crate) is_escaped: bool,
 }
 
 impl Common {
@@ -108,26 +113,26 @@ pub(crate) enum Verb {
     #[command(alias = "set")]
     Put {
         /// 1 to 4096 bytes
-        key: String,
+        key: OsString,
         /// Words, joined by single spaces, up to 1016 KiB in all. A single - reads standard input
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        value: Vec<String>,
+        value: Vec<OsString>,
     },
     /// Print the value of KEY
     Get {
         /// 1 to 4096 bytes
-        key: String,
+        key: OsString,
     },
     /// Remove KEY
     #[command(aliases = ["delete", "rm"])]
     Del {
         /// 1 to 4096 bytes
-        key: String,
+        key: OsString,
     },
     /// Add BY to the number at KEY and print the result
     Incr {
         /// 1 to 4096 bytes
-        key: String,
+        key: OsString,
         /// An integer
         #[arg(default_value = "1", allow_negative_numbers = true)]
         by: i64,
@@ -140,47 +145,49 @@ pub(crate) enum Verb {
     )]
     Cas {
         /// 1 to 4096 bytes
-        key: String,
+        key: OsString,
         /// EXPECTED: one word, in quotes if it contains spaces; or --absent, if KEY must not exist.
         /// VALUE: all other words, joined by single spaces. Both together: up to 1016 KiB
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        values: Vec<String>,
+        values: Vec<OsString>,
     },
     /// Append VALUE to the value of KEY, and print the new length in bytes
     Append {
         /// 1 to 4096 bytes
-        key: String,
+        key: OsString,
         /// Words, joined by single spaces; up to 1016 KiB together with the current value
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        value: Vec<String>,
+        value: Vec<OsString>,
     },
     /// Print the keys that begin with PREFIX and their values, in byte order
     List {
         /// All keys if empty
         #[arg(default_value = "")]
-        prefix: String,
+        prefix: OsString,
         /// Maximum number of keys, 1 to 10000; an answer also ends at 1 MiB. The output says if
         /// there are more
         #[arg(long, value_name = "N", default_value_t = DEFAULT_LIST_PAIRS, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_LIST_PAIRS)))]
         limit: u32,
         /// Print only keys after this one; use the last key of the previous answer
         #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
-        after: String,
+        after: OsString,
         /// Do not print values
         #[arg(long)]
         keys_only: bool,
     },
     /// Send TEXT as a command to the replicated program, and print its answer
     Submit {
-        /// Words, joined by single spaces; up to 1 MiB in all
+        /// Words, joined by single spaces; up to 1 MiB in all. A single - reads standard input;
+        /// after --, it is a dash
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        text: Vec<String>,
+        text: Vec<OsString>,
     },
     /// Send TEXT as a query to the replicated program, and print its answer
     Query {
-        /// Words, joined by single spaces; up to 1 MiB in all. May be missing
+        /// Words, joined by single spaces; up to 1 MiB in all. May be missing. A single - reads
+        /// standard input; after --, it is a dash
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        text: Vec<String>,
+        text: Vec<OsString>,
     },
     /// Print the committed entries of the log
     ///
@@ -286,9 +293,42 @@ pub(crate) struct Bench {
     /// Exit with 1 if the term changed during the load: there was an election
     #[arg(long)]
     pub(crate) watch_term: bool,
+    /// Has no effect
+    #[arg(long, hide = true)]
+    sessions: bool,
+    /// Has no effect
+    #[arg(long, hide = true)]
+    target: Option<String>,
 }
 
 impl Verb {
+    /// Returns a warning for each flag of an earlier release that has no effect.
+    pub(crate) fn warnings(&self) -> Vec<&'static str> {
+        let Self::Bench(bench) = self else { return Vec::new() };
+        let sessions =
+            bench.sessions.then_some("--sessions has no effect: only --bare has no sessions");
+        let target =
+            bench.target.as_ref().map(|_| "--target has no effect: requests go to the leader");
+        sessions.into_iter().chain(target).collect()
+    }
+
+    /// Returns the arguments that are keys.
+    pub(crate) fn keys(&mut self) -> Vec<&mut OsString> {
+        if let Self::List { prefix, after, .. } = self {
+            vec![prefix, after]
+        } else if let Self::Put { key, .. }
+        | Self::Get { key }
+        | Self::Del { key }
+        | Self::Incr { key, .. }
+        | Self::Cas { key, .. }
+        | Self::Append { key, .. } = self
+        {
+            vec![key]
+        } else {
+            Vec::new()
+        }
+    }
+
     /// Whether the command needs more rights than reading and writing.
     pub(crate) fn operates_cluster(&self) -> bool {
         matches!(
@@ -341,246 +381,5 @@ fn session_id(text: &str) -> Result<u64, String> {
     match u64::from_str_radix(text, 16) {
         Ok(id) if id != 0 => Ok(id),
         _ => Err("must be up to 16 hexadecimal digits, not all 0".to_owned()),
-    }
-}
-
-/// Parses the arguments.
-///
-/// # Errors
-/// A message for the user, which suggests a similar verb if there is one.
-pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
-    let parsed = Cli::try_parse_from(with_verb_name(arguments));
-    // After `--`, all words belong to the text.
-    let is_escaped = arguments.iter().any(|word| word == "--");
-    let parsed = if is_escaped { parsed } else { parsed.and_then(refuse_late_option) };
-    parsed.map_err(|mut error| {
-        // clap finds no similarity between words as short as GTE and GET.
-        if let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand)
-            && error.get(ContextKind::SuggestedSubcommand).is_none()
-            && let Some(verb) = anagram(typed)
-        {
-            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(vec![verb]));
-        }
-        error
-    })
-}
-
-/// Refuses a text with an option of the client after the first word. The user probably did not want
-/// to send the option.
-fn refuse_late_option(cli: Cli) -> Result<Cli, clap::Error> {
-    let (Verb::Put { value: words, .. }
-    | Verb::Append { value: words, .. }
-    | Verb::Cas { values: words, .. }
-    | Verb::Submit { text: words }
-    | Verb::Query { text: words }) = &cli.verb
-    else {
-        return Ok(cli);
-    };
-    let mut command = Cli::command();
-    let options = command.get_arguments().filter_map(clap::Arg::get_long);
-    let options: Vec<String> = options.map(|name| format!("--{name}")).collect();
-    let is_option = |word: &&String| {
-        let name = word.split_once('=').map_or(word.as_str(), |(name, _)| name);
-        options.iter().any(|option| option == name)
-    };
-    let Some(option) = words.iter().skip(1).find(is_option) else { return Ok(cli) };
-    let text = format!(
-        "{option} would be sent as a part of the text. Write options before the text. If it belongs to \
-         the text, quote the whole text"
-    );
-    Err(command.error(ErrorKind::ArgumentConflict, text))
-}
-
-/// Returns the verb that has the same letters in another order.
-fn anagram(typed: &str) -> Option<String> {
-    let letters = |word: &str| {
-        let mut letters = word.to_ascii_uppercase().into_bytes();
-        letters.sort_unstable();
-        letters
-    };
-    let command = Cli::command();
-    let verbs = command.get_subcommands().map(clap::Command::get_name);
-    verbs.into_iter().find(|verb| letters(verb) == letters(typed)).map(str::to_owned)
-}
-
-/// Replaces the typed verb with its standard name. The user can type any case, or an alias.
-fn with_verb_name(arguments: &[OsString]) -> Vec<OsString> {
-    let (command, mut known) = (Cli::command(), arguments.to_vec());
-    if let Some(typed) = known.iter_mut().skip(1).find(after_options(&command)) {
-        let is_typed = |name: &str| typed.eq_ignore_ascii_case(name);
-        let verb = command
-            .get_subcommands()
-            .find(|verb| is_typed(verb.get_name()) || verb.get_all_aliases().any(is_typed));
-        if let Some(verb) = verb {
-            *typed = verb.get_name().into();
-        }
-    }
-    known
-}
-
-/// Finds the first argument that is neither an option nor an option's value.
-fn after_options(command: &clap::Command) -> impl FnMut(&&mut OsString) -> bool {
-    let with_value: Vec<OsString> = command
-        .get_arguments()
-        .filter(|argument| argument.get_action().takes_values())
-        .filter_map(|argument| argument.get_long().map(|long| format!("--{long}").into()))
-        .collect();
-    let mut value_follows = false;
-    move |argument| {
-        let is_value = value_follows;
-        value_follows = !is_value && with_value.contains(argument);
-        !is_value && !argument.as_encoded_bytes().starts_with(b"-")
-    }
-}
-
-/// Returns whether errors should be JSON. Works for arguments that could not be parsed.
-pub(crate) fn asks_for_json(arguments: &[OsString]) -> bool {
-    let flag = |pair: &[OsString]| pair[0] == "--output" && pair[1] == "json";
-    arguments.iter().any(|argument| argument == "--output=json")
-        || arguments.windows(2).any(flag)
-        || std::env::var_os("OUTRIGGER_OUTPUT").as_deref() == Some(OsStr::new("json"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(words: &[&str]) -> Result<Cli, clap::Error> {
-        let arguments: Vec<OsString> =
-            ["raft-client"].iter().chain(words).map(OsString::from).collect();
-        super::parse(&arguments)
-    }
-
-    #[test]
-    fn command_definition_is_valid() {
-        Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn words_of_a_value_are_not_parsed() {
-        let cases: &[(&[&str], &str, &str)] = &[
-            (&["PUT", "k", "a", "b  c", "d"], "k", "a b  c d"),
-            (&["put", "k", ""], "k", ""),
-            (&["Put", "k", "-5"], "k", "-5"),
-            (&["PUT", "k", "--", "-5"], "k", "-5"),
-            (&["PUT", "k", "--", "--output", "json"], "k", "--output json"),
-            (&["PUT", "k", "--", "run", "--output", "x"], "k", "run --output x"),
-            (&["PUT", "k", "a --output json"], "k", "a --output json"),
-            (&["PUT", "k", "a", "--", "b"], "k", "a -- b"),
-            (&["PUT", "k", "--unknown", "-x"], "k", "--unknown -x"),
-            (&["PUT", "--", "-k", "--all"], "-k", "--all"),
-            (&["--timeout-ms", "5", "PUT", "--no-forward", "put", "GET"], "put", "GET"),
-            (&["--endpoints", "PUT:1", "PUT", "K", "V"], "K", "V"),
-        ];
-        for (words, wanted_key, wanted_value) in cases {
-            let Verb::Put { key, value } = parse(words).unwrap().verb else {
-                panic!("{words:?} is not a PUT");
-            };
-            assert_eq!((key.as_str(), value.join(" ").as_str()), (*wanted_key, *wanted_value));
-        }
-    }
-
-    #[test]
-    fn verb_aliases_work_and_typos_get_a_suggestion() {
-        assert!(matches!(parse(&["SET", "k", "v"]).unwrap().verb, Verb::Put { .. }));
-        for words in [["DELETE", "k"], ["rm", "k"], ["Delete", "k"]] {
-            assert!(matches!(parse(&words).unwrap().verb, Verb::Del { .. }), "{words:?}");
-        }
-        for (typed, meant) in [("GTE", "'get'"), ("gte", "'get'"), ("gett", "'get'")] {
-            let refused = parse(&[typed, "k"]).unwrap_err().to_string();
-            assert!(refused.contains(meant), "{refused}");
-        }
-    }
-
-    #[test]
-    fn timeout_flag_overrides_the_default_of_a_verb() {
-        let default = Duration::from_mins(10);
-        for (words, expected) in [
-            (&["snapshot", "--timeout-ms=5"][..], Duration::from_millis(5)),
-            (&["snapshot"], default),
-        ] {
-            assert_eq!(parse(words).unwrap().common.timeout_or(default), expected);
-        }
-    }
-
-    #[test]
-    fn options_are_accepted_before_and_after_the_verb() {
-        for words in [
-            &["--output", "json", "GET", "k"][..],
-            &["GET", "--output=json", "k"],
-            &["GET", "k", "--output", "json"],
-        ] {
-            let cli = parse(words).unwrap();
-            assert!(matches!(cli.verb, Verb::Get { .. }), "{words:?}");
-            assert_eq!(cli.common.output, Format::Json, "{words:?}");
-        }
-    }
-
-    #[test]
-    fn cas_arguments_are_key_expected_and_new_value() {
-        let cases: &[(&[&str], &[&str])] = &[
-            (&["cas", "k", "old", "new", "words"], &["old", "new", "words"]),
-            (&["CAS", "k", "old words", "-1"], &["old words", "-1"]),
-            (&["CAS", "k", "--absent", "new"], &["--absent", "new"]),
-            (&["CAS", "k", "old", "--absent"], &["old", "--absent"]),
-        ];
-        for (words, wanted_values) in cases {
-            let Verb::Cas { key, values } = parse(words).unwrap().verb else { panic!() };
-            assert_eq!(key, "k", "{words:?}");
-            assert_eq!(values, *wanted_values, "{words:?}");
-        }
-        let refused = parse(&["CAS", "--absent", "k", "new"]).unwrap_err().to_string();
-        assert!(refused.contains("cas [OPTIONS] <KEY> --absent <VALUE>"), "{refused}");
-    }
-
-    #[test]
-    fn wrong_usage_is_refused() {
-        for words in [
-            &["FROB", "k"][..],
-            &[],
-            &["PUT", "k"],
-            &["PUT"],
-            &["PUT", "k", "a", "--output", "json"],
-            &["submit", "a", "--endpoints=b:1"],
-            &["CAS", "k", "old", "new", "--output", "json"],
-            &["GET"],
-            &["GET", "k", "j"],
-            &["INCR", "k", "x"],
-            &["INCR", "k", "9223372036854775808"],
-            &["CAS", "k"],
-            &["APPEND", "k"],
-            &["LIST", "a", "b"],
-            &["LIST", "--limit", "0"],
-            &["LIST", "--limit", "10001"],
-            &["log", "0"],
-            &["log", "x"],
-            &["quarantine"],
-            &["quarantine", "0"],
-            &["quarantine", "node1"],
-            &["submit"],
-            &["status", "--timeout-ms", "0"],
-            &["status", "--timeout-ms", "3600001"],
-            &["status", "--cluster", "xyz"],
-            &["status", "--cluster", "0"],
-            &["DEL", "k", "--session", "1"],
-            &["DEL", "k", "--sequence", "1"],
-            &["DEL", "k", "--session", "1", "--sequence", "0"],
-            &["status", "--output", "xml"],
-            &["health", "--endpoint", "nonsense"],
-        ] {
-            let error = parse(words).unwrap_err();
-            assert_eq!(error.exit_code(), 2, "{words:?}: {error}");
-        }
-    }
-
-    #[test]
-    fn only_writes_accept_session_and_sequence() {
-        let command_id = CommandId { session: 0x2a, sequence: 7 };
-        let repeat = ["--session", "2a", "--sequence", "7"];
-        let command_id_of = |verb: &[&str]| parse(&[&repeat, verb].concat()).unwrap().command_id();
-        assert_eq!(command_id_of(&["PUT", "k", "v"]), Ok(Some(command_id)));
-        assert_eq!(command_id_of(&["submit", "x"]), Ok(Some(command_id)));
-        assert!(command_id_of(&["GET", "k"]).is_err());
-        assert_eq!(parse(&["GET", "k"]).unwrap().command_id(), Ok(None));
     }
 }

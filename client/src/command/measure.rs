@@ -21,7 +21,7 @@ pub(crate) struct Measured {
 
 /// Runs the load. Fails if no request succeeded.
 pub(crate) async fn run(options: Options, bench: Bench) -> Result<Measured, CliError> {
-    let Bench { workload, bare, watch_term } = bench;
+    let Bench { workload, bare, watch_term, .. } = bench;
     workload.check().map_err(CliError::Usage)?;
     let cluster =
         Cluster::connect(options, workload.connections(), bare, Data::new(&workload)).await?;

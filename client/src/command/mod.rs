@@ -1,11 +1,14 @@
 //! The `raft-client` command.
 
+mod arguments;
 mod cli;
 mod health;
 mod log;
 mod measure;
 mod naming;
+mod operations;
 mod output;
+mod quoting;
 mod rotation;
 mod run;
 mod status;
@@ -18,14 +21,15 @@ use std::process::ExitCode;
 use clap::CommandFactory;
 use tracing_subscriber::EnvFilter;
 
+pub use arguments::matches;
 use output::Format;
 use run::CliError;
 
 /// Runs the command with these arguments. The first one is the name of the program.
 pub fn main(arguments: &[OsString]) -> ExitCode {
-    let cli = match cli::parse(arguments) {
+    let cli = match arguments::parse(arguments) {
         Ok(cli) => cli,
-        Err(error) if error.use_stderr() && cli::asks_for_json(arguments) => {
+        Err(error) if error.use_stderr() && arguments::asks_for_json(arguments) => {
             return fail(Format::Json, &CliError::Usage(error.render().to_string()));
         }
         // Prints help and version, too.
@@ -37,6 +41,10 @@ pub fn main(arguments: &[OsString]) -> ExitCode {
         .with_ansi(io::stderr().is_terminal())
         .with_writer(io::stderr)
         .init();
+    for warning in cli.verb.warnings() {
+        // The command works without its warnings.
+        drop(writeln!(io::stderr(), "{}: warning: {warning}", program_name()));
+    }
     let format = cli.common.output;
     run::run(cli, |outcome| match outcome {
         Ok(report) => match print(&report.text(format)) {

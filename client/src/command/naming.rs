@@ -1,12 +1,25 @@
-//! Finds the node for a name that a user typed.
+//! Finds the node for a name that a user typed, and the names for the nodes in an answer.
 
-use crate::MemberStatus;
+use std::time::Duration;
+
+use futures_util::future::select_ok;
+use protocol::spelling::nearest;
+use tokio::time::Instant;
+
+use super::run::CliError;
+use crate::client::ask_members;
+use crate::{Client, Error, MemberStatus, Refusal};
+
+/// Longest time to ask for names after a request got no result.
+const NAMES_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Why a name does not select a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NameError {
     #[error("no node has a name, id or address that begins with \"{text}\"; nodes: {known}")]
     NotFound { text: String, known: String },
+    #[error("no node has the name \"{text}\". Did you mean {meant}? Nodes: {known}")]
+    Misspelt { text: String, meant: String, known: String },
     #[error("\"{text}\" may be any of: {matches}; type more of the id or address")]
     Ambiguous { text: String, matches: String },
 }
@@ -16,7 +29,7 @@ const MIN_PREFIX_BYTES: usize = 4;
 
 /// Finds a node by its name, id or address, and returns its id. `1` selects the node `node1`. If no
 /// node matches exactly, `text` can also be the beginning of the name, id or address of exactly one
-/// node.
+/// node. Case counts only between names that differ in nothing else.
 ///
 /// Ignores nodes that left, and nodes whose raft process has not registered. After a disk was
 /// replaced, the old and the new id have the same name and address. Then the id that is alive is
@@ -34,17 +47,27 @@ pub(crate) fn find(members: &[MemberStatus], text: &str) -> Result<u64, NameErro
         nodes.iter().filter(is_match).copied().collect()
     };
     let mut exact = select(|of, text| of == text || of.strip_prefix("node") == Some(text));
+    if exact.is_empty() {
+        exact = select(str::eq_ignore_ascii_case);
+    }
     if exact.iter().any(|member| member.state == "alive") {
         exact.retain(|member| member.state == "alive");
     }
     let is_begin = |of: &str, text: &str| {
         let is_name = text.contains(|letter: char| !letter.is_ascii_hexdigit());
-        (is_name || text.len() >= MIN_PREFIX_BYTES) && of.starts_with(text)
+        (is_name || text.len() >= MIN_PREFIX_BYTES)
+            && of.to_lowercase().starts_with(&text.to_lowercase())
     };
     let matches = if exact.is_empty() { select(is_begin) } else { exact };
     match matches[..] {
         [one] => parse_id(&one.id),
-        [] => Err(NameError::NotFound { text: text.to_owned(), known: list(&nodes) }),
+        [] => {
+            let (text, known) = (text.to_owned(), list(&nodes));
+            Err(match nearest(&text, nodes.iter().map(|node| node.name.as_str())) {
+                Some(meant) => NameError::Misspelt { text, meant: meant.to_owned(), known },
+                None => NameError::NotFound { text, known },
+            })
+        }
         _ => Err(NameError::Ambiguous { text: text.to_owned(), matches: list(&matches) }),
     }
 }
@@ -57,6 +80,56 @@ pub(crate) fn parse_id(id: &str) -> Result<u64, NameError> {
     let not_found =
         |_no_number| NameError::NotFound { text: id.to_owned(), known: "none".to_owned() };
     u64::from_str_radix(id, 16).map_err(not_found)
+}
+
+/// Returns the name of a node, or its id if the name is not known.
+pub(super) fn name_of(members: &[MemberStatus], node: u64) -> String {
+    let id = format!("{node:016x}");
+    let member = members.iter().find(|member| member.id == id && !member.name.is_empty());
+    member.map_or(id, |member| member.name.clone())
+}
+
+/// Adds names to an error that has ids or addresses of nodes, if a node tells them.
+pub(super) async fn add_names(client: &Client, failure: CliError) -> CliError {
+    let (CliError::Request(error), options) = (&failure, &client.retrier.options) else {
+        return failure;
+    };
+    let limit = match error {
+        // A node has just answered.
+        Error::Refused(Refusal::Operation(_)) => options.timeout,
+        // Their texts can contain data of the user.
+        Error::Refused(_) | Error::UnexpectedAnswer { .. } => return failure,
+        Error::NoLeader { .. }
+        | Error::Unknown { .. }
+        | Error::CommittedNotApplied { .. }
+        | Error::Undecided { .. }
+        | Error::NoAnswer { .. } => NAMES_TIMEOUT,
+    };
+    let until = Instant::now() + limit;
+    let asking = options.endpoints.iter().cloned().map(|endpoint| {
+        Box::pin(async move { client.retrier.attempt(endpoint, until, ask_members).await.1 })
+    });
+    let Ok((members, _)) = select_ok(asking).await else { return failure };
+    CliError::WithNames {
+        text: with_names(error.to_string(), &members),
+        failure: Box::new(failure),
+    }
+}
+
+fn with_names(mut text: String, members: &[MemberStatus]) -> String {
+    let known = members
+        .iter()
+        .filter(|node| node.is_current() && !node.id.is_empty() && !node.name.is_empty());
+    for MemberStatus { name, id, raft_address, .. } in known {
+        for before in ["node ", "leader: "] {
+            text = text.replace(&format!("{before}{id}"), &format!("{before}{name} ({id})"));
+        }
+        for before in ["(", "; "] {
+            let named = format!("{before}{name} at {raft_address}: ");
+            text = text.replace(&format!("{before}{raft_address}: "), &named);
+        }
+    }
+    text
 }
 
 fn list(members: &[&MemberStatus]) -> String {
@@ -95,6 +168,8 @@ mod tests {
             ("node1", Some(0xa1)),
             ("node2", Some(0x0b00_0000_0000_00a2)),
             ("node22", Some(0x0c00_0000_0000_00a3)),
+            ("NODE2", Some(0x0b00_0000_0000_00a2)),
+            ("0C00", Some(0x0c00_0000_0000_00a3)),
             ("1", Some(0xa1)),
             ("22", Some(0x0c00_0000_0000_00a3)),
             ("0000", Some(0xa1)),
@@ -125,5 +200,13 @@ mod tests {
             assert_eq!(find(&members, text), Ok(expected), "{text}");
         }
         assert!(find(&[dead, living, twin], "node1").is_err(), "two of them are alive");
+    }
+
+    #[test]
+    fn error_gets_the_names_of_its_nodes() {
+        let members = [member("m72", "00000000000000a1", 6004, "voter", "dead")];
+        let text = "(host:6004: node 00000000000000a1 is down; ghost:6004: no)".to_owned();
+        let expected = "(m72 at host:6004: node m72 (00000000000000a1) is down; ghost:6004: no)";
+        assert_eq!(with_names(text, &members), expected);
     }
 }

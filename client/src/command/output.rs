@@ -8,15 +8,14 @@
 use std::fmt::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
-use crate::{
-    Answer, CommandId, CommittedEntry, Error, KeyValue, LeaderHint, List, MemberStatus, Receipt,
-};
-use bytes::Bytes;
+use crate::{Answer, CommandId, CommittedEntry, Error, KeyValue, List, MemberStatus, Receipt};
 use clap::ValueEnum;
 use humantime::format_rfc3339_millis;
+use protocol::hex::to_hex;
 use protocol::kv::json::with_bytes;
 use serde_json::{Value, json};
 
+use super::quoting;
 use super::run::CliError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -50,10 +49,10 @@ impl Report {
         Self::new(human, json)
     }
 
-    pub(crate) fn of_list(answer: &Answer<List>) -> Self {
+    pub(crate) fn of_list(answer: &Answer<List>, key_hex: bool) -> Self {
         let mut json = answer.result.to_json();
         json["read_index"] = json!(answer.read_index);
-        Self::new(lines_of_list(&answer.result), json)
+        Self::new(lines_of_list(&answer.result, key_hex), json)
     }
 
     pub(crate) fn of_entry(entry: &CommittedEntry) -> Self {
@@ -62,11 +61,6 @@ impl Report {
 
     pub(crate) fn of_members(members: &[MemberStatus]) -> Self {
         Self::new(table_of_members(members), json!(members))
-    }
-
-    pub(crate) fn of_leader(leader: &LeaderHint) -> Self {
-        let text = format!("Success! {:016x} at {} leads", leader.node, leader.address);
-        Self::new(text, json!({ "leader": leader.to_json() }))
     }
 
     /// Returns the output, including the final line break.
@@ -83,8 +77,9 @@ impl Report {
 /// Returns an error as JSON, including the final line break.
 pub(crate) fn explain_json(failure: &CliError) -> String {
     let mut object = json!({ "error": failure.kind(), "message": failure.to_string().trim_end() });
+    let failure = if let CliError::WithNames { failure, .. } = failure { failure } else { failure };
     if let CliError::NotFound { key, read_index } = failure {
-        object["key"] = json!(key);
+        object = with_bytes(object, "key", Some(key));
         object["value"] = Value::Null;
         object["read_index"] = json!(read_index);
     }
@@ -93,12 +88,12 @@ pub(crate) fn explain_json(failure: &CliError) -> String {
         object["measured"] = measured.json();
     }
     if let CliError::ResultNotKept { key, index, command_id } = failure {
-        object["key"] = json!(key);
+        object = with_bytes(object, "key", Some(key));
         object["index"] = json!(index);
         add_command_id(&mut object, *command_id);
     }
     if let CliError::Mismatch { key, present, index, command_id } = failure {
-        object["key"] = json!(key);
+        object = with_bytes(object, "key", Some(key));
         object = with_bytes(object, "present", present.as_deref());
         object["index"] = json!(index);
         add_command_id(&mut object, *command_id);
@@ -134,14 +129,6 @@ fn add_command_id(object: &mut Value, command_id: CommandId) {
     object["sequence"] = json!(command_id.sequence);
 }
 
-/// Returns bytes as text. Escapes them if they contain control characters.
-fn on_one_line(bytes: &Bytes) -> String {
-    match str::from_utf8(bytes) {
-        Ok(text) if !text.contains(char::is_control) => text.to_owned(),
-        _ => bytes.escape_ascii().to_string(),
-    }
-}
-
 /// Returns index, term, time, session and command. `-` stands for a part that the entry does not
 /// have.
 fn line_of_entry(entry: &CommittedEntry) -> String {
@@ -150,7 +137,7 @@ fn line_of_entry(entry: &CommittedEntry) -> String {
         session = format!("{:016x}", entry.session);
     }
     let content = if entry.is_command() {
-        on_one_line(&entry.command)
+        quoting::value(&entry.command)
     } else {
         format!("({})", entry.kind.name())
     };
@@ -168,25 +155,21 @@ fn utc(time_ms: u64) -> String {
 }
 
 /// Prints one pair per line.
-fn lines_of_list(list: &List) -> String {
-    let shown = on_one_line;
+fn lines_of_list(list: &List, key_hex: bool) -> String {
     let mut lines: Vec<String> = list
         .pairs
         .iter()
         .map(|KeyValue { key, value, .. }| match value {
-            Some(value) => format!("{} = {}", shown(key), shown(value)),
-            None => shown(key),
+            Some(value) => format!("{} = {}", quoting::key(key), quoting::value(value)),
+            None => quoting::key(key),
         })
         .collect();
     match list.pairs.last() {
         None => lines.push("No such keys".to_owned()),
-        Some(KeyValue { key, .. })
-            if list.more && shown(key).as_bytes() == key && !key.contains(&b'\'') =>
-        {
-            lines.push(format!("… there is more: continue with --after='{}'", shown(key)));
-        }
-        Some(_) if list.more => {
-            lines.push("… there is more, but the last key cannot be typed".to_owned());
+        Some(KeyValue { key, .. }) if list.more => {
+            let after = quoting::argument(key).filter(|_| !key_hex);
+            let after = after.unwrap_or_else(|| format!("{} --key-hex", to_hex(key)));
+            lines.push(format!("… there is more: continue with --after={after}"));
         }
         Some(_) => {}
     }
@@ -237,6 +220,8 @@ pub(super) fn table(rows: &[Vec<String>]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use crate::{EntryKind, Refusal, Tried};
 
     use super::*;
@@ -274,10 +259,11 @@ mod tests {
             value: value.map(Bytes::from_static),
             index: 7,
         };
-        let listed =
-            |pairs, more| Report::of_list(&Answer { read_index: 9, result: List { pairs, more } });
+        let listed = |pairs, more| {
+            Report::of_list(&Answer { read_index: 9, result: List { pairs, more } }, false)
+        };
         let some = listed(vec![pair(b"a", Some(b"1")), pair(b"b", Some(b"x\ny\xff"))], true);
-        let lines = "a = 1\nb = x\\ny\\xff\n… there is more: continue with --after='b'\n";
+        let lines = "a = 1\nb = $'x\\ny\\xff'\n… there is more: continue with --after='b'\n";
         assert_eq!(human(&some), lines);
         let expected = json!({
             "pairs": [
@@ -297,7 +283,7 @@ mod tests {
     fn cas_mismatch_prints_the_present_value() {
         let command_id = CommandId { session: 0x2a, sequence: 7 };
         let mismatch =
-            |present| CliError::Mismatch { key: "k".to_owned(), present, index: 12, command_id };
+            |present| CliError::Mismatch { key: "k".into(), present, index: 12, command_id };
         let there = mismatch(Some(Bytes::from_static(b"old")));
         assert_eq!((there.exit_code(), there.kind()), (1, "mismatch"));
         assert_eq!(there.to_string(), "refused: \"k\" is \"old\"");
@@ -318,7 +304,7 @@ mod tests {
             sequence: 7,
             command: Bytes::from_static(b"PUT a\nb"),
         };
-        let expected = "15  3  2026-01-02T03:04:05.678Z  000000000000002a  PUT a\\nb\n";
+        let expected = "15  3  2026-01-02T03:04:05.678Z  000000000000002a  $'PUT a\\nb'\n";
         assert_eq!(human(&Report::of_entry(&command)), expected);
         for time_ms in [0, u64::MAX] {
             let kind = EntryKind::Noop;
@@ -341,7 +327,7 @@ mod tests {
         let tried = Tried::default;
         for (failed, kind, exit_code) in [
             (CliError::Usage("no\n".to_owned()), "usage", 2),
-            (CliError::NotFound { key: "k".to_owned(), read_index: 3 }, "not-found", 1),
+            (CliError::NotFound { key: "k".into(), read_index: 3 }, "not-found", 1),
             (CliError::Unhealthy { reason: "r".to_owned() }, "unhealthy", 1),
             (Refusal::WindowFull.into(), "busy", 1),
             (Refusal::SessionExpired { session: 1 }.into(), "refused", 1),

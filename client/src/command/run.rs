@@ -1,14 +1,15 @@
 //! Runs a command.
 
+use std::ffi::{OsStr, OsString};
 use std::io::{self, Read};
+use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::endpoints::{EndpointsError, Sources};
 use crate::{
-    Answer, CasResult, Client, CommandId, DEFAULT_ENDPOINT, DEFAULT_LEAVE_TIMEOUT,
-    DEFAULT_SNAPSHOT_TIMEOUT, DEFAULT_TIMEOUT, Endpoint, EndpointError, Error, LogFilter, Options,
-    Range, Receipt, Refusal, SnapshotTaken, bench,
+    Answer, CasResult, Client, CommandId, DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, Endpoint,
+    EndpointError, Error, LogFilter, MAX_COMMAND_BYTES, Options, Range, Receipt, Refusal, bench,
 };
 use bytes::Bytes;
 use protocol::keys::{ClusterKeys, KeyFile, KeyFileError};
@@ -25,7 +26,9 @@ use super::health;
 use super::log;
 use super::measure::{self, Measured};
 use super::naming;
+use super::operations;
 use super::output::{Format, Report, result_text};
+use super::quoting::quoted;
 use super::rotation;
 use super::status;
 
@@ -53,13 +56,13 @@ pub(crate) enum CliError {
     Rotation(#[from] rotation::RotationError),
     #[error(transparent)]
     Name(#[from] naming::NameError),
-    #[error("there is no key \"{key}\"")]
-    NotFound { key: String, read_index: u64 },
+    #[error("there is no key {}", quoted(key))]
+    NotFound { key: Bytes, read_index: u64 },
     #[error("there is no entry {index} yet; the last committed entry has index {last}")]
     NoSuchEntry { index: u64, last: u64 },
     #[error("refused: {}", present_value(key, present.as_ref()))]
     Mismatch {
-        key: String,
+        key: Bytes,
         /// Present value; `None` if the key does not exist.
         present: Option<Bytes>,
         index: u64,
@@ -67,11 +70,17 @@ pub(crate) enum CliError {
     },
     /// An earlier attempt of the CAS was applied, but its result is no longer kept.
     #[error(
-        "applied at index {index}, but it is no longer known whether \"{key}\" was set. Read the key to check"
+        "applied at index {index}, but it is no longer known whether {} was set. Read the key to check",
+        quoted(key)
     )]
-    ResultNotKept { key: String, index: u64, command_id: CommandId },
+    ResultNotKept { key: Bytes, index: u64, command_id: CommandId },
     #[error(transparent)]
     Request(#[from] Error),
+    /// An error whose text has the names of the nodes.
+    #[error("{text}")]
+    WithNames { failure: Box<Self>, text: String },
+    #[error("refused: standard input has more than the limit of {limit} bytes; nothing was sent")]
+    LongInput { limit: usize },
     /// No node answered `status --all`.
     #[error(
         "no node answers ({reasons}); check that the nodes run and that the endpoints are correct"
@@ -103,7 +112,9 @@ impl CliError {
     /// Exit code, as documented in `--help`.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
+            Self::WithNames { failure, .. } => failure.exit_code(),
             Self::NotFound { .. }
+            | Self::LongInput { .. }
             | Self::NoSuchEntry { .. }
             | Self::Mismatch { .. }
             | Self::Unhealthy { .. }
@@ -148,7 +159,8 @@ impl CliError {
             Self::Unhealthy { .. } => "unhealthy",
             Self::Request(Error::Refused(Refusal::Busy { .. } | Refusal::WindowFull)) => "busy",
             Self::Name(_) => "no-such-node",
-            Self::Request(Error::Refused(_)) => "refused",
+            Self::WithNames { failure, .. } => failure.kind(),
+            Self::LongInput { .. } | Self::Request(Error::Refused(_)) => "refused",
             Self::ResultNotKept { .. }
             | Self::Request(Error::Unknown { .. } | Error::Undecided { .. }) => "unknown",
             Self::Request(Error::CommittedNotApplied { .. }) => "committed-not-applied",
@@ -161,10 +173,10 @@ impl CliError {
     }
 }
 
-fn present_value(key: &str, present: Option<&Bytes>) -> String {
+fn present_value(key: &[u8], present: Option<&Bytes>) -> String {
     match present {
-        Some(value) => format!("\"{key}\" is \"{}\"", String::from_utf8_lossy(value)),
-        None => format!("there is no key \"{key}\""),
+        Some(value) => format!("{} is {}", quoted(key), quoted(value)),
+        None => format!("there is no key {}", quoted(key)),
     }
 }
 
@@ -176,6 +188,8 @@ pub(crate) fn run<T>(cli: Cli, print: impl FnOnce(Result<Report, CliError>) -> T
         Ok((runtime, client, options)) => {
             let is_session_hidden = cli.common.output == Format::Human;
             let outcome = runtime.block_on(ask(&client, options, &cli.common, cli.verb));
+            let outcome =
+                outcome.map_err(|error| runtime.block_on(naming::add_names(&client, error)));
             let is_settled = outcome.as_ref().err().is_none_or(|failure| failure.exit_code() == 1);
             let printed = print(outcome);
             if is_settled && is_session_hidden {
@@ -293,50 +307,57 @@ async fn ask(
 ) -> Result<Report, CliError> {
     match verb {
         Verb::Put { key, value } if value == ["-"] => {
-            let value = read_input()?;
+            let key = bytes_of(key);
+            let value = read_input(MAX_VALUE_BYTES)?;
             let bytes = value.len();
             let receipt = client.put(key.clone(), value).await?;
-            let json = json!({ "key": key, "bytes": bytes });
-            let text = format!("Success! Set \"{key}\" to {bytes} bytes");
+            let json = with_bytes(json!({ "bytes": bytes }), "key", Some(&key));
+            let text = format!("Success! Set {} to {bytes} bytes", quoted(&key));
             Ok(Report::of_write(&receipt, text, json))
         }
         Verb::Put { key, value } => {
-            let value = value.join(" ");
+            let key = bytes_of(key);
+            let value = joined(&value);
             let receipt = client.put(key.clone(), value.clone()).await?;
             Ok(report_of_value(&key, &value, &receipt, json!({})))
         }
         Verb::Get { key } => {
+            let key = bytes_of(key);
             let Answer { read_index, result } = client.get(key.clone()).await?;
             let Some(value) = result else { return Err(CliError::NotFound { key, read_index }) };
-            let json = json!({ "key": key, "read_index": read_index });
+            let json = with_bytes(json!({ "read_index": read_index }), "key", Some(&key));
             Ok(Report::new(&value[..], with_bytes(json, "value", Some(&value))))
         }
         Verb::Del { key } => {
+            let key = bytes_of(key);
             let receipt = client.delete(key.clone()).await?;
-            let json = json!({ "key": key, "removed": receipt.result });
+            let json = with_bytes(json!({ "removed": receipt.result }), "key", Some(&key));
             let text = result_text(&receipt, |existed| {
                 if *existed {
-                    format!("Success! Removed \"{key}\"")
+                    format!("Success! Removed {}", quoted(&key))
                 } else {
-                    format!("There was no \"{key}\" to remove")
+                    format!("There was no {} to remove", quoted(&key))
                 }
             });
             Ok(Report::of_write(&receipt, text, json))
         }
         Verb::Incr { key, by } => {
+            let key = bytes_of(key);
             let receipt = client.incr(key.clone(), by).await?;
-            let json = json!({ "key": key, "value": receipt.result });
+            let json = with_bytes(json!({ "value": receipt.result }), "key", Some(&key));
             Ok(Report::of_write(&receipt, result_text(&receipt, i64::to_string), json))
         }
-        Verb::Cas { key, values } => compare_and_set(client, key, values).await,
+        Verb::Cas { key, values } => compare_and_set(client, bytes_of(key), values).await,
         Verb::Append { key, value } => {
-            let receipt = client.append(key.clone(), value.join(" ")).await?;
-            let json = json!({ "key": key, "bytes": receipt.result });
+            let key = bytes_of(key);
+            let receipt = client.append(key.clone(), joined(&value)).await?;
+            let json = with_bytes(json!({ "bytes": receipt.result }), "key", Some(&key));
             Ok(Report::of_write(&receipt, result_text(&receipt, u64::to_string), json))
         }
         Verb::List { prefix, limit, after, keys_only } => {
-            let range = Range { prefix: prefix.into(), after: after.into(), limit, keys_only };
-            Ok(Report::of_list(&client.list(range).await?))
+            let range =
+                Range { prefix: bytes_of(prefix), after: bytes_of(after), limit, keys_only };
+            Ok(Report::of_list(&client.list(range).await?, common.key_hex))
         }
         Verb::LogFilter { filter } => {
             let LogFilter { node, filter } = client.log_filter(filter).await?;
@@ -344,7 +365,7 @@ async fn ask(
             Ok(Report::new(text, json!({ "node": node, "filter": filter })))
         }
         Verb::Submit { text } => {
-            let receipt = client.submit(Bytes::from(text.join(" "))).await?;
+            let receipt = client.submit(text_of(&text, common)?).await?;
             let json = with_bytes(json!({}), "result", receipt.result.as_deref());
             let text = result_text(&receipt, |result| match &result[..] {
                 [] => format!("Success! Applied at index {}", receipt.index).into_bytes(),
@@ -353,7 +374,7 @@ async fn ask(
             Ok(Report::of_write(&receipt, text, json))
         }
         Verb::Query { text } => {
-            let Answer { read_index, result } = client.query(Bytes::from(text.join(" "))).await?;
+            let Answer { read_index, result } = client.query(text_of(&text, common)?).await?;
             let json = with_bytes(json!({ "read_index": read_index }), "result", Some(&result));
             Ok(Report::new(&result[..], json))
         }
@@ -381,32 +402,10 @@ async fn ask(
             Ok(()) => Ok(Report::new("healthy", json!({ "healthy": true }))),
             Err(reason) => Err(CliError::Unhealthy { reason }),
         },
-        Verb::Transfer { node } => {
-            let node = match node {
-                Some(name) => Some(naming::find(&client.members().await?, &name)?),
-                None => None,
-            };
-            Ok(Report::of_leader(&client.transfer(node).await?))
-        }
-        Verb::Campaign { node } => {
-            let node = find_node(client, node).await?;
-            Ok(Report::of_leader(&client.campaign(node).await?))
-        }
-        Verb::Leave { node } => {
-            let node = find_node(client, node).await?;
-            client.leave(node, common.timeout_or(DEFAULT_LEAVE_TIMEOUT)).await?;
-            let node = format!("{node:016x}");
-            Ok(Report::new(format!("Success! {node} has left"), json!({ "left": node })))
-        }
-        Verb::Snapshot { node } => {
-            let node = find_node(client, node).await?;
-            let limit = common.timeout_or(DEFAULT_SNAPSHOT_TIMEOUT);
-            let SnapshotTaken { index, bytes } = client.snapshot(node, limit).await?;
-            let node = format!("{node:016x}");
-            let text =
-                format!("Success! {node} holds a snapshot up to entry {index}, {bytes} bytes");
-            Ok(Report::new(text, json!({ "node": node, "snapshot_index": index, "bytes": bytes })))
-        }
+        Verb::Transfer { node } => operations::transfer(client, node).await,
+        Verb::Campaign { node } => operations::campaign(client, node).await,
+        Verb::Leave { node } => operations::leave(client, node, common).await,
+        Verb::Snapshot { node } => operations::snapshot(client, node, common).await,
         Verb::Quarantine { index } => {
             let quarantined_at = client.quarantine(index).await?;
             let text = format!(
@@ -419,40 +418,47 @@ async fn ask(
 }
 
 /// Reports that a key was set to a value.
-fn report_of_value(key: &str, value: &str, receipt: &Receipt<()>, mut json: Value) -> Report {
-    json["key"] = json!(key);
-    json["value"] = json!(value);
-    Report::of_write(receipt, format!("Success! Set \"{key}\" to: \"{value}\""), json)
+fn report_of_value(key: &[u8], value: &[u8], receipt: &Receipt<()>, json: Value) -> Report {
+    let json = with_bytes(with_bytes(json, "key", Some(key)), "value", Some(value));
+    Report::of_write(receipt, format!("Success! Set {} to: {}", quoted(key), quoted(value)), json)
 }
 
-/// Reads a value from standard input, up to one byte over the limit. The client then refuses the
-/// value as too long.
-fn read_input() -> Result<Vec<u8>, CliError> {
-    let mut value = Vec::new();
-    let read = io::stdin().lock().take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut value);
-    read.map_err(|error| CliError::Usage(format!("cannot read standard input: {error}")))?;
-    Ok(value)
+fn bytes_of(word: OsString) -> Bytes {
+    word.into_vec().into()
 }
 
-/// Returns the id of the named node, or of the first node that answers.
-async fn find_node(client: &Client, name: Option<String>) -> Result<u64, CliError> {
-    match name {
-        Some(name) => Ok(naming::find(&client.members().await?, &name)?),
-        None => Ok(naming::parse_id(&client.status().await?.id)?),
+fn joined(words: &[OsString]) -> Bytes {
+    bytes_of(words.join(OsStr::new(" ")))
+}
+
+/// Returns the text of a command or a query. A single dash stands for standard input.
+fn text_of(words: &[OsString], common: &Common) -> Result<Bytes, CliError> {
+    if words != ["-"] || common.is_escaped {
+        return Ok(joined(words));
     }
+    Some(read_input(MAX_COMMAND_BYTES)?).filter(|text| !text.is_empty()).ok_or_else(|| {
+        CliError::Usage("standard input is empty. To send a dash, write -- before it".to_owned())
+    })
+}
+
+fn read_input(limit: usize) -> Result<Bytes, CliError> {
+    let mut value = Vec::new();
+    let read = io::stdin().lock().take(limit as u64 + 1).read_to_end(&mut value);
+    read.map_err(|error| CliError::Usage(format!("cannot read standard input: {error}")))?;
+    if value.len() > limit { Err(CliError::LongInput { limit }) } else { Ok(value.into()) }
 }
 
 async fn compare_and_set(
     client: &Client,
-    key: String,
-    mut values: Vec<String>,
+    key: Bytes,
+    mut values: Vec<OsString>,
 ) -> Result<Report, CliError> {
     if values.len() < 2 {
         let usage = "the new value is missing: CAS KEY EXPECTED VALUE, or CAS KEY --absent VALUE";
         return Err(CliError::Usage(usage.to_owned()));
     }
-    let expected = Some(values.remove(0)).filter(|word| word != "--absent").map(Bytes::from);
-    let value = values.join(" ");
+    let expected = Some(values.remove(0)).filter(|word| word != "--absent").map(bytes_of);
+    let value = joined(&values);
     let receipt = client.compare_and_set(key.clone(), expected, value.clone()).await?;
     let Receipt { command_id, index, result } = receipt;
     match result {

@@ -61,7 +61,7 @@ async fn client_commands_work_through_any_node() {
             (&["DEL", "c"], "Success! Removed \"c\""),
             (&["PUT", "list/1", "a"], "Success! Set \"list/1\" to: \"a\""),
             (&["PUT", "list/2", "b\nc"], "Success! Set \"list/2\" to: \"b\nc\""),
-            (&["LIST", "list/"], "list/1 = a\nlist/2 = b\\nc"),
+            (&["LIST", "list/"], "list/1 = a\nlist/2 = $'b\\nc'"),
             (&["LIST", "list/", "--keys-only", "--after", "list/1"], "list/2"),
             (
                 &["LIST", "list/", "--limit", "1"],
@@ -131,7 +131,7 @@ async fn refused_client_commands_explain_why() {
         (&["submit", "LIST"], 1, "refused", "LIST is a query"),
         (&["submit", "CAS", "--absent", "new", "v"], 1, "refused", "CAS key --absent value"),
         (&["CAS", "k", "no number"], 2, "usage", "the new value is missing"),
-        (&["CAS", "--absent", "new", "v"], 2, "usage", "<KEY> --absent <VALUE>"),
+        (&["CAS", "--absent", "k", "new"], 1, "mismatch", "\"k\" is \"no number\""),
         (&["LIST", "--limit=0"], 2, "usage", "limit"),
         (&["--cluster", "f0", "GET", "k"], 1, "refused", &id),
         (&["--session", "f0f0", "--sequence", "1", "INCR", "n"], 3, "unknown", "f0f0"),

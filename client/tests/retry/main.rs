@@ -539,3 +539,25 @@ async fn command_after_close_opens_new_session() {
     assert_eq!(node.changes(), [(101, SessionChange::Close)]);
     assert_eq!(client.submit(command()).await.unwrap().command_id.session, 102);
 }
+
+#[tokio::test]
+async fn command_after_a_dropped_one_has_a_new_number() {
+    let node = Fake::start().await.then([Step::Hang]);
+    let client = client(&[&node]);
+    // Drops a request after each number of steps, until one has reached the node.
+    for polls in (1..10_000).take_while(|_| node.submits().is_empty()) {
+        let mut dropped = std::pin::pin!(client.submit(Bytes::from_static(b"dropped")));
+        for _ in (0..polls).take_while(|_| node.submits().is_empty()) {
+            if futures_util::future::poll_immediate(&mut dropped).await.is_some() {
+                break;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+    let receipt = client.submit(command()).await.unwrap();
+    assert_eq!(receipt.result.as_deref(), Some(&b"done"[..]));
+    let mut submits = node.submits();
+    submits.retain(|submit| submit.sequence >= receipt.command_id.sequence);
+    assert_eq!((submits.len(), &submits[0].command), (1, &command()));
+    assert_eq!(submits[0].acked_below, receipt.command_id.sequence, "no number stays open");
+}

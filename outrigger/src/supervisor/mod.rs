@@ -99,7 +99,8 @@ pub(crate) fn run(
 ) -> Result<ExitCode, CommandError> {
     let code = runtime()?.block_on(async {
         let supervisor = Supervisor::new(provider, nodes, grace).map_err(CommandError::Failed)?;
-        Ok::<_, CommandError>(supervisor.run(Control::listen()?).await?)
+        let control = Control::listen(&supervisor.describe())?;
+        Ok::<_, CommandError>(supervisor.run(control).await?)
     })?;
     Ok(ExitCode::from(code))
 }
@@ -428,6 +429,7 @@ impl Node {
                 .filter(|bind| !bind.is_unspecified())
                 .unwrap_or(Ipv4Addr::LOCALHOST.into()),
             port_base: *port_base,
+            raft_port: self.settings.raft_port,
             key_file: absolute(&key_file),
             program: self.settings.programs.program.clone(),
             processes: self.processes.iter().map(Process::describe).collect(),

@@ -1,5 +1,6 @@
 //! Settings of a node, and the command lines of its processes.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
 use std::net::IpAddr;
@@ -121,16 +122,24 @@ pub(crate) fn check_load(source: Option<&Path>) -> Result<(), CommandError> {
             let path = source.display();
             Err(CommandError::Usage(format!("cannot read {path} (--load): {error}")))
         }
+        Some((source, Ok(kind))) if !kind.is_file() && !kind.is_dir() => {
+            let path = source.display();
+            Err(CommandError::Usage(format!(
+                "{path} is not a file (--load). Write it to a file first"
+            )))
+        }
         Some((_, Ok(_))) | None => Ok(()),
     }
 }
 
 /// When a node may create a cluster. Unless it is `Never`, the node is also an introducer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum Bootstrap {
     /// The node waits until it can join a cluster
     Never,
     /// If it finds no existing cluster
+    #[value(alias = "window")]
     IfNone,
     /// At once. Only safe if the directories of all nodes are new
     Now,
@@ -142,6 +151,8 @@ pub(crate) struct NodeSettings {
     pub(crate) name: String,
     pub(crate) dir: PathBuf,
     pub(crate) port_base: u16,
+    /// `None`: at its offset from the port base.
+    pub(crate) raft_port: Option<u16>,
     pub(crate) bind: Option<IpAddr>,
     pub(crate) advertise: Option<String>,
     /// Gossip addresses of other nodes.
@@ -152,6 +163,8 @@ pub(crate) struct NodeSettings {
     pub(crate) load: Option<PathBuf>,
     pub(crate) bootstrap: Bootstrap,
     pub(crate) programs: Programs,
+    /// More environment variables for all processes.
+    pub(crate) variables: Vec<(&'static str, OsString)>,
     /// New nodes vote as soon as they have caught up. The usual delay has no use on one machine,
     /// because its nodes rarely fail alone.
     pub(crate) promotes_at_once: bool,
@@ -199,12 +212,7 @@ impl NodeSettings {
             fs::remove_file(&ready_file)?;
         }
         let mut command = self.executable(program)?;
-        command.arg("--data-dir").arg(&self.dir).arg("--ready-file").arg(ready_file);
-        match program {
-            Program::Member => self.add_member_flags(&mut command),
-            Program::StateMachine => self.add_machine_flags(&mut command),
-            Program::Raft => self.add_raft_flags(&mut command),
-        }
+        self.add_settings(program, &mut command);
         if !self.logs_to_stderr {
             let log = File::options()
                 .create(true)
@@ -216,6 +224,23 @@ impl NodeSettings {
         command.process_group(0).stdin(Stdio::null());
         command.env(SUPERVISOR_VARIABLE, std::process::id().to_string());
         Ok(command)
+    }
+
+    /// Returns the command line of a process, with its name. Creates nothing.
+    pub(crate) fn arguments(&self, program: Program) -> Vec<OsString> {
+        let mut command = Command::new(program.name());
+        self.add_settings(program, &mut command);
+        [command.get_program()].into_iter().chain(command.get_args()).map(Into::into).collect()
+    }
+
+    fn add_settings(&self, program: Program, command: &mut Command) {
+        command.arg("--data-dir").arg(&self.dir).arg("--ready-file").arg(self.ready_file(program));
+        command.envs(self.variables.iter().cloned());
+        match program {
+            Program::Member => self.add_member_flags(command),
+            Program::StateMachine => self.add_machine_flags(command),
+            Program::Raft => self.add_raft_flags(command),
+        }
     }
 
     fn executable(&self, program: Program) -> io::Result<Command> {

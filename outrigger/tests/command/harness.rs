@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::path::Path;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -96,4 +97,22 @@ pub(crate) fn is_alive(pid: u32) -> bool {
 pub(crate) fn reserve_ports() -> (u16, TcpListener) {
     let reserve = |base| Some((base, TcpListener::bind(("127.0.0.1", base + 99)).ok()?));
     (20_000..26_000).step_by(100).find_map(reserve).unwrap()
+}
+
+/// Runs a line of bash in a directory, with `outrigger` on the path. Returns all output.
+pub(crate) fn shell(directory: &Path, line: &str) -> String {
+    let programs = Path::new(env!("CARGO_BIN_EXE_outrigger")).parent().unwrap();
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+    let mut bash = Command::new("bash");
+    bash.env_clear().env("PATH", path).current_dir(directory);
+    let output = bash.args(["-c", &format!("exec 2>&1\n{line}")]).output().unwrap();
+    String::from_utf8_lossy(&output.stdout).trim_end().to_owned()
+}
+
+/// Runs lines of bash, and checks that the output of each contains a text.
+pub(crate) fn expect_outputs(directory: &Path, cases: &[(&str, &str)]) {
+    for (line, expected) in cases {
+        let output = shell(directory, line);
+        assert!(output.contains(expected), "{line}\nexpected: {expected}\nfound: {output}");
+    }
 }

@@ -13,6 +13,8 @@ mod programs;
 mod releases;
 mod repair;
 mod restore;
+mod settings;
 mod shortages;
 mod signs;
 mod stopping;
+mod typing;

@@ -44,12 +44,17 @@ impl Display for Source {
 
 /// The source of each setting.
 #[derive(Clone, Debug, Default)]
-pub struct Sources(pub(super) BTreeMap<String, Source>);
+pub struct Sources(BTreeMap<String, Source>);
 
 impl Sources {
     /// Returns the source of the setting `key`.
     pub fn of(&self, key: &str) -> &Source {
         self.0.get(key).unwrap_or(&Source::Default)
+    }
+
+    /// Records the source of the setting `key`.
+    pub fn set(&mut self, key: &str, source: Source) {
+        self.0.insert(key.to_owned(), source);
     }
 
     /// Creates an error: `key` cannot have this `value`.

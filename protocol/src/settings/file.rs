@@ -1,23 +1,37 @@
 //! Reads the TOML file of `--config`. It is flat: each key is the name of a setting.
 
+use std::collections::BTreeSet;
+use std::fmt;
 use std::path::{Path, PathBuf};
 
-use clap::Command;
 use toml::{Table, Value};
 
-use super::layers::settings;
-use super::{SettingError, Source};
+use super::{Retired, Row, SettingError, Source};
+use crate::spelling::nearest;
 use crate::text_file;
 
 const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
-pub(super) struct File {
+/// A configuration file.
+pub struct File {
     path: PathBuf,
     text: String,
     table: Table,
 }
 
+impl fmt::Debug for File {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The text can contain a secret.
+        self.path.fmt(f)
+    }
+}
+
 impl File {
+    /// Returns the path.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     pub(super) fn read(path: &Path) -> Result<Self, SettingError> {
         let path = path.to_owned();
         let text = match text_file::read(&path, MAX_FILE_BYTES) {
@@ -35,25 +49,54 @@ impl File {
     }
 
     /// Rejects unknown keys; most are typing errors.
-    pub(super) fn check_keys(&self, command: &Command) -> Result<(), SettingError> {
-        let keys: Vec<_> = settings(command).map(|arg| arg.get_id().as_str()).collect();
-        let Some(key) = self.table.keys().find(|key| !keys.contains(&key.as_str())) else {
-            return Ok(());
+    pub(super) fn check_keys(
+        &self,
+        keys: &[String],
+        retired: &[Retired],
+    ) -> Result<(), SettingError> {
+        let valid: BTreeSet<&str> = keys.iter().map(String::as_str).collect();
+        for (key, value) in &self.table {
+            let typed = key.trim_start_matches("OUTRIGGER_").trim_start_matches('-');
+            let advice = if value.as_table().is_some_and(|section| !section.is_empty()) {
+                "the file has no sections: write all settings at its top level".to_owned()
+            } else if keys.contains(key) || retired.iter().any(|old| old.key() == *key) {
+                continue;
+            } else if let Some(meant) = nearest(typed, valid.iter().copied()) {
+                format!("write {meant}")
+            } else {
+                format!("valid settings: {}", Vec::from_iter(valid).join(", "))
+            };
+            let (path, line) = (self.path.clone(), self.line(key));
+            return Err(SettingError::Unknown { path, line, key: key.clone(), advice });
+        }
+        Ok(())
+    }
+
+    /// Returns a warning for each value of the file that is not among the settings in effect.
+    pub fn unused(&self, rows: &[Row]) -> Vec<String> {
+        let warning = |(key, value): (&String, &Value)| {
+            let source = self.source(key)?;
+            let reason = match rows.iter().find(|row| row.key == *key) {
+                Some(row) if row.source == source || row.value == Some(value.to_string()) => {
+                    return None;
+                }
+                Some(row) => format!("{} overrides it", row.source),
+                None => "no process of this node takes it".to_owned(),
+            };
+            Some(format!("{key} has no effect ({source}): {reason}"))
         };
-        let corrected = key.replace('-', "_");
-        let advice = if keys.contains(&corrected.as_str()) {
-            format!("write {corrected}")
-        } else {
-            format!("valid settings: {}", keys.join(", "))
-        };
-        let line = self.line(key);
-        Err(SettingError::Unknown { path: self.path.clone(), line, key: key.clone(), advice })
+        self.table.iter().filter_map(warning).collect()
+    }
+
+    /// Returns the place of `key`, if the file has it.
+    pub(super) fn source(&self, key: &str) -> Option<Source> {
+        self.table.get(key).map(|_| Source::File { path: self.path.clone(), line: self.line(key) })
     }
 
     /// Returns the values of `key` as strings, in the form that the flag accepts.
-    pub(super) fn texts(&self, key: &str) -> Option<Result<(Source, Vec<String>), SettingError>> {
+    pub fn texts(&self, key: &str) -> Option<Result<(Source, Vec<String>), SettingError>> {
         let value = self.table.get(key)?;
-        let source = Source::File { path: self.path.clone(), line: self.line(key) };
+        let source = self.source(key)?;
         let texts = match value {
             Value::Array(items) => items.iter().map(text).collect(),
             Value::String(_)
@@ -77,8 +120,8 @@ impl File {
     /// Returns the line number of a key, from 1.
     fn line(&self, key: &str) -> usize {
         let has_key = |line: &str| {
-            line.split_once('=')
-                .is_some_and(|(name, _)| name.trim().trim_matches(['"', '\'']) == key)
+            line.split_once(['=', ']', '.'])
+                .is_some_and(|(name, _)| name.trim().trim_matches(['[', '"', '\'']) == key)
         };
         self.text.lines().position(has_key).unwrap_or_default() + 1
     }

@@ -1,22 +1,27 @@
 //! Merges the sources of settings.
 //!
-//! Clap parses the values of all sources, so the same rules apply everywhere. If neither a flag nor
-//! a variable sets a value, the value from the file or the preset is added to the arguments as a
-//! flag.
+//! Clap parses the values of all sources, so the same rules apply everywhere. If no flag sets a
+//! value, the value from another source is added to the arguments as a flag.
 
 use std::error::Error;
 use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
 use super::file::File;
-use super::{DaemonSettings, Preset, SettingError, Source, Sources};
+use super::{DaemonSettings, Preset, Retired, SettingError, Source, Sources, environment};
+
+/// Variable with the file of `outrigger node --config`, for the processes of the node. Each takes
+/// the keys that it knows. `outrigger node` has checked the others.
+pub const NODE_FILE_VARIABLE: &str = "OUTRIGGER_NODE_CONFIG";
+/// Keys that no process takes from the file of the node: a restart must not repeat them.
+const FIRST_START_KEYS: [&str; 2] = ["bootstrap", "load"];
 
 /// Checked settings.
 #[derive(Debug)]
@@ -28,6 +33,7 @@ pub struct Loaded<S: DaemonSettings> {
     /// The source of each setting.
     pub sources: Sources,
     pub(super) arguments: Vec<OsString>,
+    pub(super) warnings: Vec<String>,
 }
 
 /// Creates a parser for clap's `value_parser` that accepts numbers within `range`. `T` must be the
@@ -51,88 +57,155 @@ where
 pub fn load<S: DaemonSettings>(
     arguments: impl IntoIterator<Item = impl Into<OsString>>,
 ) -> Result<Loaded<S>, SettingError> {
-    let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
-    let command = command::<S>();
-    let given = parse(&command, &arguments, |arg| upper_source(arg, &arguments))?;
-    let file = given.get_one("config").map(|path: &PathBuf| File::read(path)).transpose()?;
-    if let Some(file) = &file {
-        file.check_keys(&command)?;
-    }
-    let lower = Lower { file: file.as_ref(), preset: preset::<S>(&given, file.as_ref()) };
-    let mut sources = Sources::default();
-    let mut all = arguments.clone();
-    let flags_begin = all.len().min(1);
-    for arg in settings(&command) {
-        let key = arg.get_id().as_str();
-        let (source, texts) = match given.value_source(key) {
-            Some(ValueSource::CommandLine | ValueSource::EnvVariable) => {
-                (upper_source(arg, &arguments), Vec::new())
-            }
-            _ => lower.find(key)?,
-        };
-        let values = texts.iter().map(|text| OsString::from(format!("{}={text}", flag(arg))));
-        all.splice(flags_begin..flags_begin, values);
-        sources.0.insert(key.to_owned(), source);
-    }
-    let matches = parse(&command, &all, |arg| sources.of(arg.get_id().as_str()).clone())?;
+    let node_file = environment::value(NODE_FILE_VARIABLE);
+    let node_file = node_file.map(|path| File::read(Path::new(&path))).transpose()?;
+    load_in_node(arguments.into_iter().map(Into::into).collect(), node_file.as_ref())
+}
+
+/// Like [`load`], for a process whose node has this file.
+///
+/// # Errors
+/// See [`load`].
+pub fn load_in_node<S: DaemonSettings>(
+    arguments: Vec<OsString>,
+    node_file: Option<&File>,
+) -> Result<Loaded<S>, SettingError> {
+    let layers = Layers { node_file, presets: S::PRESETS, retired: S::RETIRED, other_keys: &[] };
+    let Merged { matches, sources, file } = layers.merge(S::command(), &arguments)?;
+    let warnings = S::RETIRED.iter().filter_map(|old| old.warning(&matches, file.as_ref()));
     let mut settings = S::from_arg_matches(&matches).map_err(SettingError::Usage)?;
     let config = settings.check(&sources)?;
-    Ok(Loaded { config, settings, sources, arguments })
+    Ok(Loaded { config, settings, sources, arguments, warnings: warnings.collect() })
+}
+
+/// What a program reads besides its flags, its variables and the file of its `--config`.
+#[derive(Debug, Default)]
+pub struct Layers<'a> {
+    /// See [`NODE_FILE_VARIABLE`].
+    pub node_file: Option<&'a File>,
+    /// See [`DaemonSettings::PRESETS`].
+    pub presets: &'static [Preset],
+    /// See [`DaemonSettings::RETIRED`].
+    pub retired: &'static [Retired],
+    /// Keys that the file of `--config` may have, although the program has no such flag.
+    pub other_keys: &'a [String],
+}
+
+/// The values of all sources.
+#[derive(Debug)]
+pub struct Merged {
+    /// The values.
+    pub matches: ArgMatches,
+    /// The source of each value.
+    pub sources: Sources,
+    /// The file of `--config`.
+    pub file: Option<File>,
+}
+
+/// The values of a setting with their source. Only a list has several values.
+type Found = (Source, Vec<OsString>);
+
+impl Layers<'_> {
+    /// Parses the values of all sources. `command` must have an argument `config`.
+    ///
+    /// # Errors
+    /// See [`load`].
+    pub fn merge(&self, command: Command, arguments: &[OsString]) -> Result<Merged, SettingError> {
+        let all_args: Vec<Arg> = settings(&command).cloned().collect();
+        let (known, variable) = (keys(&command), self.file_in_variable(&command));
+        let parser =
+            environment::without_irregular(command).args(self.retired.iter().map(Retired::arg));
+        let given = parse(&parser, arguments, |arg| upper_source(arg, arguments))?;
+        let is_flag = given.value_source("config") == Some(ValueSource::CommandLine);
+        let path = if is_flag { given.get_one("config").cloned() } else { variable };
+        let file = path.as_deref().map(File::read).transpose()?;
+        if let Some(file) = &file {
+            file.check_keys(&[&known, self.other_keys].concat(), self.retired)?;
+        }
+        let find = |arg: &Arg| self.find(arg, &given, file.as_ref());
+        // The parser rejects an unknown preset later.
+        let name = all_args.iter().find(|arg| arg.get_id() == "preset").map(find).transpose()?;
+        let name = name.flatten().and_then(|(_, mut names)| names.pop()).unwrap_or_default();
+        let preset = self.presets.iter().find(|preset| name == preset.name);
+        let (mut sources, mut all) = (Sources::default(), arguments.to_vec());
+        let flags_begin = all.len().min(1);
+        for arg in &all_args {
+            let Some((source, values)) = find(arg)?.or_else(|| in_preset(preset?, arg)) else {
+                continue;
+            };
+            // As a flag, a default from `--print-config` could conflict with another flag.
+            let is_default =
+                values.iter().eq(arg.get_default_values().iter().map(|value| &**value));
+            if !is_default && !matches!(source, Source::Flag(_)) {
+                let flags = values.iter().filter_map(|value| as_flag(arg, value));
+                all.splice(flags_begin..flags_begin, flags);
+            }
+            sources.set(arg.get_id().as_str(), source);
+        }
+        let matches = parse(&parser, &all, |arg| sources.of(arg.get_id().as_str()).clone())?;
+        Ok(Merged { matches, sources, file })
+    }
+
+    fn file_in_variable(&self, command: &Command) -> Option<PathBuf> {
+        let name = command.get_arguments().find(|arg| arg.get_id() == "config")?.get_env()?;
+        // `raft` shares this variable with `outrigger node`.
+        let is_of_node = self.node_file.is_some() && name == "OUTRIGGER_CONFIG";
+        environment::value(name).filter(|_| !is_of_node).map(PathBuf::from)
+    }
+
+    /// Looks at the flag, the variable and the files, in this order.
+    fn find(
+        &self,
+        arg: &Arg,
+        given: &ArgMatches,
+        file: Option<&File>,
+    ) -> Result<Option<Found>, SettingError> {
+        let key = arg.get_id().as_str();
+        if given.value_source(key) == Some(ValueSource::CommandLine) {
+            let values = given.get_raw(key).into_iter().flatten().map(OsStr::to_owned);
+            return Ok(Some((Source::Flag(flag(arg)), values.collect())));
+        }
+        for name in
+            arg.get_env().into_iter().chain((key == "log").then_some(OsStr::new("RUST_LOG")))
+        {
+            if let Some(value) = environment::value(name) {
+                return Ok(Some((Source::Environment(name.display().to_string()), vec![value])));
+            }
+        }
+        let node_file = self.node_file.filter(|_| !FIRST_START_KEYS.contains(&key));
+        let found = file.into_iter().chain(node_file).find_map(|file| file.texts(key));
+        Ok(found
+            .transpose()?
+            .map(|(source, texts)| (source, texts.iter().map(Into::into).collect())))
+    }
+}
+
+fn in_preset(preset: &Preset, arg: &Arg) -> Option<Found> {
+    let (_, value) = preset.values.iter().find(|(key, _)| arg.get_id() == key)?;
+    Some((Source::Preset(preset.name), vec![value.into()]))
+}
+
+/// Returns `None` for a switch that is off.
+fn as_flag(arg: &Arg, value: &OsStr) -> Option<OsString> {
+    if !arg.get_action().takes_values() && (value == "true" || value == "false") {
+        return (value == "true").then(|| flag(arg).into());
+    }
+    // People write lists as "a, b".
+    let list = value.to_str().filter(|_| arg.get_value_delimiter() == Some(','));
+    let list = list.map(|list| list.split(',').map(str::trim).collect::<Vec<_>>().join(","));
+    Some([OsStr::new(&flag(arg)), list.as_ref().map_or(value, OsStr::new)].join(OsStr::new("=")))
+}
+
+/// Returns the keys that the file of a program can have.
+pub fn keys(command: &Command) -> Vec<String> {
+    settings(command).map(|arg| arg.get_id().to_string()).collect()
 }
 
 /// Returns the arguments that can be set in a file.
-pub(super) fn settings(command: &Command) -> impl Iterator<Item = &Arg> {
+fn settings(command: &Command) -> impl Iterator<Item = &Arg> {
     const OTHERS: [&str; 2] = ["config", "print_config"];
     let is_other = |arg: &Arg| arg.is_positional() || OTHERS.contains(&arg.get_id().as_str());
     command.get_arguments().filter(move |arg| !is_other(arg))
-}
-
-/// Returns the command line parser. Empty environment variables count as not set: compose files
-/// create them.
-pub(super) fn command<S: DaemonSettings>() -> Command {
-    let value_of = |name: &OsStr| std::env::var_os(name).unwrap_or_default();
-    S::command().mut_args(|arg| match arg.get_env() {
-        Some(name) if !value_of(name).is_empty() => arg,
-        Some(_) if arg.get_id() == "log" && !value_of(OsStr::new("RUST_LOG")).is_empty() => {
-            arg.env("RUST_LOG")
-        }
-        Some(name) if std::env::var_os(name).is_some() => arg.env(None::<&'static str>),
-        _ => arg,
-    })
-}
-
-/// The two sources that clap does not know.
-#[derive(Clone, Copy)]
-struct Lower<'a> {
-    file: Option<&'a File>,
-    preset: Option<&'static Preset>,
-}
-
-impl Lower<'_> {
-    /// Returns the values of `key` with their source. Only a list has several values.
-    fn find(self, key: &str) -> Result<(Source, Vec<String>), SettingError> {
-        if let Some(found) = self.file.and_then(|file| file.texts(key)) {
-            return found;
-        }
-        let Some(preset) = self.preset else { return Ok((Source::Default, Vec::new())) };
-        let value = preset.values.iter().find(|(name, _)| *name == key);
-        Ok(value.map_or((Source::Default, Vec::new()), |(_, value)| {
-            (Source::Preset(preset.name), vec![(*value).to_owned()])
-        }))
-    }
-}
-
-/// Returns the selected preset. An unknown name gives None here; the parser rejects it later.
-fn preset<S: DaemonSettings>(given: &ArgMatches, file: Option<&File>) -> Option<&'static Preset> {
-    let is_given = |source| source != ValueSource::DefaultValue;
-    let named = |name: &OsStr| S::PRESETS.iter().find(|preset| name == preset.name);
-    if S::PRESETS.is_empty() {
-        None
-    } else if given.value_source("preset").is_some_and(is_given) {
-        given.get_raw("preset")?.next().and_then(named)
-    } else {
-        named(OsStr::new(file?.texts("preset")?.ok()?.1.first()?))
-    }
 }
 
 /// Returns the source of a setting that a flag or a variable sets.
@@ -184,7 +257,14 @@ fn explain(
             format!("must be {}", names.join(" or "))
         }
         (None, _, Source::Flag(_)) => return SettingError::Usage(error),
-        (None, _, _) => "only one value is allowed".to_owned(),
+        (None, _, _) if !arg.get_action().takes_values() => "must be true or false".to_owned(),
+        (None, _, _) if error.kind() == ErrorKind::InvalidValue => "must not be empty".to_owned(),
+        (None, _, _) => match error.get(ContextKind::PriorArg) {
+            Some(other) if Some(other) != error.get(ContextKind::InvalidArg) => {
+                format!("cannot be combined with {other}")
+            }
+            _ => "only one value is allowed".to_owned(),
+        },
     };
     let value = match text_of(ContextKind::InvalidValue) {
         Some(_) if arg.is_hide_env_values_set() => "(not shown)".to_owned(),
@@ -281,7 +361,7 @@ mod tests {
 
     #[test]
     fn invalid_setting_error_names_source() {
-        let cases: [(&str, &[&str], &str); 15] = [
+        let cases: [(&str, &[&str], &str); 17] = [
             ("", &["--tick-ms=0"], "tick_ms = 0: must be 1 to 100 (flag --tick-ms)"),
             ("\ntick_ms = 500", &[], "tick_ms = 500: must be 1 to 100 (file \"DIR/f\", line 2)"),
             ("tick_ms = \"ten\"", &[], "tick_ms = \"ten\": must be 1 to 100 (file"),
@@ -299,7 +379,13 @@ mod tests {
                 &["--preset=quick"],
                 "preset = \"quick\": must be default or slow (flag --preset)",
             ),
-            ("tick_sm = 4", &[], "\"DIR/f\", line 1: unknown setting \"tick_sm\"; valid settings:"),
+            ("tick_sm = 4", &[], "\"DIR/f\", line 1: unknown setting \"tick_sm\"; write tick_ms"),
+            ("colour = 4", &[], "unknown setting \"colour\"; valid settings: "),
+            (
+                "\n[zone]\ntick_ms = 4",
+                &[],
+                "line 2: unknown setting \"zone\"; the file has no sections",
+            ),
             ("tick-ms = 4", &[], "unknown setting \"tick-ms\"; write tick_ms"),
             ("config = \"x\"", &[], "unknown setting \"config\""),
             ("= 3", &[], "configuration file \"DIR/f\", line 1: not valid TOML"),

@@ -11,7 +11,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
-use super::Common;
+use super::{Common, log_file};
 
 /// Default log filter. The storage engine logs warnings only. Lines of tarpc are hidden: they name
 /// neither the call nor the peer, and our code logs each error.
@@ -42,17 +42,19 @@ pub enum LogFormat {
 }
 
 /// Starts logging to standard error. Call it once.
-pub(super) fn install(common: &Common) {
+pub fn install(common: &Common) {
     // The filter was checked before. If it is invalid anyway, only errors are logged.
-    let (filter, handle) = reload::Layer::new(EnvFilter::new(&common.log));
-    let lines = fmt::layer().with_writer(std::io::stderr);
+    let text = with_level(&common.log);
+    let (filter, handle) =
+        reload::Layer::new(parse(&text).unwrap_or_else(|_| EnvFilter::new("error")));
+    let lines = fmt::layer().with_writer(log_file::writer());
     let lines = match common.log_format {
         LogFormat::Text => lines.with_ansi(std::io::stderr().is_terminal()).boxed(),
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
     let lines = lines.with_filter(filter_fn(has_no_client_data));
     tracing_subscriber::registry().with(filter).with(lines).init();
-    INSTALLED.get_or_init(|| Installed { handle, text: Mutex::new(common.log.clone()) });
+    INSTALLED.get_or_init(|| Installed { handle, text: Mutex::new(text) });
 }
 
 /// Returns false for lines that can contain keys from the key-value store. The storage engine
@@ -80,7 +82,7 @@ pub fn set_filter(text: &str) -> Result<String, String> {
     let installed = INSTALLED.get().ok_or("this process has no log")?;
     let mut known = installed.text.lock().unwrap_or_else(PoisonError::into_inner);
     installed.handle.reload(wanted).map_err(|error| error.to_string())?;
-    text.clone_into(&mut known);
+    *known = with_level(text);
     Ok(known.clone())
 }
 
@@ -108,7 +110,19 @@ fn parse(text: &str) -> Result<EnvFilter, String> {
             ));
         }
     }
-    EnvFilter::try_new(text).map_err(|error| error.to_string())
+    // tarpc logs each call. Only `trace`, or a later part with its name, switches it on.
+    let is_everything = text.split(',').any(|part| part.trim().eq_ignore_ascii_case("trace"));
+    let quiet = if is_everything { "" } else { "tarpc=off," };
+    EnvFilter::try_new(format!("{quiet}{}", with_level(text))).map_err(|error| error.to_string())
+}
+
+/// Adds the default to a filter that only names modules. It would switch all other modules off.
+fn with_level(text: &str) -> String {
+    let mut parts: Vec<_> = text.split(',').map(str::trim).collect();
+    if parts.iter().all(|part| part.contains(['=', '['])) {
+        parts.insert(0, DEFAULT_FILTER);
+    }
+    parts.join(",")
 }
 
 #[cfg(test)]
@@ -141,6 +155,19 @@ mod tests {
         ] {
             let error = checked(text).unwrap_err();
             assert!(error.contains(reason), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn filter_changes_only_what_it_names() {
+        for (text, expected) in [
+            ("raft::wal=debug", "raft::wal=debug,lsm_tree=warn,tarpc=off,fjall=warn,info"),
+            ("off, raft::wal=debug", "raft::wal=debug,tarpc=off,off"),
+            ("trace", "trace"),
+            ("debug", "tarpc=off,debug"),
+            ("warn,tarpc=info", "tarpc=info,warn"),
+        ] {
+            assert_eq!(parse(text).unwrap().to_string(), expected);
         }
     }
 }

@@ -2,16 +2,19 @@
 //!
 //! A setting is a field of a struct that clap parses. Name, variable, default and range are defined
 //! only there. [`load`] uses the first source that sets a value: the command line, the environment,
-//! the TOML file of `--config`, the preset of `--preset`, the default. It also records that source
-//! ([`Source`]).
+//! the TOML file of `--config`, the file of the whole node, the preset of `--preset`, the default.
+//! It also records that source ([`Source`]).
 
+pub mod environment;
 pub mod log;
 
 mod error;
 mod file;
 mod layers;
+mod log_file;
 mod print;
 mod reload;
+mod retired;
 mod supervision;
 
 use std::io::{self, Write};
@@ -22,8 +25,11 @@ use rustix::fs::Mode;
 use serde::Serialize;
 
 pub use error::{SettingError, Source, Sources};
-pub use layers::{Loaded, load, within};
+pub use file::File;
+pub use layers::{Layers, Loaded, Merged, NODE_FILE_VARIABLE, keys, load, load_in_node, within};
 use log::{DEFAULT_FILTER, LogFormat};
+pub use print::Row;
+pub use retired::Retired;
 pub use supervision::{SUPERVISOR_VARIABLE, stop_with_supervisor};
 
 const UNEXPECTED: u8 = 1;
@@ -68,6 +74,8 @@ pub trait DaemonSettings: Parser + Serialize {
     type Config;
     /// The presets. If there are any, a field `preset` must accept their names.
     const PRESETS: &'static [Preset] = &[];
+    /// Settings of earlier releases, which only cause a warning.
+    const RETIRED: &'static [Retired] = &[];
 
     /// Returns the settings that every daemon has.
     fn common(&self) -> &Common;
@@ -90,6 +98,9 @@ pub fn main<S: DaemonSettings>(run: impl FnOnce(Loaded<S>) -> u8) -> ExitCode {
                 return ExitCode::SUCCESS;
             }
             log::install(loaded.settings.common());
+            for warning in &loaded.warnings {
+                tracing::warn!("{warning}");
+            }
             return ExitCode::from(run(loaded));
         }
         Err(SettingError::Usage(usage)) => {

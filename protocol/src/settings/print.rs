@@ -1,15 +1,61 @@
 //! `--print-config`: prints every setting with its source.
 
-use std::fmt::Write as _;
+use std::fmt;
 use std::io::{self, Write as _};
 
+use serde::Serialize;
 use toml::Table;
 
-use super::layers::{command, settings};
-use super::{BAD_CONFIGURATION, DaemonSettings, Loaded, Source};
+use super::layers::keys;
+use super::{BAD_CONFIGURATION, DaemonSettings, Loaded, Source, Sources};
 
 /// Minimum width of `key = value`, in characters, so that the sources are aligned.
 const VALUE_COLUMNS: usize = 40;
+
+/// A setting in effect. It is shown as a line of a configuration file.
+#[derive(Clone, Debug)]
+pub struct Row {
+    /// Name of the setting.
+    pub key: String,
+    /// The value in TOML; `None` if it is not set, or a secret.
+    pub value: Option<String>,
+    /// Where the value comes from.
+    pub source: Source,
+}
+
+impl Row {
+    /// Returns a row for each of the `keys` of `settings`.
+    ///
+    /// # Errors
+    /// A path is not UTF-8, so TOML cannot contain it.
+    pub fn all(
+        keys: Vec<String>,
+        settings: &impl Serialize,
+        sources: &Sources,
+    ) -> Result<Vec<Self>, toml::ser::Error> {
+        let table = Table::try_from(settings)?;
+        let row = |key: String| {
+            let value = table.get(&key).map(ToString::to_string);
+            Self { value, source: sources.of(&key).clone(), key }
+        };
+        Ok(keys.into_iter().map(row).collect())
+    }
+}
+
+impl fmt::Display for Row {
+    /// With `{:#}`, the line is a comment.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let key = &self.key;
+        match (&self.value, &self.source) {
+            (Some(value), source) => {
+                let pair = format!("{}{key} = {value}", if f.alternate() { "# " } else { "" });
+                write!(f, "{pair:VALUE_COLUMNS$} # {source}")
+            }
+            (None, Source::Default) => write!(f, "# {key} is not set"),
+            (None, source) => write!(f, "# {key} is not shown ({source})"),
+        }
+    }
+}
 
 impl<S: DaemonSettings> Loaded<S> {
     /// Returns every setting with its source, as a configuration file.
@@ -17,22 +63,8 @@ impl<S: DaemonSettings> Loaded<S> {
     /// # Errors
     /// A path is not UTF-8, so TOML cannot contain it.
     pub fn print(&self) -> Result<String, toml::ser::Error> {
-        let table = self.table()?;
-        let mut text = String::new();
-        for arg in settings(&command::<S>()) {
-            let key = arg.get_id().as_str();
-            let source = self.sources.of(key);
-            let line = match (table.get(key), source) {
-                (Some(value), _) => {
-                    let pair = format!("{key} = {value}");
-                    writeln!(text, "{pair:VALUE_COLUMNS$} # {source}")
-                }
-                (None, Source::Default) => writeln!(text, "# {key} is not set"),
-                (None, source) => writeln!(text, "# {key} is not shown ({source})"),
-            };
-            line.unwrap_or_default(); // writing to a String never fails
-        }
-        Ok(text)
+        let rows = Row::all(keys(&S::command()), &self.settings, &self.sources)?;
+        Ok(rows.iter().map(|row| row.to_string() + "\n").collect())
     }
 
     /// Returns the settings that have a value and are not secret.
@@ -43,6 +75,9 @@ impl<S: DaemonSettings> Loaded<S> {
 
 /// Prints the settings and returns the exit code.
 pub(super) fn write_out<S: DaemonSettings>(loaded: &Loaded<S>) -> io::Result<u8> {
+    for warning in &loaded.warnings {
+        writeln!(io::stderr(), "warning: {warning}")?;
+    }
     match loaded.print() {
         Ok(text) => io::stdout().write_all(text.as_bytes()).map(|()| 0),
         Err(error) => {

@@ -1,4 +1,4 @@
-//! On SIGHUP, reads all settings again and applies the log filter.
+//! On SIGHUP, opens the log file again, reads all settings again, and applies the log filter.
 
 use std::ffi::OsString;
 use std::io;
@@ -8,7 +8,7 @@ use tokio::task;
 use toml::Table;
 use tracing::{error, info, warn};
 
-use super::{DaemonSettings, Loaded, load, log};
+use super::{DaemonSettings, Loaded, load, log, log_file};
 
 impl<S: DaemonSettings + 'static> Loaded<S> {
     /// Registers the handler for SIGHUP. The returned future handles the signals and never ends.
@@ -47,6 +47,9 @@ async fn follow<S: DaemonSettings + 'static>(
 fn reread<S: DaemonSettings>(
     arguments: Vec<OsString>,
 ) -> Result<((String, String), Table), String> {
+    if let Err(error) = log_file::reopen() {
+        error!(%error, "SIGHUP: cannot open the log file again; the log continues in this one");
+    }
     let loaded = load::<S>(arguments).map_err(|error| error.to_string())?;
     let table = loaded.table().map_err(|error| error.to_string())?;
     let source = loaded.sources.of("log").to_string();

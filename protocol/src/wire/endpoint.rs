@@ -33,12 +33,20 @@ pub enum Endpoint {
 #[error("invalid endpoint \"{0}\": write {expected}", expected = expected_instead_of(.0))]
 pub struct EndpointError(String);
 
-fn expected_instead_of(text: &str) -> &'static str {
-    if text.starts_with("http://") {
-        "host:port without http://, and use the raft port, by default the HTTP port + 1"
-    } else {
-        "host:port, [ipv6]:port or unix:/path"
-    }
+fn expected_instead_of(text: &str) -> String {
+    let url =
+        text.split_once("://").filter(|(scheme, _)| scheme.to_lowercase().starts_with("http"));
+    let Some((scheme, rest)) = url else {
+        return "host:port, [ipv6]:port or unix:/path".to_owned();
+    };
+    let http = rest.split('/').next().unwrap_or_default();
+    let raft = http.rsplit_once(':').and_then(|(host, port)| {
+        Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(1)?))
+    });
+    let raft = raft.unwrap_or_else(|| format!("{http}:6004"));
+    format!(
+        "host:port without {scheme}://, and use the raft port, by default the HTTP port + 1: {raft}"
+    )
 }
 
 impl FromStr for Endpoint {

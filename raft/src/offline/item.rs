@@ -145,7 +145,8 @@ fn state_text(state: &LogState) -> String {
 }
 
 fn row(id: &str, kind: &str, text: &str) -> String {
-    format!("{id:>12}  {kind:<10}  {text}").trim_end().to_owned()
+    // After `--load`, an index has 16 digits. The term follows.
+    format!("{id:>22}  {kind:<10}  {text}").trim_end().to_owned()
 }
 
 #[cfg(test)]
@@ -159,5 +160,11 @@ mod tests {
         assert_eq!(shown_bytes("a".repeat(59).replace('a', "ä").as_bytes()), BODY_BYTES);
         assert_eq!(shown_bytes(format!("a{}", "ä".repeat(59)).as_bytes()), BODY_BYTES - 1);
         assert_eq!(shown_bytes(&[0xff; 100]), BODY_BYTES);
+    }
+
+    #[test]
+    fn columns_are_aligned_for_indexes_after_a_load() {
+        let column = |id| row(id, "command", "").len();
+        assert_eq!(column("1798177055000000@1234"), column(""));
     }
 }

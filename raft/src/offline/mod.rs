@@ -7,6 +7,7 @@ mod log;
 mod read_only;
 mod report;
 mod snapshot;
+pub(crate) mod text_mode;
 
 use std::ffi::OsString;
 use std::io::{self, Write};

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::Verdict;
 use super::read_only::ReadOnlyDisk;
 use super::report::{Report, id_json, membership_json, membership_text};
+use super::{Verdict, text_mode};
 use crate::pipeline::session::SessionTableHeader;
 use crate::snapshots::storage::{self, Inspection, SnapshotError};
 
@@ -20,7 +20,7 @@ pub(super) fn inspect<W: Write>(file: &Path, report: &mut Report<W>) -> io::Resu
         }
         Err(error) => Some(error),
     };
-    let Some(fault) = fault else {
+    let Some(fault) = fault.map(text_mode::explain) else {
         report.line(|| "intact", || json!({"type": "verdict", "whole": true}))?;
         return Ok(Verdict::Intact);
     };

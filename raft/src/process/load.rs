@@ -11,7 +11,7 @@ use crate::consensus::{
     BatchNo, HardState, LogId, Membership, NodeInfo, Payload, Persist, SnapshotMeta, Term,
 };
 use crate::membership::identity::{self, DataDir};
-use crate::offline::ReadOnlyDisk;
+use crate::offline::{ReadOnlyDisk, text_mode};
 use crate::pipeline::session::SessionTable;
 use crate::process::tasks::FatalError;
 use crate::settings::Config;
@@ -119,7 +119,8 @@ struct SavedSnapshot {
 
 impl Saved {
     fn of_file(file: &Path) -> Result<Self, RunError> {
-        let unusable = |source| RunError::Load { file: file.to_owned(), source };
+        let unusable =
+            |error| RunError::Load { file: file.to_owned(), source: text_mode::explain(error) };
         let found = storage::inspect(&ReadOnlyDisk, file).map_err(unusable)?;
         if let Some(fault) = found.fault {
             return Err(unusable(fault));

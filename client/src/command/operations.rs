@@ -1,0 +1,96 @@
+//! The commands for one node: `transfer`, `campaign`, `leave`, `snapshot`.
+
+use serde_json::json;
+
+use super::cli::Common;
+use super::naming::{self, name_of};
+use super::output::Report;
+use super::run::CliError;
+use crate::{
+    Client, DEFAULT_LEAVE_TIMEOUT, DEFAULT_SNAPSHOT_TIMEOUT, LeaderHint, MemberStatus, Options,
+    SnapshotTaken,
+};
+
+pub(super) async fn transfer(client: &Client, name: Option<String>) -> Result<Report, CliError> {
+    let members = client.members().await?;
+    let node = name.map(|name| naming::find(&members, &name)).transpose()?;
+    Ok(report_of_leader(&client.transfer(node).await?, &members))
+}
+
+pub(super) async fn campaign(client: &Client, name: Option<String>) -> Result<Report, CliError> {
+    let (node, members) = find_node(client, name).await?;
+    Ok(report_of_leader(&client.campaign(node).await?, &members))
+}
+
+pub(super) async fn leave(
+    client: &Client,
+    name: Option<String>,
+    common: &Common,
+) -> Result<Report, CliError> {
+    let (node, members) = find_node(client, name).await?;
+    client.leave(node, common.timeout_or(DEFAULT_LEAVE_TIMEOUT)).await?;
+    let (id, name) = (format!("{node:016x}"), name_of(&members, node));
+    let demoted = demoted(client, &members, &id).await;
+    let mut lines = vec![format!("Success! {name} ({id}) has left")];
+    lines.extend(demoted.iter().flatten().map(|other| {
+        format!(
+            "{other} stops voting, so that the number of voters stays odd. It keeps its data, and \
+             can vote again when a node joins or a voter fails"
+        )
+    }));
+    Ok(Report::new(lines.join("\n"), json!({ "left": id, "name": name, "demoted": demoted })))
+}
+
+pub(super) async fn snapshot(
+    client: &Client,
+    name: Option<String>,
+    common: &Common,
+) -> Result<Report, CliError> {
+    let (node, members) = find_node(client, name).await?;
+    let limit = common.timeout_or(DEFAULT_SNAPSHOT_TIMEOUT);
+    let SnapshotTaken { index, bytes } = client.snapshot(node, limit).await?;
+    let (id, name) = (format!("{node:016x}"), name_of(&members, node));
+    let text =
+        format!("Success! {name} ({id}) holds a snapshot up to entry {index}, {bytes} bytes");
+    Ok(Report::new(
+        text,
+        json!({ "node": id, "name": name, "snapshot_index": index, "bytes": bytes }),
+    ))
+}
+
+fn report_of_leader(leader: &LeaderHint, members: &[MemberStatus]) -> Report {
+    let name = name_of(members, leader.node);
+    let text = format!("Success! {name} ({:016x}) at {} leads", leader.node, leader.address);
+    Report::new(text, json!({ "leader": leader.to_json(), "name": name }))
+}
+
+/// Returns the id of the named node, or of the first node that answers; and all members.
+async fn find_node(
+    client: &Client,
+    name: Option<String>,
+) -> Result<(u64, Vec<MemberStatus>), CliError> {
+    let members = client.members().await?;
+    let node = match name {
+        Some(name) => naming::find(&members, &name)?,
+        None => naming::parse_id(&client.status().await?.id)?,
+    };
+    Ok((node, members))
+}
+
+/// Returns the names of the other voters in `before` that became learners. `None` if none of the
+/// other nodes answers.
+async fn demoted<'a>(
+    client: &Client,
+    before: &'a [MemberStatus],
+    left: &str,
+) -> Option<Vec<&'a str>> {
+    let voters = before.iter().filter(|member| member.configured == "voter" && member.id != left);
+    // The node that left can be the only endpoint.
+    let mut options: Options = client.retrier.options.clone();
+    options.endpoints.extend(voters.clone().filter_map(|voter| voter.raft_address.parse().ok()));
+    let statuses = Client::new(options).status_of_all().await;
+    let statuses = statuses.into_iter().filter_map(|(_, status)| status.ok());
+    let newest = statuses.max_by_key(|status| (status.term, status.last_index))?;
+    let demoted = voters.filter(|voter| newest.learners.contains(&voter.id));
+    Some(demoted.map(|voter| voter.name.as_str()).collect())
+}

@@ -1,0 +1,84 @@
+//! Finds the cluster on this machine for a command of `raft-client`.
+
+use std::ffi::OsString;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+
+use clap::parser::ValueSource;
+use protocol::settings::environment;
+use raft_client::DEFAULT_ENDPOINT;
+use raft_client::command::matches;
+
+use crate::control::{self, ControlError};
+
+/// Adds the addresses and the key of the cluster that runs on this machine, unless the user named
+/// nodes or credentials. `--data` has priority over the environment.
+pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, ControlError> {
+    let (data, rest) = find_data(arguments).unzip();
+    let mut arguments = rest.unwrap_or_else(|| arguments.to_vec());
+    // The client prints the help, or the mistake.
+    let Ok(given) = matches(&arguments) else { return Ok(arguments) };
+    let Some((command, given)) = given.subcommand() else { return Ok(arguments) };
+    // It needs the key, but no node that answers.
+    let makes_token = command == "token";
+    let is_given = |id| given.value_source(id) == Some(ValueSource::CommandLine);
+    let is_set = |variable| environment::value(variable).is_some();
+    let has_credentials = is_given("key_file") || is_given("token");
+    let names_nodes = is_set("OUTRIGGER_ENDPOINTS") || is_set("OUTRIGGER_ENDPOINTS_FILE");
+    let has_endpoints = is_given("endpoints")
+        || is_given("endpoints_file")
+        || command == "health" && is_given("endpoint");
+    if has_endpoints || data.is_none() && (has_credentials || names_nodes) {
+        return Ok(arguments);
+    }
+    let found = match control::find(data.as_deref()) {
+        Ok(found) => found,
+        Err(ControlError::Hidden) if data.is_some() => return Err(ControlError::HiddenFromClient),
+        // A command must not go to the wrong cluster.
+        Err(error) if data.is_some() => return Err(error),
+        Err(error @ (ControlError::Several(_) | ControlError::NotThere { .. })) => {
+            return Err(error);
+        }
+        // Nodes can run without a supervisor.
+        Err(_) if makes_token || TcpStream::connect(DEFAULT_ENDPOINT).is_ok() => {
+            return Ok(arguments);
+        }
+        Err(ControlError::Hidden) if Path::new("data/endpoints").exists() => return Ok(arguments),
+        Err(ControlError::Hidden) => return Err(ControlError::HiddenFromClient),
+        Err(error) => return Err(error),
+    };
+    if found.description.is_down() && !makes_token {
+        return Err(ControlError::NodeStopped);
+    }
+    let nodes = found.description.nodes.iter();
+    let endpoints: Vec<_> = nodes.map(|node| node.endpoint().to_string()).collect();
+    let mut cluster: Vec<OsString> = vec!["--endpoints".into(), endpoints.join(",").into()];
+    let key_file = found.description.nodes.first().map(|node| node.key_file.clone());
+    let wants_key = !has_credentials && (data.is_some() || !is_set("OUTRIGGER_KEY_FILE"));
+    if let Some(key_file) = key_file.filter(|_| wants_key) {
+        cluster.extend(["--key-file".into(), key_file.into()]);
+        if data.is_some() {
+            // A token in the environment is for another cluster.
+            cluster.push("--token=".into());
+        }
+    }
+    arguments.splice(1..1, cluster);
+    Ok(arguments)
+}
+
+/// Finds `--data DIR`, which `raft-client` does not know. Among the words of a value, it counts only
+/// if DIR is the directory of a cluster.
+fn find_data(arguments: &[OsString]) -> Option<(PathBuf, Vec<OsString>)> {
+    let mut places = (1..arguments.len()).take_while(|at| arguments[*at] != "--");
+    let (data, rest) = places.find_map(|at| data_at(arguments, at))?;
+    (data.join("supervisor.lock").exists() || matches(arguments).is_err()).then_some((data, rest))
+}
+
+/// If `--data DIR` begins at this position, returns the directory and all other arguments.
+pub(crate) fn data_at(arguments: &[OsString], at: usize) -> Option<(PathBuf, Vec<OsString>)> {
+    let (data, words) = match arguments.get(at)?.to_str()?.strip_prefix("--data")? {
+        "" => (arguments.get(at + 1)?.into(), 2),
+        rest => (rest.strip_prefix('=')?.into(), 1),
+    };
+    Some((data, [&arguments[..at], &arguments[at + words..]].concat()))
+}

@@ -1,0 +1,85 @@
+//! Finds environment variables that look like settings, but that no program reads.
+
+use std::io::{self, Write};
+
+use clap::{Arg, Args, Command, CommandFactory};
+use protocol::settings::{DaemonSettings, NODE_FILE_VARIABLE, SUPERVISOR_VARIABLE, environment};
+use protocol::spelling::nearest;
+
+use crate::node::Node;
+
+const PREFIX: &str = "OUTRIGGER_";
+/// Variables that belong to no flag: of the client, between processes, of packages, of tests.
+const WITHOUT_FLAG: &[&str] = &[
+    "OUTRIGGER_ENDPOINTS",
+    "OUTRIGGER_ENDPOINTS_FILE",
+    NODE_FILE_VARIABLE,
+    SUPERVISOR_VARIABLE,
+    "OUTRIGGER_MACHINE_SOCKET",
+    "OUTRIGGER_NODE_FLAGS",
+    "OUTRIGGER_IMAGE",
+    "OUTRIGGER_PUBLISH_HTTP",
+    "OUTRIGGER_PUBLISH_RAFT",
+    "OUTRIGGER_NEMESIS_INSIDE",
+];
+
+/// Returns the definitions of the processes of a node.
+pub(crate) fn processes() -> [Command; 3] {
+    [
+        raft::settings::Settings::command(),
+        member::settings::Flags::command(),
+        state_machine::settings::Flags::command(),
+    ]
+}
+
+/// Returns a warning for each unknown variable.
+pub(crate) fn warnings() -> Vec<String> {
+    let general = "`outrigger node --print-config` lists the settings";
+    unknown().map(|(name, advice)| warning(&name, advice.as_deref().unwrap_or(general))).collect()
+}
+
+/// Prints a warning for each variable that is similar to a setting. Others can belong to a script
+/// that runs many commands.
+pub(crate) fn warn_of_misspelt() {
+    for text in unknown().filter_map(|(name, advice)| Some(warning(&name, &advice?))) {
+        // The command works without its warnings.
+        drop(writeln!(io::stderr(), "outrigger: warning: {text}"));
+    }
+}
+
+fn warning(name: &str, advice: &str) -> String {
+    format!("the variable {name:?} has no effect; {advice}")
+}
+
+/// Returns the names of the unknown variables, with the correction if there is one.
+fn unknown() -> impl Iterator<Item = (String, Option<String>)> {
+    let known = std::cell::LazyCell::new(known);
+    std::env::vars_os().filter_map(move |(name, _)| {
+        let name = name.into_string().ok()?;
+        let (prefix, typed) = name.split_once('_')?;
+        // The prefix can be misspelt, too.
+        nearest(prefix, ["OUTRIGGER"]).filter(|_| prefix.len() + 2 >= PREFIX.len())?;
+        environment::value(&name).filter(|_| !known.contains(&name))?;
+        let node = Node::augment_args(Command::new("node"));
+        let flag = node.get_arguments().find(|arg| {
+            arg.get_env().is_none() && arg.get_id().as_str().eq_ignore_ascii_case(typed)
+        });
+        let advice = match flag.and_then(Arg::get_long) {
+            Some(flag) => Some(format!("use `outrigger node --{flag}`")),
+            None => nearest(typed, known.iter().filter_map(|name| name.strip_prefix(PREFIX)))
+                .map(|meant| format!("did you mean {PREFIX}{meant}?")),
+        };
+        (advice.is_some() || name.starts_with(PREFIX)).then_some((name, advice))
+    })
+}
+
+fn known() -> Vec<String> {
+    let (processes, own) = (processes(), crate::cli::definition());
+    let commands = processes.iter().chain(own.get_subcommands());
+    let flags = commands.flat_map(Command::get_arguments).filter_map(|arg| arg.get_env()?.to_str());
+    // Their processes warn of these.
+    let retired =
+        member::settings::Flags::RETIRED.iter().chain(state_machine::settings::Flags::RETIRED);
+    let others = retired.filter_map(|old| old.variable).chain(WITHOUT_FLAG.iter().copied());
+    flags.map(str::to_owned).chain(others.map(str::to_owned)).collect()
+}

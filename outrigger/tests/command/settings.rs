@@ -1,0 +1,140 @@
+//! Settings as people and orchestrators write them: files, variables, old flags. Log rotation.
+
+use std::fs;
+
+use crate::harness::{expect_outputs, shell, wait_until};
+use crate::nodes::Nodes;
+
+/// Returns the lines of a printed configuration that are in force, without their comments.
+fn values(text: &str) -> Vec<&str> {
+    protocol::text_file::lines(text).map(|(_, line)| line).collect()
+}
+
+fn from_notepad(text: &str) -> Vec<u8> {
+    let text = format!("\u{feff}\n{text}\n\n").replace('\n', "\r\n");
+    text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+#[test]
+fn one_file_has_the_settings_of_the_whole_node() {
+    let root = tempfile::tempdir().unwrap();
+    let lines = [
+        r#"data_dir = "d""#,
+        r#"program = ["sh", "a b.sh"]"#,
+        r#"join = ["a", "b:7000"]"#,
+        r#"name = "Zürich""#,
+        "port_base = 7000",
+        "log_files = true",
+        "tick_ms = 20",
+        "probe_interval_ms = 900",
+        "answer_timeout_ms = 30000",
+    ];
+    fs::write(root.path().join("file"), from_notepad(&lines.join("\n"))).unwrap();
+    for line in [
+        "outrigger node --config file --print-config | tee printed",
+        "OUTRIGGER_CONFIG=printed outrigger node --print-config",
+        "OUTRIGGER_CONFIG=missing outrigger node --config file --print-config",
+    ] {
+        let text = shell(root.path(), line);
+        assert_eq!(values(&text), lines, "{line}");
+        assert!(text.contains("# raft_port = 7004 "), "{text}");
+    }
+    assert!(!root.path().join("d").exists());
+}
+
+#[test]
+fn nothing_in_the_file_is_ignored() {
+    let root = tempfile::tempdir().unwrap();
+    for (text, expected) in [
+        ("nmae = 'a'", "line 1: unknown setting \"nmae\"; write name"),
+        ("probe_intervall_ms = 1", "write probe_interval_ms"),
+        ("sync_entries = 0", "state-machine: sync_entries = 0: must be 1 to"),
+        ("name = 'a'", "name has no effect (file \"f\", line 1): flag --name overrides it"),
+        ("ready_file = 'a'", "ready_file has no effect"),
+        ("executable = 'a'\nmachine = 'register'", "machine has no effect"),
+        ("load = 'a'\njoin = 'b'", "cannot be combined with --"),
+        ("join = 'http://b:6003'", "without http://"),
+        ("log_files = 'maybe'", "must be true or false"),
+        ("program = 'sh a.sh'", r#"write a list: ["sh", "a.sh"]"#),
+    ] {
+        fs::write(root.path().join("f"), text).unwrap();
+        expect_outputs(
+            root.path(),
+            &[("outrigger node d --name n --config f --print-config", expected)],
+        );
+    }
+}
+
+#[test]
+fn variables_lose_their_quotes_and_those_of_services_are_no_settings() {
+    let root = tempfile::tempdir().unwrap();
+    let line = r#"OUTRIGGER_NAME='"m72" ' OUTRIGGER_PORT_BASE=$'7000\r' OUTRIGGER_BIND= \
+        OUTRIGGER_TICK_MS="'20'" OUTRIGGER_RAFT_PORT=tcp://127.0.0.1:1 OUTRIGGER_SERVICE_HOST=a \
+        OUTRIGGER_HTTP_PORT=tcp://127.0.0.1:1 OUTRIGGER_PORT_6004_TCP_ADDR=a \
+        OUTRIGGER_NODE_FLAGS=a OUTRIGGER_TOKEN=a outrigger node --print-config"#;
+    assert_eq!(
+        values(&shell(root.path(), line)),
+        ["name = \"m72\"", "port_base = 7000", "tick_ms = 20"]
+    );
+}
+
+#[test]
+fn misspelt_variables_and_old_settings_get_a_warning() {
+    let root = tempfile::tempdir().unwrap();
+    for (line, warning) in [
+        ("OUTRIGGER_PORTBASE=1 outrigger node", "did you mean OUTRIGGER_PORT_BASE?"),
+        ("OUTRIGER_NAME=a outrigger raft", "did you mean OUTRIGGER_NAME?"),
+        ("OUTRIGGER_JOIN=a outrigger node", "use `outrigger node --join`"),
+        ("OUTRIGGER_XYZZY=5ecret outrigger node", "\"OUTRIGGER_XYZZY\" has no effect"),
+        ("outrigger member --gossip-key 5ecret", "gossip_key has no effect (flag --gossip-key)"),
+        ("OUTRIGGER_GOSSIP_KEY_FILE=a outrigger member", "gossip_key_file has no effect (env"),
+        ("outrigger member --leave-on-terminate", "set it for raft"),
+        ("outrigger state-machine --port 1 --bind=::1", "port has no effect (flag --port)"),
+        (
+            "echo port_base=1 >f; outrigger state-machine --config f",
+            "port_base has no effect (file",
+        ),
+    ] {
+        let text = shell(root.path(), &format!("{line} --print-config && echo started"));
+        assert!(text.contains(warning) && text.ends_with("started"), "{line}: {text}");
+        assert!(!text.contains("5ecret"), "{text}");
+    }
+}
+
+#[test]
+fn each_process_reads_what_it_prints() {
+    let root = tempfile::tempdir().unwrap();
+    for program in ["raft", "member", "state-machine"] {
+        let print = format!("outrigger {program} --print-config");
+        let first = shell(root.path(), &format!("{print} | tee f"));
+        assert_eq!(values(&shell(root.path(), &format!("{print} --config f"))), values(&first));
+    }
+}
+
+#[test]
+fn processes_follow_the_file_of_their_node_and_a_rotated_log() {
+    let mut nodes = Nodes::none();
+    let (root, file, address) = (nodes.path(""), nodes.path("node.toml"), nodes.address('a', 7));
+    let (port, key) = (address.rsplit(':').next().unwrap(), nodes.path("key"));
+    fs::write(&key, from_notepad(&"ab".repeat(32))).unwrap();
+    let text = format!(
+        "bootstrap = 'now'\nlog_files = true\nmachine = 'register'\nraft_port = {port}\nkey_file = '{}'\n",
+        key.display()
+    );
+    fs::write(&file, from_notepad(&text)).unwrap();
+    nodes.start_with('a', &[], &[("OUTRIGGER_CONFIG", file.clone()), ("RUST_LOG", "".into())]);
+    nodes.until_voters('a', 1);
+    wait_until("all processes handle signals", || nodes.log('a').contains("the node is running"));
+    expect_outputs(&root, &[("outrigger status --data a --output json", "register")]);
+    fs::write(&file, text + "log = 'info,other=trace'").unwrap();
+    for program in ["raft", "member", "state-machine"] {
+        let log = format!("a/log/{program}.log");
+        shell(&root, &format!("mv {log} {log}.1; kill -HUP $(cat a/run/{program}.pid)"));
+        wait_until(&format!("a new {log}"), || {
+            fs::read_to_string(root.join(&log)).is_ok_and(|new| new.contains("other=trace"))
+        });
+    }
+    shell(&root, "mv a.log a.log.1; touch a.log");
+    nodes.stop('a');
+    assert!(nodes.log('a').contains("stopping"));
+}

@@ -1,0 +1,96 @@
+//! Commands as people type them in a shell: pipes, odd keys, options anywhere, names of nodes.
+
+use std::fs;
+
+use crate::harness::{Cluster, expect_outputs, shell, wait_until};
+
+#[test]
+fn commands_take_any_bytes_and_options_anywhere() {
+    let cluster = Cluster::new();
+    cluster.start(&["--nodes", "1"]);
+    let cases = [
+        ("outrigger put k use --help --data data", r#"Set "k" to: "use --help""#),
+        ("outrigger get --data=data k", "use --help"),
+        ("outrigger --data data put k curl --data x", r#"to: "curl --data x""#),
+        ("outrigger --data data put k v --output json", "Usage: outrigger "),
+        ("printf 'PUT k piped' | outrigger submit - --data data", "Success"),
+        ("printf 'GET k' | outrigger query - --data data", "piped"),
+        ("outrigger --data data submit -", "To send a dash, write -- before it"),
+        ("outrigger --data data submit -- -; outrigger --data data log", "  -\n"),
+        (
+            "outrigger --data data submit - </dev/zero; echo $?",
+            "1048576 bytes; nothing was sent\n1",
+        ),
+        (r"outrigger --data data CAS --absent $'x\xff' $'\xfe'", "Success"),
+        ("outrigger --data data put --key-hex 7800 zero", "Success"),
+        ("outrigger --data data list x", "$'x\\x00' = zero\n$'x\\xff' = $'\\xfe'"),
+        ("outrigger --data data list --after k --limit 1", "--after=7800 --key-hex"),
+        (r"outrigger --data data del $'x\xff'", r"Removed $'x\xff'"),
+        (
+            "OUTRIGGER_OUTPUT='json ' outrigger --data data get --key-hex 78ff",
+            r#""key_hex":"78ff""#,
+        ),
+        ("OUTRIGGER_TIMEOUT_MS= outrigger --data data get k", "piped"),
+        ("OUTRIGGER_ENDPOINT=a outrigger --data data get k", "mean OUTRIGGER_ENDPOINTS?\npiped"),
+        ("outrigger bench --sessions --target all --endpoints ,", "--sessions has no effect"),
+        ("outrigger --data data snapshot NODE1", "Success! node1 ("),
+        ("outrigger --data data transfer node1", "node node1 ("),
+        ("outrigger --data data transfer ndoe1", "Did you mean node1?"),
+        ("outrigger --data data stop ndoe1", "Did you mean node1?"),
+    ];
+    expect_outputs(cluster.directory.path(), &cases);
+}
+
+#[test]
+fn state_is_saved_through_a_pipe_and_text_mode_is_named() {
+    let (cluster, copy) = (Cluster::new(), Cluster::new());
+    let root = cluster.directory.path();
+    cluster.start(&["--nodes", "1"]);
+    cluster.client(&["put", "k", "one\ntwo\n"]);
+    let cases = [
+        ("outrigger save - --data data | cat >piped", "Saved the state"),
+        ("outrigger save /dev/stdout --data data >f; outrigger raft snapshot inspect f", "intact"),
+        ("outrigger save f --data data", "cannot save to f: it exists"),
+        ("outrigger save g --endpoints a:6004", "ssh HOST"),
+        ("outrigger --endpoints a:6004 save g", "ssh HOST"),
+        ("outrigger stop 1 --data data; outrigger save g --data data", "--load OLD_DIR"),
+    ];
+    expect_outputs(root, &cases);
+    copy.start(&["--nodes", "1", "--load", root.join("piped").to_str().unwrap()]);
+    assert_eq!(copy.client(&["get", "k"]), "one\ntwo\n\n");
+
+    let saved = fs::read(root.join("piped")).unwrap();
+    let mut flipped = saved.clone();
+    flipped[100] ^= 1;
+    for (bytes, is_text) in [
+        (saved.split(|byte| *byte == b'\n').collect::<Vec<_>>().join(&b"\r\n"[..]), true),
+        (saved.iter().flat_map(|byte| [*byte, 0]).collect(), true),
+        (String::from_utf8_lossy(&saved).into_owned().into_bytes(), true),
+        ([&saved[..], b"\n"].concat(), true),
+        (saved[..saved.len() - 40].to_vec(), false),
+        (flipped, false),
+    ] {
+        fs::write(root.join("f"), bytes).unwrap();
+        let text = shell(
+            root,
+            "timeout 60 outrigger raft --data-dir new --port-base 0 --bootstrap --load f",
+        );
+        assert!(text.contains("is damaged"), "{text}");
+        assert_eq!(text.contains("copied in text mode"), is_text, "{text}");
+    }
+}
+
+#[test]
+fn leave_names_the_second_node_that_stops_voting() {
+    let cluster = Cluster::new();
+    cluster.start(&["--nodes", "5"]);
+    let members = || cluster.control(&["members"]);
+    wait_until("five voters", || members().matches("voter").count() == 5);
+    let text = cluster.control(&["leave", "node1"]);
+    assert!(text.starts_with("Success! node1 ("), "{text}");
+    let (_, rest) = text.split_once(" has left\n").expect(&text);
+    let (name, _) = rest.split_once(" stops voting").expect(&text);
+    wait_until("it is a learner", || {
+        members().lines().any(|line| line.starts_with(name) && line.contains("learner"))
+    });
+}

@@ -1,0 +1,59 @@
+//! Recognises a saved state that was copied as if it were text.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
+
+use crate::snapshots::storage::SnapshotError;
+
+/// Bytes to look at, at each end of the file.
+const SAMPLE_BYTES: u64 = 64 * 1024;
+
+/// Adds the probable cause to an error about a damaged file.
+pub(crate) fn explain(mut error: SnapshotError) -> SnapshotError {
+    if let SnapshotError::Damaged(damage) = &mut error
+        && let Ok(Some(sign)) = sign(&damage.file)
+    {
+        damage.what = format!(
+            "{}. {sign}, so it was probably copied in text mode: by FTP, git, an editor, ssh -t, \
+             docker -t, or > in PowerShell. Copy the original in binary mode, for example with scp",
+            damage.what
+        );
+    }
+    error
+}
+
+fn sign(path: &Path) -> io::Result<Option<&'static str>> {
+    let file = File::open(path)?;
+    let length = file.metadata()?.len();
+    let sample = |from| {
+        let mut bytes = Vec::new();
+        (&file).seek(SeekFrom::Start(from))?;
+        (&file).take(SAMPLE_BYTES).read_to_end(&mut bytes).map(|_| bytes)
+    };
+    let (head, tail) = (sample(0)?, sample(length.saturating_sub(SAMPLE_BYTES))?);
+    let count = |part: &[u8]| head.windows(part.len()).filter(|bytes| *bytes == part).count();
+    Ok(if count(b"O\0U\0T\0R\0") > 0 {
+        Some("The file is UTF-16")
+    } else if count(b"OUTRRAFT") == 0 {
+        None
+    } else if let Some(written) =
+        written_length(&tail).filter(|at| at.abs_diff(length) < length / 8)
+    {
+        (written != length).then_some("The file has its end, but not its original length")
+    } else if count(b"\n") > 1 && count(b"\n") == count(b"\r\n") {
+        Some("All line ends in the file are CRLF")
+    } else if head.len() > 100 && str::from_utf8(&head).is_ok() {
+        Some("The file was converted to UTF-8")
+    } else {
+        None
+    })
+}
+
+/// Returns the length of the file according to its end frame. A line end can follow the frame.
+fn written_length(tail: &[u8]) -> Option<u64> {
+    const END_BYTES: usize = 29;
+    let mut frames = tail.windows(END_BYTES).rev().take(8);
+    let end = frames.find(|frame| matches!(frame, [20, 0, 0, 0, _, _, _, _, 4, ..]))?;
+    u64::from_le_bytes(*end[17..].first_chunk()?).checked_add(END_BYTES as u64)
+}
