@@ -66,10 +66,12 @@ if is_installed python3; then
   replicate python python3 examples/python/counter.py
 fi
 if is_installed node; then
+  for file in examples/node/*.js; do node --check "$file"; done
   node --test examples/node/test_examples.js
   replicate node node examples/node/counter.js
 fi
 if is_installed go; then
-  (cd examples/go && go vet ./... && go test ./... && go build -o "$work/counter" .)
+  gofmt -d examples/go | diff /dev/null -
+  (cd examples/go && go vet ./... && go test ./... && go build -buildvcs=false -o "$work/counter" .)
   replicate go "$work/counter"
 fi

@@ -128,6 +128,14 @@ mutants_and_nemesis() {
   return "$code"
 }
 
+web_service() {
+  if ! command -v nginx >/dev/null || ! command -v gunicorn >/dev/null; then
+    skipped="nginx or gunicorn is not installed"
+    return
+  fi
+  scripts/web_service.py --outrigger "$bin/outrigger"
+}
+
 # Uses the programs of the release build. The Dockerfile would need five minutes to build them.
 containers() {
   local code
@@ -155,6 +163,7 @@ if [[ -n $all ]]; then
   stage worlds worlds
   stage faults mutants_and_nemesis
   stage mishaps scripts/mishaps.py 0 --outrigger "$bin/outrigger"
+  stage web-service web_service
   stage documentation documentation
   stage dependencies dependencies
   stage outside outside
