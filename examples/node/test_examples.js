@@ -274,7 +274,10 @@ async function clientOf(t, answers, timeoutMs) {
     response.writeHead(status, headers).end(text);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  t.after(() => server.close().closeAllConnections());
+  t.after(() => {
+    server.close();
+    server.closeAllConnections();
+  });
   const client = new Client([`127.0.0.1:${server.address().port}`], timeoutMs);
   return { client, requests, server };
 }
