@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Writes counters, for scripts/e2e-docker.sh. Runs in a container next to the nodes. Each of CLIENTS
-# writers increments its own key until SIGTERM, and checks every answer. If a counter is not one
-# higher than before, a write was lost or applied twice.
+# writers increments its own key until the file STOP exists, and checks every answer. If a counter
+# is not one higher than before, a write was lost or applied twice. A signal would not do for STOP:
+# bash 5.2 loses a trap that is due while it parses a command substitution.
 #
-#   writers.sh CLIENTS PREFIX       OUTRIGGER_ENDPOINTS: addresses of the nodes
+#   writers.sh CLIENTS PREFIX STOP  OUTRIGGER_ENDPOINTS: addresses of the nodes
 #
 # Prints a line for each answer. BEGAN and ENDED are times in ms:
 #
@@ -17,11 +18,10 @@ now_ms() {
   echo "${now%???}"
 }
 
-writer() { # CLIENT PREFIX
+writer() { # CLIENT PREFIX STOP
   local count=0 began answer code
   local -a again=()
-  trap 'stop=1' TERM
-  while [[ -z $stop ]]; do
+  until [[ -e $3 ]]; do
     began=$(now_ms)
     answer=$(raft-client --output json --timeout-ms 30000 INCR "${again[@]}" "$2$1")
     code=$?
@@ -42,14 +42,7 @@ writer() { # CLIENT PREFIX
   done
 }
 
-stop=
-trap 'stop=1' TERM INT
-writers=()
 for ((client = 1; client <= $1; client++)); do
-  writer "$client" "$2" &
-  writers+=($!)
+  writer "$client" "$2" "$3" &
 done
-while ! wait; do
-  # After a signal: the writers finish their current write.
-  kill -TERM "${writers[@]}" 2>/dev/null
-done
+wait

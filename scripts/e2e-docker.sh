@@ -36,7 +36,7 @@ source docker/engine.sh
 
 fail() {
   echo "e2e-docker.sh: FAILED after $((SECONDS - began)) s: $*" >&2
-  failed=1
+  failed=$*
   exit 1
 }
 
@@ -50,6 +50,7 @@ clean_up() {
     docker ps --all --filter "label=com.docker.compose.project=$project" >&2
     compose logs --no-color --tail 40 >&2
     tail -n 5 "$work/answers" "$work/writers.log" >&2
+    echo "e2e-docker.sh: FAILED: $failed" >&2
   fi
   docker rm --force --volumes "$project-writers" >/dev/null 2>&1
   compose down --volumes --timeout 1 >/dev/null 2>&1
@@ -171,7 +172,7 @@ now_ms() {
 start_writers() {
   docker run --name "$project-writers" --init --network "${project}_default" --entrypoint bash \
     --env OUTRIGGER_ENDPOINTS=introducer:6004,worker:6004 "$OUTRIGGER_IMAGE" \
-    -c "$(<docker/writers.sh)" writers.sh "$clients" counter- >>"$work/answers" 2>"$work/writers.log" &
+    -c "$(<docker/writers.sh)" writers.sh "$clients" counter- /dev/shm/stop >>"$work/answers" 2>"$work/writers.log" &
   writers=$!
   await "the first answer to each writer" every_writer_since "$(now_ms)"
 }
@@ -198,7 +199,9 @@ failures() {
 }
 
 stop_writers() {
-  docker stop --time 60 "$project-writers" >/dev/null
+  # The container can end before `touch` has reported its success.
+  docker exec "$project-writers" touch /dev/shm/stop
+  timeout "$wait_s" docker wait "$project-writers" >/dev/null || fail "the writers did not stop"
   wait "$writers"
   docker rm --volumes "$project-writers" >/dev/null
 }
