@@ -200,7 +200,9 @@ pub enum SubmitError {
         limit: u64,
     },
     /// This attempt was not applied: the session does not exist, or has expired.
-    #[error("session {session} is unknown or expired; an earlier attempt may have been applied")]
+    #[error(
+        "session {session:016x} is unknown or expired; an earlier attempt may have been applied"
+    )]
     SessionExpired {
         /// Session id.
         session: u64,
@@ -235,7 +237,8 @@ pub enum SubmitError {
         /// Cause.
         reason: String,
     },
-    /// Not applied: the state machine refused the command before it was proposed.
+    /// Not applied: the state machine refused the command before it was proposed, or see
+    /// [`SubmitError::sequence_reused`].
     #[error("refused: {reason}")]
     Refused {
         /// Cause, from the state machine.
@@ -244,6 +247,22 @@ pub enum SubmitError {
     /// Not applied: the client may not write.
     #[error(transparent)]
     Denied(#[from] Denied),
+}
+
+const SEQUENCE_REUSED: &str = "was used for another command. This is a bug of the client: use a new \
+    number for each command, and a new session in each process, also after a fork";
+
+impl SubmitError {
+    /// Refuses a command whose number the session has used for another one. This is no variant,
+    /// because released clients could not decode it.
+    pub fn sequence_reused(sequence: u64) -> Self {
+        Self::Refused { reason: format!("sequence {sequence} {SEQUENCE_REUSED}") }
+    }
+
+    /// Whether this is [`SubmitError::sequence_reused`].
+    pub fn is_sequence_reused(&self) -> bool {
+        matches!(self, Self::Refused { reason } if reason.ends_with(SEQUENCE_REUSED))
+    }
 }
 
 /// A read.

@@ -40,7 +40,7 @@ use crate::consensus::{
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
 use crate::pipeline::command::{Command, Kind};
-use crate::pipeline::session::{CommandId, SessionTable};
+use crate::pipeline::session::{CommandId, SessionTable, checksum};
 
 /// Maximum number of waiting commands, and of waiting reads. More callers get `Busy`.
 pub const MAX_WAITING_CALLERS: usize = 16 * 1024;
@@ -367,7 +367,8 @@ impl DigestEntries {
             submission;
         let expires = self.now.saturating_add(timeout_ticks);
         let command_id = CommandId::new(session, sequence).filter(|_| kind == Kind::Apply);
-        let waiting = Waiting { reply, expires, ticket: self.commands_waiting.issue(), command_id };
+        let ticket = self.commands_waiting.issue();
+        let waiting = Waiting { reply, expires, ticket, command_id, checksum: checksum(&body) };
         if self.draining || self.is_refused() {
             return waiting.answer(Err(StageError::NotLeader { leader: self.other_leader() }));
         }

@@ -23,6 +23,8 @@ pub struct Waiting {
     pub ticket: Ticket,
     /// Identifies the command in the session table; `None` without a session.
     pub command_id: Option<CommandId>,
+    /// The [`checksum`](super::session::checksum) of the command.
+    pub checksum: u32,
 }
 
 impl Waiting {
@@ -103,7 +105,10 @@ mod tests {
 
     fn waiting(expires: u64) -> (Waiting, oneshot::Receiver<SubmitOutcome>) {
         let (reply, answer) = oneshot::channel();
-        (Waiting { reply, expires, ticket: Ticket::default(), command_id: None }, answer)
+        (
+            Waiting { reply, expires, ticket: Ticket::default(), command_id: None, checksum: 1 },
+            answer,
+        )
     }
 
     #[test]

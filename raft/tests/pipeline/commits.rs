@@ -14,7 +14,7 @@ use raft::pipeline::digest_commits::{
     CommitsActions, CommitsEvent, DigestCommits, MachineCall, MachineEvent, MachineTask,
 };
 use raft::pipeline::pending::Waiting;
-use raft::pipeline::session::{CommandId, SessionTable};
+use raft::pipeline::session::{CommandId, SessionTable, checksum};
 use raft::pipeline::{
     Committed, FromCommits, QueryOutcome, Read, ReadCaller, StageError::Final, SubmitOutcome,
     Ticket, ToCommits,
@@ -165,7 +165,7 @@ pub(crate) fn entry_of(
 }
 
 pub(crate) fn command(index: u64, session: u64, sequence: u64) -> Entry {
-    entry_of(index, Kind::Apply, (session, sequence), format!("c{index}"))
+    entry_of(index, Kind::Apply, (session, sequence), format!("c{sequence}"))
 }
 
 pub(crate) fn open(index: u64) -> Entry {
@@ -174,15 +174,15 @@ pub(crate) fn open(index: u64) -> Entry {
 
 pub(crate) fn with_caller(entry: Entry) -> (Committed, oneshot::Receiver<SubmitOutcome>) {
     let (reply, answer) = oneshot::channel();
-    let command_id = command_id_of(&entry);
-    let waiting = Waiting { reply, expires: 100, ticket: Ticket::default(), command_id };
+    let (command_id, checksum) = identify(&entry);
+    let waiting = Waiting { reply, expires: 100, ticket: Ticket::default(), command_id, checksum };
     (Committed { entry, waiting: Some(waiting) }, answer)
 }
 
-fn command_id_of(entry: &Entry) -> Option<CommandId> {
-    let Payload::Command(payload) = &entry.payload else { return None };
+fn identify(entry: &Entry) -> (Option<CommandId>, u32) {
+    let Payload::Command(payload) = &entry.payload else { return (None, 1) };
     let command = Command::decode(payload).expect("a valid command");
-    CommandId::new(command.session, command.sequence)
+    (CommandId::new(command.session, command.sequence), checksum(&command.body))
 }
 
 pub(crate) fn without_caller(entry: Entry) -> Committed {
@@ -263,7 +263,7 @@ fn commands_are_applied_in_order_and_answered_with_their_results() {
     world.answer_all();
     assert_eq!(first_answer.try_recv().unwrap(), Ok(done(2, "r2")));
     assert_eq!(second_answer.try_recv().unwrap(), Ok(done(3, "r3")));
-    assert_eq!(world.applied, [(2, "c2".into()), (3, "c3".into())]);
+    assert_eq!(world.applied, [(2, "c1".into()), (3, "c2".into())]);
     assert_eq!(world.stage.status().applied, Index(3));
 }
 

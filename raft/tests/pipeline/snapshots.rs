@@ -239,10 +239,13 @@ fn install_answers_callers_of_covered_entries() {
     let (listed, mut listed_answer) = with_caller(command(9, 1, 2));
     let (unlisted, mut unlisted_answer) = with_caller(command(9, 1, 77));
     let (nameless, mut nameless_answer) = with_caller(command(9, 0, 0));
-    let callers = [listed, unlisted, nameless].map(|committed| committed.waiting.unwrap()).into();
+    let (other, mut other_answer) = with_caller(entry_of(9, Kind::Apply, (1, 2), "other"));
+    let callers =
+        [listed, unlisted, nameless, other].map(|committed| committed.waiting.unwrap()).into();
     let session_table = Box::new(table_at(5));
     world.hear(ToCommits::Install { meta: meta(5), session_table, callers });
     assert_eq!(listed_answer.try_recv().unwrap(), Ok(done(4, "r4")));
+    assert_eq!(other_answer.try_recv().unwrap(), Err(SubmitError::sequence_reused(2).into()));
     for answer in [&mut unlisted_answer, &mut nameless_answer] {
         let unknown = answer.try_recv().unwrap();
         assert!(matches!(unknown, Err(Final(SubmitError::Unknown { .. }))), "{unknown:?}");

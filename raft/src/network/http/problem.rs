@@ -30,6 +30,7 @@ pub(super) enum Kind {
     PreconditionFailed,
     OutsideWindow,
     AlreadyAcknowledged,
+    SequenceReused,
     SessionExpired,
     TooLarge,
     NotTheLeader,
@@ -96,6 +97,9 @@ impl Kind {
                 "The client has acknowledged this sequence number before",
                 Unknown,
             ),
+            Self::SequenceReused => {
+                (409, "sequence-reused", "The sequence number belongs to another command", Refused)
+            }
             Self::SessionExpired => {
                 (410, "session-expired", "The session is unknown or expired", Unknown)
             }
@@ -293,6 +297,7 @@ pub(super) fn submit_problem(error: &SubmitError, forward: bool) -> Problem {
         SubmitError::CommittedNotApplied { is_stuck: true, .. } => Kind::MachineFails,
         SubmitError::CommittedNotApplied { .. } => Kind::CommittedNotApplied,
         SubmitError::Unknown { .. } => Kind::Unknown,
+        SubmitError::Refused { .. } if error.is_sequence_reused() => Kind::SequenceReused,
         SubmitError::Refused { .. } => Kind::RefusedByMachine,
         SubmitError::Denied(_) => Kind::RoleTooLow,
     };

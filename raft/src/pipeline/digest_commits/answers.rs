@@ -7,7 +7,7 @@ use protocol::machine::entries::{EntryHeader, EntryKind};
 use super::super::SubmitOutcome;
 use crate::consensus::{Entry, Index, LogId, Payload, Term};
 use crate::pipeline::command::{Command, Kind};
-use crate::pipeline::session::{CommandId, Sessions, Verdict, quarantined_outcome};
+use crate::pipeline::session::{CommandId, Sessions, Verdict, checksum, quarantined_outcome};
 
 /// How the caller of a committed entry is answered.
 #[derive(Debug)]
@@ -92,21 +92,34 @@ impl Sessions {
             Kind::Apply if !self.skips(index) => {
                 CallerAnswer::ResultOf(Source { first: index, command_id })
             }
-            Kind::Apply => match command_id.and_then(|command_id| self.place(command_id)) {
-                Some(first) if first == index => {
+            Kind::Apply => match self.known_copy(command_id, checksum(&command.body)) {
+                Ok(first) if first == index => {
                     CallerAnswer::Now(Ok((index, quarantined_outcome(index))))
                 }
-                Some(first) => CallerAnswer::ResultOf(Source { first, command_id }),
-                None => refused(replaced()),
+                Ok(first) => CallerAnswer::ResultOf(Source { first, command_id }),
+                Err(error) => refused(error),
             },
         }
     }
 
     /// Returns the answer for a command whose entry is gone, because a snapshot replaced the log.
-    pub(super) fn outcome_of_replaced(&self, command_id: Option<CommandId>) -> SubmitOutcome {
-        let place = command_id.and_then(|command_id| self.place(command_id));
-        let first = place.ok_or_else(replaced)?;
+    pub(super) fn outcome_of_replaced(
+        &self,
+        command_id: Option<CommandId>,
+        checksum: u32,
+    ) -> SubmitOutcome {
+        let first = self.known_copy(command_id, checksum)?;
         Ok((first, self.outcome_of(Source { first, command_id })))
+    }
+
+    fn known_copy(
+        &self,
+        command_id: Option<CommandId>,
+        checksum: u32,
+    ) -> Result<Index, SubmitError> {
+        command_id
+            .and_then(|command_id| self.first_copy(command_id, checksum))
+            .ok_or_else(replaced)?
     }
 
     pub(super) fn outcome_of(&self, source: Source) -> Outcome {

@@ -330,7 +330,7 @@ impl DigestCommits {
     ) {
         self.sessions.install(session_table);
         for waiting in callers {
-            let outcome = self.sessions.outcome_of_replaced(waiting.command_id);
+            let outcome = self.sessions.outcome_of_replaced(waiting.command_id, waiting.checksum);
             waiting.answer(outcome);
         }
         self.check_behind_log(meta.last.index, actions);

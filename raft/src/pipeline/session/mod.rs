@@ -7,7 +7,8 @@
 //!
 //! The commands of a session can arrive in any order. So a duplicate is recognised by its exact
 //! number within a window, not by the highest number. Session ids are never reused. So a late retry
-//! in an old session is refused, and not applied as a new command.
+//! in an old session is refused, and not applied as a new command. Another command with a number
+//! of the window is refused, too.
 //!
 //! A session id cannot be guessed, so only the client that opened the session can use it. The state
 //! machine gets only the [`public_session_id`].
@@ -71,6 +72,11 @@ pub fn public_session_id(session: u64) -> u64 {
         return 0;
     }
     hash(&[session])
+}
+
+/// Returns the number that tells a retry from another command; never zero. Snapshots contain it.
+pub fn checksum(command: &[u8]) -> u32 {
+    crc32c::crc32c(command).max(1)
 }
 
 fn hash(numbers: &[u64]) -> u64 {
@@ -250,6 +256,15 @@ impl Sessions {
         self.applied(command_id).map(|applied| applied.index)
     }
 
+    /// Like [`Sessions::place`], but refuses a command whose number was used for another one.
+    pub(crate) fn first_copy(
+        &self,
+        command_id: CommandId,
+        checksum: u32,
+    ) -> Option<Result<Index, SubmitError>> {
+        self.applied(command_id).map(|applied| applied.retried(command_id.sequence, checksum))
+    }
+
     /// Keeps the result of the command at `index`, for its duplicates.
     pub fn keep_result(&mut self, command_id: CommandId, index: Index, outcome: &Outcome) {
         // `AlreadyApplied` is not a result. It means that the state machine has no result for this
@@ -389,7 +404,7 @@ impl Sessions {
     }
 
     fn forget<'a>(&mut self, commands: impl IntoIterator<Item = &'a Applied>) {
-        for Applied { index, result } in commands {
+        for Applied { index, result, .. } in commands {
             self.remembered -= 1;
             if let Some(outcome) = result {
                 self.results.forget(*index, outcome);
@@ -414,7 +429,7 @@ impl Sessions {
         };
         let before = session.eviction_order();
         let acknowledged = session.acknowledge(command.acked_below);
-        let verdict = session.judge(index, command.sequence);
+        let verdict = session.judge(index, command.sequence, checksum(&command.body));
         let after = session.eviction_order();
         if after != before {
             self.by_eviction_order.remove(&before);

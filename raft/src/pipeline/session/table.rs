@@ -2,7 +2,7 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 2 | version: 2 |
+//! | 0 | 2 | version: 3 |
 //! | 2 | 8 | last entry in the table |
 //! | 10 | 8 | log time, milliseconds since 1970 |
 //! | 18 | 4 | number of sessions |
@@ -31,12 +31,13 @@
 //! |---|---|---|
 //! | 0 | 8 | sequence number |
 //! | 8 | 8 | index |
-//! | 16 | 1 | result: 0 not kept, 1 done, 2 refused |
-//! | 17 | 4 | only for 1 and 2: length of the result in bytes |
-//! | 21 | … | only for 1 and 2: the result |
+//! | 16 | 4 | checksum of the command, or 0; not in versions 1 and 2 |
+//! | 20 | 1 | result: 0 not kept, 1 done, 2 refused |
+//! | 21 | 4 | only for 1 and 2: length of the result in bytes |
+//! | 25 | … | only for 1 and 2: the result |
 //!
-//! There is no checksum, because files and connections have one. But the content is checked: with
-//! an inconsistent table, this node would reach other verdicts than the other nodes.
+//! The table has no checksum, because files and connections have one. But its content is checked:
+//! with an inconsistent table, this node would reach other verdicts than the other nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,7 +49,7 @@ use super::window::{Applied, Session};
 use super::{MAX_REMEMBERED_COMMANDS, MAX_SESSIONS, MAX_TTL_MS};
 use crate::consensus::{Index, SnapshotMeta};
 
-const VERSION: u16 = 2;
+const VERSION: u16 = 3;
 
 const NOT_KEPT: u8 = 0;
 const DONE: u8 = 1;
@@ -210,7 +211,7 @@ impl SessionTable {
         let (last_index, time_ms) = (Index(reader.u64()?), reader.u64()?);
         let table = Self { last_index, time_ms, ..Self::default() };
         let (users, places) = (BTreeSet::new(), BTreeSet::new());
-        Decoder { table, reader, has_machine: version > 1, users, places }.finish()
+        Decoder { table, reader, version, users, places }.finish()
     }
 }
 
@@ -225,9 +226,10 @@ fn put_session(buffer: &mut Vec<u8>, number: u64, session: &Session) {
     buffer.put_u64_le(session.ttl_ms);
     buffer.put_u64_le(session.acked_below);
     put_count(buffer, session.applied.len());
-    for (sequence, Applied { index, result }) in &session.applied {
+    for (sequence, Applied { index, checksum, result }) in &session.applied {
         buffer.put_u64_le(*sequence);
         buffer.put_u64_le(index.0);
+        buffer.put_u32_le(*checksum);
         put_result(buffer, result.as_ref());
     }
 }
@@ -291,7 +293,7 @@ impl<'a> Reader<'a> {
 struct Decoder<'a> {
     table: SessionTable,
     reader: Reader<'a>,
-    has_machine: bool,
+    version: u16,
     /// Entries that used a session last. Each entry uses only one session.
     users: BTreeSet<Index>,
     /// Entries of the commands so far. Each entry contains only one command.
@@ -315,7 +317,7 @@ impl Decoder<'_> {
             self.reader.require(fits, "skipped commands out of order")?;
             self.table.skipped.insert(index);
         }
-        if self.has_machine {
+        if self.version > 1 {
             let length = self.reader.u8()?;
             let machine = str::from_utf8(self.reader.take(length.into())?);
             let machine =
@@ -371,8 +373,9 @@ impl Decoder<'_> {
         self.reader.require(self.places.insert(index), "two commands at one index")?;
         let bounded = self.places.len() <= MAX_REMEMBERED_COMMANDS;
         self.reader.require(bounded, "too many commands")?;
+        let checksum = if self.version > 2 { u32::from_le_bytes(self.reader.array()?) } else { 0 };
         let result = self.read_result()?;
-        session.applied.insert(sequence, Applied { index, result });
+        session.applied.insert(sequence, Applied { index, checksum, result });
         Ok(())
     }
 

@@ -48,6 +48,27 @@ fn sequence_number_applies_once_in_any_order() {
     assert_eq!(again, Verdict::Duplicate { first: Index(3) });
 }
 
+/// Found with a client that forked: both processes continued with the same number.
+#[test]
+fn number_of_another_command_is_refused() {
+    let mut sessions = with_session_at_1();
+    let seventh = |body: &'static str| Command { body: body.into(), ..command(1, 7, 1) };
+    assert_eq!(sessions.fold(Index(2), &seventh("1")), Verdict::Apply);
+    let mut bytes = sessions.session_table().encode();
+    let restored = |bytes: &[u8]| Sessions::from_table(SessionTable::decode(bytes).unwrap());
+    let retry = Verdict::Duplicate { first: Index(2) };
+    for mut sessions in [sessions, restored(&bytes)] {
+        let refused = Verdict::Refused(SubmitError::sequence_reused(7));
+        assert_eq!(sessions.fold(Index(3), &seventh("500")), refused);
+        assert!(sessions.skips(Index(3)));
+        assert_eq!(sessions.fold(Index(4), &seventh("1")), retry);
+    }
+
+    bytes[0] = 2;
+    bytes.drain(34 + 44 + 16..34 + 44 + 20);
+    assert_eq!(restored(&bytes).fold(Index(3), &seventh("1")), retry, "format 2 has no checksum");
+}
+
 #[test]
 fn commands_without_session_always_apply() {
     let mut sessions = Sessions::default();
@@ -305,7 +326,7 @@ fn step() -> impl Strategy<Value = Step> {
                 }
                 Kind::Quarantine => command.body = Command::quarantine_body(Index(ttl_ms)),
                 Kind::Machine => command.body = Bytes::from(format!("m{ttl_ms}")),
-                Kind::Apply => {}
+                Kind::Apply => command.body = Bytes::from((ttl_ms / 40).to_string()),
             }
             Step { command, result_after }
         },
@@ -413,8 +434,8 @@ proptest! {
 fn invalid_session_table_is_refused_with_reason() {
     let (_, table) = table_of(&[]);
     let mut bytes = table.encode();
-    bytes[0] = 3;
-    assert_eq!(SessionTable::decode(&bytes), Err(SessionTableError::UnknownVersion { version: 3 }));
+    bytes[0] = 4;
+    assert_eq!(SessionTable::decode(&bytes), Err(SessionTableError::UnknownVersion { version: 4 }));
     let what = |bytes: &[u8]| match SessionTable::decode(bytes) {
         Err(SessionTableError::Malformed { what, .. }) => what,
         other => panic!("{other:?}"),

@@ -29,8 +29,21 @@ pub(super) struct Session {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Applied {
     pub(super) index: Index,
+    /// The [`checksum`](super::checksum) of the command. Zero if the table was stored without it.
+    pub(super) checksum: u32,
     /// `None` if the result is not known yet, or no longer kept.
     pub(super) result: Option<Outcome>,
+}
+
+impl Applied {
+    /// Returns the index of this command, if a command with the same number is a retry of it.
+    pub(super) fn retried(&self, sequence: u64, checksum: u32) -> Result<Index, SubmitError> {
+        if self.checksum == 0 || self.checksum == checksum {
+            Ok(self.index)
+        } else {
+            Err(SubmitError::sequence_reused(sequence))
+        }
+    }
 }
 
 impl Session {
@@ -60,9 +73,10 @@ impl Session {
         std::mem::replace(&mut self.applied, open).into_values().collect()
     }
 
-    pub(super) fn judge(&mut self, index: Index, sequence: u64) -> Verdict {
-        if let Some(Applied { index: first, .. }) = self.applied.get(&sequence) {
-            return Verdict::Duplicate { first: *first };
+    pub(super) fn judge(&mut self, index: Index, sequence: u64, checksum: u32) -> Verdict {
+        if let Some(applied) = self.applied.get(&sequence) {
+            let first = applied.retried(sequence, checksum);
+            return first.map_or_else(Verdict::Refused, |first| Verdict::Duplicate { first });
         }
         if sequence < self.acked_below {
             return Verdict::Refused(SubmitError::AlreadyAcknowledged { sequence });
@@ -70,7 +84,7 @@ impl Session {
         if sequence - self.acked_below >= SESSION_WINDOW {
             return Verdict::Refused(SubmitError::OutsideWindow { sequence });
         }
-        self.applied.insert(sequence, Applied { index, result: None });
+        self.applied.insert(sequence, Applied { index, checksum, result: None });
         Verdict::Apply
     }
 }
