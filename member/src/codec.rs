@@ -58,7 +58,8 @@ pub enum DatagramError {
     Plain,
     /// This member does not have the key, or the datagram was changed on the way.
     #[error(
-        "encrypted with another cluster key, or damaged: use the same cluster.key on all nodes"
+        "encrypted with another cluster key, or damaged. Nodes of one cluster need the same \
+         cluster.key; a node of another cluster must join with an empty directory and a token"
     )]
     Key,
     /// The sender belongs to another cluster.

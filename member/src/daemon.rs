@@ -362,7 +362,7 @@ fn announce(config: &Config, addresses: &Addresses) -> Result<(), DaemonError> {
     let Addresses { id, gossip, introducer, rpc, socket, .. } = addresses;
     let introducer = introducer.map(|address| address.to_string());
     let rpc = rpc.map(|address| address.to_string());
-    info!(%id, %gossip, introducer, rpc, socket = %socket.display(), "member started");
+    info!(gossip_id = %id, %gossip, introducer, rpc, socket = %socket.display(), "member started");
     match &config.ready_file {
         Some(path) => write_ready_file(path.clone(), addresses),
         None => Ok(()),

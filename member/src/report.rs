@@ -25,21 +25,23 @@ pub(crate) struct Reporter {
 impl Reporter {
     pub(crate) fn report(&mut self, now_ms: u64, event: Event) {
         match event {
-            Event::StateChanged { id, name, address, before, after, incarnation } => {
-                let name = name.escape_debug();
+            Event::StateChanged { name, node, address, before, after, incarnation, .. } => {
+                // As in the log of `raft`. The member id would be a second id for the same node.
+                let id = node.map(|id| format!("/{id:016x}")).unwrap_or_default();
+                let peer = format!("{}{id}", name.escape_debug());
                 let before = before.map_or("unknown".to_owned(), |state| state.to_string());
                 match after {
                     State::Alive => {
-                        info!(%id, %name, %address, before, %incarnation, "member is alive");
+                        info!(%peer, %address, before, %incarnation, "member is alive");
                     }
                     State::Suspect => {
-                        info!(%id, %name, %address, before, %incarnation, "member is suspect");
+                        info!(%peer, %address, before, %incarnation, "member is suspect");
                     }
                     State::Dead => {
-                        warn!(%id, %name, %address, before, %incarnation, "member is dead");
+                        warn!(%peer, %address, before, %incarnation, "member is dead");
                     }
                     State::Left => {
-                        info!(%id, %name, %address, before, %incarnation, "member left");
+                        info!(%peer, %address, before, %incarnation, "member left");
                     }
                 }
             }
@@ -63,7 +65,7 @@ impl Reporter {
             }
             Event::TableFull { id } => {
                 if let Some(skipped) = self.quiet.may_warn(now_ms, Source::Table) {
-                    warn!(%id, skipped, "member not added: too many members");
+                    warn!(gossip_id = %id, skipped, "member not added: too many members");
                 }
             }
             Event::WasPaused { away_ms } => {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::health::{self, UNKNOWN};
 use super::output::{Report, row, table};
 use super::run::CliError;
-use crate::{Client, Endpoint, NodeStatus, Options};
+use crate::{Client, Endpoint, MemberStatus, NodeStatus, Options};
 
 /// What a node says about itself.
 struct Told {
@@ -40,7 +40,7 @@ impl Told {
 pub(super) async fn of_one(client: &Client, options: &Options) -> Result<Report, CliError> {
     let status = client.status().await?;
     let told = Told { health: health::ask(options, &options.endpoints, &status).await, status };
-    Ok(Report::new(lines_of(&told), told.to_json()))
+    Ok(Report::new(lines_of(&told, &members(client).await), told.to_json()))
 }
 
 pub(super) async fn of_all(client: &Client, options: &Options) -> Result<Report, CliError> {
@@ -59,22 +59,44 @@ pub(super) async fn of_all(client: &Client, options: &Options) -> Result<Report,
         (endpoint, status.map(|status| Told { status, health }))
     });
     let all = join_all(asking).await;
-    Ok(Report::new(table_of_statuses(&all), all.iter().map(json_of_one).collect()))
+    let is_complete = all.iter().all(|(_, told)| told.is_ok());
+    let members = if is_complete { Vec::new() } else { members(client).await };
+    let json = all.iter().map(|one| json_of_one(one, &members)).collect();
+    Ok(Report::new(table_of_statuses(&all, &members), json))
 }
 
-fn json_of_one((endpoint, status): &(Endpoint, Result<Told, String>)) -> Value {
-    let endpoint = endpoint.to_string();
+/// Returns the members, for their names. A status without names is better than none.
+async fn members(client: &Client) -> Vec<MemberStatus> {
+    client.members().await.unwrap_or_default()
+}
+
+/// Returns the name of a node that does not answer.
+fn name_at<'a>(endpoint: &Endpoint, members: &'a [MemberStatus]) -> Option<&'a str> {
+    let there = members.iter().filter(|member| member.raft_address == endpoint.to_string());
+    there.max_by_key(|member| member.is_current()).map(|member| &*member.name)
+}
+
+fn json_of_one(
+    (endpoint, status): &(Endpoint, Result<Told, String>),
+    members: &[MemberStatus],
+) -> Value {
+    let (name, endpoint) = (name_at(endpoint, members), endpoint.to_string());
     match status {
         Ok(status) => json!({ "endpoint": endpoint, "status": status.to_json() }),
-        Err(reason) => json!({ "endpoint": endpoint, "error": reason }),
+        Err(reason) => json!({ "endpoint": endpoint, "name": name, "error": reason }),
     }
 }
 
-fn lines_of(told: &Told) -> String {
+fn lines_of(told: &Told, members: &[MemberStatus]) -> String {
+    let named = |id: &String| match members.iter().find(|member| member.id == *id) {
+        Some(member) => format!("{}/{id}", member.name),
+        None => id.clone(),
+    };
+    let list = |ids: &[String]| ids.iter().map(named).collect::<Vec<_>>().join(" ");
     let status = &told.status;
     let leader = status.leader.as_ref().map_or_else(
         || "unknown".to_owned(),
-        |leader| format!("{:016x} at {}", leader.node, leader.address),
+        |leader| format!("{} at {}", named(&format!("{:016x}", leader.node)), leader.address),
     );
     let committed = if status.membership_committed { "committed" } else { "not yet committed" };
     let fsync = if status.fsync { "on" } else { "OFF: an acknowledged write may be lost" };
@@ -94,11 +116,11 @@ fn lines_of(told: &Told) -> String {
         row(["snapshot_index", &status.snapshot_index.to_string()]),
         row(["snapshot_bytes", &status.snapshot_bytes.to_string()]),
         row(["log_bytes", &status.log_bytes.to_string()]),
-        row(["voters", &format!("{} ({committed})", status.voters.join(" "))]),
+        row(["voters", &format!("{} ({committed})", list(&status.voters))]),
     ];
     for (name, ids) in [("outgoing", &status.outgoing), ("learners", &status.learners)] {
         if !ids.is_empty() {
-            rows.push(row([name, &ids.join(" ")]));
+            rows.push(row([name, &list(ids)]));
         }
     }
     rows.push(row(["http_address", &status.http_address]));
@@ -116,7 +138,10 @@ fn lines_of(told: &Told) -> String {
     table(&rows)
 }
 
-fn table_of_statuses(statuses: &[(Endpoint, Result<Told, String>)]) -> String {
+fn table_of_statuses(
+    statuses: &[(Endpoint, Result<Told, String>)],
+    members: &[MemberStatus],
+) -> String {
     let heads = [
         "ENDPOINT", "NAME", "ROLE", "TERM", "COMMIT", "APPLIED", "PID", "ID", "VERSION", "MACHINE",
     ];
@@ -133,7 +158,9 @@ fn table_of_statuses(statuses: &[(Endpoint, Result<Told, String>)]) -> String {
             status.version.clone(),
             if has_long_text(status) { "fails" } else { &status.state_machine }.to_owned(),
         ],
-        Err(reason) => vec![endpoint.to_string(), reason.clone()],
+        Err(reason) => {
+            row([&endpoint.to_string(), name_at(endpoint, members).unwrap_or_default(), reason])
+        }
     });
     let mut text = table(&[row(heads)].into_iter().chain(rows).collect::<Vec<_>>());
     let answers: Vec<_> = statuses.iter().filter_map(|(_, told)| told.as_ref().ok()).collect();

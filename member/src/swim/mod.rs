@@ -115,6 +115,8 @@ pub enum Event {
         id: MemberId,
         /// Name of the member.
         name: String,
+        /// Id of its `raft`, once that has set it.
+        node: Option<u64>,
         /// Gossip address of the member.
         address: SocketAddr,
         /// Previous state; None if the member was unknown.

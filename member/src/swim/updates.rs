@@ -41,6 +41,7 @@ impl Swim {
             self.output.events.push(Event::StateChanged {
                 id: update.id,
                 name: entry.profile.name.clone(),
+                node: entry.profile.tags.node,
                 address: entry.address(),
                 before,
                 after: after.state,

@@ -8,6 +8,7 @@ mod copies;
 mod dev;
 mod harness;
 mod http;
+mod names;
 mod nodes;
 mod programs;
 mod releases;

@@ -221,8 +221,9 @@ fn describe_key_mismatch(error: io::Error) -> io::Error {
         );
     }
     if is_foreign {
-        let text = "the cluster keys differ. Copy cluster.key from another node, or get a new token \
-                    with `outrigger token`";
+        let text = "the cluster keys differ. In the same cluster, copy cluster.key from another node, or \
+                    get a new token with `outrigger token`. After --load, an old node must join with \
+                    an empty directory";
         return io::Error::new(io::ErrorKind::PermissionDenied, text);
     }
     error

@@ -6,6 +6,7 @@ pub mod gossip_link;
 pub mod identity;
 pub mod joining;
 pub mod leaving;
+mod names;
 pub mod node;
 pub mod other_cluster;
 pub mod peer_list;

@@ -1,5 +1,7 @@
 //! Identity, addresses and keys of this node, shared by all tasks.
 
+use std::fmt::Display;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard};
 
@@ -9,6 +11,7 @@ use tokio::sync::watch;
 
 use crate::consensus::NodeId;
 use crate::membership::identity::{DataDir, IdentityError};
+use crate::membership::names::Names;
 
 /// This node. The cluster id is set at most once while the process runs.
 #[derive(Debug)]
@@ -25,6 +28,9 @@ pub struct Node {
     pub http_address: String,
     /// Set if the directory is old or copied, so that gossip leads no peer to this process.
     pub(crate) is_refused: AtomicBool,
+    /// The directory `raft` in the data directory.
+    pub(crate) directory: PathBuf,
+    names: Mutex<Names>,
     security: Mutex<Security>,
     /// Changes when an accepted cluster key is removed.
     key_removals: watch::Sender<()>,
@@ -54,6 +60,8 @@ impl Node {
             raft_address,
             http_address,
             is_refused: AtomicBool::new(false),
+            directory: data_dir.path().to_owned(),
+            names: Mutex::default(),
             security: Mutex::new(Security::new(keys)),
             key_removals: watch::Sender::new(()),
             hosts: Hosts::open(data_dir.path()),
@@ -61,6 +69,20 @@ impl Node {
             cluster,
             discovered_cluster: watch::Sender::new(None),
         }
+    }
+
+    /// Remembers the name of a node, for [`Node::named`].
+    pub(crate) fn learn_name(&self, node: NodeId, name: &str) {
+        self.names().learn(node, name);
+    }
+
+    /// Returns a node id, or a text with node ids, as the log shows it: `NAME/ID`.
+    pub(crate) fn named(&self, text: impl Display) -> String {
+        self.names().insert_into(&text.to_string())
+    }
+
+    fn names(&self) -> MutexGuard<'_, Names> {
+        self.names.lock().expect("no thread panics with this lock")
     }
 
     /// Returns the cluster keys.

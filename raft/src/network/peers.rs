@@ -101,6 +101,11 @@ impl Peers {
         Self { node, inbox, links, membership, gossiped, routes, metrics }
     }
 
+    /// This node.
+    pub(crate) fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
     /// Returns the routes for tasks that forward requests.
     pub fn routes(&self) -> watch::Receiver<Routes> {
         self.routes.subscribe()
@@ -230,16 +235,22 @@ struct Task {
 type Call = BoxFuture<'static, Result<Option<Envelope>, RpcError>>;
 
 impl Task {
+    fn name(&self) -> String {
+        self.node.named(self.peer)
+    }
+
     async fn run(mut self) {
         let mut backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
         let mut reported = Vec::new();
+        let mut lost_at: Option<Instant> = None;
         loop {
             let address = self.addresses.borrow_and_update().clone();
             let greeter = Greeter::new(self.inbox.clone(), self.peer);
             let is_open = greeter.connection.clone().drop_guard();
             match self.connect(&address, &greeter).await {
                 Ok(connection) => {
-                    tracing::info!(peer = %self.peer, address, "connected to peer");
+                    let again_after_ms = lost_at.map(|at| at.elapsed().as_millis());
+                    tracing::info!(peer = %self.name(), address, again_after_ms, "connected to peer");
                     backoff.reset();
                     reported.clear();
                     let counted = self.metrics.peers_connected.issue();
@@ -247,13 +258,14 @@ impl Task {
                     self.use_connection(connection, &address, &greeter).await;
                     self.connected_to.send_replace(None);
                     drop(counted);
-                    tracing::info!(peer = %self.peer, address, "disconnected from peer");
+                    lost_at = Some(Instant::now());
+                    tracing::info!(peer = %self.name(), address, "disconnected from peer");
                     if self.inbox.send(EntriesEvent::PeerUnreachable(self.peer)).await.is_err() {
                         return;
                     }
                 }
                 Err(reason) if !reported.contains(&reason) => {
-                    tracing::warn!(peer = %self.peer, address, reason, "cannot connect to peer; retrying");
+                    tracing::warn!(peer = %self.name(), address, reason, "cannot connect to peer; retrying");
                     // While a peer is unreachable, name servers may alternate between different
                     // errors.
                     reported.truncate(MAX_REPORTED - 1);
@@ -273,14 +285,14 @@ impl Task {
         greeter: &Greeter,
     ) -> Result<Connection<PeerServiceClient>, String> {
         let connection = connect(&self.node, self.peer, address, CONNECT_TIMEOUT).await;
-        let connection = connection.map_err(|error| error.to_string())?;
+        let connection = connection.map_err(|error| self.node.named(error))?;
         let trusted = {
             let mut greetings = pin!(greeter.until_trusted(&connection.client));
             // Usually this takes two round trips. Meanwhile, messages stay in their queue.
             match timeout(GREETINGS_WAIT, &mut greetings).await {
                 Ok(trusted) => trusted,
                 Err(_elapsed) => {
-                    tracing::info!(peer = %self.peer, address, "waiting until the peer and this node accept each other");
+                    tracing::info!(peer = %self.name(), address, "waiting until the peer and this node accept each other");
                     self.idle(greetings).await.flatten()
                 }
             }
@@ -331,11 +343,11 @@ impl Task {
                     Ok(Some(answer)) => drop(self.inbox.send(EntriesEvent::PeerMessage(answer)).await),
                     Err(RpcError::DeadlineExceeded) => {
                         let timeout_s = CALL_TIMEOUT.as_secs();
-                        tracing::warn!(peer = %self.peer, timeout_s, "peer does not answer; reconnecting");
+                        tracing::warn!(peer = %self.name(), timeout_s, "peer does not answer; reconnecting");
                         break;
                     }
                     Err(error) => {
-                        tracing::debug!(peer = %self.peer, %error, "call to peer failed");
+                        tracing::debug!(peer = %self.name(), %error, "call to peer failed");
                         break;
                     }
                 },

@@ -1,6 +1,7 @@
 //! The raft port. It accepts connections of peers and clients. The handlers only translate requests
 //! and queue them.
 
+mod audit;
 mod client_service;
 mod operations;
 mod peer_service;
@@ -229,7 +230,7 @@ impl Server {
                 if wire::closed_by_peer(&end) {
                     self.watch_for_return(theirs).await;
                 } else if let Err(error) = end {
-                    tracing::warn!(peer = format_args!("{:016x}", theirs.node), %error, "connection from peer dropped");
+                    tracing::warn!(peer = %self.shared.node.named(NodeId(theirs.node)), %error, "connection from peer dropped");
                 }
             }
             None if theirs.service == Service::Health => {
@@ -287,7 +288,6 @@ impl Server {
         if self.inbound.is_gone(node) {
             sleep(GRACE).await;
             if self.inbound.is_gone(node) {
-                tracing::info!(peer = %node, "peer closed all its connections");
                 drop(self.shared.inbox.send(EntriesEvent::LinkLost(node)).await);
             }
         }

@@ -20,9 +20,14 @@ const REPEAT_WARNING: Duration = Duration::from_mins(1);
 /// Pause between two questions to the nodes of `--same-cluster-as`.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
+const FEWER_VOTERS: &str = "writes work, but a voter is missing; start or replace it";
+const WITHOUT_MAJORITY: &str = "start the missing nodes, or check the network and their disks. If \
+    they are lost for good, see 'Most nodes are lost' in docs/operations.md";
+
 /// Runs until the first stage ends, or this node must start over.
 pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) {
     let (mut writes, mut clocks) = (Alarm::new(REPEAT_ERROR), Alarm::new(REPEAT_WARNING));
+    let mut voters = Alarm::new(REPEAT_WARNING);
     let mut set_back_at = server.condition().await.and_then(|first| first.time_set_back_at);
     while let Some(Readiness { condition, health, .. }) = server.readiness().await {
         let (node, now) = (&server.shared.node, Instant::now());
@@ -34,9 +39,21 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
             return drop(failed.try_send(end));
         }
         let reason = health.failure.as_deref().filter(|_| node.cluster().is_some());
+        let (missing, working) = (condition.missing.join(", "), condition.working_voters);
+        let lacks_majority =
+            condition.refusal.is_none() && condition.missing.len() >= working.max(1);
+        let next_step = lacks_majority.then_some(WITHOUT_MAJORITY);
         match writes.observe(reason.is_some(), now) {
-            Some(News::Lasts(for_s)) => tracing::error!(reason, for_s, "writes fail"),
+            Some(News::Lasts(for_s)) => tracing::error!(reason, for_s, next_step, "writes fail"),
             Some(News::Over(after_s)) => tracing::info!(after_s, "writes are committed again"),
+            None => {}
+        }
+        // While writes fail, that alarm names the missing voters.
+        match reason.is_none().then(|| voters.observe(!missing.is_empty(), now)).flatten() {
+            Some(News::Lasts(for_s)) => {
+                tracing::warn!(missing, working, for_s, "{FEWER_VOTERS}");
+            }
+            Some(News::Over(after_s)) => tracing::info!(working, after_s, "all voters work again"),
             None => {}
         }
         let warnings = condition.clock_warnings();

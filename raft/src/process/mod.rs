@@ -9,6 +9,7 @@ mod jump;
 mod load;
 mod main;
 mod replay;
+mod report;
 mod start;
 mod stored;
 pub mod tasks;

@@ -23,6 +23,7 @@ use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEven
 use crate::pipeline::{FromCommits, ToCommits};
 use crate::process::counters::Metrics;
 use crate::process::drain::{Drain, Unfinished};
+use crate::process::report::Reporter;
 use crate::snapshots::storage::SnapshotDamage;
 use crate::snapshots::transfer::Senders;
 use crate::wal::{ReadError, WalEvent, WriteError, Writer};
@@ -212,7 +213,9 @@ impl EntriesTask {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut events = Vec::with_capacity(BATCH_EVENTS);
         let mut overflow = VecDeque::new();
-        self.peers.follow_membership(self.stage.raft().status().membership);
+        let membership = self.stage.raft().status().membership;
+        let mut reporter = Reporter::new(Arc::clone(self.peers.node()), &membership);
+        self.peers.follow_membership(membership);
         while !drain.as_mut().is_some_and(|drain| drain.is_over(self.unfinished(), Instant::now()))
         {
             let mut synced = false;
@@ -238,7 +241,10 @@ impl EntriesTask {
             }
             self.add_waiting(&mut events, synced);
             self.note_gossip(&events);
-            let actions = self.stage.handle_at(&mut events, clock_ms(), in_ms(began.elapsed()));
+            let steady_ms = in_ms(began.elapsed());
+            reporter.observe(&events, steady_ms);
+            let actions = self.stage.handle_at(&mut events, clock_ms(), steady_ms);
+            reporter.report(&actions.events, &actions.send);
             self.execute(actions, &mut overflow);
         }
         self.inbox.close();
@@ -343,37 +349,23 @@ impl EntriesTask {
 
     fn handle_event(&mut self, event: Event) {
         match event {
-            Event::RoleChanged { role, term, reason } => {
+            Event::RoleChanged { role, .. } => {
                 if role == RoleName::Candidate {
                     self.metrics.elections.inc();
                 }
                 if role != RoleName::Leader {
                     self.senders.stop();
                 }
-                tracing::info!(?role, term = term.0, reason, "role changed");
             }
-            Event::LeaderChanged { leader, term } => {
-                if let Some(leader) = leader {
+            Event::LeaderChanged { leader, .. } => {
+                if leader.is_some() {
                     self.metrics.leader_changes.inc();
-                    tracing::info!(%leader, term = term.0, "new leader");
-                } else {
-                    tracing::info!(term = term.0, "leader lost");
                 }
                 self.leader.send_replace(leader);
             }
-            Event::MembershipChanged { membership, index } => {
-                tracing::info!(
-                    index = index.0,
-                    voters = ?membership.voters,
-                    outgoing = ?membership.outgoing,
-                    learners = ?membership.learners,
-                    "configuration changed"
-                );
-                self.peers.follow_membership(membership);
-            }
-            Event::Dropped { from, reason } => {
+            Event::MembershipChanged { membership, .. } => self.peers.follow_membership(membership),
+            Event::Dropped { .. } => {
                 self.metrics.dropped_messages.inc();
-                tracing::warn!(peer = %from, reason, "message from peer dropped");
             }
         }
     }

@@ -33,6 +33,7 @@ mod log;
 mod problem;
 mod prometheus;
 mod raw;
+mod resources;
 mod routes;
 mod status;
 #[cfg(test)]

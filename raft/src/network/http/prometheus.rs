@@ -1,9 +1,11 @@
 //! Metrics for Prometheus: the state of the pipeline stages, and the counters of the process.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
@@ -14,9 +16,13 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use super::api::Api;
 use super::problem::Problem;
+use super::resources::{Resources, resident_bytes};
 use super::status::{core_status, readiness};
 use crate::consensus::{RoleName, Status};
 use crate::membership::gossip_link::GossipView;
@@ -26,11 +32,15 @@ use crate::process::counters::Metrics;
 use crate::snapshots::storage::StoredSnapshot;
 
 const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// With a disk that hangs, the other metrics are needed most.
+const DISK_WAIT: Duration = Duration::from_secs(1);
 const ROLES: [&str; 6] = ["follower", "pre-candidate", "candidate", "leader", "learner", "refused"];
 const STATES: [&str; 4] = ["alive", "suspect", "dead", "left"];
 
 pub(super) async fn metrics(State(api): State<Api>) -> Result<Response, Problem> {
     let scrape = Scrape {
+        resources: timeout(DISK_WAIT, resources(&api)).await.ok().flatten().unwrap_or_default(),
+        cluster: api.shared().node.cluster(),
         status: core_status(&api).await?,
         readiness: readiness(&api).await?,
         commits: api.shared().commits.borrow().clone(),
@@ -47,9 +57,22 @@ pub(super) async fn metrics(State(api): State<Api>) -> Result<Response, Problem>
     Ok(([(CONTENT_TYPE, TYPE)], page).into_response())
 }
 
+async fn resources(api: &Api) -> Option<Resources> {
+    /// A disk that hangs holds up only one thread.
+    static TURN: Semaphore = Semaphore::const_new(1);
+    let (turn, directory) = (TURN.acquire().await, api.shared().node.directory.clone());
+    let measure = move || {
+        let _turn = turn;
+        Resources::measure(&directory)
+    };
+    spawn_blocking(measure).await.ok()
+}
+
 /// All values, read at the same time.
 #[derive(Debug)]
 struct Scrape {
+    resources: Resources,
+    cluster: Option<u128>,
     status: Status,
     readiness: Readiness,
     commits: CommitsStatus,
@@ -70,6 +93,7 @@ impl Collector for Scrape {
         self.encode_log(&mut page)?;
         self.encode_snapshots(&mut page)?;
         self.encode_connections(&mut page)?;
+        self.encode_resources(&mut page)?;
         encode_process(&mut page)
     }
 }
@@ -80,6 +104,7 @@ impl Scrape {
             ("node", self.status.id.to_string()),
             ("name", self.name.clone()),
             ("version", env!("CARGO_PKG_VERSION").to_owned()),
+            ("cluster", self.cluster.map(|id| format!("{id:032x}")).unwrap_or_default()),
         ];
         page.family(
             "outrigger_node_info",
@@ -101,6 +126,14 @@ impl Scrape {
         page.gauge("outrigger_ready", "1 if writes through this node work", is_ready)?;
         let working = health.working_voters as u64;
         page.gauge("outrigger_voters_working", "Voters that can store new entries", working)?;
+        let missing: BTreeSet<_> =
+            health.missing_voters.iter().map(|name| (name.clone(), 1)).collect();
+        page.gauges(
+            "outrigger_voter_missing",
+            "1 for a voter that cannot store new entries",
+            "name",
+            missing,
+        )?;
         let agree = u64::from(condition.clocks_agree);
         page.gauge(
             "outrigger_clocks_agree",
@@ -160,20 +193,39 @@ impl Scrape {
         page.metric("outrigger_elections", "How often this node became a candidate", elections)?;
         let dropped = &metrics.dropped_messages;
         page.metric("outrigger_dropped_messages", "Invalid messages from peers", dropped)?;
-        if self.status.role == RoleName::Leader {
-            // A snapshot counts as one entry: after `--load`, most of its indexes never existed.
-            let floor = self.status.first_index.0.saturating_sub(2);
-            let lag = |match_index: u64| last.index.0.saturating_sub(match_index.max(floor));
-            let peers = self.status.peers.iter();
-            let lags = peers.map(|(id, peer)| (id.to_string(), lag(peer.match_index.0)));
-            page.gauges(
-                "outrigger_peer_lag_entries",
-                "Entries that a peer does not have yet; only on the leader",
-                "peer",
-                lags,
+        if self.status.role == RoleName::Leader { self.encode_peers(page) } else { Ok(()) }
+    }
+
+    fn encode_peers(&self, page: &mut Page<'_>) -> fmt::Result {
+        let Status { first_index, last, membership, peers, .. } = &self.status;
+        // A snapshot counts as one entry: after `--load`, most of its indexes never existed.
+        let floor = first_index.0.saturating_sub(2);
+        let help = "Entries that a peer has not acknowledged yet; only on the leader";
+        page.family("outrigger_peer_lag_entries", help, MetricType::Gauge, |mut family| {
+            peers.iter().try_for_each(|(id, peer)| {
+                let name = membership.nodes.get(id).map_or("", |info| &info.name);
+                let labels = [("peer", id.to_string()), ("name", name.to_owned())];
+                let lag = last.index.0.saturating_sub(peer.match_index.0.max(floor));
+                ConstGauge::new(lag).encode(family.encode_family(&labels)?)
+            })
+        })
+    }
+
+    fn encode_resources(&self, page: &mut Page<'_>) -> fmt::Result {
+        let Resources { disk, machine_files, memory } = &self.resources;
+        if let Some((free, size)) = *disk {
+            page.gauge("outrigger_disk_free_bytes", "Free space for the data directory", free)?;
+            page.gauge("outrigger_disk_size_bytes", "Size of its file system", size)?;
+        }
+        if let Some(bytes) = *machine_files {
+            page.gauge(
+                "outrigger_machine_bytes",
+                "Disk space of the state machine's files",
+                bytes,
             )?;
         }
-        Ok(())
+        let help = "Resident memory of a process of this node, with its children";
+        page.gauges("outrigger_memory_bytes", help, "process", memory.clone())
     }
 
     fn encode_requests(&self, page: &mut Page<'_>) -> fmt::Result {
@@ -297,7 +349,7 @@ impl Scrape {
 
 /// Adds the metrics of the operating system that are available.
 fn encode_process(page: &mut Page<'_>) -> fmt::Result {
-    if let Some(bytes) = resident_bytes() {
+    if let Some(bytes) = resident_bytes("self") {
         page.gauge("process_resident_memory_bytes", "Resident memory", bytes)?;
     }
     if let Ok(files) = fs::read_dir("/proc/self/fd") {
@@ -307,12 +359,6 @@ fn encode_process(page: &mut Page<'_>) -> fmt::Result {
     }
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     page.gauge("process_max_fds", "Maximum number of open files", limit.unwrap_or(u64::MAX))
-}
-
-fn resident_bytes() -> Option<u64> {
-    let statm = fs::read_to_string("/proc/self/statm").ok()?;
-    let pages: u64 = statm.split_whitespace().nth(1)?.parse().ok()?;
-    Some(pages * rustix::param::page_size() as u64)
 }
 
 /// Writes metrics for Prometheus.

@@ -20,6 +20,7 @@ use tarpc::context::Context;
 use tokio::sync::oneshot;
 
 use super::Shared;
+use super::audit;
 use crate::consensus::{Index, Membership, NodeId, Status};
 use crate::network::backlog::Backlog;
 use crate::pipeline::digest_entries::{Condition, EntriesEvent};
@@ -211,8 +212,7 @@ impl ClientService for ClientServer {
             Ok(()) => self.operate_until(answer_deadline(context), request).await,
             Err(denied) => Err(denied.into()),
         };
-        // For audits: every operation and its result.
-        tracing::info!(client = &*self.client, operation = ?request.operation, ?outcome, "operation");
+        audit::operation(&self.shared.node, &self.client, request.operation, &outcome);
         outcome
     }
 

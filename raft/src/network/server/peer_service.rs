@@ -198,7 +198,7 @@ impl PeerService for PeerServer {
         let entries = match entries::decode(request.prev, &request.entries) {
             Ok(entries) => entries,
             Err(error) => {
-                tracing::warn!(peer = %self.peer, %error, "append from peer dropped");
+                tracing::warn!(peer = %self.shared.node.named(self.peer), %error, "append from peer dropped");
                 return std::future::pending().await;
             }
         };
@@ -231,7 +231,7 @@ impl PeerService for PeerServer {
 
     async fn forward(self, _: Context, batch: Vec<Forward>) -> Answers {
         if batch.len() > forward::BATCH_ITEMS {
-            tracing::warn!(peer = %self.peer, requests = batch.len(), "forwarded batch dropped: too long");
+            tracing::warn!(peer = %self.shared.node.named(self.peer), requests = batch.len(), "forwarded batch dropped: too long");
             return Answers::default();
         }
         // The requests must not own the parked batches that contain them. Otherwise the requests

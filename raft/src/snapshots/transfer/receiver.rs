@@ -98,7 +98,7 @@ impl Receiver {
         let found = found.map_err(|panic| panicked(&panic))?;
         if let Ok(Written::Part(file)) = &found {
             let (index, have) = (offered.meta.last.index.0, file.offset());
-            tracing::info!(%from, index, bytes, have, "receiving a snapshot");
+            tracing::info!(from = %self.node.named(from), index, bytes, have, "receiving a snapshot");
         }
         let transfer = Transfer { from, term, offered, file: None };
         self.after_write(&mut current, transfer, found).await
@@ -183,15 +183,15 @@ impl Receiver {
             Ok(Written::Whole(stored)) => {
                 let (index, bytes) = (stored.meta.last.index.0, stored.bytes);
                 self.announce(stored).await?;
-                tracing::info!(%from, index, bytes, "received a snapshot");
+                tracing::info!(from = %self.node.named(from), index, bytes, "received a snapshot");
                 Ok(bytes)
             }
             Ok(Written::Invalid(reason)) => {
-                tracing::warn!(%from, reason, "received snapshot is invalid");
+                tracing::warn!(from = %self.node.named(from), reason, "received snapshot is invalid");
                 Err(SnapshotRefusal::Bad { reason })
             }
             Err(error) => {
-                tracing::warn!(%from, %error, "cannot receive a snapshot");
+                tracing::warn!(from = %self.node.named(from), %error, "cannot receive a snapshot");
                 Err(SnapshotRefusal::from(&error))
             }
         }

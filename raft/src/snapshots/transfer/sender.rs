@@ -153,7 +153,7 @@ impl Sender {
     async fn run(self) {
         let (inbox, to, from, token) =
             (self.context.inbox.clone(), self.context.node.id, self.peer, self.token);
-        let index = self.last.index.0;
+        let (index, peer) = (self.last.index.0, self.context.node.named(from));
         let delivered = match catch_panic(async move { self.deliver().await }).await {
             Ok(delivered) => delivered,
             Err(panic) => {
@@ -169,7 +169,7 @@ impl Sender {
             }
             Err(reason) => {
                 tracing::warn!(
-                    peer = %from,
+                    %peer,
                     index,
                     reason,
                     "snapshot not delivered; retrying when the peer answers"
@@ -202,7 +202,7 @@ impl Sender {
                 }
                 Err(Failure::Broken(reason)) => {
                     tracing::info!(
-                        peer = %self.peer,
+                        peer = %self.context.node.named(self.peer),
                         have = progress.most,
                         reason,
                         "snapshot transfer interrupted; resuming"
@@ -227,7 +227,7 @@ impl Sender {
         let mut have = self.offer(&client, snapshot).await?;
         progress.reached(have);
         tracing::info!(
-            peer = %self.peer,
+            peer = %self.context.node.named(self.peer),
             index = snapshot.meta.last.index.0,
             bytes = snapshot.bytes,
             have,

@@ -1,0 +1,135 @@
+//! Writes the events of the consensus core to the log: who, why, and when it is over.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use protocol::warning_throttle::WarningThrottle;
+use tracing::{info, warn};
+
+use crate::consensus::{Envelope, Event, Membership, Message, NodeId, Term, VoteRequest};
+use crate::membership::node::Node;
+use crate::pipeline::digest_entries::EntriesEvent;
+
+/// A cause explains the loss of a leader for this long.
+const CAUSE_HOLDS_MS: u64 = 1_000;
+
+/// Why a leader no longer leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    Transfer,
+    Ended,
+}
+
+/// Writes events to the log.
+#[derive(Debug)]
+pub(super) struct Reporter {
+    node: Arc<Node>,
+    now_ms: u64,
+    /// The last known leader, and its term.
+    leader: Option<(NodeId, Term)>,
+    lost_at_ms: Option<u64>,
+    /// The last sign that this leader goes, and its time.
+    cause: Option<(Cause, u64)>,
+    quiet: WarningThrottle<(NodeId, &'static str)>,
+}
+
+impl Reporter {
+    pub(super) fn new(node: Arc<Node>, membership: &Membership) -> Self {
+        let quiet = WarningThrottle::default();
+        let reporter = Self { node, now_ms: 0, leader: None, lost_at_ms: None, cause: None, quiet };
+        reporter.learn_names(membership);
+        reporter
+    }
+
+    /// Learns names and causes from what the first stage is about to get.
+    pub(super) fn observe(&mut self, events: &[EntriesEvent], now_ms: u64) {
+        self.now_ms = now_ms;
+        for event in events {
+            if let EntriesEvent::GossipMembers(members) = event {
+                members.iter().for_each(|peer| self.node.learn_name(peer.node, &peer.info.name));
+            } else if let EntriesEvent::LinkLost(peer) = event
+                && self.leader.is_some_and(|(id, _)| id == *peer)
+            {
+                self.cause = Some((Cause::Ended, now_ms));
+            } else if let EntriesEvent::PeerRequest { question: message, .. }
+            | EntriesEvent::PeerMessage(message) = event
+                && is_transfer(message)
+            {
+                self.cause = Some((Cause::Transfer, now_ms));
+            }
+        }
+    }
+
+    /// Logs the events that the stage has returned, together with the messages to `send`.
+    pub(super) fn report(&mut self, events: &[Event], send: &[Envelope]) {
+        if send.iter().any(is_transfer) {
+            self.cause = Some((Cause::Transfer, self.now_ms));
+        }
+        // The core names a new role before the leader that this costs. The log begins with the cause.
+        let mut events = events.iter().peekable();
+        while let Some(event) = events.next() {
+            match event {
+                Event::RoleChanged { role, term, reason } => {
+                    if let Some(Event::LeaderChanged { .. }) = events.peek() {
+                        self.leader_lost(reason);
+                    }
+                    info!(?role, term = term.0, reason, "role changed");
+                }
+                Event::LeaderChanged { leader, term } => {
+                    self.leader_lost("another node has started an election");
+                    if let Some(leader) = leader {
+                        self.new_leader(*leader, *term);
+                    }
+                }
+                Event::MembershipChanged { membership, index } => {
+                    self.learn_names(membership);
+                    let [voters, outgoing, learners] =
+                        [&membership.voters, &membership.outgoing, &membership.learners]
+                            .map(|ids| self.list(ids));
+                    info!(index = index.0, voters, outgoing, learners, "configuration changed");
+                }
+                Event::Dropped { from, reason } => {
+                    if let Some(skipped) = self.quiet.may_warn(self.now_ms, (*from, reason)) {
+                        warn!(peer = %self.node.named(from), reason, skipped, "message from peer dropped");
+                    }
+                }
+            }
+        }
+    }
+
+    /// Logs the end of the known leader, once. `reason` counts if no cause was observed.
+    fn leader_lost(&mut self, reason: &str) {
+        let Some((leader, Term(term))) = self.leader.filter(|_| self.lost_at_ms.is_none()) else {
+            return;
+        };
+        self.lost_at_ms = Some(self.now_ms);
+        let leader = self.node.named(leader);
+        let reason = match self.cause.filter(|(_, at_ms)| self.now_ms < at_ms + CAUSE_HOLDS_MS) {
+            Some((Cause::Transfer, _)) => return info!(%leader, term, "leader hands over"),
+            Some((Cause::Ended, _)) => {
+                "it closed its connections without handing over: probably killed or crashed"
+            }
+            None => reason,
+        };
+        warn!(%leader, term, reason, "leader lost; writes wait for an election");
+    }
+
+    fn new_leader(&mut self, leader: NodeId, term: Term) {
+        (self.leader, self.cause) = (Some((leader, term)), None);
+        let without_leader_ms = self.lost_at_ms.take().map(|at_ms| self.now_ms - at_ms);
+        info!(leader = %self.node.named(leader), term = term.0, without_leader_ms, "new leader");
+    }
+
+    fn learn_names(&self, membership: &Membership) {
+        membership.nodes.iter().for_each(|(id, info)| self.node.learn_name(*id, &info.name));
+    }
+
+    fn list(&self, nodes: &BTreeSet<NodeId>) -> Option<String> {
+        let names: BTreeSet<_> = nodes.iter().map(|id| self.node.named(id)).collect();
+        names.into_iter().reduce(|list, name| format!("{list} {name}"))
+    }
+}
+
+fn is_transfer(message: &Envelope) -> bool {
+    matches!(message.body, Message::TimeoutNow | Message::Vote(VoteRequest { transfer: true, .. }))
+}
