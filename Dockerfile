@@ -37,6 +37,7 @@ VOLUME /data
 # 6000/udp: gossip, 6001/udp: joins, 6003: HTTP, 6004: raft and clients
 EXPOSE 6000/udp 6001/udp 6003 6004
 # Only the processes: an orchestrator restarts an unhealthy container, which gains no majority.
-HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=3 CMD ["raft-client", "health", "--local"]
+# `outrigger` asks the supervisor for the address, so the check follows PORT_BASE and BIND.
+HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=3 CMD ["outrigger", "health", "--local"]
 ENTRYPOINT ["/usr/local/lib/outrigger/start.sh"]
 CMD ["worker"]

@@ -39,7 +39,7 @@ services:
     ports:
       - "${OUTRIGGER_PUBLISH_HTTP:-127.0.0.1:6003}:6003"
       - "${OUTRIGGER_PUBLISH_RAFT:-127.0.0.1:6004}:6004"
-    healthcheck: {test: ["CMD", "raft-client", "health"], interval: 1s, timeout: 3s, retries: 3, start_period: 10s}
+    healthcheck: {test: ["CMD", "outrigger", "health"], interval: 1s, timeout: 3s, retries: 3, start_period: 10s}
 
   # Any number of nodes. They leave the cluster when they stop, and rejoin when they start.
   worker:
@@ -55,7 +55,7 @@ services:
     depends_on: [introducer]
     # All workers share this volume. Each has its own directory; see docker/start.sh.
     volumes: ["worker-data:/data", "cluster-key:/key"]
-    healthcheck: {test: ["CMD", "raft-client", "health"], interval: 5s, timeout: 3s, retries: 3, start_period: 10s}
+    healthcheck: {test: ["CMD", "outrigger", "health"], interval: 5s, timeout: 3s, retries: 3, start_period: 10s}
 
 volumes:
   introducer-data: {}

@@ -65,6 +65,8 @@ find_slot() {
     [[ ! -e $directory ]] || continue
     mkdir "$directory" 2>/dev/null || [[ -d $directory ]] ||
       fail "cannot create $directory. Make the volume writable for user $(id -u)"
+    # The name of the directory must survive a power failure.
+    sync "$volume" || fail "cannot sync $volume"
     if claim "$directory"; then return; fi
   done
   fail "all $most_slots slots in $volume are in use"

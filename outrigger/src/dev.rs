@@ -26,7 +26,10 @@ use crate::logs::{self, Follower, ProgramOutput, message_of};
 use crate::ports;
 use crate::readiness::{Readiness, State};
 use crate::signals::StopSignals;
-use crate::supervisor::{HTTP_OFFSET, Program, Programs, RAFT_OFFSET, this_executable};
+use crate::supervisor::{
+    HTTP_OFFSET, Program, Programs, RAFT_OFFSET, check_load, children, create_directory,
+    this_executable,
+};
 
 /// Time between two looks at a cluster that starts.
 const START_INTERVAL: Duration = Duration::from_millis(10);
@@ -83,6 +86,9 @@ pub(crate) struct Dev {
 }
 
 pub(crate) fn run(dev: &Dev) -> Result<ExitCode, CommandError> {
+    // Before any directory is created, or any setting is replaced.
+    dev.programs.check()?;
+    check_load(dev.load.as_deref())?;
     commands::runtime()?.block_on(async {
         let mut stops = StopSignals::listen()?;
         let cluster = Cluster::open(dev)?;
@@ -147,6 +153,9 @@ impl Foreground {
             Err(_none) => {}
         }
         check_ports(&cluster)?;
+        create_directory(&cluster.directory).map_err(|error| {
+            CommandError::Failed(format!("cannot create {}: {error}", cluster.directory.display()))
+        })?;
         cluster.write()?;
         let mut supervisor = launch(&cluster, detach)?;
         let deadline = Instant::now() + Duration::from_secs(10);
@@ -258,6 +267,8 @@ impl Foreground {
                     print(&format!("{node} | {text}\n"));
                 }
             }
+            // As process 1 of a container, this process gets its orphans.
+            children::reap();
             sleep(LOG_INTERVAL).await;
         }
         print("The cluster was stopped.\n");

@@ -81,28 +81,26 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode, CommandError> {
     // Otherwise they would count as broken, and their state would not be saved.
     runtime.block_on(readiness::wait_for_starting(&found.description));
     let problems = runtime.block_on(readiness::problems(&found.description, 0));
-    // A single node that does not work is upgraded first: perhaps that repairs it.
-    let broken = match problems.as_slice() {
-        [] => None,
-        [(Some(node), _)] => Some(*node),
-        others => {
-            let reasons: Vec<_> = others.iter().map(|(_, reason)| reason.as_str()).collect();
-            let reasons = reasons.join("\n");
-            return Err(CommandError::Failed(format!(
-                "the upgrade was not started, because other nodes do not work. A restart could stop the cluster:\n\
-                 {reasons}"
-            )));
-        }
-    };
+    let voters: Vec<_> = problems.iter().filter(|problem| problem.votes).collect();
+    if voters.len() > 1 || voters.iter().any(|voter| voter.node.is_none()) {
+        let reasons: Vec<_> = voters.iter().map(|voter| voter.reason.as_str()).collect();
+        let reasons = reasons.join("\n");
+        return Err(CommandError::Failed(format!(
+            "the upgrade was not started, because other nodes do not work. A restart could stop the cluster:\n\
+             {reasons}"
+        )));
+    }
+    // These are upgraded first: perhaps that repairs them.
+    let broken: Vec<_> = problems.iter().filter_map(|problem| problem.node).collect();
     let mut left: Vec<usize> = (1..=found.description.nodes.len()).collect();
     while !left.is_empty() {
-        let node = left.remove(next(&left, broken, &found.description));
+        let node = left.remove(next(&left, &broken, &found.description));
         if !upgrade.no_snapshot {
             let cluster = &found.description;
             runtime.block_on(save_state(
                 cluster,
                 &cluster.nodes[node - 1],
-                broken == Some(node),
+                broken.contains(&node),
             ))?;
         }
         if !program.is_empty() {
@@ -172,9 +170,9 @@ async fn save_state(
 
 /// Returns the position of the next node: a broken one first, and the leader last, so that
 /// leadership moves only once.
-fn next(left: &[usize], broken: Option<usize>, cluster: &Description) -> usize {
+fn next(left: &[usize], broken: &[usize], cluster: &Description) -> usize {
     let leader = commands::find_node(cluster, "leader").ok();
-    let is_broken = left.iter().position(|node| Some(*node) == broken);
+    let is_broken = left.iter().position(|node| broken.contains(node));
     is_broken.or_else(|| left.iter().position(|node| Some(*node) != leader)).unwrap_or_default()
 }
 
@@ -191,7 +189,8 @@ fn wait_until_ready(
     loop {
         found.ask(&Request::Describe)?;
         let problems = runtime.block_on(readiness::problems(&found.description, wanted));
-        let Some((_, reason)) = problems.into_iter().find(|(broken, _)| *broken == Some(node))
+        let Some(readiness::Problem { reason, .. }) =
+            problems.into_iter().find(|problem| problem.node == Some(node))
         else {
             return Ok(None);
         };

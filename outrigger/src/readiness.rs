@@ -4,6 +4,7 @@ mod catch_up;
 
 use std::time::{Duration, Instant};
 
+use protocol::machine::failure::{self, NOT_A_PROGRAM};
 use raft_client::{Client, Endpoint, NodeStatus, Options};
 
 pub(crate) use self::catch_up::CatchUp;
@@ -109,6 +110,14 @@ impl Readiness {
         if machine.contains("invalid snapshot") || machine.contains("but this node runs") {
             return Some(State::Failed(format!("{}: {machine}", node.name)));
         }
+        if let Some((_, rest)) = machine.split_once(NOT_A_PROGRAM) {
+            let file = rest.split(". ").next().unwrap_or(rest);
+            return Some(State::Failed(format!("{NOT_A_PROGRAM}{file}")));
+        }
+        // The program does start. Its node is finding out which entry breaks it.
+        if failure::is_at_entries(machine) || machine == failure::ENDED {
+            return None;
+        }
         let is_long = |since: Instant| since.elapsed() > PROGRAM_FAILS_AFTER;
         let fails = machine.starts_with("cannot start")
             || machine.starts_with(PROGRAM_ENDED) && is_long(self.since)
@@ -145,19 +154,27 @@ pub(crate) async fn wait_for_starting(cluster: &Description) {
     }
 }
 
-/// Returns the members that do not work: the node number, if the node is on this machine, and the
-/// reason. `wanted`: last entry that each member must have applied.
-pub(crate) async fn problems(cluster: &Description, wanted: u64) -> Vec<(Option<usize>, String)> {
+/// A member that does not work.
+pub(crate) struct Problem {
+    /// Its number, if it is on this machine.
+    pub(crate) node: Option<usize>,
+    /// Whether it may be needed for a majority.
+    pub(crate) votes: bool,
+    pub(crate) reason: String,
+}
+
+/// Returns the members that do not work. `wanted`: last entry that each member must have applied.
+pub(crate) async fn problems(cluster: &Description, wanted: u64) -> Vec<Problem> {
     let options = Options { timeout: ANSWER_LIMIT, ..cluster.client_options() };
     let members = Client::new(options).members().await.unwrap_or_default();
-    // Gossip remembers nodes that were replaced.
-    let is_gone = |endpoint: &Endpoint| {
+    let is_only = |endpoint: &Endpoint, roles: &[&str]| {
         let address = endpoint.to_string();
-        let mut entries = members.iter().filter(|member| member.raft_address == address);
-        entries.next().is_some_and(|member| {
-            member.configured == "none" && entries.all(|other| other.configured == "none")
-        })
+        let mut entries = members.iter().filter(|member| member.raft_address == address).peekable();
+        entries.peek().is_some()
+            && entries.all(|member| roles.contains(&member.configured.as_str()))
     };
+    // Gossip remembers nodes that were replaced.
+    let is_gone = |endpoint: &Endpoint| is_only(endpoint, &["none"]);
     let statuses = statuses(cluster).await.into_iter();
     let statuses = statuses.filter(|(endpoint, status)| status.is_ok() || !is_gone(endpoint));
     let problems = statuses.filter_map(|(endpoint, status)| {
@@ -169,7 +186,13 @@ pub(crate) async fn problems(cluster: &Description, wanted: u64) -> Vec<(Option<
             Ok(status) => problem_of(&status)?,
             Err(reason) => reason,
         };
-        Some((node.map(|index| index + 1), format!("{endpoint}: {problem}")))
+        let name =
+            node.map_or_else(|| endpoint.to_string(), |index| cluster.nodes[index].name.clone());
+        Some(Problem {
+            node: node.map(|index| index + 1),
+            votes: !is_only(&endpoint, &["none", "learner"]),
+            reason: format!("{name}: {problem}"),
+        })
     });
     problems.collect()
 }
@@ -187,6 +210,8 @@ fn missing(status: &NodeStatus, cluster: &Description) -> Option<String> {
 fn problem_of(status: &NodeStatus) -> Option<String> {
     if status.leader.is_none() {
         Some("no leader is known".to_owned())
+    } else if status.state_machine.starts_with(failure::BUSY) {
+        Some(format!("the state machine is {}", status.state_machine))
     } else if status.state_machine != "attached" {
         Some(format!("the state machine does not run: {}", status.state_machine))
     } else {
@@ -204,8 +229,18 @@ fn expected_voters(nodes: usize) -> usize {
 fn failed_process(cluster: &Description) -> Option<String> {
     for node in &cluster.nodes {
         for process in &node.processes {
-            // Address in use, directory locked, no space.
-            let is_blocked = process.pid.is_none() && [3, 4, 14].contains(&process.last_exit_code);
+            // Address in use, directory locked, no space; a wrapper cannot run its program.
+            let is_blocked =
+                process.pid.is_none() && [3, 4, 14, 126, 127].contains(&process.last_exit_code);
+            let has_returned =
+                process.state == ProcessState::Waiting && process.last_exit == "stopped";
+            if process.program == Program::StateMachine && has_returned {
+                return Some(format!(
+                    "{}: the state machine ended by itself, with code 0. --executable is for a Rust \
+                     program that calls `state_machine::serve`. Write any other program after `--`",
+                    node.name
+                ));
+            }
             if process.state == ProcessState::Failed || is_blocked {
                 let log = node.log_file(process.program);
                 let (name, program, exit) = (&node.name, process.program, &process.last_exit);

@@ -13,6 +13,7 @@ use protocol::wire::Endpoint;
 use raft::membership::start_over;
 use raft::process::{RunError, RunMode};
 use raft::settings::{Config, Settings};
+use raft::wal::{Disk, RealDisk};
 use raft_client::{
     Answer, Client, Credentials, DEFAULT_SNAPSHOT_TIMEOUT, Error, NodeStatus, Options, Receipt,
     SnapshotTaken,
@@ -261,7 +262,8 @@ fn protect(directory: &Path) -> Result<(), ReplicaError> {
         return Err(ReplicaError::PathTooLong { path: directory.to_owned() });
     }
     let owner_only = fs::Permissions::from_mode(0o700);
-    fs::create_dir_all(directory).and_then(|()| fs::set_permissions(directory, owner_only)).map_err(
-        |source| ReplicaError::Directory { path: directory.to_owned(), source: Arc::new(source) },
-    )
+    let created = if directory.is_dir() { Ok(()) } else { RealDisk.create_dir(directory) };
+    created.and_then(|()| fs::set_permissions(directory, owner_only)).map_err(|source| {
+        ReplicaError::Directory { path: directory.to_owned(), source: Arc::new(source) }
+    })
 }

@@ -5,7 +5,7 @@
 //! ```
 
 use std::ffi::OsString;
-use std::fs::{self, File, TryLockError};
+use std::fs::{File, TryLockError};
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::FusedFuture;
-use protocol::machine;
 use protocol::wire::{Io, Listener};
+use protocol::{machine, shortage};
 use serde::Serialize;
 use thiserror::Error;
 use tokio::sync::Semaphore;
@@ -30,7 +30,7 @@ use crate::attachment::AttachmentFile;
 use crate::bindings::process::CommandLine;
 use crate::bindings::program::Program;
 use crate::bindings::socket::SocketLauncher;
-use crate::files::replace_file;
+use crate::files::{create_directory, replace_file};
 use crate::host::Host;
 use crate::kv::{DiskEngine, Kv, MemoryEngine};
 use crate::machine::{Machine, MachineError};
@@ -38,13 +38,15 @@ use crate::register::Register;
 use crate::repair::{self, Repairs};
 use crate::server::Connection;
 use crate::settings::{Config, MachineKind, ProcessConfig};
-use crate::worker::{self, Ended, MachineHandle};
+use crate::worker::{self, Ended, MachineHandle, Panic};
 
 /// Maximum number of connections at a time. Raft needs two.
 pub const MAX_CONNECTIONS: usize = 64;
 
 /// Time to send pending answers when the process stops.
 const FLUSH_WAIT: Duration = Duration::from_millis(50);
+/// Longest wait after a panic, until raft has asked for its text.
+const REPORT_WAIT: Duration = Duration::from_secs(2);
 /// Pause after a failed accept. The usual cause is a lack of file descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -85,16 +87,23 @@ pub enum DaemonError {
     /// The state machine failed.
     #[error(transparent)]
     Machine(#[from] MachineError),
-    /// The thread of the state machine did not start, or panicked. The panic message is in the log.
+    /// The thread of the state machine did not start, or panicked.
     #[error("the state machine's thread {0}")]
     Thread(String),
 }
 
 impl DaemonError {
     /// Exit code: 1 unexpected failure, 3 cannot listen, 4 data directory, 11 damaged files, 13 a
-    /// write or sync failed, 14 no space left on the disk.
+    /// write or sync failed, 14 no space left on the disk, 16 a shortage that passes.
     pub fn exit_code(&self) -> u8 {
+        let is_full = |cause: &io::Error| {
+            matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+        };
+        // After a failed sync, written data may be lost, whatever the cause.
+        let is_sync = matches!(self, Self::Machine(MachineError::Storage { doing, .. }) if doing.starts_with("sync"));
         match self {
+            _ if self.causes().any(is_full) => 14,
+            _ if !is_sync && self.causes().any(shortage::is_cause_of) => shortage::EXIT_CODE,
             DaemonError::Thread(_) | DaemonError::Machine(MachineError::Program(_)) => 1,
             DaemonError::Listen(_) => 3,
             DaemonError::Directory { .. }
@@ -103,8 +112,33 @@ impl DaemonError {
             DaemonError::Machine(MachineError::Damaged { .. } | MachineError::UnknownFormat(_)) => {
                 11
             }
-            DaemonError::Machine(error) if error.is_disk_full() => 14,
             DaemonError::Machine(MachineError::Storage { .. }) => 13,
+        }
+    }
+
+    /// Returns the errors of the operating system behind this one.
+    fn causes(&self) -> impl Iterator<Item = &io::Error> {
+        let first: &(dyn std::error::Error + 'static) =
+            if let Self::Listen(error) = self { error } else { self };
+        std::iter::successors(Some(first), |error| error.source())
+            .filter_map(|error| error.downcast_ref())
+    }
+
+    /// Returns the last line of the log. A full disk and a shortage have their own advice.
+    pub(crate) fn explain(&self) -> String {
+        let advice = match self.exit_code() {
+            14 => "Free some space on the disk",
+            shortage::EXIT_CODE => shortage::ADVICE,
+            _ => return self.to_string(),
+        };
+        match self {
+            Self::Directory { path, source } => {
+                format!("cannot open {}: {source}. {advice}", path.display())
+            }
+            Self::Listen(source) => format!("{source}. {advice}"),
+            Self::Locked { .. } | Self::ReadyFile { .. } | Self::Machine(_) | Self::Thread(_) => {
+                format!("{self}. {advice}")
+            }
         }
     }
 }
@@ -152,7 +186,7 @@ fn command_line(command: Vec<OsString>, directory: &Path) -> CommandLine {
 fn lock(directory: &Path) -> Result<File, DaemonError> {
     let path = directory.join("lock");
     let refused = |source| DaemonError::Directory { path: path.clone(), source };
-    fs::create_dir_all(directory).map_err(refused)?;
+    create_directory(directory).map_err(refused)?;
     let file = File::options().create(true).truncate(false).write(true).open(&path);
     let file = file.map_err(refused)?;
     match file.try_lock() {
@@ -221,9 +255,14 @@ async fn run_kv(config: ProcessConfig, stop: impl Future<Output = ()>) -> Result
             && source.kind() == io::ErrorKind::Other
         {
             warn!(%error, "the store failed; reading all of it to look for damage");
-            if let Err(damage @ MachineError::Damaged { .. }) = DiskEngine::verify(&directory) {
-                error = damage;
-            }
+            error = match DiskEngine::verify(&directory) {
+                Err(found) => found,
+                // The cause is unknown, and may be over. The next start checks what the store has.
+                Ok(()) => MachineError::Program(format!(
+                    "{error}. Its data is intact: a thread of the store may have \
+                     lacked file descriptors or memory. Start again"
+                )),
+            };
         }
         repair::set_aside(&directory, error)?;
         repair::make_room(&directory).map_err(MachineError::storage("deleting damaged files"))?;
@@ -255,14 +294,15 @@ async fn serve(
         path = %directory.display(),
         "state machine opened"
     );
-    let host = Host::new(machine, Box::new(AttachmentFile::new(directory)))?;
+    let mut host = Host::new(machine, Box::new(AttachmentFile::new(directory)))?;
+    host.suspects = Panic::take_suspects(directory);
     let (handle, mut ended) = worker::spawn(host, config.sync)
         .map_err(|error| DaemonError::Thread(format!("could not start: {error}")))?;
     let listeners = Listeners::open(config).await?;
     listeners.announce(config, name)?;
     let stopping = CancellationToken::new();
     let tasks = listeners.serve(&handle, &stopping);
-    let outcome = tokio::select! {
+    let mut outcome = tokio::select! {
         () = stop => {
             info!("state machine stopping");
             handle.stop();
@@ -270,6 +310,11 @@ async fn serve(
         }
         outcome = wait_for_end(&mut ended) => outcome,
     };
+    if let Some(panic) = handle.panic() {
+        panic.note_suspects(directory);
+        let _ = timeout(REPORT_WAIT, handle.panic_reported().notified()).await;
+        outcome = Err(DaemonError::Thread(format!("panicked: {}", panic.text)));
+    }
     stopping.cancel();
     tasks.wait().await;
     if outcome.is_ok() {
@@ -392,6 +437,8 @@ impl<M: Machine> Acceptor<M> {
 
 #[cfg(test)]
 mod tests {
+    use rustix::io::Errno;
+
     use super::*;
 
     #[test]
@@ -400,7 +447,19 @@ mod tests {
         let path = PathBuf::from("x");
         let doing = "x";
         let full = io::ErrorKind::StorageFull.into();
-        let cases: [(DaemonError, u8); 9] = [
+        let cases: [(DaemonError, u8); 15] = [
+            (DaemonError::ReadyFile { path: path.clone(), source: Errno::NOSPC.into() }, 14),
+            (DaemonError::Directory { path: path.clone(), source: Errno::DQUOT.into() }, 14),
+            (DaemonError::Listen(Errno::NOSPC.into()), 14),
+            (MachineError::storage(doing)(Errno::NFILE).into(), 16),
+            (
+                MachineError::storage(doing)(io::Error::other(fjall::Error::Io(
+                    Errno::NOMEM.into(),
+                )))
+                .into(),
+                16,
+            ),
+            (MachineError::storage("syncing the store")(Errno::NOMEM).into(), 13),
             (DaemonError::Thread("panicked".to_owned()), 1),
             (DaemonError::Listen(source()), 3),
             (DaemonError::Directory { path: path.clone(), source: source() }, 4),

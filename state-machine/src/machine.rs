@@ -5,11 +5,11 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 pub use bytes::Bytes;
-pub use protocol::machine::entries::{Entry, EntryKind};
+pub use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
 use thiserror::Error;
 
-use crate::attachment::Attachment;
+pub use crate::attachment::Attachment;
 
 /// A deterministic state machine with a copy on every node.
 ///
@@ -21,7 +21,10 @@ use crate::attachment::Attachment;
 /// - anything from [`Machine::notify`].
 ///
 /// For a bad command, `apply` returns [`CommandResult::Refused`] and does not change the state. An
-/// error means that the state machine is broken, for example its disk, and ends the process.
+/// error means that the state machine is broken, for example its disk, and ends the process. So does
+/// a panic; `outrigger status` then shows its text and the entry.
+///
+/// In a unit test, call `apply` with [`Entry::with_command`].
 ///
 /// The applied log id is part of the state. A durable state machine stores it atomically with the
 /// changes of the entries, so that both agree after a crash. Raft then sends the entries after this

@@ -1,22 +1,26 @@
 //! The whole `state-machine` process, as functions for `main`.
 
-use std::io;
+use std::env;
+use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use protocol::settings::{self, DaemonSettings, Loaded};
+use protocol::machine::failure::NOT_A_PROGRAM;
+use protocol::settings::{self, DaemonSettings, Loaded, SUPERVISOR_VARIABLE};
+use protocol::shortage;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
+use crate::bindings::PROGRAM_VARIABLE;
 use crate::daemon::{self, DaemonError};
 use crate::machine::{Machine, MachineError};
 use crate::settings::{Flags, ProcessFlags};
 
 /// Runs the program `state-machine`.
 pub fn main() -> ExitCode {
-    settings::main(|loaded: Loaded<Flags>| run(loaded, daemon::run))
+    start::<Flags, _>(daemon::run)
 }
 
 /// Runs a process that takes the place of `state-machine`, with your state machine.
@@ -30,9 +34,7 @@ pub fn main() -> ExitCode {
 /// }
 /// ```
 pub fn serve(machine: impl Machine) -> ExitCode {
-    settings::main(|loaded: Loaded<ProcessFlags>| {
-        run(loaded, |config, stop| daemon::run_machine(config, |_| Ok(machine), stop))
-    })
+    start::<ProcessFlags, _>(|config, stop| daemon::run_machine(config, |_| Ok(machine), stop))
 }
 
 /// Like [`serve`], for a state machine with files. `open` gets the directory for them.
@@ -41,13 +43,28 @@ pub fn serve(machine: impl Machine) -> ExitCode {
 /// the next start, raft rebuilds the state. A second time within ten minutes, the code is 11.
 pub fn open_and_serve<M: Machine>(open: impl FnOnce(&Path) -> Result<M, MachineError>) -> ExitCode {
     let open = |directory: &Path| Ok(open(directory)?);
-    settings::main(|loaded: Loaded<ProcessFlags>| {
-        run(loaded, |config, stop| daemon::run_with_files(config, open, stop))
+    start::<ProcessFlags, _>(|config, stop| daemon::run_with_files(config, open, stop))
+}
+
+/// Reads the settings and runs the process, unless it was started in place of a program.
+fn start<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonError>>>(
+    process: impl FnOnce(S::Config, BoxFuture<'static, ()>) -> P,
+) -> ExitCode {
+    if env::var_os(PROGRAM_VARIABLE).is_some() && env::var_os(SUPERVISOR_VARIABLE).is_none() {
+        let file = env::args_os().next().unwrap_or_default();
+        drop(writeln!(io::stderr(), "error: {NOT_A_PROGRAM} {}", file.display()));
+        return ExitCode::from(2);
+    }
+    settings::main(|loaded: Loaded<S>| match shortage::runtime() {
+        Ok(runtime) => runtime.block_on(run(loaded, process)),
+        Err(error) => {
+            error!("cannot start: {error}. {}", shortage::ADVICE);
+            shortage::EXIT_CODE
+        }
     })
 }
 
 /// Runs a process until SIGTERM or SIGINT. Returns its exit code.
-#[tokio::main(flavor = "current_thread")]
 async fn run<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonError>>>(
     loaded: Loaded<S>,
     process: impl FnOnce(S::Config, BoxFuture<'static, ()>) -> P,
@@ -63,7 +80,7 @@ async fn run<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonEr
     match process(loaded.config, stop).await {
         Ok(()) => 0,
         Err(error) => {
-            error!("{error}");
+            error!("{}", error.explain());
             error.exit_code()
         }
     }

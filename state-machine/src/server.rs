@@ -105,7 +105,12 @@ impl<M: Machine> StateMachineService for Connection<M> {
             deliver(fenced);
             Ok(answer)
         });
-        let answer = asked.await?;
+        let answer = asked.await;
+        if let Some(panic) = self.machine.panic() {
+            self.machine.panic_reported().notify_one();
+            return Err(AttachError::NotRunning { reason: panic.reason(), poison: panic.poison });
+        }
+        let answer = answer?;
         let (cluster, node) = (format!("{cluster:032x}"), format!("{node:016x}"));
         match &answer {
             Ok(Info { applied_index, durable_index, .. }) => {
@@ -150,7 +155,15 @@ impl<M: Machine> StateMachineService for Connection<M> {
             }
             Ok(begun)
         };
-        let (info, snapshot) = self.machine.ask(0, pinning).await??;
+        let pinned = self.machine.ask(0, pinning).await;
+        if pinned.is_err() {
+            // The thread ends only after it has recorded its panic.
+            let _ = self.machine.ask(0, |_| Ok(())).await;
+        }
+        if let Some(panic) = self.machine.panic() {
+            return Err(SnapshotError::Failed { reason: panic.reason() });
+        }
+        let (info, snapshot) = pinned??;
         let before =
             self.session.snapshot.lock().unwrap_or_else(PoisonError::into_inner).replace(snapshot);
         drop(before);
@@ -166,8 +179,8 @@ impl<M: Machine> StateMachineService for Connection<M> {
         let offset = request.offset;
         // In the queue of the state machine, each piece would wait for slow commands.
         let own = self.session.snapshot.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some(own) =
-            own.filter(|own| own.id() == request.snapshot && own.keep(Instant::now()))
+        if let Some(own) = own.filter(|own| own.id() == request.snapshot)
+            && (own.keep(Instant::now()) || own.failure.get().is_some())
         {
             return self.read_piece(own, offset).await;
         }

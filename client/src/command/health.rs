@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use protocol::client::health::{self as contract, Health};
+use protocol::machine::failure::BUSY;
 use tokio::time::timeout;
 
 use crate::{Client, Endpoint, Error, NodeStatus, Options};
@@ -79,8 +80,10 @@ pub(crate) async fn ask(
 
 /// Returns which process of the node does not work, and its state.
 fn failed_process(status: &NodeStatus) -> Option<String> {
+    // A restart does not help a slow command, or one that waits for a snapshot.
+    let runs = status.state_machine == "attached" || status.state_machine.starts_with(BUSY);
     // Raft attaches the state machine only after the node belongs to a cluster.
-    if status.cluster.is_some() && status.state_machine != "attached" {
+    if status.cluster.is_some() && !runs {
         Some(format!("state-machine: {}", status.state_machine))
     } else if !status.finds_peers() {
         Some(format!("member: {}", status.member))
@@ -110,6 +113,7 @@ mod tests {
         for (cluster, machine, member, expected) in [
             (true, "attached", "connected", None),
             (true, "attached", "not used", None),
+            (true, "busy with entry 7 for 4 s", "connected", None),
             (false, "detached", "connected", None),
             (true, "detached", "connected", Some("state-machine: detached")),
             (true, "attached", "refused", Some("member: refused")),

@@ -2,15 +2,15 @@
 //!
 //! ```sh
 //! cargo build --release -p bank
-//! export STATE_MACHINE=$PWD/target/release/bank    # for each start of a node
-//! scripts/cluster.sh up 3
+//! outrigger dev --detach --executable target/release/bank
 //! curl -d 'deposit ann 100' http://127.0.0.1:6003/v1/submit
 //! curl -d 'transfer ann bob 30' http://127.0.0.1:6003/v1/submit
 //! curl -d 'ann' http://127.0.0.1:6003/v1/query
 //! ```
 //!
 //! This program takes the place of the process `state-machine`, so commands do not cross another
-//! process boundary. `bank --help` lists its settings.
+//! process boundary. `bank --help` lists its settings. To test whether all copies compute the same:
+//! `outrigger check --commands FILE --queries FILE --executable target/release/bank`.
 
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read};
@@ -131,5 +131,18 @@ impl Machine for Bank {
 
     fn sync(&mut self) -> Result<(), MachineError> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transfer_needs_enough_money() {
+        let entries = ["deposit ann 5", "transfer ann bob 6"].map(Entry::with_command);
+        let expected =
+            [CommandResult::Done("5".into()), CommandResult::Refused("ann has only 5".into())];
+        assert_eq!(Bank::default().apply(&entries).unwrap(), expected);
     }
 }

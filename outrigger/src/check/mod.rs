@@ -4,6 +4,7 @@
 //! a cluster ([`trial::Trial`]). Compares the answers. Each run sends the commands twice: if the
 //! first round left different states, the second round can show it.
 
+mod executable;
 mod trial;
 
 use std::fs;
@@ -11,13 +12,18 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use clap::Args;
+use protocol::client::MAX_COMMAND_BYTES;
+use protocol::text_file;
 
 use crate::commands::{CommandError, invoked_as, print_line};
-use trial::{REFUSED, Subject, Trial};
+use crate::supervisor::Programs;
+use trial::{FAILURE, NOT_JSON, REFUSED, Subject, Trial, at_once, shown};
 
 /// Longest time to look for a shorter list of commands that shows the same difference.
 const SHORTEN_LIMIT: Duration = Duration::from_secs(3);
+const MAX_FILE_BYTES: u64 = 1 << 30;
 
 /// Arguments of `outrigger check`.
 #[derive(Args, Debug)]
@@ -31,8 +37,11 @@ pub(crate) struct Check {
     /// If copies differ, write a short list of commands that shows it to this file
     #[arg(long, value_name = "FILE", default_value = "outrigger-check.txt")]
     write: PathBuf,
+    /// Your state machine in Rust: an executable that calls `state_machine::serve`
+    #[arg(long, value_name = "FILE", conflicts_with = "program")]
+    executable: Option<PathBuf>,
     /// Your program and its arguments
-    #[arg(last = true, required = true, value_name = "PROGRAM")]
+    #[arg(last = true, required_unless_present = "executable", value_name = "PROGRAM")]
     program: Vec<String>,
 }
 
@@ -52,85 +61,83 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode, CommandError> {
         return Err(CommandError::Failed(format!("{path} has no commands: write one per line")));
     }
     let queries = check.queries.as_deref().map(read_lines).transpose()?;
-    let queries = queries.unwrap_or_else(|| vec![String::new()]);
-    let subject = Subject::new(check.program.clone(), queries)?;
+    let (executable, program) = (check.executable.clone(), check.program.clone());
+    let programs = Programs { executable, program, ..Programs::default() };
+    programs.check().map_err(|error| CommandError::Failed(error.to_string()))?;
+    let subject = Subject::new(programs, queries.unwrap_or_else(|| vec![Bytes::new()]))?;
     let expected = subject.answers(&commands, Trial::OneByOne)?;
-    if let Some(failure) = expected.last().filter(|answer| answer.starts_with(trial::FAILURE)) {
-        let number = expected.len() - 1;
-        let is_command = number < 2 * commands.len();
-        let what = if is_command {
-            format!("the command \"{}\"", commands[number % commands.len()])
-        } else {
-            "a query".to_owned()
+    if let Some(failure) = failure_in(&expected) {
+        let what = match request_at(expected.len() - 1, &commands, &subject.queries) {
+            Some(request) => format!("fails at {request}. It must answer or refuse every request"),
+            None => "cannot save its state".to_owned(),
         };
-        return Err(CommandError::Failed(format!(
-            "your program fails at {what}. It must answer or refuse every request.\n{failure}"
-        )));
+        return Err(CommandError::Failed(format!("your program {what}.\n{failure}")));
     }
-    for trial in Trial::ALL {
-        let Some(difference) = find_difference(&subject, &commands, trial, Some(&expected))? else {
-            print_line(&format!("ok    {trial}"))?;
-            continue;
-        };
-        print_line(&format!("FAIL  {trial}\n"))?;
-        let (commands, difference) = shorten(&subject, commands, trial, difference)?;
-        fs::write(&check.write, commands.join("\n") + "\n")?;
-        let (file, program) = (check.write.display(), check.program.join(" "));
-        print_line(&explain(&commands, &subject.queries, &difference))?;
-        let count = commands.len();
-        print_line(&format!(
-            "{file} has the commands that show it ({count}, sent twice to each copy)"
-        ))?;
-        let queries = check.queries.as_ref();
-        let queries = queries.map(|path| format!(" --queries {}", path.display()));
-        let (outrigger, queries) = (invoked_as(), queries.unwrap_or_default());
-        print_line(&format!(
-            "To repeat it: {outrigger} check --commands {file}{queries} -- {program}"
-        ))?;
-        return Ok(ExitCode::FAILURE);
+    let trials = subject.trials();
+    // The first trial is cheap, and finds most bugs. So the others wait for it.
+    let answers = [&trials[..1], &trials[1..]]
+        .into_iter()
+        .flat_map(|trials| at_once(trials, |trial| subject.answers(&commands, *trial)));
+    for (trial, got) in trials.into_iter().zip(answers) {
+        // The other trials may have taken its time or its memory. So a failure is repeated alone.
+        let got = got.ok().filter(|got| failure_in(got).is_none());
+        let got = got.map_or_else(|| subject.answers(&commands, trial), Ok)?;
+        if let Some(difference) = compare(&expected, &got) {
+            print_line(&format!("FAIL  {trial}\n"))?;
+            let (commands, difference) = shorten(&subject, commands, trial, difference)?;
+            print_line(&explain(&commands, &subject.queries, &difference))?;
+            write_commands(check, &commands)?;
+            return Ok(ExitCode::FAILURE);
+        }
+        print_line(&format!("ok    {trial}"))?;
     }
     let refused = expected[..commands.len()].iter().filter(|answer| answer.starts_with(REFUSED));
     let (refused, commands) = (refused.count(), commands.len());
+    let states = if expected.last().is_some_and(|state| state == NOT_JSON) {
+        " (their states were compared only by --queries)"
+    } else {
+        ", and have the same state"
+    };
     print_line(&format!(
-        "All copies gave the same answers, and have the same state. They refused {refused} of {commands} \
-         commands."
-    ))?;
-    Ok(ExitCode::SUCCESS)
+        "All copies gave the same answers{states}. They refused {refused} of {commands} commands."
+    ))
 }
 
-/// Compares the answers of a trial with `expected`, or with the answers of a new copy.
-fn find_difference(
-    subject: &Subject,
-    commands: &[String],
-    trial: Trial,
-    expected: Option<&[String]>,
-) -> Result<Option<Difference>, CommandError> {
-    let computed;
-    let expected = if let Some(expected) = expected {
-        expected
-    } else {
-        computed = subject.answers(commands, Trial::OneByOne)?;
-        &computed
+/// Saves the commands that show a difference, and says how to use them.
+fn write_commands(check: &Check, commands: &[Bytes]) -> Result<ExitCode, CommandError> {
+    let (file, count) = (check.write.display(), commands.len());
+    fs::write(&check.write, [commands.join(&b'\n'), vec![b'\n']].concat())
+        .map_err(|error| CommandError::Failed(format!("cannot write {file} (--write): {error}")))?;
+    print_line(&format!(
+        "{file} has the commands that show it ({count}, sent twice to each copy)"
+    ))?;
+    let queries = check.queries.as_ref().map(|path| format!(" --queries {}", path.display()));
+    let (outrigger, queries) = (invoked_as(), queries.unwrap_or_default());
+    let program = match &check.executable {
+        Some(file) => format!("--executable {}", file.display()),
+        None => format!("-- {}", check.program.join(" ")),
     };
-    let got = subject.answers(commands, trial)?;
-    let index = expected.iter().zip(&got).position(|(expected, got)| expected != got);
-    let nothing = || "no answer".to_owned();
-    // A program that fails gives fewer answers.
-    let index = index.or((expected.len() != got.len()).then_some(expected.len().min(got.len())));
-    Ok(index.map(|index| Difference {
-        index,
-        expected: expected.get(index).cloned().unwrap_or_else(nothing),
-        got: got.get(index).cloned().unwrap_or_else(nothing),
-    }))
+    print_line(&format!("To repeat it: {outrigger} check --commands {file}{queries} {program}"))
+}
+
+fn failure_in(answers: &[String]) -> Option<&String> {
+    answers.last().filter(|answer| answer.starts_with(FAILURE))
+}
+
+/// Returns the first difference. A program that fails gives fewer answers.
+fn compare(expected: &[String], got: &[String]) -> Option<Difference> {
+    let index = (0..expected.len().max(got.len())).find(|at| expected.get(*at) != got.get(*at))?;
+    let of = |answers: &[String]| answers.get(index).map_or("no answer", String::as_str).to_owned();
+    Some(Difference { index, expected: of(expected), got: of(got) })
 }
 
 /// Removes commands as long as there is still a difference.
 fn shorten(
     subject: &Subject,
-    mut commands: Vec<String>,
+    mut commands: Vec<Bytes>,
     trial: Trial,
     mut difference: Difference,
-) -> Result<(Vec<String>, Difference), CommandError> {
+) -> Result<(Vec<Bytes>, Difference), CommandError> {
     let deadline = Instant::now() + SHORTEN_LIMIT;
     let mut size = commands.len().div_ceil(2);
     while size > 0 {
@@ -141,7 +148,10 @@ fn shorten(
             let found = if fewer.is_empty() {
                 None
             } else {
-                find_difference(subject, &fewer, trial, None)?
+                compare(
+                    &subject.answers(&fewer, Trial::OneByOne)?,
+                    &subject.answers(&fewer, trial)?,
+                )
             };
             match found {
                 Some(found) => (commands, difference) = (fewer, found),
@@ -153,23 +163,32 @@ fn shorten(
     Ok((commands, difference))
 }
 
-fn explain(commands: &[String], queries: &[String], difference: &Difference) -> String {
+fn explain(commands: &[Bytes], queries: &[Bytes], difference: &Difference) -> String {
     let Difference { index, expected, got } = difference;
-    let question = if let Some(command) = commands.get(*index) {
-        format!("the command \"{command}\"")
-    } else if let Some(command) = commands.get(index - commands.len()) {
-        format!("the command \"{command}\", sent a second time,")
-    } else if let Some(query) = queries.get(index - 2 * commands.len()) {
-        format!("the query \"{query}\"")
-    } else {
-        return format!("The states of two copies differ:\n  {expected}\n  {got}");
-    };
-    format!("Two copies answer {question} differently:\n  {expected}\n  {got}")
+    match request_at(*index, commands, queries) {
+        Some(request) => format!("Two copies answer {request} differently:\n  {expected}\n  {got}"),
+        None => format!("The states of two copies differ:\n  {expected}\n  {got}"),
+    }
 }
 
-fn read_lines(path: &Path) -> Result<Vec<String>, CommandError> {
-    let text = fs::read_to_string(path).map_err(|error| {
-        CommandError::Failed(format!("cannot read {}: {error}", path.display()))
-    })?;
-    Ok(text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect())
+/// Names the request of an answer. `None` for the state.
+fn request_at(index: usize, commands: &[Bytes], queries: &[Bytes]) -> Option<String> {
+    Some(if let Some(command) = commands.get(index) {
+        format!("the command \"{}\"", shown(command))
+    } else if let Some(command) = commands.get(index - commands.len()) {
+        format!("the command \"{}\" (sent a second time)", shown(command))
+    } else {
+        format!("the query \"{}\"", shown(queries.get(index - 2 * commands.len())?))
+    })
+}
+
+fn read_lines(path: &Path) -> Result<Vec<Bytes>, CommandError> {
+    let failed = |reason| CommandError::Failed(format!("cannot read {}: {reason}", path.display()));
+    let text =
+        text_file::read_bytes(path, MAX_FILE_BYTES).map_err(|error| failed(error.to_string()))?;
+    let lines = || text.split(|byte| *byte == b'\n');
+    if let Some(index) = lines().position(|line| line.len() > MAX_COMMAND_BYTES) {
+        return Err(failed(format!("line {} has more than {MAX_COMMAND_BYTES} bytes", index + 1)));
+    }
+    Ok(lines().filter(|line| !line.is_empty()).map(Bytes::copy_from_slice).collect())
 }

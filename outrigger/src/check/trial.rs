@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -14,15 +15,22 @@ use state_machine::attachment::Attachment;
 use state_machine::bindings::process::CommandLine;
 use state_machine::bindings::program::Program;
 use state_machine::machine::{Machine, MachineError, RestoreFailure};
+use state_machine::register::Register;
 use tempfile::TempDir;
 
+use super::executable::Executable;
 use crate::commands::CommandError;
 use crate::control::pause;
+use crate::supervisor::Programs;
 
 /// The last answer begins with this if the program failed.
 pub(super) const FAILURE: &str = "the program fails: ";
 /// The answer to a refused command begins with this.
 pub(super) const REFUSED: &str = "refused: ";
+/// Takes the place of a state that cannot be compared.
+pub(super) const NOT_JSON: &str = "not JSON";
+/// Number of processes that one trial starts at the same time.
+const STARTS_AT_ONCE: usize = 6;
 /// Maximum number of restarts of the program in one trial.
 const MAX_STARTS: usize = 12;
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -32,7 +40,7 @@ const OTHER_SECOND: Duration = Duration::from_millis(1100);
 /// Time of the first command, in ms since 1970. Each later command is 1 s later. The time is 20:00
 /// UTC, so that other time zones have another date.
 const FIRST_TIME_MS: u64 = 1_767_297_600_000;
-const OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
+pub(super) const OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
 
 /// A way to run the commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,25 +49,11 @@ pub(super) enum Trial {
     InBatches(usize),
     Snapshots,
     RestoreOverLaterState,
+    RestoreOverEarlierState,
     Restarts,
     Kills,
     WithoutRefused,
     OtherEnvironment,
-}
-
-impl Trial {
-    /// All trials that are compared with [`Trial::OneByOne`].
-    pub(super) const ALL: [Self; 9] = [
-        Self::OneByOne,
-        Self::InBatches(3),
-        Self::InBatches(usize::MAX),
-        Self::Snapshots,
-        Self::RestoreOverLaterState,
-        Self::Restarts,
-        Self::Kills,
-        Self::WithoutRefused,
-        Self::OtherEnvironment,
-    ];
 }
 
 impl fmt::Display for Trial {
@@ -70,6 +64,7 @@ impl fmt::Display for Trial {
             Self::InBatches(size) => write!(f, "{size} commands in each request"),
             Self::Snapshots => f.write_str("a new process continues from a snapshot"),
             Self::RestoreOverLaterState => f.write_str("a snapshot replaces a later state"),
+            Self::RestoreOverEarlierState => f.write_str("a snapshot replaces an earlier state"),
             Self::Restarts => f.write_str("the program is stopped and started again"),
             Self::Kills => f.write_str("the program is killed and started again"),
             Self::WithoutRefused => f.write_str("refused commands change nothing"),
@@ -80,8 +75,8 @@ impl fmt::Display for Trial {
 
 #[derive(Debug)]
 pub(super) struct Subject {
-    program: Vec<String>,
-    pub(super) queries: Vec<String>,
+    programs: Programs,
+    pub(super) queries: Vec<Bytes>,
     since: Instant,
     work: TempDir,
 }
@@ -89,23 +84,48 @@ pub(super) struct Subject {
 /// A copy of the program, and its answers.
 struct Copy<'a> {
     subject: &'a Subject,
-    machine: Program<CommandLine>,
+    machine: Box<dyn Machine>,
     directory: PathBuf,
     /// One for each applied entry. At the end, also the answers to the queries, and the state.
     answers: Vec<String>,
 }
 
 impl Subject {
-    pub(super) fn new(program: Vec<String>, queries: Vec<String>) -> Result<Self, CommandError> {
+    pub(super) fn new(programs: Programs, queries: Vec<Bytes>) -> Result<Self, CommandError> {
         let work = tempfile::Builder::new().prefix("outrigger-check-").tempdir()?;
-        Ok(Self { program, queries, since: Instant::now(), work })
+        Ok(Self { programs, queries, since: Instant::now(), work })
+    }
+
+    /// Returns the trials that are compared with [`Trial::OneByOne`].
+    pub(super) fn trials(&self) -> [Trial; 9] {
+        // The process of a state machine in Rust refuses to go back.
+        let restore = if self.is_executable() {
+            Trial::RestoreOverEarlierState
+        } else {
+            Trial::RestoreOverLaterState
+        };
+        [
+            Trial::OneByOne,
+            Trial::InBatches(3),
+            Trial::InBatches(usize::MAX),
+            Trial::Snapshots,
+            restore,
+            Trial::Restarts,
+            Trial::Kills,
+            Trial::WithoutRefused,
+            Trial::OtherEnvironment,
+        ]
+    }
+
+    fn is_executable(&self) -> bool {
+        self.programs.executable.is_some()
     }
 
     /// Sends the commands twice, then the queries. Returns all answers, then the state. If the
     /// program fails, the last answer is the reason.
     pub(super) fn answers(
         &self,
-        commands: &[String],
+        commands: &[Bytes],
         trial: Trial,
     ) -> Result<Vec<String>, CommandError> {
         let log: Vec<Entry> = commands.iter().chain(commands).enumerate().map(entry).collect();
@@ -125,7 +145,7 @@ impl Subject {
         Ok(Copy { subject: self, machine, directory, answers: Vec::new() })
     }
 
-    fn launch(&self, directory: &Path, trial: Trial) -> Result<Program<CommandLine>, MachineError> {
+    fn launch(&self, directory: &Path, trial: Trial) -> Result<Box<dyn Machine>, MachineError> {
         let mut command: Vec<OsString> = Vec::new();
         if trial == Trial::OtherEnvironment {
             pause(OTHER_SECOND.saturating_sub(self.since.elapsed()));
@@ -133,12 +153,26 @@ impl Subject {
             command.extend(["env", other_time_zone(), "LANG=tr_TR.UTF-8"].map(OsString::from));
             command.extend(clock.into_iter().map(OsString::from));
         }
-        command.extend(self.program.iter().map(OsString::from));
-        let launcher = CommandLine { command, lock: directory.join("program.lock") };
-        let mut machine = Program::new(launcher, directory, ANSWER_LIMIT)?;
+        let mut machine: Box<dyn Machine> = if let Some(file) = &self.programs.executable {
+            command.push(file.into());
+            Box::new(Executable::launch(&command, directory)?)
+        } else {
+            command.extend(self.programs.program.iter().map(OsString::from));
+            let launcher = CommandLine { command, lock: directory.join("program.lock") };
+            Box::new(Program::new(launcher, directory, ANSWER_LIMIT)?)
+        };
         machine.start(&OWNER)?;
         Ok(machine)
     }
+}
+
+/// Does the work for all items at the same time. Most of a check is waiting for programs to start.
+pub(super) fn at_once<I: Sync, T: Send>(items: &[I], work: impl Fn(&I) -> T + Sync) -> Vec<T> {
+    let work = &work;
+    thread::scope(|scope| {
+        let threads: Vec<_> = items.iter().map(|item| scope.spawn(move || work(item))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a trial does not panic")).collect()
+    })
 }
 
 /// Returns a variable that sets the time zone to UTC+14, where it is often another day.
@@ -158,7 +192,7 @@ fn other_clock() -> Option<Vec<String>> {
     Some(vec![format!("LD_PRELOAD={}", library.display()), "FAKETIME=+400d".to_owned()])
 }
 
-fn entry((position, command): (usize, &String)) -> Entry {
+fn entry((position, command): (usize, &Bytes)) -> Entry {
     let position = position as u64;
     Entry {
         header: EntryHeader {
@@ -168,7 +202,7 @@ fn entry((position, command): (usize, &String)) -> Entry {
             session: 1,
             sequence: position + 1,
         },
-        command: Bytes::from(command.clone()),
+        command: command.clone(),
     }
 }
 
@@ -186,6 +220,15 @@ impl Copy<'_> {
                 self.restore(&snapshot, answers)?;
                 self.apply(after, 1)
             }
+            Trial::RestoreOverEarlierState => {
+                let (before, after) = log.split_at(log.len() / 2);
+                self.apply(before, 1)?;
+                let (snapshot, answers) = (self.snapshot()?, self.answers.clone());
+                self.replace_process(trial)?;
+                self.apply(&before[..before.len().div_ceil(2)], 1)?;
+                self.restore(&snapshot, answers)?;
+                self.apply(after, 1)
+            }
             Trial::Restarts => self.restart(log, false),
             Trial::Kills => self.restart(log, true),
             Trial::WithoutRefused => self.leave_out_refused(log),
@@ -195,12 +238,17 @@ impl Copy<'_> {
     /// Runs the log again in a new process, which does not get the refused commands.
     fn leave_out_refused(&mut self, log: &[Entry]) -> Result<(), MachineError> {
         self.apply(log, 1)?;
-        let answers = std::mem::take(&mut self.answers);
         let is_refused = |answer: &String| answer.starts_with(REFUSED);
+        if !self.answers.iter().any(is_refused) {
+            return Ok(());
+        }
+        let answers = std::mem::take(&mut self.answers);
         let mut shorter = log.to_vec();
         for (entry, answer) in shorter.iter_mut().zip(&answers) {
             if is_refused(answer) {
-                entry.header.kind = EntryKind::Skip;
+                // A skip has no command, and a sequence number would give it a meaning.
+                entry.header = EntryHeader { kind: EntryKind::Skip, sequence: 0, ..entry.header };
+                entry.command.clear();
             }
         }
         self.replace_process(Trial::WithoutRefused)?;
@@ -232,26 +280,42 @@ impl Copy<'_> {
     /// compared: it can differ even if the program is correct.
     fn look_at_state(&mut self) -> Result<(), MachineError> {
         for query in &self.subject.queries {
-            let result = self.machine.query(&Bytes::from(query.clone()))?;
+            let result = self.machine.query(query)?;
             self.answers.push(text(&result));
         }
         let saved = self.snapshot()?;
         // The last byte is not from the program.
-        let state = saved.split_last().map(|(_, state)| serde_json::from_slice::<Value>(state));
-        self.answers.push(match state {
-            Some(Ok(state)) => state.to_string(),
-            _ => "not JSON".to_owned(),
+        let state = saved.split_last().map_or(&[][..], |(_, state)| state);
+        // A helper file can write a header before the state.
+        let values = serde_json::Deserializer::from_slice(state).into_iter::<Value>();
+        let values: Result<Vec<_>, _> =
+            values.map(|value| value.map(|value| value.to_string())).collect();
+        self.answers.push(match values {
+            Ok(values) if values.len() == 1 || state.starts_with(b"\"outrigger-") => {
+                values.join(" ")
+            }
+            _ => NOT_JSON.to_owned(),
         });
         Ok(())
     }
 
     /// Applies the log in parts. After each part, a new process continues from a snapshot.
     fn move_by_snapshots(&mut self, log: &[Entry]) -> Result<(), MachineError> {
-        for entries in log.chunks(log.len().div_ceil(MAX_STARTS)) {
-            self.apply(entries, 1)?;
-            let (snapshot, answers) = (self.snapshot()?, std::mem::take(&mut self.answers));
-            self.replace_process(Trial::Snapshots)?;
-            self.restore(&snapshot, answers)?;
+        let parts: Vec<_> = log.chunks(log.len().div_ceil(MAX_STARTS)).collect();
+        let subject = self.subject;
+        for parts in parts.chunks(STARTS_AT_ONCE) {
+            // An executable would end with its thread.
+            let early = if subject.is_executable() { &[] } else { parts };
+            let mut started = at_once(early, |_| subject.new_copy(Trial::Snapshots));
+            for entries in parts {
+                self.apply(entries, 1)?;
+                let (snapshot, answers) = (self.snapshot()?, std::mem::take(&mut self.answers));
+                match started.pop() {
+                    Some(Ok(copy)) => *self = copy,
+                    Some(Err(_)) | None => self.replace_process(Trial::Snapshots)?,
+                }
+                self.restore(&snapshot, answers)?;
+            }
         }
         Ok(())
     }
@@ -272,8 +336,7 @@ impl Copy<'_> {
                 self.machine.recover(MachineError::Program("killed".to_owned()))?;
             }
             // Stops the program before the next one starts.
-            let idle = self.idle()?;
-            drop(std::mem::replace(&mut self.machine, idle));
+            self.machine = Box::new(Register::new());
             self.machine = self.subject.launch(&self.directory, Trial::Restarts)?;
             let applied = usize::try_from(self.machine.applied().index).unwrap_or(usize::MAX);
             if applied > self.answers.len() {
@@ -288,16 +351,10 @@ impl Copy<'_> {
         Ok(())
     }
 
-    /// Returns a placeholder for the program, without a process.
-    fn idle(&self) -> Result<Program<CommandLine>, MachineError> {
-        let launcher = CommandLine { command: Vec::new(), lock: self.directory.join("idle.lock") };
-        Program::new(launcher, &self.directory, ANSWER_LIMIT)
-    }
-
     fn snapshot(&self) -> Result<Vec<u8>, MachineError> {
         let mut bytes = Vec::new();
         let read = self.machine.snapshot()?.read_to_end(&mut bytes);
-        read.map_err(MachineError::storage("taking a snapshot"))?;
+        read.map_err(|error| MachineError::Program(error.to_string()))?;
         Ok(bytes)
     }
 
@@ -317,10 +374,15 @@ impl Copy<'_> {
     }
 }
 
+/// Returns bytes as text. Bytes that are not UTF-8 are escaped, so that they can be compared.
+pub(super) fn shown(bytes: &[u8]) -> String {
+    str::from_utf8(bytes).map_or_else(|_binary| bytes.escape_ascii().to_string(), str::to_owned)
+}
+
 fn text(result: &CommandResult) -> String {
     match result {
-        CommandResult::Done(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-        CommandResult::Refused(reason) => format!("{REFUSED}{}", String::from_utf8_lossy(reason)),
+        CommandResult::Done(bytes) => shown(bytes),
+        CommandResult::Refused(reason) => format!("{REFUSED}{}", shown(reason)),
         CommandResult::Skipped => "no result".to_owned(),
     }
 }

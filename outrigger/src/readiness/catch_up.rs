@@ -6,12 +6,20 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
+use protocol::machine::failure::BUSY;
 use protocol::wire::MAX_DEADLINE;
 use raft_client::NodeStatus;
 
 /// While a state machine starts normally, its status begins with one of these texts.
-const NORMAL_STATES: [&str; 6] =
-    ["attached", "not connected", "attaching", "cannot connect", "restoring", "behind the log"];
+const NORMAL_STATES: [&str; 7] = [
+    "attached",
+    BUSY,
+    "not connected",
+    "attaching",
+    "cannot connect",
+    "restoring",
+    "behind the log",
+];
 /// Time before the first line about a node, and between two lines.
 const SHOW_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -105,7 +113,7 @@ impl Progress {
             machine.to_owned()
         } else if machine.starts_with("restoring") {
             format!("{machine}: at entry {applied}")
-        } else if machine == "attached" && applied < goal {
+        } else if (machine == "attached" || machine.starts_with(BUSY)) && applied < goal {
             format!("catching up: entry {applied} of {goal}")
         } else {
             return None;

@@ -3,11 +3,12 @@
 //! Each process has a desired state: running or stopped. [`Supervisor::run`] starts and stops
 //! processes until the actual state is the desired one.
 
+pub(crate) mod children;
 mod node;
 mod process;
 mod program;
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,10 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use protocol::keys::KEY_FILE;
+use protocol::shortage;
 use raft::membership::start_over;
+use raft::wal::{Disk, RealDisk};
+use rustix::process::Pid;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep_until;
 use tracing::{error, info, warn};
@@ -40,11 +44,16 @@ const IDLE: Duration = Duration::from_mins(1);
 /// Exit code if a data directory cannot be changed.
 const UNUSABLE_DIRECTORY: u8 = 4;
 
+/// Creates a missing data directory, so that its name survives a power failure.
+pub(crate) fn create_directory(directory: &Path) -> io::Result<()> {
+    if directory.is_dir() { Ok(()) } else { RealDisk.create_dir(directory) }
+}
+
 /// Makes sure that a directory has one supervisor, until the returned file is closed.
 pub(crate) fn lock(directory: &Path) -> Result<File, CommandError> {
     let path = directory.join("supervisor.lock");
     let open = || {
-        fs::create_dir_all(directory)?;
+        create_directory(directory)?;
         File::options().create(true).truncate(false).write(true).open(&path)
     };
     let file = open().map_err(|error| {
@@ -138,6 +147,7 @@ impl<P: NodeProvider> Supervisor<P> {
     async fn run(mut self, mut control: Control) -> io::Result<u8> {
         let mut child_ended = signal(SignalKind::child())?;
         let mut stops = StopSignals::listen()?;
+        children::adopt_orphans();
         notify::send("STATUS=starting");
         let mut was_ready = false;
         loop {
@@ -174,11 +184,18 @@ impl<P: NodeProvider> Supervisor<P> {
     fn step(&mut self, now: Instant) -> Instant {
         let mut wake_at = now + IDLE;
         let mut failure = None;
+        let reaped = children::reap();
         for node in &mut self.nodes {
-            failure = node.collect_exits(now).map(Exit::code).or(failure);
+            failure = node.collect_exits(now, &reaped).map(Exit::code).or(failure);
             node.stop_unwanted(now, self.grace);
             node.complete_restart(now);
-            if let Err(error) = node.start_over(now) {
+            let moved = node.start_over(now);
+            if let Err(error) = &moved
+                && shortage::is_cause_of(error)
+            {
+                warn!("cannot move the old data aside yet: {error}");
+                node.processes.iter_mut().for_each(|process| process.delay(now));
+            } else if let Err(error) = moved {
                 let place = node.settings.dir.display();
                 error!(
                     "cannot move the old data aside: {error}. Empty {place}, except for its key"
@@ -348,10 +365,10 @@ impl Node {
     }
 
     /// Handles processes that ended. If `raft` cannot start again, returns how it ended.
-    fn collect_exits(&mut self, now: Instant) -> Option<Exit> {
+    fn collect_exits(&mut self, now: Instant, reaped: &[(Pid, Exit)]) -> Option<Exit> {
         let (mut failure, mut is_refused) = (None, false);
         for process in &mut self.processes {
-            let Some(exit) = process.take_exit(now) else { continue };
+            let Some(exit) = process.take_exit(now, reaped) else { continue };
             let program = process.program;
             self.settings.remove_pid_file(program);
             let node = &self.settings.name;
@@ -400,15 +417,21 @@ impl Node {
         for process in self.processes.iter_mut().filter(|process| process.is_due(now)) {
             let program = process.program;
             let started = process.start(self.settings.command(program), now);
-            let recorded = process.pid().map_or(Ok(()), |pid| self.settings.record(program, pid));
-            match started.and(recorded) {
+            if let Some(Err(error)) = process.pid().map(|pid| self.settings.record(program, pid)) {
+                self.settings.remove_pid_file(program);
+                warn!("{}: {program} runs without its pid file: {error}", self.settings.name);
+            }
+            match started {
                 Ok(()) if process.last_exit.is_some() => {
                     info!("{}: {program} started again", self.settings.name);
                 }
                 Ok(()) => {}
                 Err(error) => {
                     let directory = self.settings.dir.display();
-                    error!("cannot start {program} in {directory}: {error}");
+                    let pause_ms = process.pause(now).as_millis();
+                    error!(
+                        "cannot start {program} in {directory}: {error}. Next attempt in {pause_ms} ms"
+                    );
                 }
             }
             if program == Program::Raft && self.settings.bootstrap == Bootstrap::Now {

@@ -11,6 +11,7 @@ use std::process::{Command, Stdio};
 use clap::{Args, ValueEnum};
 use protocol::settings::SUPERVISOR_VARIABLE;
 use serde::{Deserialize, Serialize};
+use state_machine::bindings::executable;
 
 use super::program::Program;
 use crate::commands::CommandError;
@@ -81,14 +82,20 @@ impl Programs {
         }
     }
 
-    /// Checks that the program exists.
+    /// Checks that the program exists, and that the system can run it.
     pub(crate) fn check(&self) -> Result<(), CommandError> {
-        let Some(program) = self.program.first().filter(|program| !is_installed(program)) else {
+        let file = self.executable.as_deref().or(self.program.first().map(Path::new));
+        let Some(file) = file else { return Ok(()) };
+        let program = file.to_string_lossy();
+        if let Some(fault) = executable::fault(file) {
+            return Err(CommandError::Usage(format!("cannot start {program:?}: {fault}")));
+        }
+        if executable::find(file).is_some() {
             return Ok(());
-        };
+        }
         let advice = if program.contains(' ') {
             "Write the program and its arguments without quotes around all of them"
-        } else if Path::new(program).is_file() {
+        } else if file.is_file() {
             "To run a file in this directory, write ./FILE, or for example python3 FILE"
         } else {
             "Check its name, or give its path"
@@ -104,15 +111,6 @@ impl Programs {
         let path = executable.or_else(|| program.cloned())?;
         path.rsplit('/').next().map(str::to_owned)
     }
-}
-
-/// Whether a program exists. Without a `/` in its name, it is searched for in `PATH`.
-fn is_installed(program: &str) -> bool {
-    if program.contains('/') {
-        return Path::new(program).is_file();
-    }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|directory| directory.join(program).is_file())
 }
 
 /// Checks that the source of `--load` exists.
@@ -204,6 +202,7 @@ impl NodeSettings {
 
     /// Returns the command that starts a process. Creates the directories for its files.
     pub(super) fn command(&self, program: Program) -> io::Result<Command> {
+        super::create_directory(&self.dir)?;
         for directory in ["run", "log"] {
             fs::create_dir_all(self.dir.join(directory))?;
         }
@@ -245,6 +244,9 @@ impl NodeSettings {
 
     fn executable(&self, program: Program) -> io::Result<Command> {
         if let (Program::StateMachine, Some(executable)) = (program, &self.programs.executable) {
+            if let Some(fault) = executable::fault(executable) {
+                return Err(io::Error::other(format!("{}: {fault}", executable.display())));
+            }
             return Ok(Command::new(executable));
         }
         if let Some(directory) = &self.programs.separate {

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 
+use super::children::{has_group, signal_group};
 use super::program::{Exit, Program};
 use crate::control::{ProcessDescription, ProcessState};
 
@@ -36,6 +37,8 @@ pub(super) struct Process {
 #[derive(Debug)]
 struct Running {
     child: Child,
+    /// How `child` ended. Other processes of its group can still run.
+    exit: Option<Exit>,
     /// Whether the process has written its ready file.
     is_ready: bool,
     since: Instant,
@@ -99,7 +102,8 @@ impl Process {
     pub(super) fn start(&mut self, command: io::Result<Command>, now: Instant) -> io::Result<()> {
         match command.and_then(|mut command| command.spawn()) {
             Ok(child) => {
-                self.running = Some(Running { child, is_ready: false, since: now, kill_at: None });
+                self.running =
+                    Some(Running { child, exit: None, is_ready: false, since: now, kill_at: None });
                 Ok(())
             }
             Err(error) => {
@@ -114,11 +118,19 @@ impl Process {
         (self.is_wanted, self.start_at, self.next_pause) = (true, now, FIRST_PAUSE);
     }
 
-    /// Returns how the process ended, once.
-    pub(super) fn take_exit(&mut self, now: Instant) -> Option<Exit> {
+    /// Returns how the process ended, once, when its whole group has ended. `reaped`: the children
+    /// that have ended since the last call.
+    pub(super) fn take_exit(&mut self, now: Instant, reaped: &[(Pid, Exit)]) -> Option<Exit> {
         let running = self.running.as_mut()?;
-        // Fails only for a process that is not a child of this process.
-        let exit = Exit(running.child.try_wait().ok()??);
+        let own = reaped.iter().find(|(pid, _)| *pid == Pid::from_child(&running.child));
+        running.exit = running.exit.or(own.map(|(_, exit)| *exit));
+        let exit = running.exit?;
+        if has_group(&running.child) {
+            if running.kill_at.is_none() {
+                signal_group(&running.child, Signal::KILL);
+            }
+            return None;
+        }
         if now.duration_since(running.since) >= STABLE {
             self.next_pause = FIRST_PAUSE;
         }
@@ -133,7 +145,8 @@ impl Process {
         self.start_at.saturating_duration_since(now)
     }
 
-    fn delay(&mut self, now: Instant) {
+    /// Postpones the next start.
+    pub(super) fn delay(&mut self, now: Instant) {
         self.start_at = now + self.next_pause;
         self.next_pause = (self.next_pause * 2).min(LONGEST_PAUSE);
     }
@@ -145,12 +158,12 @@ impl Process {
         match running.kill_at {
             None => {
                 running.kill_at = Some(deadline.max(now + SHORTEST_GRACE));
-                send(&running.child, Signal::TERM);
+                signal_group(&running.child, Signal::TERM);
                 false
             }
             Some(kill_at) if kill_at <= now => {
                 running.kill_at = Some(now + SHORTEST_GRACE);
-                send(&running.child, Signal::KILL);
+                signal_group(&running.child, Signal::KILL);
                 true
             }
             Some(_later) => false,
@@ -177,19 +190,15 @@ impl Process {
 
     pub(super) fn kill(&self) {
         if let Some(running) = &self.running {
-            send(&running.child, Signal::KILL);
+            signal_group(&running.child, Signal::KILL);
         }
     }
 }
 
-/// Sends a signal. The system does not reuse the process id before the exit status was read.
-fn send(child: &Child, signal: Signal) {
-    // Fails only if it has ended.
-    let _ = kill_process(Pid::from_child(child), signal);
-}
-
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::CommandExt;
+
     use super::*;
 
     #[test]
@@ -215,7 +224,7 @@ mod tests {
         let deadline = start + SHORTEST_GRACE;
         let mut process = Process::new(Program::Raft, start);
         let mut command = Command::new("sleep");
-        command.arg("60");
+        command.arg("60").process_group(0);
         process.start(Ok(command), start).unwrap();
         assert!(!process.should_stop());
         assert!(!process.stop(start, deadline), "SIGTERM first");
@@ -226,11 +235,9 @@ mod tests {
         );
         assert!(!process.stop(start, deadline), "not yet");
         assert!(process.stop(deadline, deadline));
-        let exit = loop {
-            if let Some(exit) = process.take_exit(start) {
-                break exit;
-            }
-        };
+        let child = &mut process.running.as_mut().unwrap().child;
+        let reaped = [(Pid::from_child(child), Exit(child.wait().unwrap()))];
+        let exit = process.take_exit(start, &reaped).unwrap();
         assert!(exit.to_string().starts_with("killed by SIG"), "{exit}");
     }
 }

@@ -4,11 +4,19 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use crate::harness::Cluster;
+use crate::processes::{WRAPPER, script};
+use crate::programs::{PROGRAM, edit};
+
 const NUMBERS: &str = "5\n7\n-3\n";
 const WORDS: &str = "pear\napple\nfig\nplum\n";
 
 /// Returns whether the program passed, and the output.
 fn check(commands: &str, program: &[&str]) -> (bool, String) {
+    check_with(commands.as_bytes(), &[&["--"], program].concat())
+}
+
+fn check_with(commands: &[u8], arguments: &[&str]) -> (bool, String) {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("commands");
     fs::write(&file, commands).unwrap();
@@ -19,8 +27,7 @@ fn check(commands: &str, program: &[&str]) -> (bool, String) {
         .arg(directory.path().join("shortest"))
         .arg("--commands")
         .arg(&file)
-        .arg("--")
-        .args(program)
+        .args(arguments)
         .output()
         .unwrap();
     let text = [output.stdout, output.stderr].concat();
@@ -112,4 +119,39 @@ fn correct_programs_pass() {
 fn command_that_breaks_the_program_is_named() {
     let (passed, text) = check("5\nfive\n", &["python3", "outrigger/tests/bugs/bugs.py", "clock"]);
     assert!(!passed && text.contains("fails at the command \"five\""), "{text}");
+}
+
+#[test]
+fn commands_are_read_however_the_file_was_saved() {
+    let windows = "\u{feff}five\r\n\r\n";
+    let utf16: Vec<_> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let cluster = Cluster::new();
+    let settings = edit(&cluster, "before_command() { exit 1; }");
+    for (file, command) in
+        [(windows.as_bytes(), "five"), (&utf16, "five"), (b"\nf\xfcnf", r"f\xfcnf")]
+    {
+        let (_, text) = check_with(file, &["--", "sh", PROGRAM, &settings]);
+        assert!(text.contains(&format!("fails at the command \"{command}\".")), "{text}");
+    }
+}
+
+#[test]
+fn reason_why_a_state_is_not_saved_is_shown() {
+    let cluster = Cluster::new();
+    let settings = edit(&cluster, "can_save() { echo 'TypeError: a set' >&2; exit 1; }");
+    let (_, text) = check("sell", &["sh", PROGRAM, &settings]);
+    assert!(text.contains("cannot save its state") && text.contains("TypeError: a set"), "{text}");
+}
+
+#[test]
+fn state_machine_in_rust_is_checked() {
+    let (cluster, commands) = (Cluster::new(), b"PUT a 1\nGET a\nnonsense\n");
+    let (passed, text) = check_with(commands, &["--executable", &script(&cluster, WRAPPER)]);
+    assert!(passed && text.contains("They refused 1 of 3 commands"), "{text}");
+    let other = WRAPPER.replace(
+        "\"$@\"",
+        "\"$@\" --machine=$([ \"$LANG\" = tr_TR.UTF-8 ] && echo register || echo memory-kv)",
+    );
+    let (passed, text) = check_with(b"GET a", &["--executable", &script(&cluster, &other)]);
+    assert!(!passed && text.contains("FAIL  another time"), "{text}");
 }

@@ -10,6 +10,8 @@ mod harness;
 mod http;
 mod names;
 mod nodes;
+mod panics;
+mod processes;
 mod programs;
 mod releases;
 mod repair;

@@ -5,16 +5,16 @@ use std::path::Path;
 
 use crate::harness::{Cluster, run, succeed, wait_until};
 
-const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/seats.sh");
+pub(crate) const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/seats.sh");
 
 /// Changes the program from its next start on. Returns the path of its settings.
-fn edit(cluster: &Cluster, settings: &str) -> String {
+pub(crate) fn edit(cluster: &Cluster, settings: &str) -> String {
     let path = cluster.directory.path().join("settings");
     fs::write(&path, settings).unwrap();
     path.to_str().unwrap().to_owned()
 }
 
-fn cluster_that_sold(seats: usize, nodes: &str, settings: &str) -> Cluster {
+pub(crate) fn cluster_that_sold(seats: usize, nodes: &str, settings: &str) -> Cluster {
     let cluster = Cluster::new();
     cluster.start(&["--nodes", nodes, "--", "sh", PROGRAM, &edit(&cluster, settings)]);
     for _ in 0..seats {
@@ -120,4 +120,68 @@ fn dev_reports_a_restore_that_hangs() {
     let (data, flags) = (cluster.data(), "--state-machine-flags=--answer-timeout-ms=1000");
     let (succeeded, text) = run(&["dev", "--detach", "--data", &data, "--wait-s=10", flags]);
     assert!(!succeeded && text.contains("no answer to restore"), "{text}");
+}
+
+pub(crate) fn wait_for_status(cluster: &Cluster, text: &str) -> String {
+    let mut status = String::new();
+    wait_until(text, || {
+        status = run(&["--data", &cluster.data(), "status"]).1;
+        status.contains(text)
+    });
+    status
+}
+
+#[test]
+fn snapshot_and_save_say_why_the_program_ended() {
+    let cluster = cluster_that_sold(1, "1", "can_save() { echo 'TypeError: a set' >&2; exit 1; }");
+    let file = format!("{}/saved", cluster.data());
+    for verb in [&["snapshot"][..], &["save", &file]] {
+        cluster.client(&["submit", "sell"]);
+        let (succeeded, text) = run(&[&["--data", &cluster.data()], verb].concat());
+        assert!(!succeeded && text.contains("TypeError: a set"), "{text}");
+    }
+}
+
+#[test]
+fn healthy_start_does_not_log_a_broken_state_machine() {
+    let cluster = cluster_that_sold(1, "1", "");
+    let line = "the state machine runs";
+    wait_until(line, || log_of(&cluster, "raft").contains(line));
+    let log = log_of(&cluster, "raft");
+    assert!(!log.split_once(line).unwrap().0.contains("machine is unavailable"), "{log}");
+}
+
+#[test]
+fn slow_snapshot_is_shown() {
+    let settings = r#"file=$1; can_save() { while [ -s "$file" ]; do sleep 0.1; done; }"#;
+    let cluster = cluster_that_sold(1, "1", settings);
+    let data = cluster.data();
+    let snapshot = std::thread::spawn(move || run(&["--data", &data, "snapshot"]));
+    wait_for_status(&cluster, "a snapshot has been running for ");
+    edit(&cluster, "");
+    snapshot.join().unwrap();
+    let status = || run(&["--data", &cluster.data(), "status"]).1;
+    wait_until("the warning is gone", || !status().contains("has been running"));
+}
+
+#[test]
+fn dev_waits_until_the_entry_that_breaks_a_slow_program_is_found() {
+    let cluster = cluster_that_sold(1, "1", "");
+    cluster.control(&["stop"]);
+    edit(&cluster, "sleep 1.5; before_command() { exit 1; }");
+    let (_, text) = run(&["dev", "--detach", "--data", &cluster.data()]);
+    assert!(text.contains("a command breaks your program"), "{text}");
+}
+
+#[test]
+fn stopped_learners_do_not_block_an_upgrade() {
+    let cluster = Cluster::new();
+    cluster.start(&["--nodes", "1", "--raft-flags=--target-voters=1"]);
+    cluster.control(&["add"]);
+    cluster.control(&["add"]);
+    let members = || run(&["--data", &cluster.data(), "members"]).1;
+    wait_until("both are learners", || members().matches("learner").count() >= 2);
+    cluster.control(&["kill", "2"]);
+    cluster.control(&["kill", "3"]);
+    assert!(cluster.control(&["upgrade"]).contains("node1 was restarted, and works."));
 }

@@ -71,6 +71,15 @@ pub struct Entry {
     pub command: Bytes,
 }
 
+impl Entry {
+    /// Returns an entry of term 1 and time 0, without a session. For tests of a state machine.
+    pub fn with_command(command: impl Into<Bytes>) -> Entry {
+        let header =
+            EntryHeader { kind: EntryKind::Command, term: 1, time_ms: 0, session: 0, sequence: 0 };
+        Entry { header, command: command.into() }
+    }
+}
+
 /// Why a batch cannot be decoded. None of its entries is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum BlobError {

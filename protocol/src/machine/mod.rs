@@ -13,6 +13,7 @@
 //! Indexes and terms refer to the Raft log; 0 means "none yet".
 
 pub mod entries;
+pub mod failure;
 pub mod snapshot;
 
 use std::time::Duration;

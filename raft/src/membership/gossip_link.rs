@@ -66,11 +66,13 @@ pub async fn run(
 ) {
     let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
     let mut reported = String::new();
+    // The processes of a node start together, so `member` can be a moment late.
+    let quiet_until = tokio::time::Instant::now() + Duration::from_secs(2);
     let link = Link { endpoint, node, gossip_view, inbox };
     while !link.inbox.is_closed() {
         let Err(reason) = link.run_connection(&mut backoff).await;
         link.gossip_view.send_modify(|gossip_view| gossip_view.member = Arc::from(reason.as_str()));
-        if reason != reported {
+        if reason != reported && tokio::time::Instant::now() >= quiet_until {
             tracing::warn!(
                 endpoint = %link.endpoint,
                 reason,

@@ -89,6 +89,8 @@ pub struct Metrics {
     pub snapshots_failed: Counter,
     /// Why the last snapshot failed. `None` if it succeeded.
     pub snapshot_failure: watch::Sender<Option<String>>,
+    /// How long the present snapshot has been running; 0 without one.
+    pub snapshot_running_s: AtomicU64,
     /// Snapshots of the leader that replaced the log.
     pub snapshots_installed: Counter,
     /// Bytes of snapshots sent to peers.
@@ -125,6 +127,7 @@ impl Default for Metrics {
             snapshots_taken: Counter::default(),
             snapshots_failed: Counter::default(),
             snapshot_failure: watch::Sender::new(None),
+            snapshot_running_s: AtomicU64::new(0),
             snapshots_installed: Counter::default(),
             snapshot_bytes_sent: Counter::default(),
             snapshot_bytes_received: Counter::default(),

@@ -403,7 +403,8 @@ impl CommitsTask {
     pub async fn run(mut self) {
         let mut events = Vec::with_capacity(BATCH_EVENTS);
         let mut overflow = VecDeque::new();
-        let mut is_broken = false;
+        // A state machine that has not attached yet is no news.
+        let mut is_broken = true;
         loop {
             tokio::select! {
                 biased;

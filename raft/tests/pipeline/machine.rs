@@ -409,3 +409,27 @@ fn leader_with_recovered_machine_keeps_leadership() {
     trio.pass(500);
     assert_eq!(trio.successors, []);
 }
+
+/// Found by a user: `status` said "attached" while a command hung.
+#[test]
+fn entry_that_hangs_is_named_across_restarts_of_the_program() {
+    let mut world = impatient();
+    let stall = |world: &World| world.stage.status().stall.unwrap_or_default();
+    let restart = |world: &mut World, poison| {
+        world.machine(MachineEvent::Detached { reason: "no answer".to_owned(), poison });
+        world.attach(0);
+        world.start_feed();
+    };
+    world.commit(vec![without_caller(command(1, 0, 0))]);
+    pass(&mut world, 0, 30);
+    assert_eq!(&*stall(&world), "");
+    pass(&mut world, 30, 41);
+    assert_eq!(&*stall(&world), "busy with entry 1 for 4 s");
+    restart(&mut world, None);
+    assert_eq!(&*stall(&world), "busy with entry 1 for 4 s");
+    restart(&mut world, Some(Index(1)));
+    assert!(stall(&world).starts_with("no answer. Entry 1 breaks the program each time"));
+    world.attach(1);
+    world.start_feed();
+    assert_eq!(&*stall(&world), "");
+}

@@ -1,30 +1,29 @@
-//! A program as a child process: its start, its log and its end.
+//! A program as a child process: its start and its end.
 
 use std::ffi::OsString;
-use std::fs::{self, File, TryLockError};
-use std::io::{BufReader, Read};
+use std::io;
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::mpsc::{self, Receiver};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use protocol::settings::SUPERVISOR_VARIABLE;
 use rustix::event::PollFlags;
-use rustix::io::FdFlags;
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process_group, pidfd_open, waitid,
 };
 use tracing::info;
 
 use super::error::ProgramError;
-use super::process::{SHOWN_BYTES, read_line, spawn, start_of, wait_for};
+use super::process::{spawn, wait_for};
 use super::socket::SOCKET_VARIABLE;
+use super::stderr::LastError;
+use super::{executable, lock};
 
-/// A longer line of a program is logged in parts.
-pub(super) const MAX_LOG_LINE_BYTES: usize = 4096;
+/// Set in the environment of a program.
+pub(crate) const PROGRAM_VARIABLE: &str = "STARTED_AS_OUTRIGGER_PROGRAM";
 /// Time for the program to end after its input was closed. Then it is killed.
 const STOP_GRACE: Duration = Duration::from_secs(4);
 /// Maximum time between the end of the output and the end of the process.
@@ -42,11 +41,13 @@ pub struct CommandLine {
 impl CommandLine {
     /// Starts the program. With a `socket`, it connects there, and its standard input is empty.
     pub(super) fn start(&self, socket: Option<&Path>) -> Result<ChildProcess, ProgramError> {
-        let lock = lock_for_program(&self.lock)?;
+        /// Otherwise a program could inherit the lock of another one.
+        static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+        let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = lock::acquire(&self.lock)?;
         let process = ChildProcess::start(&self.command, socket)?;
         let pid = process.child.id().to_string();
-        lock.write_all_at(pid.as_bytes(), 0)
-            .map_err(ProgramError::system("write the program's lock"))?;
+        lock::record(lock, process.child.id())?;
         let program = self.command.first().map(|program| program.display().to_string());
         info!(program, pid, "program started");
         Ok(process)
@@ -59,7 +60,7 @@ pub(super) struct ChildProcess {
     child: Child,
     /// Readable when the process has ended.
     end: OwnedFd,
-    last_error: Receiver<String>,
+    pub(super) last_error: LastError,
     /// The exit status was read, so other processes may get the id.
     is_reaped: bool,
 }
@@ -71,29 +72,35 @@ impl ChildProcess {
         socket: Option<&Path>,
     ) -> Result<ChildProcess, ProgramError> {
         let (program, arguments) = command.split_first().expect("the settings require a program");
+        let cannot_start = |source| ProgramError::CannotStart {
+            program: program.to_string_lossy().into_owned(),
+            source,
+        };
+        if let Some(fault) = executable::fault(Path::new(program)) {
+            return Err(cannot_start(io::Error::other(fault)));
+        }
         let mut child = Command::new(program)
             .args(arguments)
             .envs(socket.map(|path| (SOCKET_VARIABLE, path)))
+            .env(PROGRAM_VARIABLE, "1")
             .env_remove(SUPERVISOR_VARIABLE)
             .stdin(if socket.is_some() { Stdio::null() } else { Stdio::piped() })
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .process_group(0)
             .spawn()
-            .map_err(|source| ProgramError::CannotStart {
-                program: program.to_string_lossy().into_owned(),
-                source,
-            })?;
+            .map_err(cannot_start)?;
         let stderr = child.stderr.take().expect("the pipe was requested");
         let end = pidfd_open(Pid::from_child(&child), PidfdFlags::empty());
         let end = end.map_err(|error| {
-            drop(child.kill());
+            let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+            drop(child.wait());
             ProgramError::system("watch the program")(error)
         })?;
-        let (send, last_error) = mpsc::sync_channel(1);
+        let last_error = LastError::default();
         // From here on, an error stops the program.
-        let process = ChildProcess { child, end, last_error, is_reaped: false };
-        spawn("program-stderr", move || drop(send.send(log_lines(stderr))))?;
+        let process = ChildProcess { child, end, last_error: last_error.clone(), is_reaped: false };
+        spawn("program-stderr", move || last_error.log_lines(stderr))?;
         Ok(process)
     }
 
@@ -135,10 +142,7 @@ impl ChildProcess {
         self.kill();
         self.is_reaped = true;
         match self.child.wait() {
-            Ok(status) => {
-                let last_error = self.last_error.recv_timeout(EXIT_WAIT).unwrap_or_default();
-                ProgramError::Ended { status, last_error }
-            }
+            Ok(status) => ProgramError::Ended { status, last_error: self.last_error.wait() },
             Err(source) => ProgramError::System { doing: "wait for the program", source },
         }
     }
@@ -160,42 +164,4 @@ impl Drop for ChildProcess {
         self.kill();
         drop(self.child.wait());
     }
-}
-
-/// Locks a file. The next program inherits the lock. If the lock is already taken, an earlier
-/// program still runs after its `state-machine` was killed. That program could still change the
-/// data, so it is killed.
-fn lock_for_program(path: &Path) -> Result<File, ProgramError> {
-    let doing = "lock the program's directory";
-    let file = File::options().read(true).write(true).create(true).truncate(false).open(path);
-    let file = file.map_err(ProgramError::system(doing))?;
-    match file.try_lock() {
-        Ok(()) => {}
-        Err(TryLockError::WouldBlock) => {
-            let pid = fs::read_to_string(path).unwrap_or_default();
-            if let Some(group) = pid.parse().ok().and_then(Pid::from_raw) {
-                let _ = kill_process_group(group, Signal::KILL);
-            }
-            return Err(ProgramError::Leftover);
-        }
-        Err(TryLockError::Error(source)) => return Err(ProgramError::System { doing, source }),
-    }
-    file.set_len(0).map_err(ProgramError::system(doing))?;
-    rustix::io::fcntl_setfd(&file, FdFlags::empty()).map_err(ProgramError::system(doing))?;
-    Ok(file)
-}
-
-/// Logs text until its end. Returns the message that most likely says why the program ended.
-pub(super) fn log_lines(text: impl Read) -> String {
-    let mut text = BufReader::new(text);
-    let (mut line, mut last_error) = (Vec::new(), String::new());
-    while read_line(&mut text, &mut line, MAX_LOG_LINE_BYTES) {
-        let text = String::from_utf8_lossy(&line);
-        info!(target: "program", "{text}");
-        let is_error = |text: &str| text.contains("rror") || text.contains("panic");
-        if !text.trim().is_empty() && (is_error(&text) || !is_error(&last_error)) {
-            last_error = start_of(text.trim().as_bytes(), SHOWN_BYTES);
-        }
-    }
-    last_error
 }

@@ -12,7 +12,7 @@ use super::socket::SOCKET_VARIABLE;
 #[derive(Debug, Error)]
 pub enum ProgramError {
     /// The program does not exist, or is not executable.
-    #[error("cannot start {program:?}: {source}; check the path and the permissions")]
+    #[error("cannot start {program:?}: {source}{}", start_hint(source))]
     CannotStart {
         /// As on the command line.
         program: String,
@@ -99,15 +99,21 @@ impl ProgramError {
     }
 }
 
+fn start_hint(error: &io::Error) -> &'static str {
+    let is_of_file =
+        matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied);
+    if is_of_file { "; check the path and the permissions" } else { "" }
+}
+
 fn hint(op: &str) -> &'static str {
     match op {
         "hello" => {
-            "; does the program flush its output? If it needs more time, raise --answer-timeout-ms \
-             of state-machine"
+            "; does the program read its input, and flush its output? If it needs more time: \
+             --state-machine-flags=--answer-timeout-ms=MS"
         }
         "snapshot" | "restore" => {
-            " after its last progress. If the program needs more time, raise --answer-timeout-ms of \
-             state-machine"
+            " after its last progress. If the program needs more time: \
+             --state-machine-flags=--answer-timeout-ms=MS"
         }
         _ => "",
     }

@@ -72,9 +72,12 @@ impl Late {
         None
     }
 
-    /// Tells the receiver that the program will not answer.
-    pub(super) fn close(&self) {
-        self.requests().awaited = None;
+    /// Tells the receiver why the program will not answer.
+    pub(super) fn close(&self, reason: impl FnOnce() -> String) {
+        let awaited = self.requests().awaited.take();
+        if let Some((_, reader)) = awaited {
+            drop(reader.send(Answer::failed(reason())));
+        }
     }
 
     fn requests(&self) -> MutexGuard<'_, Requests> {

@@ -11,7 +11,9 @@
 //! | [`program`] | the program as a `Machine`: sends it entries, starts it again when it fails |
 //! | [`process`] | the conversation with a running program: requests, answers, deadlines |
 //! | [`socket`] | waits for a program to connect to the Unix socket |
-//! | `child` | the child process: its start, its log, its end |
+//! | `child` | the child process: its start and its end |
+//! | [`executable`], `stderr` | why a file cannot run; what the program prints |
+//! | `lock`, `processes` | ends an earlier copy of the program; the processes of the system |
 //! | `message` | requests and answers; their encoding as JSON lines |
 //! | `frame` | the encoding of requests and answers as frames |
 //! | `snapshot` | the state as a stream of bytes |
@@ -22,6 +24,7 @@
 //! | [`error`] | errors of a program |
 
 pub mod error;
+pub mod executable;
 pub mod process;
 pub mod program;
 pub mod socket;
@@ -30,11 +33,15 @@ mod child;
 mod failures;
 mod frame;
 mod late;
+mod lock;
 mod message;
+mod processes;
 mod progress;
 mod snapshot;
+mod stderr;
 mod timing;
 
+pub(crate) use child::PROGRAM_VARIABLE;
 pub use message::{Answer, Encoding, Message, NoAnswer};
 
 #[cfg(test)]

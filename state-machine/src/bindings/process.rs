@@ -15,20 +15,23 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use protocol::machine::failure;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{Shutdown, shutdown};
 use tracing::{info, warn};
 
+use super::child::ChildProcess;
 pub use super::child::CommandLine;
-use super::child::{ChildProcess, MAX_LOG_LINE_BYTES};
 use super::error::ProgramError;
 use super::frame;
 use super::late::Late;
 use super::message::{Answer, Message, NoAnswer};
 use super::program::{Conversation, Launcher};
 use super::progress::Deadline;
+use super::stderr::{LastError, MAX_LOG_LINE_BYTES};
+use super::timing::START_FACTOR;
 
 /// Longest line of a program (16 MiB).
 pub(super) const MAX_LINE_BYTES: usize = 16 << 20;
@@ -101,9 +104,12 @@ impl Process {
         let late = Late::default();
         let late_answers = late.clone();
         let requests = File::from(requests);
+        let last_error = child.as_ref().map(|child| child.last_error.clone());
         // From here on, an error stops the program.
         let process = Process { requests, answers, late, child, listener };
-        spawn("program-answers", move || pass_on(input, &send, &late_answers))?;
+        spawn("program-answers", move || {
+            pass_on(input, &send, &late_answers, last_error.as_ref());
+        })?;
         Ok(process)
     }
 
@@ -150,6 +156,12 @@ impl Process {
         Ok(())
     }
 
+    /// Whether the program has not yet read what is in its standard input.
+    fn has_unread_request(&self) -> bool {
+        self.listener.is_none()
+            && rustix::io::ioctl_fionread(&self.requests).is_ok_and(|bytes| bytes > 0)
+    }
+
     /// Returns why the program closed its side.
     fn why_closed(&mut self, pipe: &'static str) -> ProgramError {
         let closed = if self.listener.is_some() { "connection" } else { pipe };
@@ -178,7 +190,13 @@ impl Conversation for Process {
     ) -> Result<Answer, ProgramError> {
         let mut deadline = self.deadline(op, limit);
         self.send(op, message, &mut deadline)?;
+        let (asked, mut start) = (Instant::now(), Duration::ZERO);
         loop {
+            if op == "hello" && start < (START_FACTOR - 1) * limit && self.has_unread_request() {
+                // The program is still starting.
+                start = asked.elapsed();
+                deadline.renew();
+            }
             let left = self.left(&mut deadline);
             match self.answers.recv_timeout(left.min(CHECK_INTERVAL)) {
                 Ok(Ok(answer)) if answer.id == Some(id) => return Ok(answer),
@@ -189,7 +207,7 @@ impl Conversation for Process {
                 }
                 Ok(Err(error)) => return Err(error),
                 Err(RecvTimeoutError::Timeout) if left.is_zero() => {
-                    return Err(ProgramError::Silent { op, limit });
+                    return Err(ProgramError::Silent { op, limit: start + limit });
                 }
                 Err(RecvTimeoutError::Timeout) => self.check()?,
                 Err(RecvTimeoutError::Disconnected) => {
@@ -233,6 +251,8 @@ impl Conversation for Process {
 impl Drop for Process {
     /// Tells the program to stop.
     fn drop(&mut self) {
+        // A child of the program can keep its standard output open.
+        self.late.close(|| failure::ENDED.to_owned());
         // Closing `requests` is not enough: the thread that reads answers keeps the socket open.
         let _ = shutdown(&self.requests, Shutdown::Write);
     }
@@ -260,15 +280,22 @@ fn pass_on(
     input: impl Iterator<Item = Result<Answer, ProgramError>>,
     answers: &SyncSender<Result<Answer, ProgramError>>,
     late: &Late,
+    last_error: Option<&LastError>,
 ) {
     for heard in input {
         let is_last = heard.is_err();
+        if let Err(error) = &heard {
+            late.close(|| error.to_string());
+        }
         let Some(heard) = heard.map(|answer| late.deliver(answer)).transpose() else { continue };
         if answers.send(heard).is_err() || is_last {
             break;
         }
     }
-    late.close();
+    late.close(|| match last_error.map(LastError::wait).filter(|line| !line.is_empty()) {
+        Some(line) => format!("{}: {line}", failure::ENDED),
+        None => failure::ENDED.to_owned(),
+    });
 }
 
 /// Reads answers as lines. Logs other text.
@@ -283,7 +310,8 @@ fn lines(stdout: impl Read) -> impl Iterator<Item = Result<Answer, ProgramError>
                 let too_long = || NoAnswer::Invalid(format!("longer than {MAX_LINE_BYTES} bytes"));
                 Answer::too_long(&line).ok_or_else(too_long)
             } else {
-                Answer::parse(&line)
+                // .NET and PowerShell begin their output with a byte order mark.
+                Answer::parse(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line))
             };
             match parsed {
                 Ok(answer) => return Some(Ok(answer)),
@@ -309,13 +337,14 @@ pub(super) fn start_of(line: &[u8], max_bytes: usize) -> String {
     format!("{}{}", String::from_utf8_lossy(shown), if shown.len() < line.len() { "…" } else { "" })
 }
 
-/// Reads the next line, without the newline. Stops after `max_bytes` + 1 bytes if the line is
+/// Reads the next line, without its LF or CRLF. Stops after `max_bytes` + 1 bytes if the line is
 /// longer. Returns false at the end of the input.
 pub(super) fn read_line(input: &mut impl BufRead, line: &mut Vec<u8>, max_bytes: usize) -> bool {
     line.clear();
     let read = input.take(max_bytes as u64 + 1).read_until(b'\n', line);
     if line.ends_with(b"\n") {
         line.pop();
+        line.pop_if(|last| *last == b'\r');
     }
     read.is_ok_and(|bytes| bytes > 0)
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use protocol::machine::entries::{Entry, EntryKind};
-use protocol::machine::{CommandResult, LogId, Notice, PROGRAM_TYPE, ValidationResult};
+use protocol::machine::{CommandResult, LogId, Notice, PROGRAM_TYPE, ValidationResult, failure};
 use tracing::{error, info, warn};
 
 use super::error::ProgramError;
@@ -20,6 +20,7 @@ use super::process::{CHECK_INTERVAL, MAX_LINE_BYTES};
 use super::snapshot::{ReceivedState, RestoredState, SnapshotStream};
 use super::timing::Timing;
 use crate::attachment::Attachment;
+use crate::files::create_directory;
 use crate::machine::{Machine, MachineError, RestoreFailure};
 
 /// A snapshot that is being received.
@@ -163,7 +164,7 @@ impl<L: Launcher> Program<L> {
         let doing = "preparing the directory of the program";
         // Programs may change their working directory.
         let directory = std::path::absolute(directory).map_err(MachineError::storage(doing))?;
-        fs::create_dir_all(directory.join("program")).map_err(MachineError::storage(doing))?;
+        create_directory(&directory.join("program")).map_err(MachineError::storage(doing))?;
         remove_temporary(&directory);
         Ok(Program {
             launcher,
@@ -201,7 +202,12 @@ impl<L: Launcher> Program<L> {
             node: format!("{:016x}", owner.node),
             dir: &own_directory.to_string_lossy(),
         };
-        let answer = running.ask("hello", &hello, self.answer_limit)?;
+        let answer =
+            running.ask("hello", &hello, self.timing.hello_limit()).inspect_err(|error| {
+                if matches!(error, ProgramError::Silent { .. }) {
+                    self.timing.hello_timed_out();
+                }
+            })?;
         let version = answer.protocol.unwrap_or(PROTOCOL[0]);
         if !(PROTOCOL[0]..=PROTOCOL[1]).contains(&version) {
             return Err(ProgramError::Protocol(version));
@@ -288,8 +294,9 @@ impl<L: Launcher> Program<L> {
                     if matches!(error, ProgramError::Silent { .. }) && !running.is_durable {
                         self.timing.apply_timed_out(expected);
                     }
+                    let reason = failure::at_entries(&error, commands.as_ref());
                     self.failures.blame(commands);
-                    return Err(error.into());
+                    return Err(MachineError::Program(reason));
                 }
             };
         }

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use protocol::wire::MAX_DEADLINE;
 
+use super::processes::Seen;
+
 /// Less than this is no progress: idle runtimes read and write a little, too.
 const STEP_BYTES: u64 = 64 << 10;
 /// How often the processes are measured within the time limit.
@@ -70,20 +72,13 @@ impl Deadline {
 
 /// Returns the bytes that the processes of a group have read and written, plus their peak memory.
 fn work_bytes(group: u32) -> u64 {
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
-    processes
-        .filter(|process| group_of(process) == Some(group))
+    Seen::all()
+        .filter(|process| process.group == group)
         .map(|process| {
-            let memory_kib = sum_of(&process.join("status"), &["VmHWM:"]);
-            sum_of(&process.join("io"), &["rchar:", "wchar:"]) + (memory_kib << 10)
+            let memory_kib = sum_of(&process.file("status"), &["VmHWM:"]);
+            sum_of(&process.file("io"), &["rchar:", "wchar:"]) + (memory_kib << 10)
         })
         .sum()
-}
-
-fn group_of(process: &Path) -> Option<u32> {
-    let stat = fs::read_to_string(process.join("stat")).ok()?;
-    // After the name: state, parent, group.
-    stat.rsplit_once(") ")?.1.split(' ').nth(2)?.parse().ok()
 }
 
 /// Adds the numbers after these names. A file that cannot be read counts as 0.

@@ -10,11 +10,13 @@ use std::time::{Duration, Instant};
 use rustix::event::PollFlags;
 use tracing::info;
 
-use super::child::{ChildProcess, CommandLine, log_lines};
+use super::child::{ChildProcess, CommandLine};
 use super::error::ProgramError;
 use super::message::Encoding;
 use super::process::{CHECK_INTERVAL, Process, has_hung_up, spawn, wait_for};
 use super::program::Launcher;
+use super::stderr::LastError;
+use super::timing::START_FACTOR;
 
 /// Environment variable with the path of the socket.
 pub const SOCKET_VARIABLE: &str = "OUTRIGGER_MACHINE_SOCKET";
@@ -52,14 +54,15 @@ impl SocketLauncher {
     fn start(&self, program: &CommandLine) -> Result<ChildProcess, ProgramError> {
         let mut child = program.start(Some(&self.path))?;
         if let (_, Some(stdout)) = child.take_pipes() {
-            spawn("program-stdout", move || drop(log_lines(stdout)))?;
+            spawn("program-stdout", move || LastError::default().log_lines(stdout))?;
         }
         Ok(child)
     }
 
     /// Waits until the program connects.
     fn accept(&self, child: &mut Option<ChildProcess>) -> Result<UnixStream, ProgramError> {
-        let deadline = Instant::now() + self.limit;
+        let limit = if child.is_some() { START_FACTOR * self.limit } else { self.limit };
+        let deadline = Instant::now() + limit;
         loop {
             match self.listener.accept() {
                 // A program that has already ended is skipped.
@@ -75,7 +78,7 @@ impl SocketLauncher {
                     child.kill();
                 }
                 let path = self.path.display().to_string();
-                return Err(ProgramError::NotConnected { path, limit: self.limit });
+                return Err(ProgramError::NotConnected { path, limit });
             }
             wait_for(self.listener.as_fd(), PollFlags::IN, left.min(CHECK_INTERVAL));
             if let Some(child) = child {

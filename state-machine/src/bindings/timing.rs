@@ -13,6 +13,8 @@ const SNAPSHOT_AFTER: Duration = Duration::from_secs(5);
 const COMMANDS_PER_SNAPSHOT_TIME: u32 = 20;
 /// `snapshot` and `restore` may be without progress for this many times the limit of an answer.
 const STATE_FACTOR: u32 = 12;
+/// A program has this many times the limit of an answer to start.
+pub(super) const START_FACTOR: u32 = 5;
 /// A batch gets the limit of an answer once more for this number of further commands.
 const COMMANDS_PER_LIMIT: u32 = 40;
 
@@ -31,6 +33,8 @@ struct Measured {
     snapshot: Duration,
     /// Time of the last `restore`, even if it failed.
     restore: Duration,
+    /// Whether `hello` has ever taken too long.
+    is_hello_slow: bool,
     /// Most commands in a request, after a larger request took too long.
     most_commands: Option<usize>,
 }
@@ -38,6 +42,15 @@ struct Measured {
 impl Timing {
     pub(super) fn new(answer_limit: Duration) -> Self {
         Self { answer_limit, measured: Arc::default() }
+    }
+
+    /// Time for `hello`. It is short at first, because the usual cause of silence is a missing flush.
+    pub(super) fn hello_limit(&self) -> Duration {
+        self.answer_limit * if self.measured().is_hello_slow { START_FACTOR } else { 1 }
+    }
+
+    pub(super) fn hello_timed_out(&self) {
+        self.measured().is_hello_slow = true;
     }
 
     /// Time for a request with this number of commands.

@@ -11,6 +11,7 @@ mod pinned;
 mod transfer;
 mod waiting;
 
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use protocol::machine::entries::Entry;
@@ -49,6 +50,10 @@ pub struct Host<M, T> {
     restore: Option<Restore>,
     /// Id of the next snapshot or restore.
     next_transfer: u64,
+    /// Entries that the state machine is applying. A panic leaves them here.
+    pub(crate) applying: Option<RangeInclusive<u64>>,
+    /// Entries of which one has caused a panic before.
+    pub(crate) suspects: Option<RangeInclusive<u64>>,
 }
 
 impl<M: Machine, T> Host<M, T> {
@@ -65,6 +70,8 @@ impl<M: Machine, T> Host<M, T> {
             snapshot: None,
             restore: None,
             next_transfer: 1,
+            applying: None,
+            suspects: None,
         })
     }
 
@@ -136,6 +143,7 @@ impl<M: Machine, T> Host<M, T> {
     /// # Errors
     /// The same error: the state machine is broken.
     pub fn recover(&mut self, error: MachineError) -> Result<(), MachineError> {
+        self.fail_snapshot(&error);
         self.machine.recover(error)?;
         self.abandon_transfers();
         drop(self.waiting.drain());
@@ -223,7 +231,7 @@ impl<M: Machine, T> Host<M, T> {
         let mut results = vec![CommandResult::Skipped; known];
         let new = &entries[known..];
         if let Some(last) = new.last() {
-            results.extend(self.machine.apply(new)?);
+            self.apply_new(new, &mut results)?;
             let last_index = first_index + entries.len() as u64 - 1;
             assert_eq!(results.len(), entries.len(), "apply returns one result for each entry");
             assert_eq!(self.machine.applied().index, last_index, "applied is the last entry");
@@ -237,6 +245,28 @@ impl<M: Machine, T> Host<M, T> {
             wants_snapshot: self.machine.wants_snapshot(),
         };
         Ok((ticket, Ok(applied)))
+    }
+
+    /// Applies the next entries; one by one, if there is a suspect among them.
+    fn apply_new(
+        &mut self,
+        entries: &[Entry],
+        results: &mut Vec<CommandResult>,
+    ) -> Result<(), MachineError> {
+        let first = self.machine.applied().index + 1;
+        let has_suspect = (first..).take(entries.len()).any(|index| self.is_suspect(index));
+        let size = if has_suspect { 1 } else { entries.len() };
+        for (part, first) in entries.chunks(size).zip(first..) {
+            self.applying = Some(first..=first + (size as u64 - 1));
+            let applied = self.machine.apply(part);
+            self.applying = None;
+            results.extend(applied?);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_suspect(&self, index: u64) -> bool {
+        self.suspects.as_ref().is_some_and(|suspects| suspects.contains(&index))
     }
 
     /// Refuses batches that waited too long for their predecessor. Releases a snapshot that is no

@@ -1,7 +1,7 @@
 //! A snapshot that is being read. Any thread can read it while the state machine applies entries.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -16,6 +16,8 @@ use crate::machine::{MachineError, NoSnapshot};
 pub struct PinnedSnapshot {
     id: u64,
     is_released: AtomicBool,
+    /// Why the state machine failed while it was pinned.
+    pub(crate) failure: OnceLock<String>,
     /// When a reader last used it without the host.
     used: Mutex<Option<Instant>>,
     reading: Mutex<Option<Reading>>,
@@ -27,6 +29,7 @@ impl PinnedSnapshot {
         PinnedSnapshot {
             id,
             is_released: AtomicBool::new(false),
+            failure: OnceLock::new(),
             used: Mutex::new(None),
             reading: Mutex::new(Some(reading)),
         }
@@ -56,11 +59,11 @@ impl PinnedSnapshot {
         let piece = self.lock().as_mut().map(|reading| reading.read(offset));
         // `release` may have been called during the read. Then the store may be gone, and the
         // result of the read does not matter.
-        if self.is_released.load(Ordering::SeqCst) {
+        if self.is_released.load(Ordering::SeqCst) || self.failure.get().is_some() {
             self.lock().take();
-            return Ok(Err(self.unknown()));
+            return Ok(Err(self.why_released()));
         }
-        piece.unwrap_or_else(|| Ok(Err(self.unknown())))
+        piece.unwrap_or_else(|| Ok(Err(self.why_released())))
     }
 
     /// Releases the pinned state without blocking: at once, or when the current read ends.
@@ -75,8 +78,11 @@ impl PinnedSnapshot {
         self.reading.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn unknown(&self) -> SnapshotError {
-        SnapshotError::Unknown { snapshot: self.id }
+    fn why_released(&self) -> SnapshotError {
+        match self.failure.get() {
+            Some(reason) => SnapshotError::Failed { reason: reason.clone() },
+            None => SnapshotError::Unknown { snapshot: self.id },
+        }
     }
 }
 

@@ -114,6 +114,14 @@ impl<M: Machine, T> Host<M, T> {
         Some(kept.map_or(pinned.used, |kept| kept.max(pinned.used)) + SNAPSHOT_IDLE)
     }
 
+    /// Tells the reader of the pinned snapshot why it will be released.
+    pub(super) fn fail_snapshot(&self, error: &MachineError) {
+        if let Some(snapshot) = self.snapshot.as_ref().and_then(|pinned| pinned.snapshot.upgrade())
+        {
+            snapshot.failure.get_or_init(|| error.to_string());
+        }
+    }
+
     pub(super) fn release_snapshot(&mut self) {
         let pinned = self.snapshot.take();
         if let Some(snapshot) = pinned.and_then(|pinned| pinned.snapshot.upgrade()) {

@@ -7,17 +7,20 @@
 //! Between two closures, the thread syncs applied entries when they are due, and refuses batches
 //! that waited too long for the entries before them.
 
+mod panic;
 mod sync_timer;
 
-use std::sync::Arc;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender, TrySendError};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::Instant;
 
 use protocol::machine::{AccessError, Applied, ApplyError};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
+pub(crate) use self::panic::Panic;
 pub use self::sync_timer::SyncPolicy;
 use self::sync_timer::SyncTimer;
 use crate::host::{ApplyAnswers, Host};
@@ -53,6 +56,8 @@ struct Shared {
     is_stopping: AtomicBool,
     /// The state machine can be used without `attach`.
     is_running: AtomicBool,
+    panic: OnceLock<Panic>,
+    panic_reported: Notify,
 }
 
 /// Sends calls to the thread of a state machine.
@@ -121,6 +126,16 @@ impl<M: Machine> MachineHandle<M> {
         self.shared.is_running.load(Ordering::Acquire)
     }
 
+    /// The panic that has ended the thread.
+    pub(crate) fn panic(&self) -> Option<&Panic> {
+        self.shared.panic.get()
+    }
+
+    /// Notified when raft is told about the panic.
+    pub(crate) fn panic_reported(&self) -> &Notify {
+        &self.shared.panic_reported
+    }
+
     /// Refuses new work. The thread finishes the queued work, syncs, and ends.
     pub fn stop(&self) {
         self.shared.is_stopping.store(true, Ordering::Release);
@@ -153,7 +168,7 @@ pub fn spawn<M: Machine>(
     };
     thread::Builder::new()
         .name("machine".to_owned())
-        .spawn(move || drop(end.send(worker.run())))?;
+        .spawn(move || drop(worker.run_unless_it_panics().map(|outcome| end.send(outcome))))?;
     Ok((MachineHandle { queue, shared }, ended))
 }
 
@@ -174,7 +189,16 @@ struct Worker<M> {
 }
 
 impl<M: Machine> Worker<M> {
-    fn run(mut self) -> Result<(), MachineError> {
+    fn run_unless_it_panics(mut self) -> Option<Result<(), MachineError>> {
+        let outcome = catch_unwind(AssertUnwindSafe(|| self.run()));
+        if let Err(payload) = &outcome {
+            self.shared.panic.get_or_init(|| Panic::new(payload.as_ref(), &self.host));
+            self.shared.is_running.store(false, Ordering::Release);
+        }
+        outcome.ok()
+    }
+
+    fn run(&mut self) -> Result<(), MachineError> {
         loop {
             match self.next_message() {
                 Ok(Message::Work { bytes, work }) => {

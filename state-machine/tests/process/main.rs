@@ -5,5 +5,6 @@ mod contract;
 mod crash;
 mod program;
 mod repair;
+mod shortage;
 mod start;
 mod support;

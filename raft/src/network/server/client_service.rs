@@ -158,7 +158,7 @@ impl ClientService for ClientServer {
             outgoing: ids(&status.membership.outgoing),
             learners: ids(&status.membership.learners),
             membership_committed: status.membership_committed,
-            state_machine: commits.machine.to_string(),
+            state_machine: commits.stall.as_ref().unwrap_or(&commits.machine).to_string(),
             highest_applied_index: commits.highest_applied.0,
             poison_index: commits.poison.unwrap_or_default().0,
             machine_type: self.shared.machine.borrow().name.clone().unwrap_or_default(),

@@ -4,6 +4,7 @@
 //! state machine. While the leader's state machine does not work, no node is ready.
 
 use std::fmt::Write;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use protocol::client::health::{Health, HealthService};
@@ -18,6 +19,8 @@ use crate::pipeline::digest_entries::Condition;
 const MAX_APPLIED_LAG: u64 = 100_000;
 /// Longest time for a write to the log.
 const MAX_LOG_STALL: Duration = Duration::from_secs(2);
+/// A snapshot that takes this long is shown.
+const SLOW_SNAPSHOT_S: u64 = 5;
 
 /// The result of one check.
 #[derive(Debug, PartialEq, Eq)]
@@ -60,6 +63,9 @@ impl ClientServer {
         let mut warnings = condition.clock_warnings();
         let snapshot = metrics.snapshot_failure.borrow().clone();
         warnings.extend(snapshot.map(|reason| format!("the last snapshot failed: {reason}")));
+        if let seconds @ SLOW_SNAPSHOT_S.. = metrics.snapshot_running_s.load(Ordering::Relaxed) {
+            warnings.push(format!("a snapshot has been running for {seconds} s"));
+        }
         let mut needed = checks.iter().filter(|check| check.is_needed);
         let health = Health {
             failure: needed.find_map(|check| check.failure.clone()),

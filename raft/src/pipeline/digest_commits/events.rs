@@ -142,6 +142,8 @@ pub struct CommitsStatus {
     pub applied: Index,
     /// `attached`, or the reason why no state machine is attached.
     pub machine: Arc<str>,
+    /// Why the state machine gets no further, if `machine` does not say so.
+    pub stall: Option<Arc<str>>,
     /// The entry that breaks the state machine each time, if it was never applied.
     pub poison: Option<Index>,
     /// Highest entry that a state machine has applied since the start of this process.

@@ -68,6 +68,11 @@ impl Flow {
         self.given
     }
 
+    /// Last entry of the oldest batch in flight.
+    pub(super) fn end_of_oldest(&self) -> Option<Index> {
+        Some(self.in_flight.front()?.last()?.id.index)
+    }
+
     pub(super) fn nothing_in_flight(&self) -> bool {
         self.in_flight.is_empty()
     }

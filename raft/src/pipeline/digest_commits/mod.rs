@@ -29,6 +29,7 @@ mod health;
 mod pace;
 mod quarantine;
 mod reads;
+mod stall;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,6 +52,7 @@ use self::flow::{Flow, Sent};
 use self::health::Health;
 use self::pace::Pace;
 use self::reads::Reads;
+use self::stall::Unanswered;
 use super::pending::{NO_RESPONSE, Waiting};
 use super::{Committed, FromCommits, HOUSEKEEPING_TICKS, ToCommits};
 use crate::consensus::{Index, LogId, NodeId, SnapshotMeta};
@@ -97,6 +99,9 @@ pub struct DigestCommits {
     is_stuck: bool,
     /// The last entry that broke the state machine each time.
     poison: Option<Index>,
+    /// What `reason` was when that entry was reported.
+    poison_reason: Arc<str>,
+    unanswered: Option<Unanswered>,
     /// Highest entry that a state machine has applied since the start of this process. `applied`
     /// can be lower: a program that keeps its state in memory loses it at each restart.
     highest_applied: Index,
@@ -132,6 +137,8 @@ impl DigestCommits {
             health: Health::new(MACHINE_TIMEOUT_TICKS),
             is_stuck: false,
             poison: None,
+            poison_reason: Arc::default(),
+            unanswered: None,
             highest_applied: Index(0),
             maybe_applied: BTreeMap::new(),
             caught_up_at: Index(0),
@@ -167,6 +174,7 @@ impl DigestCommits {
         }
         self.refuse_wrong_machine(&mut actions);
         self.send_batches(&mut actions);
+        self.note_unanswered();
         self.ask_ready_reads(&mut actions);
         self.update_health(has_answered, &mut actions);
         self.captures.answer_if_ready(&self.sessions, self.results_up_to());
@@ -179,6 +187,7 @@ impl DigestCommits {
             applied: self.applied.index,
             machine: Arc::clone(&self.reason),
             poison: self.poison(),
+            stall: self.stall(),
             highest_applied: self.highest_applied,
             cluster_machine: Arc::clone(self.sessions.machine()),
         }
@@ -438,7 +447,11 @@ impl DigestCommits {
     }
 
     fn no_result_reason(&self) -> Arc<str> {
-        if self.is_attached() { Arc::from(NO_RESPONSE) } else { Arc::clone(&self.reason) }
+        match (self.is_attached(), self.poison()) {
+            (true, Some(_)) => Arc::clone(&self.poison_reason),
+            (true, None) => Arc::from(NO_RESPONSE),
+            (false, _) => Arc::clone(&self.reason),
+        }
     }
 
     fn call(&self, task: MachineTask) -> MachineCall {

@@ -22,6 +22,7 @@ impl DigestCommits {
         };
         self.detach(&format!("{reason}. Entry {entry} breaks the program each time{advice}"));
         self.is_stuck = true;
+        self.poison_reason.clone_from(&self.reason);
     }
 
     /// Returns the entry that breaks the state machine each time, if it was never applied.

@@ -2,6 +2,7 @@
 //!
 //! `digest_commits` makes all decisions.
 
+mod absence;
 mod known;
 pub mod notices;
 mod ping;
@@ -9,12 +10,14 @@ pub mod record;
 mod restore;
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
+use protocol::machine::failure::{ENDED, PANICKED};
 use protocol::machine::{
     self as contract, AccessError, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION,
     CommandResult, Discard, PROGRAM_TYPE, Query, StateMachineServiceClient,
@@ -22,6 +25,7 @@ use protocol::machine::{
 use protocol::wire::{ConnectError, Connection, Endpoint, MAX_DEADLINE};
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout};
 
 pub use self::known::KnownMachine;
 pub(crate) use self::ping::while_alive;
@@ -40,9 +44,11 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause after a refusal by the state machine or by this node: an operator must act.
 const REFUSED_PAUSE: Duration = Duration::from_secs(5);
+/// The processes of a node start together. For this time, a missing one is not worth a warning.
+const START_WAIT: Duration = Duration::from_secs(2);
 
-/// Reason for operators until the next `attach` returns the cause.
-const ENDED: &str = "the program ended";
+/// Status while the answer to `attach` takes longer than [`START_WAIT`].
+const STARTING: &str = "attaching: the program is starting";
 
 /// Identity of this node, for the state machine.
 #[derive(Clone, Copy, Debug)]
@@ -89,11 +95,24 @@ pub async fn run(
 ) {
     let backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
     let was_refused = false;
-    let mut link =
-        Link { endpoint, identity, snapshots, known, events, calls, backoff, was_refused };
+    let mut link = Link {
+        endpoint,
+        identity,
+        snapshots,
+        known,
+        events,
+        calls,
+        backoff,
+        was_refused,
+        failure: None,
+    };
     let (mut last_reason, mut has_ended) = (String::new(), false);
+    let mut quiet_until = Some(Instant::now() + START_WAIT);
     for attachment in 1.. {
         let Err(down) = link.run_connection(attachment).await;
+        quiet_until
+            .take_if(|until| *until <= Instant::now() || !matches!(down, Down::Unreachable(_)));
+        let down = link.with_panic(down);
         let had_ended = std::mem::replace(&mut has_ended, matches!(down, Down::Ended));
         link.was_refused = matches!(down, Down::Refused(_));
         let mut poison = None;
@@ -110,7 +129,7 @@ pub async fn run(
             Down::Closed => return,
         };
         // Logged only once for each reason, because it may last for days.
-        if reason != last_reason && !pause.is_zero() {
+        if reason != last_reason && !pause.is_zero() && quiet_until.is_none() {
             tracing::warn!(endpoint = %link.endpoint, reason, "state machine detached; retrying");
             last_reason.clone_from(&reason);
         }
@@ -131,6 +150,8 @@ struct Link {
     backoff: Backoff,
     /// The last connection ended with a refusal, which will probably be repeated.
     was_refused: bool,
+    /// Why the program last failed, and the entry that breaks it. `None` once it is attached.
+    failure: Option<(String, Option<Index>)>,
 }
 
 impl Link {
@@ -139,9 +160,28 @@ impl Link {
         sent.map_err(|_closed| Down::Closed)
     }
 
+    /// Remembers a failure. A panic ends the process, so it also explains the lost connections.
+    fn with_panic(&mut self, down: Down) -> Down {
+        match (&down, &self.failure) {
+            (Down::NotRunning { reason, poison }, _) => {
+                self.failure = Some((reason.clone(), *poison));
+            }
+            (Down::Unreachable(_) | Down::Broken(_), Some((reason, poison)))
+                if reason.starts_with(PANICKED) =>
+            {
+                return Down::NotRunning { reason: reason.clone(), poison: *poison };
+            }
+            // If a call hangs, the next `attach` waits behind it. That is no slow start.
+            (Down::Broken(reason), _) => self.failure = Some((reason.clone(), None)),
+            _ => self.failure = None,
+        }
+        down
+    }
+
     /// Uses one connection until it ends.
     async fn run_connection(&mut self, attachment: u64) -> Result<Infallible, Down> {
         let connection = self.attach(attachment).await?;
+        self.failure = None;
         let pings = report_pings(connection.client.clone(), self.events.clone());
         tokio::select! {
             ended = self.run_calls(attachment, connection) => ended,
@@ -154,16 +194,15 @@ impl Link {
         let connecting = contract::connect(&self.endpoint, cluster, node.0, boot, CONNECT_TIMEOUT);
         let connection = match connecting.await {
             Ok(connection) => connection,
-            Err(error @ ConnectError::Io { .. }) => {
-                return Err(Down::Unreachable(error.to_string()));
+            Err(ConnectError::Io { source, .. }) => {
+                return Err(Down::Unreachable(absence::explain(&self.endpoint, &source)));
             }
             Err(error @ ConnectError::Hello { .. }) => {
                 return Err(Down::Broken(format!("cannot connect to {error}")));
             }
         };
         let attach = Attach { contract: CONTRACT_VERSION, cluster, node: node.0, boot };
-        let attaching = connection.client.attach(deadline(MAX_DEADLINE), attach);
-        let info = match while_alive(&connection.client, attaching).await {
+        let info = match self.ask_to_attach(&connection.client, attach).await? {
             Ok(Ok(info)) => info,
             Ok(Err(AttachError::Access(busy))) => {
                 return Err(Down::Broken(format!("cannot attach: {busy}")));
@@ -187,6 +226,23 @@ impl Link {
         self.known.send_replace(KnownMachine::new(&info, &connection.client, boot));
         self.send(MachineEvent::Attached { attachment, applied, name: info.name }).await?;
         Ok(connection)
+    }
+
+    /// Waits for the answer, which comes when the program has started.
+    async fn ask_to_attach(
+        &self,
+        client: &StateMachineServiceClient,
+        attach: Attach,
+    ) -> Result<Result<Result<contract::Info, AttachError>, RpcError>, Down> {
+        let mut attaching =
+            pin!(while_alive(client, client.attach(deadline(MAX_DEADLINE), attach)));
+        if let Ok(answer) = timeout(START_WAIT, &mut attaching).await {
+            return Ok(answer);
+        }
+        if self.failure.is_none() {
+            self.send(MachineEvent::Detached { reason: STARTING.to_owned(), poison: None }).await?;
+        }
+        Ok(attaching.await)
     }
 
     /// Sends calls to the state machine and returns its answers: batches in order, others as they

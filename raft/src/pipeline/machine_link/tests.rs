@@ -108,7 +108,7 @@ impl World {
         let host = Host::new(Register::new(), Box::new(MemoryAttachment::default())).unwrap();
         let policy = SyncPolicy { interval: Duration::from_secs(1), entries: 1 };
         let (machine, _ended) = worker::spawn(host, policy).unwrap();
-        let io = tokio::time::timeout(TIMEOUT, self.listener.accept()).await.unwrap().unwrap();
+        let io = timeout(TIMEOUT, self.listener.accept()).await.unwrap().unwrap();
         self.machine = Some(machine.clone());
         let service = server::Connection::new(machine);
         let serving = tokio::spawn(async move { drop(contract::serve(io, true, service).await) });
@@ -124,14 +124,16 @@ impl World {
     async fn next(&mut self) -> MachineEvent {
         loop {
             let event = self.hear().await;
-            if !matches!(event, MachineEvent::Alive) {
+            let is_slow =
+                matches!(&event, MachineEvent::Detached { reason, .. } if reason == STARTING);
+            if !matches!(event, MachineEvent::Alive) && !is_slow {
                 return event;
             }
         }
     }
 
     async fn hear(&mut self) -> MachineEvent {
-        let event = tokio::time::timeout(TIMEOUT, self.told.recv()).await;
+        let event = timeout(TIMEOUT, self.told.recv()).await;
         match event.expect("an event in time").expect("the link is running") {
             CommitsEvent::Machine(event) => event,
             other @ (CommitsEvent::FromEntries(_) | CommitsEvent::Capture(_)) => {

@@ -114,6 +114,7 @@ impl Snapshotter {
             let was_due = is_owed || self.is_due(false);
             let begun = Instant::now();
             let taken = self.take_in_turn().await;
+            self.metrics.snapshot_running_s.store(0, Ordering::Relaxed);
             self.ask_for_turn(TurnRequest::Over).await;
             is_owed = was_due && taken.is_err();
             match &taken {
@@ -154,12 +155,14 @@ impl Snapshotter {
     /// at a time are only slower.
     async fn take_in_turn(&self) -> Result<StoredSnapshot, TakeError> {
         let renewing = async {
-            let end = Instant::now() + LONGEST_TURN;
-            while Instant::now() < end {
+            let begun = Instant::now();
+            loop {
                 sleep(RENEW_INTERVAL).await;
-                self.ask_for_turn(TurnRequest::Held).await;
+                self.metrics.snapshot_running_s.store(begun.elapsed().as_secs(), Ordering::Relaxed);
+                if begun.elapsed() < LONGEST_TURN {
+                    self.ask_for_turn(TurnRequest::Held).await;
+                }
             }
-            std::future::pending().await
         };
         tokio::select! {
             taken = self.take() => taken,

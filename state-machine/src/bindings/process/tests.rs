@@ -106,7 +106,7 @@ fn late_answer_reaches_its_reader() {
 
     let abandoned = process.ask_late("test", 3, &request(3), LIMIT).unwrap();
     process.kill();
-    assert!(abandoned.recv_timeout(LIMIT).is_err(), "the program ended first");
+    assert_eq!(abandoned.recv_timeout(LIMIT).unwrap().error.unwrap().0, "the program ended");
 }
 
 #[test]
@@ -158,4 +158,26 @@ fn answer_to_an_abandoned_snapshot_is_ignored() {
     let late = process.ask_late("snapshot", 1, &request(1), Duration::ZERO).unwrap();
     assert!(late.recv_timeout(LIMIT).unwrap().error.is_some());
     ask(&mut process, 2, LIMIT).unwrap();
+}
+
+#[test]
+fn answer_may_have_a_byte_order_mark_and_crlf() {
+    let mut process = start(r#"read a; printf '\357\273\277{"id":1}\r\n'"#);
+    assert_eq!(ask(&mut process, 1, LIMIT).unwrap().id, Some(1));
+}
+
+#[test]
+fn time_for_hello_begins_when_the_program_reads_it() {
+    let mut process = start(&format!("sleep 3; {ANSWER}"));
+    assert_eq!(process.ask("hello", 1, &request(1), SHORT).unwrap().id, Some(1));
+    let mut deaf = start("exec sleep 600");
+    let error = deaf.ask("hello", 1, &request(1), Duration::from_millis(20)).unwrap_err();
+    deaf.kill();
+    assert!(error.to_string().contains("--answer-timeout-ms"), "{error}");
+}
+
+#[test]
+fn message_of_a_rust_panic_is_reported() {
+    let script = r"read a; printf 'thread panicked at a.rs:1:2:\nno seat\nnote: x\n' >&2; exit 101";
+    assert!(error_of(script, LIMIT).ends_with("panicked at a.rs:1:2: no seat"));
 }

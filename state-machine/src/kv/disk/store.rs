@@ -42,6 +42,16 @@ impl Store {
     /// Opens a store, or creates an empty one.
     pub(super) fn open(directory: &Path, number: u64) -> Result<Store, MachineError> {
         let path = store_path(directory, number);
+        let is_new = matches!(path.try_exists(), Ok(false));
+        Store::open_at(path.clone(), number).inspect_err(|_| {
+            if is_new {
+                // The next start would take half a store for damage.
+                remove_tree(&path);
+            }
+        })
+    }
+
+    fn open_at(path: PathBuf, number: u64) -> Result<Store, MachineError> {
         check_manifests(&path)?;
         let database = Database::builder(&path)
             .worker_threads(WORKERS)
@@ -137,6 +147,18 @@ impl Store {
         if let Err(error) = fs::remove_dir_all(&path) {
             tracing::warn!(path = %path.display(), %error, "cannot delete an old store");
         }
+    }
+}
+
+/// Removes what it can. Unlike `remove_dir_all`, it needs only one file descriptor.
+fn remove_tree(path: &Path) {
+    if fs::remove_file(path).is_err() {
+        let inside: Vec<_> =
+            fs::read_dir(path).into_iter().flatten().flatten().map(|item| item.path()).collect();
+        for item in inside {
+            remove_tree(&item);
+        }
+        drop(fs::remove_dir(path));
     }
 }
 

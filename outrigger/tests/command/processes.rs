@@ -1,0 +1,157 @@
+//! Wrappers, orphans, and programs that cannot run.
+
+use std::fs::{self, File};
+use std::net::TcpListener;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::harness::{Cluster, is_alive, run, wait_until};
+use crate::programs::{cluster_that_sold, edit};
+
+const OUTRIGGER: &str = env!("CARGO_BIN_EXE_outrigger");
+/// Runs a state machine in Rust, without `exec`.
+pub(crate) const WRAPPER: &str =
+    concat!("#!/bin/sh\n'", env!("CARGO_BIN_EXE_outrigger"), "' state-machine \"$@\"\nexit $?\n");
+/// A shell command for the settings of the program. It runs until the test ends.
+const WAIT: &str = r#"sh -c 'echo $$ >"$0.pid"; while [ -e "$0" ]; do sleep 0.1; done' "$1""#;
+
+/// Writes an executable file, and returns its path.
+pub(crate) fn script(cluster: &Cluster, text: &str) -> String {
+    let path = format!("{}/script", cluster.directory.path().display());
+    // If this process had it open, the child of another test could keep it busy (ETXTBSY).
+    let write = r#"printf %s "$1" >"$0" && chmod +x "$0""#;
+    assert!(Command::new("sh").args(["-c", write, &path, text]).status().unwrap().success());
+    path
+}
+
+/// Returns the process that runs [`WAIT`].
+fn waiting(cluster: &Cluster) -> u32 {
+    let read = || {
+        fs::read_to_string(cluster.directory.path().join("settings.pid")).ok()?.trim().parse().ok()
+    };
+    wait_until("it runs", || read().is_some());
+    read().unwrap()
+}
+
+fn kill(pid: u32) {
+    kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::KILL).unwrap();
+}
+
+#[test]
+fn daemon_of_a_program_does_not_keep_it_from_starting_and_is_reaped() {
+    let cluster = cluster_that_sold(1, "1", &format!("setsid {WAIT} &"));
+    let (daemon, supervisor) = (waiting(&cluster), cluster.pids()[0]);
+    edit(&cluster, "");
+    cluster.control(&["kill", "1", "state-machine"]);
+    assert_eq!(cluster.client(&["submit", "sell"]), "2\n");
+    assert!(is_alive(daemon));
+    let status = || fs::read_to_string(format!("/proc/{daemon}/status"));
+    wait_until("it is adopted", || status().unwrap().contains(&format!("PPid:\t{supervisor}\n")));
+    kill(daemon);
+    wait_until("no zombie is left", || status().is_err());
+}
+
+#[test]
+fn earlier_copy_of_a_program_is_killed_before_the_next_one_starts() {
+    for wrapper in ["", "timeout 600"] {
+        let cluster = cluster_that_sold(1, "1", &format!("{wrapper} {WAIT} &"));
+        let earlier = waiting(&cluster);
+        edit(&cluster, "");
+        cluster.control(&["kill", "1", "state-machine"]);
+        assert_eq!(cluster.client(&["submit", "sell"]), "2\n");
+        assert!(!is_alive(earlier), "{wrapper}");
+    }
+}
+
+#[test]
+fn process_that_has_the_id_of_an_earlier_program_is_not_killed() {
+    let cluster = cluster_that_sold(1, "1", "");
+    cluster.control(&["stop", "1", "state-machine"]);
+    let mut other = Command::new("cat").stdin(Stdio::piped()).process_group(0).spawn().unwrap();
+    let path = format!("{}/node1/machine/program.lock", cluster.data());
+    fs::write(&path, other.id().to_string()).unwrap();
+    let lock = File::open(path).unwrap();
+    lock.lock().unwrap();
+    cluster.control(&["start", "1"]);
+    assert_eq!(cluster.client(&["submit", "sell"]), "2\n");
+    assert!(other.wait().unwrap().success());
+}
+
+#[test]
+fn executable_behind_a_wrapper_runs_and_ends_with_its_node() {
+    let cluster = Cluster::new();
+    let read = |file| fs::read_to_string(format!("{}/node1/{file}", cluster.data())).unwrap();
+    let wrapper = script(&cluster, WRAPPER);
+    let start = || {
+        cluster.start(&["--nodes", "1", "--executable", &wrapper]);
+        let ready: serde_json::Value =
+            serde_json::from_str(&read("run/state-machine.json")).unwrap();
+        u32::try_from(ready["pid"].as_u64().unwrap()).unwrap()
+    };
+    for verb in ["stop", "kill"] {
+        let pid = start();
+        cluster.control(&[verb, "1"]);
+        assert!(!is_alive(pid), "{verb}");
+    }
+    assert!(read("log/state-machine.log").contains("state machine stopped"));
+    let (pid, pids) = (start(), cluster.pids());
+    kill(pids[0]);
+    wait_until("all end", || !is_alive(pid) && !pids.iter().copied().any(is_alive));
+}
+
+#[test]
+fn dev_says_why_a_file_cannot_run_and_leaves_nothing() {
+    for (flag, text, expected) in [
+        ("--", None, "cannot find the program"),
+        ("--executable", None, "cannot find the program"),
+        ("--", Some("#!/usr/bin/env sh\r\n"), "its #! line ends with CRLF"),
+        ("--executable", Some("\u{feff}#!/bin/sh\n"), "byte order mark"),
+        ("--", Some(WRAPPER), "Use: --executable"),
+        ("--executable", Some("#!/bin/sh\ncat\n"), "Write any other program after `--`"),
+    ] {
+        let (cluster, empty) = (Cluster::new(), tempfile::tempdir().unwrap());
+        let file = text.map_or("./missing".to_owned(), |text| script(&cluster, text));
+        let output = Command::new(OUTRIGGER)
+            .args(["dev", "--nodes", "1", "--port-base", &cluster.port_base, flag, &file])
+            .env("TMPDIR", empty.path())
+            .current_dir(&empty)
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(said.contains(expected), "{said}");
+        assert_eq!(fs::read_dir(&empty).unwrap().count(), 0, "{said}");
+    }
+}
+
+#[test]
+fn pid_file_that_cannot_be_written_is_removed() {
+    let cluster = cluster_that_sold(0, "1", "");
+    cluster.control(&["stop"]);
+    let file = Path::new(&cluster.data()).join("node1/run/raft.pid");
+    std::os::unix::fs::symlink("/dev/full", &file).unwrap();
+    cluster.start(&[]);
+    assert!(!file.is_symlink());
+    assert!(run(&["--data", &cluster.data(), "health", "--local"]).0);
+}
+
+#[test]
+fn name_of_a_new_data_directory_is_synced() {
+    if !Command::new("strace").arg("true").output().is_ok_and(|run| run.status.success()) {
+        return eprintln!("strace does not work: not tested");
+    }
+    let cluster = Cluster::new();
+    // The node ends at once, because its port is in use.
+    let _port =
+        TcpListener::bind(("127.0.0.1", cluster.port_base.parse::<u16>().unwrap() + 4)).unwrap();
+    let output = Command::new("strace")
+        .args(["-y", "-e", "trace=fsync", OUTRIGGER, "node", &cluster.data()])
+        .args(["--port-base", &cluster.port_base])
+        .output()
+        .unwrap();
+    let calls = String::from_utf8_lossy(&output.stderr);
+    let parent = cluster.directory.path().canonicalize().unwrap();
+    assert!(calls.contains(&format!("<{}>", parent.display())), "{calls}");
+}

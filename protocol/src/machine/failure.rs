@@ -1,0 +1,34 @@
+//! Texts in the status of a state machine that other programs recognise.
+
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+
+/// Begins the status of a program that has ended.
+pub const ENDED: &str = "the program ended";
+/// Begins the status of a state machine in Rust that has panicked.
+pub const PANICKED: &str = "the state machine panicked";
+/// Begins the status of an attached state machine that has not answered for some seconds.
+pub const BUSY: &str = "busy with ";
+/// What a state machine in Rust prints if it was started as a program.
+pub const NOT_A_PROGRAM: &str = "a state machine in Rust is not run after `--`. Use: --executable";
+
+/// Returns "entry 7", or "entries 7 to 9".
+pub fn name_entries(entries: &RangeInclusive<u64>) -> String {
+    match (entries.start(), entries.end()) {
+        (first, last) if first == last => format!("entry {first}"),
+        (first, last) => format!("entries {first} to {last}"),
+    }
+}
+
+/// Adds to a reason the entries that were being applied.
+pub fn at_entries(reason: &dyn Display, entries: Option<&RangeInclusive<u64>>) -> String {
+    match entries {
+        Some(entries) => format!("{reason} (at {})", name_entries(entries)),
+        None => reason.to_string(),
+    }
+}
+
+/// Whether a status contains entries from [`at_entries`].
+pub fn is_at_entries(status: &str) -> bool {
+    status.contains(" (at entry ") || status.contains(" (at entries ")
+}

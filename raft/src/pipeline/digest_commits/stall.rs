@@ -1,0 +1,45 @@
+//! Names the entries for which everything waits, also while a program that hangs is restarted.
+
+use std::sync::Arc;
+
+use protocol::machine::failure::{BUSY, ENDED, name_entries};
+
+use super::{DigestCommits, MACHINE_TIMEOUT, Machine};
+use crate::consensus::Index;
+
+/// A shorter wait is not shown, in units of [`MACHINE_TIMEOUT`].
+const SHOWN_AFTER: u64 = 3;
+
+/// The oldest entries that were sent to a state machine, and never applied.
+#[derive(Debug)]
+pub(super) struct Unanswered {
+    first: Index,
+    last: Index,
+    /// In ticks.
+    since: u64,
+}
+
+impl DigestCommits {
+    pub(super) fn note_unanswered(&mut self) {
+        let (first, since) = (self.highest_applied.next(), self.now);
+        self.unanswered.take_if(|unanswered| unanswered.first != first);
+        if let Some(last) = self.flow.end_of_oldest().filter(|last| *last >= first) {
+            let unanswered = self.unanswered.get_or_insert(Unanswered { first, last, since });
+            unanswered.last = unanswered.last.min(last);
+        }
+    }
+
+    /// Returns why the state machine gets no further, if its `reason` does not say so.
+    pub(super) fn stall(&self) -> Option<Arc<str>> {
+        let has_reason = matches!(self.machine, Machine::Detached) && &*self.reason != ENDED;
+        if self.poison().is_some() && !has_reason {
+            return Some(Arc::clone(&self.poison_reason));
+        }
+        let Unanswered { first, last, since } = self.unanswered.as_ref()?;
+        let timeouts = self.now.saturating_sub(*since) / self.health.timeout_ticks().max(1);
+        (self.is_attached() && timeouts >= SHOWN_AFTER).then(|| {
+            let seconds = timeouts * MACHINE_TIMEOUT.as_secs();
+            format!("{BUSY}{} for {seconds} s", name_entries(&(first.0..=last.0))).into()
+        })
+    }
+}

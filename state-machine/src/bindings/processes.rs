@@ -1,0 +1,35 @@
+//! The processes of this system, as `/proc` shows them.
+
+use std::fs;
+use std::path::PathBuf;
+
+/// A process that has not ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Seen {
+    pub(super) id: u32,
+    pub(super) group: u32,
+    pub(super) session: u32,
+    /// In clock ticks since the boot. Distinguishes processes that had the same id.
+    pub(super) start: u64,
+}
+
+impl Seen {
+    pub(super) fn all() -> impl Iterator<Item = Seen> {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        entries.filter_map(|entry| Seen::with_id(entry.file_name().to_str()?.parse().ok()?))
+    }
+
+    pub(super) fn with_id(id: u32) -> Option<Seen> {
+        let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        // The fields after the name, see proc_pid_stat(5).
+        let fields: Vec<_> = stat.rsplit_once(") ")?.1.split(' ').collect();
+        let start = fields.get(19)?.parse().ok()?;
+        let (group, session) = (fields[2].parse().ok()?, fields[3].parse().ok()?);
+        (fields[0] != "Z").then_some(Seen { id, group, session, start })
+    }
+
+    pub(super) fn file(&self, name: &str) -> PathBuf {
+        format!("/proc/{}/{name}", self.id).into()
+    }
+}

@@ -1,0 +1,55 @@
+//! Logs what a program prints, and keeps the line that most likely says why it ended.
+
+use std::io::{BufReader, Read};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tracing::info;
+
+use super::process::{SHOWN_BYTES, read_line, start_of};
+
+/// A longer line of a program is logged in parts.
+pub(super) const MAX_LOG_LINE_BYTES: usize = 4096;
+/// Longest wait for the last line. A child of the program can keep the pipe open.
+const END_WAIT: Duration = Duration::from_secs(1);
+
+/// The last error message, or the last message if there is no error.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LastError(Arc<(Mutex<Heard>, Condvar)>);
+
+#[derive(Debug, Default)]
+struct Heard {
+    line: String,
+    is_complete: bool,
+}
+
+impl LastError {
+    /// Logs text until its end.
+    pub(super) fn log_lines(&self, text: impl Read) {
+        let (mut text, mut line) = (BufReader::new(text), Vec::new());
+        let is_error = |text: &str| text.contains("rror") || text.contains("panic");
+        while read_line(&mut text, &mut line, MAX_LOG_LINE_BYTES) {
+            let text = String::from_utf8_lossy(&line);
+            info!(target: "program", "{text}");
+            let (text, last) = (text.trim(), &mut self.heard().line);
+            if last.contains("panicked at") && last.ends_with(':') {
+                // Rust prints the message below the place.
+                *last = start_of(format!("{last} {text}").as_bytes(), SHOWN_BYTES);
+            } else if !text.is_empty() && (is_error(text) || !is_error(last)) {
+                *last = start_of(text.as_bytes(), SHOWN_BYTES);
+            }
+        }
+        self.heard().is_complete = true;
+        self.0.1.notify_all();
+    }
+
+    /// Returns the line of a program that has ended.
+    pub(super) fn wait(&self) -> String {
+        let heard = self.0.1.wait_timeout_while(self.heard(), END_WAIT, |heard| !heard.is_complete);
+        heard.unwrap_or_else(PoisonError::into_inner).0.line.clone()
+    }
+
+    fn heard(&self) -> MutexGuard<'_, Heard> {
+        self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,61 @@
+//! A panic of the state machine: its text, and the entry that causes it.
+//!
+//! After a panic, the state may be half changed, so the process ends. It notes the entries of the
+//! batch in a file. The next process applies them one by one, and so finds the entry.
+
+use std::any::Any;
+use std::fs;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use protocol::machine::failure::{PANICKED, at_entries};
+
+use super::LiveHost;
+use crate::machine::Machine;
+
+const SUSPECTS_FILE: &str = "panicked-at";
+const MAX_TEXT_CHARS: usize = 300;
+
+#[derive(Debug)]
+pub(crate) struct Panic {
+    /// The message in one line, and the entries.
+    pub(crate) text: String,
+    /// The entry that has also caused the panic of the process before.
+    pub(crate) poison: Option<u64>,
+    entries: Option<RangeInclusive<u64>>,
+}
+
+impl Panic {
+    pub(super) fn new<M: Machine>(payload: &(dyn Any + Send), host: &LiveHost<M>) -> Panic {
+        let message = payload.downcast_ref::<String>().map(String::as_str);
+        let message = message.or_else(|| payload.downcast_ref::<&str>().copied());
+        let message: String =
+            message.unwrap_or("no message").chars().take(MAX_TEXT_CHARS).collect();
+        let entries = host.applying.clone();
+        let text = at_entries(&message.replace(char::is_control, " "), entries.as_ref());
+        let first = entries.as_ref().map(|entries| *entries.start());
+        Panic { text, poison: first.filter(|index| host.is_suspect(*index)), entries }
+    }
+
+    /// Returns the status of the state machine.
+    pub(crate) fn reason(&self) -> String {
+        format!("{PANICKED}: {}", self.text)
+    }
+
+    /// Notes the entries for the next process. If that fails, it only names the whole batch again.
+    pub(crate) fn note_suspects(&self, directory: &Path) {
+        if let Some(entries) = &self.entries {
+            let text = format!("{} {}", entries.start(), entries.end());
+            drop(fs::write(directory.join(SUSPECTS_FILE), text));
+        }
+    }
+
+    /// Returns the entries that the process before has noted, once.
+    pub(crate) fn take_suspects(directory: &Path) -> Option<RangeInclusive<u64>> {
+        let path = directory.join(SUSPECTS_FILE);
+        let text = fs::read_to_string(&path).ok()?;
+        drop(fs::remove_file(path));
+        let (first, last) = text.split_once(' ')?;
+        Some(first.parse().ok()?..=last.parse().ok()?)
+    }
+}
