@@ -277,3 +277,14 @@ async fn restore_for_an_old_connection_is_ignored() {
     assert_eq!(world.opened.recv().await, Some(LAST));
     assert!(world.opened.try_recv().is_err(), "only the new connection restores");
 }
+
+#[tokio::test]
+async fn unreachable_machine_is_reported_with_its_socket() {
+    let World { listener, mut told, calls: _calls, .. } = World::new(LAST, Disk::Gone).await;
+    drop(listener);
+    let event = tokio::time::timeout(TIMEOUT, told.recv()).await.unwrap();
+    let Some(CommitsEvent::Machine(MachineEvent::Detached { reason, .. })) = event else {
+        panic!("{event:?}")
+    };
+    assert!(reason.starts_with("cannot connect to unix:"), "{reason}");
+}
