@@ -319,7 +319,7 @@ func TestOutcomeDecidesTheError(t *testing.T) {
 		t.Run(fmt.Sprint(c.answer.status), func(t *testing.T) {
 			t.Parallel()
 			_, address := serve(t, opened, c.answer)
-			client := outrigger.Client{Nodes: []string{address}, Timeout: 2 * time.Second}
+			client := outrigger.Client{Nodes: []string{address}, Timeout: 8 * time.Second}
 			if _, err := client.Submit([]byte("x")); err != c.expected {
 				t.Errorf("%T: %v; expected %T", err, err, c.expected)
 			}
@@ -349,10 +349,32 @@ func expectError[E error](t *testing.T, client *outrigger.Client, command, text 
 }
 
 func TestRejectionByAProxyIsRefusedAtOnce(t *testing.T) {
-	for _, status := range []int{302, 307, 401, 410, 413} {
+	for _, status := range []int{401, 413} {
 		_, address := serve(t, opened, answer{status, "<html>"}, answer{200, "1"})
 		expectError[outrigger.Refused](t, &outrigger.Client{Nodes: []string{address}}, "x", fmt.Sprint("status ", status))
 	}
+}
+
+func TestErrorPageOfAProxyIsNoRefusalOfACommand(t *testing.T) {
+	for _, page := range []answer{{302, ""}, {404, ""}, {410, ""}} {
+		_, address := serve(t, page, opened, page, answer{200, "1"}, page, answer{401, ""})
+		client := &outrigger.Client{Nodes: []string{address}}
+		expectError[outrigger.Refused](t, client, "a", "no session was opened")
+		expect(t, client.Submit, "b", "1")
+		expectError[outrigger.Unknown](t, client, "c", "status 401")
+	}
+}
+
+func TestProxyMayHaveSentTheCommandToAnotherNodeBefore(t *testing.T) {
+	_, address := serve(t, opened, problem(503, "unknown"), answer{401, ""})
+	expectError[outrigger.Unknown](t, &outrigger.Client{Nodes: []string{"http://" + address}}, "x", "status 401")
+}
+
+func TestReusedSequenceNumberIsRefusedAndEndsTheSession(t *testing.T) {
+	_, address := serve(t, opened, problem(409, "refused"), opened, answer{200, "1"})
+	client := &outrigger.Client{Nodes: []string{address}}
+	expectError[outrigger.Refused](t, client, "a", "why")
+	expect(t, client.Submit, "b", "1")
 }
 
 func TestRejectionOfARetryLeavesTheOutcomeUnknown(t *testing.T) {

@@ -76,6 +76,7 @@ var exact = map[string]func(*store){
 var others = map[string]func(*store){
 	"clear":    func(s *store) { *s = store{} },
 	"grow":     func(s *store) { s.Jobs = make([]job, 999) },
+	"pair":     func(s *store) { s.Jobs = make([]job, 2) },
 	"stranger": func(s *store) { s.Any, s.Jobs[0].ID = stranger{}, 9 },
 	"overlap":  func(s *store) { s.Any = s.Jobs[1:] },
 	"shared":   func(s *store) { s.Jobs = []job{{Next: &job{}}}; s.Index = map[string]*job{"a": s.Jobs[0].Next} },
@@ -154,6 +155,15 @@ func TestCommandThatStoresAnUnknownTypeIsUndone(t *testing.T) {
 		p.apply(`"stranger"`, `{"refused":"`+strangerReason+`"}`)
 		p.expectState("element")
 		p.restore()
+	}
+}
+
+func TestUndoSaysWhatItCannotKeep(t *testing.T) {
+	p := start(t, "store")
+	p.change("pair,overlap")
+	p.apply(`"stranger"`, `{"refused":"`+strangerReason+`"}`)
+	if p.end(); !strings.Contains(p.stderr.String(), "not exact: two slices of main.job overlap") {
+		t.Error(&p.stderr)
 	}
 }
 

@@ -46,7 +46,7 @@ class Unknown extends Error {
  * - `binary` (optional): if true, commands and queries are Buffers. Otherwise they are strings, and
  *   bytes that are not UTF-8 text are refused.
  * - `snapshot()` and `restore(value)` (optional): convert the data to such values and back, for
- *   example if it has instances of your classes.
+ *   example if it has instances of your classes. If you keep a cache, build it again in `restore`.
  *
  * All nodes must get the same results. So use `entry.timeMs` instead of the clock, and
  * `entry.random()` instead of `Math.random()`. `entry` also has `index` and `session`.
@@ -72,14 +72,14 @@ function serve(machine) {
     report(error);
     process.exit(1);
   }
-  const guard = new Guard(machine);
 
   // Standard output is for answers only. `console.log` writes to standard error.
   const write = process.stdout.write.bind(process.stdout);
   process.stdout.write = process.stderr.write.bind(process.stderr);
 
-  let cluster;
+  let cluster, guard;
   function answer(request) {
+    guard ??= new Guard(machine); // Not earlier: the program can set fields after `run` returns.
     switch (request.op) {
       case 'hello':
         cluster = request.cluster;
@@ -206,10 +206,16 @@ class Unsavable extends TypeError {}
  */
 class Guard {
   #machine;
+  #firstFields;
+  #isOn;
   #copy;
 
   constructor(machine) {
     this.#machine = machine;
+    this.#firstFields = Object.getOwnPropertyDescriptors(machine);
+    delete this.#firstFields.state;
+    const mayHaveCache = Object.values(this.#firstFields).some(({ value }) => value && typeof value === 'object');
+    this.#isOn = !machine.snapshot && (machine.restore || !mayHaveCache);
     this.#remember();
   }
 
@@ -223,6 +229,12 @@ class Guard {
     } catch (error) {
       if (!(error instanceof Unsavable)) throw error;
       console.error(`entry ${index} is refused: ${error.message}`);
+      if (!this.#machine.restore) { // Drops caches that were built on demand, as a restart does.
+        for (const name of Object.keys(this.#machine)) {
+          if (name !== 'state') Reflect.deleteProperty(this.#machine, name);
+        }
+        Object.defineProperties(this.#machine, this.#firstFields);
+      }
       this.restore(fromTable(before));
       return { refused: wellFormed(error.message) };
     }
@@ -237,7 +249,7 @@ class Guard {
   #remember() {
     this.#copy = null;
     try {
-      if (!this.#machine.snapshot) this.#copy = toTable(this.#machine.state, SMALL_STATE_VALUES);
+      if (this.#isOn) this.#copy = toTable(this.#machine.state, SMALL_STATE_VALUES);
     } catch (error) {
       if (!(error instanceof Unsavable)) throw error;
     }
@@ -370,6 +382,8 @@ function fromTable([state, ...rows]) {
 
 const ERRORS = { refused: Refused, committed: Committed, applied: Committed, unknown: Unknown };
 const TRY_AGAIN = [202, 408, 421, 429]; // And all statuses from 500.
+// Other statuses of a proxy, such as 302 and 404, can be its error page for a node that failed.
+const NOT_FORWARDED = [401, 407, 413, 429];
 const MAX_BODY_BYTES = 1 << 20;
 const LARGE_BODY_BYTES = 64 << 10;
 const MANY_CLIENTS = 100;
@@ -383,8 +397,9 @@ const AGENTS = { 'http:': new http.Agent(POOL), 'https:': new https.Agent(POOL) 
  * Sends commands and queries to the cluster. Create one client and keep it. It repeats a request
  * for at most `timeoutMs`, but a command is never applied twice.
  *
- * `nodes` is an array, or one string with commas. A node is `host:port` or a URL, such as
- * `https://user:password@proxy/path`. Nodes on other machines need HTTPS and a `token`.
+ * `nodes` is an array, or one string with commas. A node is `host:port` or a URL. Always name a
+ * proxy by its URL, such as `https://user:password@proxy/path`. Nodes on other machines need HTTPS
+ * and a `token`.
  *
  * A command is a string, bytes, or a value to send as JSON. The result of bytes is a Buffer; all
  * other results are strings.
@@ -480,7 +495,8 @@ class Client {
 function parseEndpoints(nodes) {
   return nodes.map((node) => String(node).trim()).filter(Boolean).map((text) => {
     try {
-      const url = new URL(text.includes('://') ? text : `http://${text}`);
+      const mayBeProxy = text.includes('://');
+      const url = Object.assign(new URL(mayBeProxy ? text : `http://${text}`), { mayBeProxy });
       if (AGENTS[url.protocol] && !url.search && !url.hash && !url.pathname.includes('@')) return url;
     } catch {
       // This error would show the password.
@@ -539,7 +555,7 @@ function post(url, route, body, headers, limitMs) {
     request.on('response', (response) => {
       const chunks = [];
       response.on('error', fail).on('data', (chunk) => chunks.push(chunk)).on('end', () => {
-        resolve(replyOf(url, response.statusCode, Buffer.concat(chunks)));
+        resolve(replyOf(url, route, response.statusCode, Buffer.concat(chunks)));
         if (!request.writableEnded) request.destroy();
       });
     });
@@ -551,7 +567,7 @@ function post(url, route, body, headers, limitMs) {
 }
 
 /** Only the reply of a node has `status`. `isRejected`: by a proxy; another endpoint may work. */
-function replyOf(url, status, result) {
+function replyOf(url, route, status, result) {
   const isFinal = status < 500 && !TRY_AGAIN.includes(status);
   if (status === 200 || status === 201) return { status, isFinal, outcome: 'applied', result };
   if (status === 204) {
@@ -560,13 +576,15 @@ function replyOf(url, status, result) {
   const { outcome, detail, index } = parseObject(result);
   if (status === 424 && index) return { status, isFinal, outcome: 'committed', detail };
   if (Object.hasOwn(ERRORS, outcome)) {
-    // With these, the node says `unknown` only because of earlier attempts.
-    return { status, isFinal, outcome: [408, 421, 503].includes(status) ? 'refused' : outcome, detail };
+    // With these, `unknown` only means an earlier attempt. But a proxy can have made one.
+    const isRefused = [408, 421, 503].includes(status) && !url.mayBeProxy;
+    return { status, isFinal, outcome: isRefused ? 'refused' : outcome, detail };
   }
+  const isRefused = route === 'submit' ? NOT_FORWARDED.includes(status) : isFinal;
   return {
     isFinal: status === 413,
-    isRejected: isFinal,
-    outcome: status >= 300 && status < 500 ? 'refused' : 'unknown',
+    isRejected: isFinal && isRefused,
+    outcome: isRefused ? 'refused' : 'unknown',
     detail: `${url.host}: status ${status} ${http.STATUS_CODES[status] ?? ''}, not from Outrigger`,
   };
 }

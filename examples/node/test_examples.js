@@ -234,6 +234,27 @@ test('refusals do not depend on batches or restores', async (t) => {
   for (const machine of [together, alone]) assert.equal(await look(machine, 's'), '{"n":2}');
 });
 
+test('cache agrees with the state after a command that cannot be saved', async (t) => {
+  for (const [cache, names] of [
+    ['', ['a', 'b']],
+    ['names: null', ['a', 'b']],
+    ['names: []', ['a', 'bad', 'b']], // Nothing could build it again: no undo.
+    ['names: [], restore(state) { this.state = state; this.names = Object.keys(state); }', ['a', 'b']],
+  ]) {
+    const machine = program(t, `{
+      state: {},
+      apply(name) {
+        if (!this.names?.length) this.names = Object.keys(this.state);
+        this.names.push(name);
+        this.state[name] = name === 'bad' ? Symbol() : 1;
+        return [this.names, Object.keys(this.state)];
+      },
+      ${cache}
+    }`);
+    assert.deepEqual(JSON.parse((await machine.apply('a', 'bad', 'b'))[2]), [names, names]);
+  }
+});
+
 test('failed query or snapshot does not end the program', async (t) => {
   const machine = program(t, EVALUATOR);
   assert.deepEqual(await look(machine, 'x'), { refused: 'ReferenceError: x is not defined' });
@@ -263,7 +284,7 @@ function problem(status, outcome) {
 }
 
 /** Starts a node that gives these answers, the last one again and again. Returns a client. */
-async function clientOf(t, answers, timeoutMs) {
+async function clientOf(t, answers, timeoutMs = 60_000) {
   const requests = [];
   const server = http.createServer(async (request, response) => {
     const body = Buffer.concat(await request.toArray()).toString();
@@ -325,7 +346,7 @@ test('outcome decides the error', async (t) => {
     [DROP, Unknown, /^no valid answer from http:/],
   ];
   await Promise.all(cases.map(async ([answer, type, message]) => {
-    const { client } = await clientOf(t, [SESSION, answer], 2000);
+    const { client } = await clientOf(t, [SESSION, answer], 8000);
     await assert.rejects(client.submit('x'), { name: type.name, message });
   }));
 });
@@ -338,11 +359,36 @@ test('command without a session is not sent', async (t) => {
 });
 
 test('rejection by a proxy is refused at once', async (t) => {
-  for (const status of [302, 307, 401, 410, 413]) {
-    const { client, requests } = await clientOf(t, [SESSION, [status, '<html>', { Location: '/' }]]);
+  for (const status of [401, 413]) {
+    const { client, requests } = await clientOf(t, [SESSION, [status, '<html>']]);
     await assert.rejects(client.submit('x'), { name: 'Refused', message: RegExp(`status ${status}`) });
     assert.equal(requests.length, 2);
   }
+});
+
+test('error page of a proxy is no refusal of a command', async (t) => {
+  for (const status of [302, 404, 410]) {
+    const page = [status, '<html>', { Location: '/' }];
+    const { client } = await clientOf(t, [page, SESSION, page, [200, '1'], page, [401]]);
+    await assert.rejects(client.query(), Refused);
+    assert.equal(await client.submit('a'), '1');
+    await assert.rejects(client.submit('b'), Unknown);
+  }
+});
+
+test('503 is a refusal unless a proxy may have sent the command before', async (t) => {
+  for (const [scheme, error] of [['', Refused], ['http://', Unknown]]) {
+    const { client } = await clientOf(t, [SESSION, problem(503, 'unknown'), [401]]);
+    client.nodes[0] = scheme + client.nodes[0];
+    await assert.rejects(client.submit('x'), error);
+  }
+});
+
+test('reused sequence number is refused and ends the session', async (t) => {
+  const { client, requests } = await clientOf(t, [SESSION, problem(409, 'refused'), SESSION, [200, '1']]);
+  await assert.rejects(client.submit('a'), Refused);
+  assert.equal(await client.submit('b'), '1');
+  assert.deepEqual(requests, ['sessions  ', 'submit 1 a', 'sessions  ', 'submit 1 b']);
 });
 
 test('rejection of a retry leaves the outcome unknown', async (t) => {

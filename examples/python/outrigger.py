@@ -58,6 +58,7 @@ class Machine:
     types, override `snapshot` and `restore`. Otherwise a command that stores one is undone and
     refused; in a state of more than 200 values, snapshots fail instead. Other attributes are lost
     at a restart. So the program stops if there are any, unless their names begin with `_`.
+    If they hold a cache, build it again in `restore`.
 
     All nodes run the same commands and must reach the same state. So `apply` must not use the
     clock, the module `random`, files or the network. Run the same version of Python on all nodes.
@@ -293,6 +294,8 @@ def _result(machine, function, argument, *entry):
 
 _SMALL_STATE_VALUES = 200  # Must be the same on all nodes.
 _MAX_DEPTH = 100  # Far below the limit of recursion.
+_JSON_SCALARS = {str, int, float, bool, type(None)}
+_SCALARS = {*_JSON_SCALARS, bytes}
 _TABLE_HEADER = '"outrigger-python-1"\n'  # A reader that expects plain JSON fails after this line.
 
 
@@ -304,30 +307,68 @@ class _Guard:
     """
 
     def __init__(self, machine):
-        self.machine = machine
-        self.is_on = not _overrides(machine, "check", "snapshot", "save", "load")
+        self.machine, self.first_attributes = machine, {**vars(machine), "state": None}
+        self.is_on = not _overrides(machine, "check", "snapshot", "save", "load") and (
+            _overrides(machine, "restore") or not _may_have_cache(machine))
         self.remember()
 
     def remember(self):
-        try:
-            self.copy = _to_table(self.machine.state, _SMALL_STATE_VALUES) if self.is_on else None
-        except TypeError:
-            self.copy = None
+        self.copies = _shallow_copies(self.machine.state) if self.is_on else None
 
     def apply(self, command, entry):
         """Returns the result for the protocol."""
-        before = self.copy
+        before = self.copies
         result = _result(self.machine, self.machine.apply, command, entry)
         self.remember()
-        if before and not self.copy:
+        if before and not self.copies:
             try:
                 _to_table(self.machine.state)
             except TypeError as error:
                 print(f"entry {entry.index} is refused: {error}", file=sys.stderr)
-                self.machine.restore(_from_table(before))
-                self.remember()
+                self.undo(*before)
                 return {"refused": str(error)}
         return result
+
+    def undo(self, state, copies):
+        for holder, copy in copies:
+            holder.clear()
+            (holder.update if type(holder) is dict else holder.extend)(copy)
+        machine = self.machine
+        if _overrides(machine, "restore"):  # It may clear self.state before it reads its argument.
+            machine.restore(_from_table(_to_table(state)))
+        else:  # Drops caches that were built on demand, as a restart does.
+            machine.__dict__ = {**self.first_attributes, "cluster": machine.cluster}
+            machine.state = state
+        self.remember()
+
+
+def _may_have_cache(machine):
+    """Whether a private attribute holds an object, other than a method or a _CONSTANT."""
+    return any(
+        name[0] == "_" and not (name.endswith("__") or name.isupper() or name == "_abc_impl")
+        and type(value) not in _JSON_SCALARS and not hasattr(value, "__get__")
+        for owner in (machine, *type(machine).__mro__) for name, value in vars(owner).items())
+
+
+def _shallow_copies(state):
+    """Returns the state, and its dicts and lists with a copy of each. None if large or invalid."""
+    level, copies, left = [state], {}, _SMALL_STATE_VALUES
+    for _ in range(_MAX_DEPTH):
+        holders, level = [value for value in level if type(value) not in _SCALARS], []
+        if not holders:
+            return state, copies.values()
+        for holder in holders:
+            kind = type(holder)
+            if id(holder) in copies:
+                continue
+            if kind not in (dict, list, tuple) or (left := left - len(holder)) < 0:
+                return None
+            level += holder
+            if kind is dict:
+                level += holder.values()
+            if kind is not tuple:
+                copies[id(holder)] = holder, holder.copy()
+    return None
 
 
 def _to_text(state):
@@ -350,7 +391,7 @@ def _is_json(state):
     """Whether the state is a tree of JSON types. Checks a level at a time, which is fastest."""
     level, seen, flatten = [state], set(), itertools.chain.from_iterable
     for _ in range(_MAX_DEPTH):
-        types = set(map(type, level)) - {str, int, float, bool, type(None)}
+        types = set(map(type, level)) - _JSON_SCALARS
         if not types:
             return True
         dicts = [value for value in level if type(value) is dict] if dict in types else []
@@ -363,8 +404,8 @@ def _is_json(state):
     return False
 
 
-def _to_table(state, limit=math.inf):
-    """Returns a row for each dict and list, or None if the state has more than `limit` values.
+def _to_table(state):
+    """Returns a row for each dict and list.
 
     A row is ["list", value, …] or ["dict", key, value, …]. The first row holds the state. A value
     that is not plain JSON is [type, content], or [number of a row].
@@ -372,7 +413,6 @@ def _to_table(state, limit=math.inf):
     objects, numbers, rows = [[state]], {}, []
 
     def cell(value, depth=0):
-        nonlocal limit
         kind = type(value)
         if kind is int:
             return value if value.bit_length() < 64 else ["int", hex(value)]
@@ -380,18 +420,15 @@ def _to_table(state, limit=math.inf):
             if id(value) not in numbers:
                 numbers[id(value)] = len(objects)
                 objects.append(value)
-                limit -= len(value)
             return [numbers[id(value)]]
         if kind is str or kind is bool or value is None:
             return value
         if kind is float:
             return value if math.isfinite(value) else ["float", str(value)]
         if kind is bytes:
-            limit -= len(value) // 100
-            return limit >= 0 and ["bytes", base64.b64encode(value).decode()]
+            return ["bytes", base64.b64encode(value).decode()]
         if kind is tuple and depth < _MAX_DEPTH:
-            limit -= len(value)
-            return limit >= 0 and ["tuple", [cell(item, depth + 1) for item in value]]
+            return ["tuple", [cell(item, depth + 1) for item in value]]
         keys = [key for key in holder if holder[key] is value] if type(holder) is dict else []
         place = f" at the key {keys[0]!r}" if keys else ""
         raise TypeError(f"{kind.__name__} in self.state{place} cannot be saved: "
@@ -400,8 +437,6 @@ def _to_table(state, limit=math.inf):
     for holder in objects:  # The list grows meanwhile.
         items = itertools.chain.from_iterable(holder.items()) if type(holder) is dict else holder
         cells = [item if type(item) is str else cell(item) for item in items]
-        if limit < 0:
-            return None
         rows.append([type(holder).__name__, *cells])
     return rows
 
@@ -444,8 +479,9 @@ class Unknown(Exception):
 class Client:
     """Sends commands and queries to a cluster, through the HTTP port of any node.
 
-    `endpoints` is a list, or one text with commas. An endpoint is `host:port` or a URL, such as
-    `https://user:password@proxy/path`. Nodes on other machines need HTTPS and a `token`.
+    `endpoints` is a list, or one text with commas. An endpoint is the `host:port` of a node, or a
+    URL. Always name a proxy by its URL, such as `https://user:password@proxy/path`. Nodes on other
+    machines need HTTPS and a `token`.
 
     The client repeats a request until it gets an answer, for at most `timeout` seconds. A repeated
     command is applied only once. Create one client and keep it. Threads can share it, but it sends
@@ -518,10 +554,10 @@ def _parse_endpoint(text):
     if ":" in host and not set(host) & set("[/@"):
         text = f"[{host}]:{port}"
     with contextlib.suppress(ValueError):
-        url = urllib.parse.urlsplit(text if "://" in text else f"http://{text}")
-        if url.scheme in ("http", "https") and url.hostname and url.port != 0:
-            if not (url.query or url.fragment or "@" in url.path):
-                return url
+        url = urllib.parse.urlsplit(text if "://" in text else f"//{text}")
+        has_more = url.query or url.fragment or "@" in url.path
+        if url.scheme in ("", "http", "https") and url.hostname and url.port != 0 and not has_more:
+            return url
     shown = text.rpartition("@")[2]  # Without the password.
     raise ValueError(f"invalid endpoint {shown!r}: use host:port or http://host:port")
 
@@ -577,7 +613,8 @@ class _Link:
             except _Failure as failure:
                 error, reason, status, is_foreign = failure.args
             if is_foreign:  # Another endpoint may work.
-                rejections += error is Refused and status not in (0, *_TRY_AGAIN)
+                is_rejected = error is Refused or not headers
+                rejections += is_rejected and 300 <= status < 500 and status not in _TRY_AGAIN
                 is_final = rejections == len(self.nodes) or status == 413
             else:
                 is_final = status < 500 and status not in _TRY_AGAIN
@@ -590,7 +627,7 @@ class _Link:
             if error is not Refused and known is not Committed:
                 known = error
             if is_final:
-                raise (known if headers else error)(reason)
+                raise (known if headers else Refused if is_foreign else error)(reason)
             node.connection.close()
             self.nodes.rotate(-1)
             time.sleep(min(pause, left))
@@ -599,6 +636,8 @@ class _Link:
 
 
 _TRY_AGAIN = (202, 408, 421, 429)  # And all statuses from 500.
+# Other statuses of a proxy, such as 302 and 404, can be its error page for a node that failed.
+_NOT_FORWARDED = (401, 407, 413, 429)
 
 
 class _Failure(Exception):
@@ -612,7 +651,7 @@ class _Node:
         kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
         self.connection = kind(url.hostname, url.port or kind.default_port)
         self.name, self.path = url.netloc.rpartition("@")[2], url.path.rstrip("/")
-        self.usable_until = -math.inf
+        self.may_be_proxy, self.usable_until = bool(url.scheme), -math.inf
         self.headers = {"Authorization": f"Bearer {token.strip()}"} if token else {}
         if url.username:
             login = urllib.parse.unquote_to_bytes(f"{url.username}:{url.password or ''}")
@@ -658,15 +697,19 @@ class _Node:
         if status == 204:
             reason = "the command was applied, but its result is no longer kept"
             return _Failure(Committed, reason, status, False)
-        errors = dict(refused=Refused, committed=Committed, applied=Committed, unknown=Unknown)
+        errors = {
+            "refused": Refused, "committed": Committed, "applied": Committed, "unknown": Unknown,
+        }
         try:
             problem = json.loads(answer)
             error, reason = errors[problem["outcome"]], problem["detail"]
         except (ValueError, LookupError, TypeError):
             meaning = http.client.responses.get(status, "")
             reason = f"{self.name}: status {status} {meaning}, not from Outrigger"
-            return _Failure(Refused if 300 <= status < 500 else Unknown, reason, status, True)
+            return _Failure(Refused if status in _NOT_FORWARDED else Unknown, reason, status, True)
         if status == 424 and problem.get("index"):
             error = Committed
-        # With these, `unknown` would only mean an earlier attempt.
-        return _Failure(Refused if status in (408, 421, 503) else error, reason, status, False)
+        # With these, `unknown` only means an earlier attempt. But a proxy can have made one.
+        if status in (408, 421, 503) and not self.may_be_proxy:
+            error = Refused
+        return _Failure(error, reason, status, False)

@@ -284,6 +284,39 @@ class State(ProgramTest):
             self.restore(alone)
         self.assertEqual([together.query("s"), alone.query("s")], ['{"n": 2}'] * 2)
 
+    def test_cache_agrees_with_the_state_after_a_command_that_cannot_be_saved(self) -> None:
+        for cache, names in [
+            ("_names = None", ["a", "b"]),
+            ("_names = []", ["a", "bad", "b"]),  # Nothing could build it again: no undo.
+            ("""_names = []
+            def restore(self, state):
+                self.state.clear()
+                self.state.update(state)
+                self._names = list(state)""", ["a", "b"]),
+        ]:
+            program = self.probe("""
+            state = {}
+            def apply(self, name, entry):
+                self._names = self._names or list(self.state)
+                self._names.append(name)
+                self.state[name] = set() if name == "bad" else 1
+                return [self._names, list(self.state), self.cluster]
+            """ + cache)
+            self.assertEqual(json.loads(program.apply("a", "bad", "b")[2]), [names, names, "c1"])
+
+    def test_undo_keeps_objects_and_their_order(self) -> None:
+        program = self.evaluator()
+        program.apply("s.update(a=([1],), b=s)")
+        before = program.query("repr(s), id(s['a'][0])")
+        for bad in ["s.pop('a')[0].append(len); s['a'] = len", "s['a'][0][0] = {(len,): 1}"]:
+            self.assertIn("refused", program.apply(bad)[0])
+            self.assertEqual(program.query("repr(s), id(s['a'][0])"), before)
+
+    def test_own_snapshot_can_extend_the_default(self) -> None:
+        program = self.evaluator("def snapshot(self): return {**super().snapshot(), 'v': 2}")
+        program.apply("s['a'] = 1")
+        self.assertEqual(self.restore(program), b'{"a": 1, "v": 2}')
+
     def test_snapshot_of_a_large_state_fails_with_the_reason(self) -> None:
         program = self.evaluator()
         program.apply("s['a'] = [0] * 999", "s['tags'] = set()")
@@ -567,11 +600,28 @@ class Client(unittest.TestCase):
         self.assertEqual([request[2] for request in self.server.requests], [None, "1"] * 3)
 
     def test_rejection_by_a_proxy_is_refused_at_once(self) -> None:
-        for status in [302, 307, 401, 410, 413]:
+        for status in [401, 413]:
             with self.assertRaisesRegex(outrigger.Refused, f"status {status}"):
                 self.client(SESSION, (status, "<html>")).submit("a")
             self.assertEqual(len(self.server.requests), 2)
         self.assertRaises(outrigger.Refused, self.client((200, "<html>")).submit, "a")
+
+    def test_error_page_of_a_proxy_is_no_refusal_of_a_command(self) -> None:
+        for page in [(302, ""), (404, ""), (410, "")]:
+            self.assertRaises(outrigger.Unknown, self.client(SESSION, page).submit, "a")
+            self.assertEqual(self.client(SESSION, page, (200, "1")).submit("a"), "1")
+            self.assertRaises(outrigger.Refused, self.client(page, (200, "1")).query)
+
+    def test_proxy_may_have_sent_the_command_to_another_node_before(self) -> None:
+        self.client(SESSION, problem(503, "unknown"))
+        client = self.closed_later(outrigger.Client(f"http://127.0.0.1:{self.port}"))
+        self.assertRaises(outrigger.Unknown, client.submit, "a")
+
+    def test_reused_sequence_number_is_refused_and_ends_the_session(self) -> None:
+        client = self.client(SESSION, problem(409, "refused"), SESSION, (200, "1"))
+        self.assertRaises(outrigger.Refused, client.submit, "a")
+        self.assertEqual(client.submit("b"), "1")
+        self.assertEqual([request[2] for request in self.server.requests], [None, "1"] * 2)
 
     def test_large_command_is_refused_at_once(self) -> None:
         client = self.client(SESSION, (200, "1"))

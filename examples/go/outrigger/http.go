@@ -1,0 +1,160 @@
+// One attempt of the client: its endpoint, its request, and what the answer means.
+
+package outrigger
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// All clients share it. Unlike http.DefaultClient, it uses no proxy and follows no redirect.
+var transport = &http.Transport{
+	MaxConnsPerHost:       256,
+	MaxIdleConnsPerHost:   256,
+	IdleConnTimeout:       20 * time.Second,
+	ExpectContinueTimeout: 500 * time.Millisecond,
+	TLSHandshakeTimeout:   10 * time.Second,
+	DialContext:           (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+}
+
+type endpoint struct {
+	url.URL
+	mayBeProxy bool
+}
+
+func (c *Client) endpoints() (urls []endpoint, err error) {
+	nodes := strings.Join(c.Nodes, ",")
+	if len(c.Nodes) == 0 {
+		nodes = "127.0.0.1:6003,127.0.0.1:6013,127.0.0.1:6023"
+	}
+	for _, node := range strings.Split(nodes, ",") {
+		if node = strings.TrimSpace(node); node == "" {
+			continue
+		}
+		shown := node[strings.LastIndex(node, "@")+1:] // Without the password.
+		isURL := strings.Contains(node, "://")
+		if !isURL {
+			node = "http://" + node
+		}
+		u, err := url.Parse(node)
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" ||
+			u.RawQuery+u.Fragment != "" || strings.Contains(u.Path, "@") {
+			return nil, fmt.Errorf("invalid endpoint %q: use host:port or http://host:port", shown)
+		}
+		urls = append(urls, endpoint{*u, isURL})
+	}
+	if urls == nil {
+		return nil, errors.New("no endpoints: name at least one node, as host:port")
+	}
+	return urls, nil
+}
+
+type reply struct {
+	result       []byte
+	outcome      string // Empty if there is a result.
+	detail       string
+	status       int // 0 unless a node answered.
+	isFinal      bool
+	isRejected   bool // By a proxy. Another endpoint may work.
+	needsSession bool // The session has expired, and no attempt was applied.
+}
+
+func (r reply) unpack() ([]byte, error) {
+	switch r.outcome {
+	case "":
+		return r.result, nil
+	case "refused":
+		return nil, Refused(r.detail)
+	case "committed", "applied":
+		return nil, Committed(r.detail)
+	}
+	return nil, Unknown(r.detail)
+}
+
+// post sends a request once. The reply tells the outcome of this attempt.
+func (c *Client) post(node endpoint, route string, body []byte, session http.Header, limit time.Duration) reply {
+	var connections uint32
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { atomic.AddUint32(&connections, 1) }}
+	fail := func(err error) reply {
+		failed := reply{outcome: "unknown", detail: fmt.Sprintf("%s: %v", node.Host, err)}
+		if atomic.LoadUint32(&connections) == 0 {
+			failed.outcome = "refused"
+		}
+		return failed
+	}
+	ctx, cancel := context.WithTimeout(httptrace.WithClientTrace(context.Background(), trace), limit)
+	defer cancel()
+	node.Path = strings.TrimRight(node.Path, "/") + "/v1/" + route
+	// The node stops a little earlier, so that its answer still arrives.
+	node.RawQuery = fmt.Sprintf("timeout_ms=%d", limit.Milliseconds()*9/10+1)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, node.String(), bytes.NewReader(body))
+	if err != nil {
+		return fail(err)
+	}
+	for name, values := range session {
+		request.Header[name] = values
+	}
+	if password, _ := node.User.Password(); node.User != nil {
+		request.SetBasicAuth(node.User.Username(), password)
+	} else if c.Token != "" {
+		request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(c.Token))
+	}
+	// If a server refuses a body while it is sent, the answer can get lost. So ask first.
+	if len(body) > largeBodyBytes {
+		request.Header.Set("Expect", "100-continue")
+	}
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return fail(err)
+	}
+	defer response.Body.Close()
+	result, err := io.ReadAll(response.Body)
+	if err != nil {
+		return fail(err)
+	}
+	return replyOf(node, route, response.StatusCode, result)
+}
+
+func replyOf(node endpoint, route string, status int, body []byte) reply {
+	isFinal := status < 500
+	switch status {
+	case 200, 201:
+		return reply{status: status, isFinal: true, result: body}
+	case 204:
+		return reply{status: status, isFinal: true, outcome: "committed", detail: "it is no longer kept"}
+	case 202, 408, 421, 429:
+		isFinal = false
+	}
+	var problem struct {
+		Outcome, Detail string
+		Index           uint64
+	}
+	if json.Unmarshal(body, &problem) == nil && problem.Outcome != "" {
+		// With these, "unknown" only means an earlier attempt. But a proxy can have made one.
+		if (status == 408 || status == 421 || status == 503) && !node.mayBeProxy {
+			problem.Outcome = "refused"
+		} else if status == 424 && problem.Index > 0 {
+			problem.Outcome = "committed"
+		}
+		return reply{status: status, isFinal: isFinal, outcome: problem.Outcome, detail: problem.Detail}
+	}
+	foreign := reply{isFinal: status == 413, outcome: "unknown"}
+	foreign.detail = fmt.Sprintf("%s: status %d %s, not from Outrigger", node.Host, status, http.StatusText(status))
+	// Other statuses of a proxy, such as 302 and 404, can be its error page for a node that failed.
+	isNotForwarded := status == 401 || status == 407 || status == 413 || status == 429
+	if isNotForwarded || isFinal && route != "submit" {
+		foreign.outcome, foreign.isRejected = "refused", isFinal
+	}
+	return foreign
+}
