@@ -70,8 +70,8 @@ impl Client {
     /// Returns a handle that repeats an earlier command, perhaps of another process. The cluster
     /// applies the command once.
     ///
-    /// Use the handle for one command only. A sent command is never reported as refused, because
-    /// the first attempt may have been applied. The request also acknowledges all
+    /// Use the handle for one command only. A sent command is reported as refused only if its number
+    /// belongs to another command: the first attempt may have been applied. The request acknowledges all
     /// answers whose sequence number is lower by [`SESSION_WINDOW`] or more.
     #[must_use]
     pub fn repeating(&self, command_id: CommandId) -> Self {

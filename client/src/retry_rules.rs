@@ -321,7 +321,12 @@ impl FailedRequest {
     /// Accounts for an earlier attempt, perhaps of another process, whose outcome is unknown.
     #[must_use]
     pub(crate) fn after_earlier_attempt(mut self) -> Self {
-        self.history.certainty = self.history.certainty.and(Certainty::Unknown);
+        // If the number belongs to another command, no attempt of this one was applied.
+        let is_reused = matches!(&self.refusal, Some(Refusal::Machine(reason))
+            if SubmitError::Refused { reason: String::from_utf8_lossy(reason).into() }.is_sequence_reused());
+        if !is_reused {
+            self.history.certainty = self.history.certainty.and(Certainty::Unknown);
+        }
         self
     }
 

@@ -561,3 +561,11 @@ async fn command_after_a_dropped_one_has_a_new_number() {
     assert_eq!((submits.len(), &submits[0].command), (1, &command()));
     assert_eq!(submits[0].acked_below, receipt.command_id.sequence, "no number stays open");
 }
+
+#[tokio::test]
+async fn given_number_of_another_command_is_refused_not_unknown() {
+    let node = Fake::start().await.then([Step::Say(SubmitError::sequence_reused(7))]);
+    let repeating = client(&[&node]).repeating(CommandId { session: 42, sequence: 7 });
+    let error = repeating.submit(command()).await.unwrap_err().to_string();
+    assert!(error.starts_with("refused: sequence 7 was used for another command"), "{error}");
+}
