@@ -92,6 +92,7 @@ fn reused_sequence_number_is_named_as_a_bug_of_the_client() {
     let (first, other) = (put("first"), put("other"));
     assert_eq!(other.status, 409, "{other:?}");
     assert!(other.body.contains("\"outcome\":\"refused\""), "{other:?}");
+    assert!(other.body.contains("meant as a retry, keep the number"), "{other:?}");
     assert_eq!(put("first").headers["etag"], first.headers["etag"], "a retry");
 
     let put = |value| nodes.ask('a', &["put", "--session", session, "--sequence", "7", "k", value]);

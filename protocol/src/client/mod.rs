@@ -250,7 +250,8 @@ pub enum SubmitError {
 }
 
 const SEQUENCE_REUSED: &str = "was used for another command. This is a bug of the client: use a new \
-    number for each command, and a new session in each process, also after a fork";
+    number for each command, and a new session in each process, also after a fork. If this was \
+    meant as a retry, keep the number, and repeat the first attempt byte for byte";
 
 impl SubmitError {
     /// Refuses a command whose number the session has used for another one. This is no variant,

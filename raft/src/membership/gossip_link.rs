@@ -166,6 +166,12 @@ pub(super) async fn publish(
     if let Some(cluster) = cluster_in(view) {
         node.note_discovered_cluster(cluster);
     }
+    // Of all members: a node that joins hears of its leader before it shares a cluster with it.
+    for member in &view.members {
+        if let Some(id) = member.tags.node {
+            node.learn_name(NodeId(id), &member.name);
+        }
+    }
     gossip_view.send_replace(GossipView {
         member: Arc::from(member),
         members: view.members.iter().map(member_status).collect(),
@@ -282,5 +288,15 @@ mod tests {
             let view = View { version: 1, members, ..View::default() };
             assert_eq!(cluster_in(&view), expected, "{state:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn names_are_known_before_this_node_joins() {
+        let (_dir, shared, _events) = crate::network::server::Shared::for_tests();
+        let members = vec![seen(1, Some(10), Some(12_345), State::Alive)];
+        let view = View { members, ..View::default() };
+        let gossip_view = watch::Sender::new(shared.gossip_view.borrow().clone());
+        publish(&shared.node, &gossip_view, &shared.inbox, CONNECTED, &view).await;
+        assert_eq!(shared.node.named(NodeId(10)), "m1/000000000000000a");
     }
 }

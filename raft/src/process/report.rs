@@ -41,13 +41,11 @@ impl Reporter {
         reporter
     }
 
-    /// Learns names and causes from what the first stage is about to get.
+    /// Learns causes from what the first stage is about to get.
     pub(super) fn observe(&mut self, events: &[EntriesEvent], now_ms: u64) {
         self.now_ms = now_ms;
         for event in events {
-            if let EntriesEvent::GossipMembers(members) = event {
-                members.iter().for_each(|peer| self.node.learn_name(peer.node, &peer.info.name));
-            } else if let EntriesEvent::LinkLost(peer) = event
+            if let EntriesEvent::LinkLost(peer) = event
                 && self.leader.is_some_and(|(id, _)| id == *peer)
             {
                 self.cause = Some((Cause::Ended, now_ms));
@@ -70,13 +68,13 @@ impl Reporter {
         while let Some(event) = events.next() {
             match event {
                 Event::RoleChanged { role, term, reason } => {
-                    if let Some(Event::LeaderChanged { .. }) = events.peek() {
-                        self.leader_lost(reason);
+                    if let Some(Event::LeaderChanged { leader, term }) = events.peek() {
+                        self.leader_lost(*leader, *term, reason);
                     }
                     info!(?role, term = term.0, reason, "role changed");
                 }
                 Event::LeaderChanged { leader, term } => {
-                    self.leader_lost("another node has started an election");
+                    self.leader_lost(*leader, *term, "another node has started an election");
                     if let Some(leader) = leader {
                         self.new_leader(*leader, *term);
                     }
@@ -98,26 +96,33 @@ impl Reporter {
     }
 
     /// Logs the end of the known leader, once. `reason` counts if no cause was observed.
-    fn leader_lost(&mut self, reason: &str) {
+    fn leader_lost(&mut self, next: Option<NodeId>, next_term: Term, reason: &str) {
         let Some((leader, Term(term))) = self.leader.filter(|_| self.lost_at_ms.is_none()) else {
             return;
         };
         self.lost_at_ms = Some(self.now_ms);
         let leader = self.node.named(leader);
         let reason = match self.cause.filter(|(_, at_ms)| self.now_ms < at_ms + CAUSE_HOLDS_MS) {
-            Some((Cause::Transfer, _)) => return info!(%leader, term, "leader hands over"),
+            // If the leader goes later in the same term, its transfer has failed.
+            Some((Cause::Transfer, at_ms)) if at_ms == self.now_ms || next_term.0 > term => {
+                return info!(%leader, term, "leader hands over");
+            }
             Some((Cause::Ended, _)) => {
                 "it closed its connections without handing over: probably killed or crashed"
             }
-            None => reason,
+            // A learner sees no election, so it cannot tell whether the change was planned.
+            None if next.is_some() => return info!(%leader, term, "leader was replaced"),
+            Some((Cause::Transfer, _)) | None => reason,
         };
-        warn!(%leader, term, reason, "leader lost; writes wait for an election");
+        warn!(%leader, term, reason, "leader lost; writes through this node wait");
     }
 
     fn new_leader(&mut self, leader: NodeId, term: Term) {
+        let is_back = self.leader == Some((leader, term));
+        let news = if is_back { "leader is back" } else { "new leader" };
         (self.leader, self.cause) = (Some((leader, term)), None);
         let without_leader_ms = self.lost_at_ms.take().map(|at_ms| self.now_ms - at_ms);
-        info!(leader = %self.node.named(leader), term = term.0, without_leader_ms, "new leader");
+        info!(leader = %self.node.named(leader), term = term.0, without_leader_ms, "{news}");
     }
 
     fn learn_names(&self, membership: &Membership) {
@@ -132,4 +137,42 @@ impl Reporter {
 
 fn is_transfer(message: &Envelope) -> bool {
     matches!(message.body, Message::TimeoutNow | Message::Vote(VoteRequest { transfer: true, .. }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::server::Shared;
+
+    /// Node 1 leads term 1. Returns the log of later changes to `(leader, term)`.
+    fn log_of(cause: Option<Cause>, changes: &[(Option<u64>, u64)]) -> String {
+        let (directory, shared, _events) = Shared::for_tests();
+        let path = directory.path().join("test.log");
+        let log = tracing_subscriber::fmt().with_writer(std::fs::File::create(&path).unwrap());
+        let _log = tracing::subscriber::set_default(log.finish());
+        let mut reporter = Reporter::new(shared.node, &Membership::default());
+        reporter.leader = Some((NodeId(1), Term(1)));
+        reporter.cause = cause.map(|cause| (cause, 0));
+        reporter.observe(&[], 300);
+        for &(leader, term) in changes {
+            let change = Event::LeaderChanged { leader: leader.map(NodeId), term: Term(term) };
+            reporter.report(&[change], &[]);
+        }
+        std::fs::read_to_string(path).unwrap()
+    }
+
+    #[tokio::test]
+    async fn change_of_the_leader_is_logged_as_what_it_was() {
+        for (cause, changes, expected) in [
+            (Some(Cause::Transfer), &[(None, 2)][..], "leader hands over"),
+            (Some(Cause::Transfer), &[(None, 1)], "leader lost"),
+            (Some(Cause::Ended), &[(Some(2), 2)], "killed or crashed"),
+            (None, &[(Some(2), 2)], "leader was replaced"),
+            (None, &[(None, 1), (Some(1), 1)], "leader is back"),
+            (None, &[(None, 1), (Some(1), 2)], "new leader"),
+        ] {
+            let log = log_of(cause, changes);
+            assert!(log.contains(expected), "{expected}: {log}");
+        }
+    }
 }

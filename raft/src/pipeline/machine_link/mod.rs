@@ -195,7 +195,7 @@ impl Link {
         let connection = match connecting.await {
             Ok(connection) => connection,
             Err(ConnectError::Io { source, .. }) => {
-                return Err(Down::Unreachable(absence::explain(&self.endpoint, &source)));
+                return Err(Down::Unreachable(absence::explain(&self.endpoint, &source).await));
             }
             Err(error @ ConnectError::Hello { .. }) => {
                 return Err(Down::Broken(format!("cannot connect to {error}")));

@@ -282,7 +282,7 @@ async fn restore_for_an_old_connection_is_ignored() {
 async fn unreachable_machine_is_reported_with_its_socket() {
     let World { listener, mut told, calls: _calls, .. } = World::new(LAST, Disk::Gone).await;
     drop(listener);
-    let event = tokio::time::timeout(TIMEOUT, told.recv()).await.unwrap();
+    let event = timeout(TIMEOUT, told.recv()).await.unwrap();
     let Some(CommitsEvent::Machine(MachineEvent::Detached { reason, .. })) = event else {
         panic!("{event:?}")
     };
