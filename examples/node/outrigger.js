@@ -155,6 +155,11 @@ class Entry {
     this.#cluster = cluster;
   }
 
+  /** `timeMs` under the name that it has in the protocol and in Python. */
+  get time_ms() {
+    return this.timeMs;
+  }
+
   /**
    * Returns a number from 0 to 1, like `Math.random()`, but the same on every node: the first 48
    * bits of the SHA-256 of the cluster id, the index, and the number of earlier calls. Clients can
@@ -176,13 +181,19 @@ function report(error) {
   return wellFormed(String(error));
 }
 
+/** JSON would write a Set or a Map as `{}`, and fail at a BigInt. */
+function toJson(key, value) {
+  if (value instanceof Set || value instanceof Map) return [...value];
+  return typeof value === 'bigint' ? String(value) : value;
+}
+
 /** Calls a function of the machine and encodes its result for the protocol. */
 function result(call) {
   try {
     const value = call();
     if (value instanceof Promise) throw new TypeError('apply and query must not be async');
     if (value instanceof Uint8Array) return { base64: Buffer.from(value).toString('base64') };
-    return typeof value === 'string' ? wellFormed(value) : JSON.stringify(value) ?? '';
+    return typeof value === 'string' ? wellFormed(value) : JSON.stringify(value, toJson) ?? '';
   } catch (error) {
     if (error instanceof Refused) return { refused: wellFormed(error.message) };
     throw error;

@@ -68,6 +68,13 @@ function temporaryFile(t) {
   return path.join(directory, 'state');
 }
 
+test('results keep sets, maps and big numbers', async (t) => {
+  const machine = program(t, `{ state: 0,
+    apply: (command, entry) => [new Set([command]), new Map([[1, 2n]]), entry.time_ms] }`);
+  await machine.hello();
+  assert.deepEqual(await machine.apply('a'), ['[["a"],[[1,"2"]],99]']);
+});
+
 test('counter applies commands and refuses bad ones', async (t) => {
   const counter = new Program(t, 'counter.js');
   assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216 });

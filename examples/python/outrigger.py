@@ -74,7 +74,7 @@ class Machine:
         Any exception except `Refused` stops the program with exit status 1. It then gets the same
         command again, on every node, until you fix the program. So refuse invalid commands.
         """
-        raise NotImplementedError
+        raise NotImplementedError(f"{type(self).__name__} has no method apply")
 
     def query(self, query):
         """Reads the state, and must not change it. Returns a result like `apply`.
@@ -173,6 +173,8 @@ def run(machine):
     Call it first: it can start the program again, with another environment. From then on, `print`
     writes to standard error, which Outrigger logs.
     """
+    if isinstance(machine, type):
+        raise TypeError(f"run needs an object, not a class: write run({machine.__name__}())")
     if os.environ.get("PYTHONHASHSEED") != "0":
         # By default, the order of a set is different in each process.
         os.environ["PYTHONHASHSEED"] = "0"
@@ -284,7 +286,13 @@ def _result(machine, function, argument, *entry):
         return {"base64": base64.b64encode(result).decode()}
     if isinstance(result, str):
         return result
-    text = json.dumps(result)
+    try:
+        text = json.dumps(result)
+    except (TypeError, ValueError) as error:
+        if not entry:
+            raise
+        # The command has changed the state, so it cannot be refused.
+        return json.dumps({"error": f"done, but the result is not JSON: {_report(error)}"})
     if "NaN" in text or "Infinity" in text:  # JSON has neither. JavaScript writes null, too.
         text = json.dumps(json.loads(text, parse_constant=lambda _: None))
     return text
@@ -671,6 +679,10 @@ class _Node:
                 status, answer = response.status, response.read()
         except (OSError, http.client.HTTPException) as error:
             reason = f"{self.name}: {str(error) or type(error).__name__}"
+            if hasattr(error, "verify_code"):
+                reason += ". For your own certificate, set SSL_CERT_FILE"
+            elif outcome is Unknown and self.connection.port % 10 == 4:
+                reason += f". If this is the raft port, use {self.connection.port - 1} for HTTP"
             raise _Failure(outcome, reason, 0, True) from None
         if status in (200, 201, 422):
             self.usable_until = time.monotonic() + 20  # Firewalls forget idle connections.

@@ -331,6 +331,12 @@ class State(ProgramTest):
         self.assertEqual(self.restore(program), b'{"1": [2]}')
         self.assertIn("JSON changes the value of snapshot()", program.end()[1])
 
+    def test_result_that_is_not_json_does_not_end_the_program(self) -> None:
+        program = self.evaluator("def apply(self, command, entry): return {command}")
+        error = json.loads(program.apply("a")[0])["error"]
+        self.assertRegex(error, "^done, but the result is not JSON: .* set ")
+        self.assertIn("refused", program.query("{1}"))
+
     def test_nan_in_a_result_is_null(self) -> None:
         result = self.evaluator().query("[float('nan'), -1e999, 'NaN']")
         self.assertEqual(result, '[null, null, "NaN"]')

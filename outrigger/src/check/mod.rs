@@ -74,6 +74,12 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode, CommandError> {
         return Err(CommandError::Failed(format!("your program {what}.\n{failure}")));
     }
     let trials = subject.trials();
+    if let Some((command, answer)) =
+        commands.iter().zip(&expected).find(|(_, answer)| is_from_helper(answer))
+    {
+        print_line(&format!("FAIL  unsupported type at {:?}\n\n{answer}", shown(command)))?;
+        return Ok(ExitCode::FAILURE);
+    }
     // The first trial is cheap, and finds most bugs. So the others wait for it.
     let answers = [&trials[..1], &trials[1..]]
         .into_iter()
@@ -101,6 +107,14 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode, CommandError> {
     print_line(&format!(
         "All copies gave the same answers{states}. They refused {refused} of {commands} commands."
     ))
+}
+
+/// Whether a helper file has answered for a bug of the program, to keep the cluster running.
+fn is_from_helper(answer: &str) -> bool {
+    let (value, _advice) = answer.split_once(" cannot be saved: ").unwrap_or_default();
+    let is_in_state = [" self.state", " the state"].iter().any(|place| value.contains(place));
+    answer.starts_with(REFUSED) && is_in_state
+        || answer.contains("done, but the result is not JSON")
 }
 
 /// Saves the commands that show a difference, and says how to use them.

@@ -152,7 +152,7 @@ impl<P: NodeProvider> Supervisor<P> {
         let mut was_ready = false;
         loop {
             let wake_at = self.step(Instant::now());
-            if !was_ready && self.nodes.iter().all(Node::has_started) {
+            if !was_ready && !self.is_stopping && self.nodes.iter().all(Node::has_started) {
                 was_ready = true;
                 if self.nodes.iter().all(|node| node.settings.load.is_none())
                     && let Err(error) = self.provider.forget_load()

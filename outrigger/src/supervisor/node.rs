@@ -116,6 +116,9 @@ impl Programs {
 /// Checks that the source of `--load` exists.
 pub(crate) fn check_load(source: Option<&Path>) -> Result<(), CommandError> {
     match source.map(|source| (source, source.metadata())) {
+        Some((source, Err(_))) if source == Path::new("-") => Err(CommandError::Usage(
+            "--load cannot read a pipe. Write it to a file first".to_owned(),
+        )),
         Some((source, Err(error))) => {
             let path = source.display();
             Err(CommandError::Usage(format!("cannot read {path} (--load): {error}")))

@@ -155,3 +155,19 @@ fn state_machine_in_rust_is_checked() {
     let (passed, text) = check_with(b"GET a", &["--executable", &script(&cluster, &other)]);
     assert!(!passed && text.contains("FAIL  another time"), "{text}");
 }
+
+#[test]
+fn type_that_the_helper_file_does_not_support_fails() {
+    if !is_installed("python3") {
+        return;
+    }
+    for (body, expected) in [("self.state = {1}", "set in self.state"), ("return {1}", "not JSON")]
+    {
+        let program = format!(
+            "from outrigger import *\nclass M(Machine):\n def apply(self, *_): {body}\nrun(M())"
+        );
+        let (passed, text) =
+            check("a\n", &["env", "PYTHONPATH=examples/python", "python3", "-c", &program]);
+        assert!(!passed && text.contains("unsupported type") && text.contains(expected), "{text}");
+    }
+}

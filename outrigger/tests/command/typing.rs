@@ -50,6 +50,10 @@ fn state_is_saved_through_a_pipe_and_text_mode_is_named() {
     let cases = [
         ("outrigger save - --data data | cat >piped", "Saved the state"),
         ("outrigger save /dev/stdout --data data >f; outrigger raft snapshot inspect f", "intact"),
+        ("outrigger raft snapshot inspect - <f", "to a file first"),
+        ("echo | outrigger raft snapshot inspect /dev/stdin", "to a file first"),
+        ("outrigger node unused --load - <f", "to a file first"),
+        ("gzip <f >f.gz; outrigger raft snapshot inspect f.gz", "compressed. Unpack it"),
         ("outrigger save f --data data", "cannot save to f: it exists"),
         ("outrigger save g --endpoints a:6004", "ssh HOST"),
         ("outrigger --endpoints a:6004 save g", "ssh HOST"),

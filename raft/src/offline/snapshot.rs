@@ -13,6 +13,10 @@ use crate::snapshots::storage::{self, Inspection, SnapshotError};
 
 /// Prints the contents of a snapshot, and whether it is intact.
 pub(super) fn inspect<W: Write>(file: &Path, report: &mut Report<W>) -> io::Result<Verdict> {
+    if !file.metadata().map_or(file != Path::new("-"), |kind| kind.is_file() || kind.is_dir()) {
+        report.error(&format!("{} is not a file. Write it to a file first", file.display()))?;
+        return Ok(Verdict::Unreadable);
+    }
     let fault = match storage::inspect(&ReadOnlyDisk, file) {
         Ok(mut found) => {
             describe(&found, report)?;

@@ -1,4 +1,4 @@
-//! Recognises a saved state that was copied as if it were text.
+//! Recognises a saved state that was copied as if it were text, or that is compressed.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -11,9 +11,10 @@ const SAMPLE_BYTES: u64 = 64 * 1024;
 
 /// Adds the probable cause to an error about a damaged file.
 pub(crate) fn explain(mut error: SnapshotError) -> SnapshotError {
-    if let SnapshotError::Damaged(damage) = &mut error
-        && let Ok(Some(sign)) = sign(&damage.file)
-    {
+    let SnapshotError::Damaged(damage) = &mut error else { return error };
+    if is_compressed(&damage.file) {
+        "the file is compressed. Unpack it first".clone_into(&mut damage.what);
+    } else if let Ok(Some(sign)) = sign(&damage.file) {
         damage.what = format!(
             "{}. {sign}, so it was probably copied in text mode: by FTP, git, an editor, ssh -t, \
              docker -t, or > in PowerShell. Copy the original in binary mode, for example with scp",
@@ -21,6 +22,15 @@ pub(crate) fn explain(mut error: SnapshotError) -> SnapshotError {
         );
     }
     error
+}
+
+/// Knows gzip, zstd, xz, bzip2 and zip.
+fn is_compressed(path: &Path) -> bool {
+    let marks: [&[u8]; 5] =
+        [b"\x1f\x8b\x08", b"\x28\xb5\x2f\xfd", b"\xfd7zX", b"BZh", b"PK\x03\x04"];
+    let mut head = [0; 4];
+    File::open(path).and_then(|mut file| file.read_exact(&mut head)).is_ok()
+        && marks.iter().any(|mark| head.starts_with(mark))
 }
 
 fn sign(path: &Path) -> io::Result<Option<&'static str>> {

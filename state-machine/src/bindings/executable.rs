@@ -38,6 +38,10 @@ fn fault_of_script(start: &[u8]) -> Option<String> {
     if matches!(start, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
         return Some("it begins with a byte order mark. Save it as UTF-8 without BOM".to_owned());
     }
+    let is_text = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+    if !start.is_empty() && !start.starts_with(b"#!") && start.iter().all(is_text) {
+        return Some("it has no #! line. Add one, such as #!/bin/sh".to_owned());
+    }
     let line = start.strip_prefix(b"#!")?.split(|byte| *byte == b'\n').next()?;
     let mut words = str::from_utf8(line).ok()?.split([' ', '\t']).filter(|word| !word.is_empty());
     let interpreter = words.next()?;
@@ -61,6 +65,7 @@ mod tests {
             (b"#! /usr/bin/env python3\r\n", "CRLF"),
             (b"\xef\xbb\xbf#!/bin/sh\n", "byte order mark"),
             (b"\xff\xfe#\0!\0", "byte order mark"),
+            (b"python3 app.py\n", "no #! line"),
             (b"#!/no/python -u\n", "names \"/no/python\""),
         ] {
             assert!(fault_of_script(start).unwrap().contains(expected), "{start:?}");
