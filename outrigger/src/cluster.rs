@@ -152,7 +152,7 @@ impl Cluster {
         let path = directory.join(CLUSTER_FILE);
         let failed = |reason: String| {
             CommandError::Failed(format!(
-                "cannot read {}: {reason}. Choose another --data",
+                "cannot read {}: {reason}. Correct the file, or choose another --data",
                 path.display()
             ))
         };

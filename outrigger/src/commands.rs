@@ -55,6 +55,11 @@ pub(crate) struct ClusterArgs {
 }
 
 impl ClusterArgs {
+    /// Returns ` --data DIR` if the user gave it, for hints that can be copied.
+    fn as_flag(&self) -> String {
+        self.data.as_ref().map(|data| format!(" --data {}", data.display())).unwrap_or_default()
+    }
+
     pub(crate) fn find(&self) -> Result<RunningSupervisor, ControlError> {
         control::find(self.data.as_deref())
     }
@@ -115,8 +120,9 @@ pub(crate) fn kill(target: &Target) -> Result<ExitCode, CommandError> {
             print_line(&format!("Killed {program} of node {node}. It restarts by itself."))
         }
         None => print_line(&format!(
-            "Killed node {node}. To start it again: {} start {node}",
-            invoked_as()
+            "Killed node {node}. To start it again: {} start {node}{}",
+            invoked_as(),
+            target.cluster.as_flag()
         )),
     }
 }

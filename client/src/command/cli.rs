@@ -51,7 +51,8 @@ pub(crate) struct Cli {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Common options")]
 pub(crate) struct Common {
-    /// Nodes to connect to, separated by commas: `host:port`, `[ipv6]:port` or `unix:/path`
+    /// Nodes to connect to, separated by commas: `host:port`, `[ipv6]:port` or `unix:/path`. For a
+    /// cluster on this machine, the program outrigger takes --data DIR instead
     #[arg(long, global = true, value_name = "LIST")]
     pub(crate) endpoints: Option<String>,
     /// File with nodes to connect to, one per line; # starts a comment
@@ -70,7 +71,8 @@ pub(crate) struct Common {
     pub(crate) cluster: Option<u128>,
     /// File with the cluster key. Needed for admin commands such as leave and transfer, and for
     /// nodes on other machines
-    /// [default: data/cluster.key; for the program outrigger, the key of the node on this machine]
+    /// [default: data/cluster.key; for the program outrigger without --endpoints, the key of the
+    /// node on this machine]
     #[arg(long, global = true, value_name = "FILE", env = "OUTRIGGER_KEY_FILE")]
     pub(crate) key_file: Option<PathBuf>,
     /// Token to use instead of the cluster key. Prefer the environment variable: other users can

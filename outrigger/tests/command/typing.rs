@@ -37,6 +37,8 @@ fn commands_take_any_bytes_and_options_anywhere() {
         ("outrigger --data data transfer node1", "node node1 ("),
         ("outrigger --data data transfer ndoe1", "Did you mean node1?"),
         ("outrigger --data data stop ndoe1", "Did you mean node1?"),
+        ("outrigger leave --help | tr -s ' \n' ' '", "--data DIR"),
+        ("outrigger kill 1 --data data", "outrigger start 1 --data data"),
     ];
     expect_outputs(cluster.directory.path(), &cases);
 }

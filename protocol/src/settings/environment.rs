@@ -8,8 +8,8 @@ use std::ffi::{OsStr, OsString};
 
 use clap::{Arg, Command};
 
-/// Returns the value of a variable, without spaces and quotes around it. `None` if it is empty, or
-/// [describes a service](describes_service).
+/// Returns the value of a variable, without spaces and quotes around it, and without a comment after
+/// ` # `. `None` if it is empty, or [describes a service](describes_service).
 pub fn value(name: impl AsRef<OsStr>) -> Option<OsString> {
     let raw = env::var_os(&name)?;
     let Some(text) = raw.to_str().map(unquoted) else { return Some(raw) };
@@ -52,10 +52,12 @@ fn unquoted(text: &str) -> &str {
     // `$(cat FILE)` keeps the byte order mark of the file.
     let text = text.trim_start_matches('\u{feff}').trim();
     let within = |quote| {
-        let inner = text.strip_prefix(quote)?.strip_suffix(quote)?;
-        (!inner.contains(quote)).then(|| inner.trim())
+        let (inner, rest) = text.strip_prefix(quote)?.split_once(quote)?;
+        (rest.is_empty() || rest.trim_start().starts_with('#')).then_some(inner)
     };
-    within('"').or_else(|| within('\'')).unwrap_or(text)
+    // systemd and `docker --env-file` leave a comment at the end of a line in the value.
+    let before_comment = text.split(" # ").next().unwrap_or(text);
+    within('"').or_else(|| within('\'')).unwrap_or(before_comment).trim()
 }
 
 #[cfg(test)]
@@ -64,10 +66,13 @@ mod tests {
 
     #[test]
     fn only_quotes_around_the_whole_value_are_removed() {
-        for text in ["a b", " a b\r", "\"a b\" ", "' a b'", "\u{feff}a b"] {
+        for text in
+            ["a b", "a b  # why", "'a b' # why", " a b\r", "\"a b\" ", "' a b'", "\u{feff}a b"]
+        {
             assert_eq!(unquoted(text), "a b", "{text:?}");
         }
-        for text in ["\"", "it's", "'a\"", "'a','b'"] {
+        assert_eq!(unquoted("'a # b'"), "a # b");
+        for text in ["\"", "it's", "rack #7", "'a\"", "'a','b'"] {
             assert_eq!(unquoted(text), text);
         }
     }

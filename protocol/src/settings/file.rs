@@ -43,7 +43,14 @@ impl File {
             Err(error) => {
                 let start = error.span().map_or(0, |span| span.start);
                 let line = text.bytes().take(start).filter(|byte| *byte == b'\n').count() + 1;
-                Err(SettingError::Malformed { path, line, reason: error.message().to_owned() })
+                let mut reason = error.message().to_owned();
+                let content = text.lines().nth(line - 1).unwrap_or_default();
+                if content.contains(['\u{a0}', '“', '”', '‘', '’']) {
+                    reason += ". The line has a no-break space or a curved quote; type it again";
+                } else if content.contains('=') && !content.contains(['"', '\'']) {
+                    reason += ". Write text, paths and addresses in quotes";
+                }
+                Err(SettingError::Malformed { path, line, reason })
             }
         }
     }
@@ -57,7 +64,10 @@ impl File {
         let valid: BTreeSet<&str> = keys.iter().map(String::as_str).collect();
         for (key, value) in &self.table {
             let typed = key.trim_start_matches("OUTRIGGER_").trim_start_matches('-');
-            let advice = if value.as_table().is_some_and(|section| !section.is_empty()) {
+            let advice = if value
+                .as_table()
+                .is_some_and(|section| !section.is_empty() || !keys.contains(key))
+            {
                 "the file has no sections: write all settings at its top level".to_owned()
             } else if keys.contains(key) || retired.iter().any(|old| old.key() == *key) {
                 continue;

@@ -361,7 +361,7 @@ mod tests {
 
     #[test]
     fn invalid_setting_error_names_source() {
-        let cases: [(&str, &[&str], &str); 17] = [
+        let cases: [(&str, &[&str], &str); 20] = [
             ("", &["--tick-ms=0"], "tick_ms = 0: must be 1 to 100 (flag --tick-ms)"),
             ("\ntick_ms = 500", &[], "tick_ms = 500: must be 1 to 100 (file \"DIR/f\", line 2)"),
             ("tick_ms = \"ten\"", &[], "tick_ms = \"ten\": must be 1 to 100 (file"),
@@ -388,6 +388,9 @@ mod tests {
             ),
             ("tick-ms = 4", &[], "unknown setting \"tick-ms\"; write tick_ms"),
             ("config = \"x\"", &[], "unknown setting \"config\""),
+            ("tick_ms =\u{a0}3", &[], "has a no-break space"),
+            ("[tick]", &[], "the file has no sections"),
+            ("zone = 127.0.0.1", &[], "addresses in quotes"),
             ("= 3", &[], "configuration file \"DIR/f\", line 1: not valid TOML"),
             ("", &["--no-such-flag"], "unexpected argument '--no-such-flag'"),
             ("", &["--tick-ms"], "a value is required for '--tick-ms"),
