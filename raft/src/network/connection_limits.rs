@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 
-use protocol::wire::Io;
 use protocol::wire::net::limit_unacknowledged;
+use protocol::wire::{Io, Listener};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::oneshot;
 
@@ -19,6 +19,11 @@ const OWN_FILES: u64 = 64;
 /// Longest time that sent bytes may stay without acknowledgement, in milliseconds. A client that
 /// reads nothing must not occupy a connection forever.
 pub const WRITE_TIMEOUT_MS: u32 = 30_000;
+
+/// The same as [`Listener::next_connection`].
+pub async fn accept(listener: &Listener) -> Io {
+    listener.next_connection().await
+}
 
 /// Returns how many connections a port keeps for health checks, beyond its `limit` for clients.
 pub fn for_health_checks(limit: usize) -> usize {

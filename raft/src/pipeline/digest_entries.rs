@@ -96,6 +96,8 @@ pub struct DigestEntries {
     /// Voters that were asked to take over leadership, but did not.
     tried_successors: BTreeSet<NodeId>,
     draining: bool,
+    /// Whether this node was asked to lead after it began to drain.
+    was_asked_while_draining: bool,
     /// Tick after which a draining node can stop.
     drained_from: u64,
 }
@@ -131,6 +133,7 @@ impl DigestEntries {
             transfers: Transfers::default(),
             tried_successors: BTreeSet::new(),
             draining: false,
+            was_asked_while_draining: false,
             drained_from: 0,
         };
         stage.clock.follow_log(None, tail);
@@ -253,6 +256,7 @@ impl DigestEntries {
                 self.peers_waiting.insert(token, (reply, self.now + PEER_ANSWER_TICKS));
                 self.step(Input::Message(Envelope { token, ..question }), actions);
             }
+            EntriesEvent::PeerMessage(message) if self.declines_transfer(&message) => {}
             EntriesEvent::PeerMessage(message) => self.step(Input::Message(message), actions),
             EntriesEvent::PeerUnreachable(peer) => self.step(Input::PeerUnreachable(peer), actions),
             EntriesEvent::SnapshotFailed(peer) => self.step(Input::SnapshotFailed(peer), actions),

@@ -391,6 +391,24 @@ fn stopping_leader_completes_configuration_change_first() {
     panic!("the leader does not transfer leadership");
 }
 
+/// Found with SIGTERM to three nodes at once: they held 60 elections in 3 s.
+#[test]
+fn stopping_node_takes_over_only_once() {
+    let (mut stage, from) = (stage(1024 * 1024), NodeId(2));
+    settle(
+        &mut stage,
+        vec![EntriesEvent::Bootstrap(membership(&[NODE, from], &[])), EntriesEvent::Drain],
+    );
+    for (term, afterwards) in [(Term(5), Term(6)), (Term(7), Term(7))] {
+        let heartbeat = append((from, term), stage.raft().last(), Vec::new(), Index(1));
+        let transfer =
+            Envelope { from, to: NODE, term, token: Token(0), body: Message::TimeoutNow };
+        settle(&mut stage, vec![EntriesEvent::PeerMessage(heartbeat)]);
+        settle(&mut stage, vec![EntriesEvent::PeerMessage(transfer)]);
+        assert_eq!(stage.raft().status().term, afterwards);
+    }
+}
+
 #[test]
 fn stopped_stage_refuses_the_requests_in_its_queue() {
     let mut stage = leader(1024 * 1024);

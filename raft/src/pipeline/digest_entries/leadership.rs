@@ -7,7 +7,8 @@ use protocol::client::operation::OperationError;
 
 use super::{DigestEntries, EntriesActions};
 use crate::consensus::{
-    Index, Input, MachineState, MembershipChange, NodeId, ProposalId, RoleName, Status,
+    Envelope, Index, Input, MachineState, MembershipChange, Message, NodeId, ProposalId, RoleName,
+    Status,
 };
 use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::pipeline::{Reply, StageError};
@@ -51,6 +52,14 @@ impl DigestEntries {
         if status.role == RoleName::Leader && !is_reconfiguring(&status) {
             self.hand_over(&status, None, actions);
         }
+    }
+
+    /// A node that stops takes over once, and hands over at once. If it did so again, nodes that all
+    /// stop would pass leadership around until their time is up.
+    pub(super) fn declines_transfer(&mut self, message: &Envelope) -> bool {
+        self.draining
+            && message.body == Message::TimeoutNow
+            && std::mem::replace(&mut self.was_asked_while_draining, true)
     }
 
     /// Transfers leadership to the best successor, so that clients do not wait for an election
