@@ -16,7 +16,7 @@ use crate::commands::CommandError;
 use crate::control::real_path;
 use crate::dev::Dev;
 use crate::supervisor::{
-    Bootstrap, NodeProvider, NodeSettings, Programs, RAFT_OFFSET, STOP_GRACE, check_load, lock, run,
+    Bootstrap, NodeProvider, NodeSettings, Programs, RAFT_OFFSET, STOP_GRACE, lock, run,
 };
 
 pub(crate) const LOG_FILE: &str = "outrigger.log";
@@ -99,8 +99,6 @@ impl Cluster {
     }
 
     fn define(dev: &Dev, directory: PathBuf) -> Result<Self, CommandError> {
-        dev.programs.check()?;
-        check_load(dev.load.as_deref())?;
         Ok(Self {
             directory,
             is_new: true,

@@ -19,6 +19,8 @@ const MOST_VOTERS: usize = 5;
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 /// Time after which a member that starts counts as broken, unless it restores a snapshot.
 const START_LIMIT: Duration = Duration::from_secs(15);
+/// The same while its program starts: more than its node allows by default.
+const PROGRAM_START_LIMIT: Duration = Duration::from_mins(1);
 const START_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which a failing program is reported, unless it cannot be started at all.
 pub(crate) const PROGRAM_FAILS_AFTER: Duration = Duration::from_secs(3);
@@ -136,15 +138,20 @@ async fn statuses(cluster: &Description) -> Vec<(Endpoint, Result<NodeStatus, St
     Client::new(options).status_of_all().await
 }
 
-/// Waits for members that are only starting, or electing a leader.
+/// Waits for members that are only starting, or electing a leader. Also for a slow command: it may
+/// turn out to hang.
 pub(crate) async fn wait_for_starting(cluster: &Description) {
     let mut catch_up = CatchUp::new();
-    while catch_up.stalled() < START_LIMIT {
+    loop {
         let answers = statuses(cluster).await.into_iter().filter_map(|(_, status)| status.ok());
         let starting: Vec<_> = answers
-            .filter(|status| is_normal(&status.state_machine) && problem_of(status).is_some())
+            .filter(|status| is_normal(&status.state_machine))
+            .filter(|status| problem_of(status).is_some() || is_busy(status))
             .collect();
-        if starting.is_empty() {
+        let program_starts =
+            starting.iter().any(|status| status.state_machine == failure::STARTING);
+        let limit = if program_starts { PROGRAM_START_LIMIT } else { START_LIMIT };
+        if starting.is_empty() || catch_up.stalled() >= limit {
             return;
         }
         for status in &starting {
@@ -210,13 +217,15 @@ fn missing(status: &NodeStatus, cluster: &Description) -> Option<String> {
 fn problem_of(status: &NodeStatus) -> Option<String> {
     if status.leader.is_none() {
         Some("no leader is known".to_owned())
-    } else if status.state_machine.starts_with(failure::BUSY) {
-        Some(format!("the state machine is {}", status.state_machine))
-    } else if status.state_machine != "attached" {
+    } else if status.state_machine != "attached" && !is_busy(status) {
         Some(format!("the state machine does not run: {}", status.state_machine))
     } else {
         None
     }
+}
+
+fn is_busy(status: &NodeStatus) -> bool {
+    status.state_machine.starts_with(failure::BUSY)
 }
 
 /// A cluster has an odd number of voters.
@@ -254,6 +263,16 @@ fn failed_process(cluster: &Description) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn slow_command_does_not_make_a_node_broken() {
+        let status = NodeStatus {
+            leader: Some(protocol::client::LeaderHint { node: 1, address: "h:1".to_owned() }),
+            state_machine: "busy with entry 7 for 4 s".to_owned(),
+            ..NodeStatus::default()
+        };
+        assert_eq!(problem_of(&status), None);
+    }
 
     #[test]
     fn number_of_voters_is_odd() {

@@ -259,8 +259,8 @@ async fn run_kv(config: ProcessConfig, stop: impl Future<Output = ()>) -> Result
                 Err(found) => found,
                 // The cause is unknown, and may be over. The next start checks what the store has.
                 Ok(()) => MachineError::Program(format!(
-                    "{error}. Its data is intact: a thread of the store may have \
-                     lacked file descriptors or memory. Start again"
+                    "{error}. No damage was found: a thread of the store may have lacked file \
+                     descriptors or memory. Start again. If this repeats, check the disk"
                 )),
             };
         }

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use futures_util::future::join_all;
 use protocol::client::health::Health;
+use protocol::machine::failure::BUSY;
 use serde_json::{Value, json};
 
 use super::health::{self, UNKNOWN};
@@ -217,7 +218,7 @@ fn working_voters(status: &NodeStatus, health: &Health) -> String {
 
 /// Whether the state of the state machine does not fit into a table.
 fn has_long_text(status: &NodeStatus) -> bool {
-    status.state_machine.len() > 40
+    status.state_machine.len() > 40 && !status.state_machine.starts_with(BUSY)
 }
 
 /// Returns the last applied index, or `-` while a program that keeps its state in memory does not
@@ -226,5 +227,19 @@ fn applied(status: &NodeStatus) -> String {
     match status.applied_index {
         0 if status.state_machine != "attached" => "-".to_owned(),
         index => index.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_state_machine_is_not_shown_as_failing() {
+        let busy = "busy with entries 1000001 to 1000009 for 4 s";
+        let status = NodeStatus { state_machine: busy.to_owned(), ..NodeStatus::default() };
+        let told = ("h:1".parse().unwrap(), Ok(Told { status, health: None }));
+        let text = table_of_statuses(&[told], &[]);
+        assert!(text.contains(busy) && !text.contains("fails"), "{text}");
     }
 }

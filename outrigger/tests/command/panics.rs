@@ -1,6 +1,7 @@
 //! A state machine in Rust that panics. It runs in this process, in place of that of a node.
 
 use std::io::Read;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use state_machine::daemon::run_machine;
@@ -16,6 +17,14 @@ use crate::programs::wait_for_status;
 
 #[derive(Default)]
 struct Fragile(Register);
+
+static DROP_SAW_PANIC: AtomicBool = AtomicBool::new(false);
+
+impl Drop for Fragile {
+    fn drop(&mut self) {
+        DROP_SAW_PANIC.fetch_or(std::thread::panicking(), Ordering::SeqCst);
+    }
+}
 
 impl Machine for Fragile {
     fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
@@ -70,6 +79,7 @@ fn use_cluster(cluster: &Cluster) {
     let entry = status.split_once("outrigger quarantine ").unwrap().1.split('`').next().unwrap();
     let reason = format!("the state machine panicked: no seat (at entry {entry})");
     assert!(status.contains(&reason), "{status}");
+    assert!(DROP_SAW_PANIC.load(Ordering::SeqCst));
     let error = ask(&["submit", "next"]);
     assert!(error.contains(&reason), "{error}");
     ask(&["quarantine", entry]);

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::{Cluster, is_alive, run, wait_until};
-use crate::programs::{cluster_that_sold, edit};
+use crate::programs::{PROGRAM, cluster_that_sold, edit};
 
 const OUTRIGGER: &str = env!("CARGO_BIN_EXE_outrigger");
 /// Runs a state machine in Rust, without `exec`.
@@ -64,6 +64,19 @@ fn earlier_copy_of_a_program_is_killed_before_the_next_one_starts() {
         assert_eq!(cluster.client(&["submit", "sell"]), "2\n");
         assert!(!is_alive(earlier), "{wrapper}");
     }
+}
+
+#[test]
+fn program_that_a_wrapper_runs_in_another_session_is_no_daemon() {
+    let cluster = Cluster::new();
+    // It does not end with its input.
+    let stays = r#"echo $$ >"$1.pid"; trap 'while [ -e "$1" ]; do sleep 0.1; done' EXIT"#;
+    cluster.start(&["--nodes", "1", "--", "setsid", "-w", "sh", PROGRAM, &edit(&cluster, stays)]);
+    let earlier = waiting(&cluster);
+    edit(&cluster, "");
+    cluster.control(&["kill", "1", "state-machine"]);
+    assert_eq!(cluster.client(&["submit", "sell"]), "1\n");
+    assert!(!is_alive(earlier));
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn upgrade_does_not_apply_a_new_rule_to_old_commands() {
 #[test]
 fn upgrade_saves_the_state_of_a_program_that_is_still_starting() {
     let cluster = cluster_that_sold(3, "1", "");
-    edit(&cluster, "echo loading >&2; sleep 2");
+    edit(&cluster, "echo loading >&2; sleep 18");
     cluster.control(&["kill", "1"]);
     cluster.control(&["start", "1"]);
     wait_until("the program starts", || log_of(&cluster, "state-machine").contains("loading"));

@@ -47,7 +47,7 @@ impl CommandLine {
         let lock = lock::acquire(&self.lock)?;
         let process = ChildProcess::start(&self.command, socket)?;
         let pid = process.child.id().to_string();
-        lock::record(lock, process.child.id())?;
+        lock::record(lock, &process.child)?;
         let program = self.command.first().map(|program| program.display().to_string());
         info!(program, pid, "program started");
         Ok(process)

@@ -4,14 +4,16 @@
 //! inherits a locked file, by which the next `state-machine` recognises and kills it. A process id
 //! alone proves nothing, because the system reuses ids.
 //!
-//! A daemon that the program has started can inherit the lock, too. It has its own session, and is
-//! no part of the program. It keeps the old file, and the next copy gets a new one.
+//! A daemon that the program has started can inherit the lock, too. It has its own session and
+//! its own standard input, and is no part of the program. It keeps the old file, and the next copy
+//! gets a new one.
 
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::process::Child;
 use std::time::Duration;
 
 use rustix::event::PollFlags;
@@ -24,6 +26,8 @@ use super::process::wait_for;
 use super::processes::Seen;
 
 const DOING: &str = "lock the program's directory";
+const HIDDEN: &str = "a process that this user cannot inspect holds program.lock. It may be an \
+    earlier copy of the program: end it. If it is not, delete the file";
 /// Longest wait for the end of a killed process.
 const KILL_WAIT: Duration = Duration::from_secs(1);
 
@@ -51,31 +55,45 @@ pub(super) fn acquire(path: &Path) -> Result<File, ProgramError> {
     Ok(file)
 }
 
-/// Writes id, session and start of the program into the file. Call it before the first request.
-pub(super) fn record(mut file: File, id: u32) -> Result<(), ProgramError> {
-    let more = Seen::with_id(id).map(|program| format!(" {} {}", program.session, program.start));
-    file.write_all(format!("{id}{}", more.unwrap_or_default()).as_bytes())
+/// Writes id, session, start and input pipe of the program into the file. Call it before the first
+/// request.
+pub(super) fn record(mut file: File, program: &Child) -> Result<(), ProgramError> {
+    let mut numbers = vec![program.id().to_string()];
+    if let Some(seen) = Seen::with_id(program.id()) {
+        numbers.extend([seen.session.to_string(), seen.start.to_string()]);
+        let pipe = program.stdin.as_ref().and_then(|pipe| rustix::fs::fstat(pipe).ok());
+        numbers.extend(pipe.map(|pipe| pipe.st_ino.to_string()));
+    }
+    file.write_all(numbers.join(" ").as_bytes())
         .map_err(ProgramError::system("write the program's lock"))
 }
 
-/// Returns the processes of the program that the locked file names.
+/// Returns the processes of the program that the locked file names. None, if only daemons hold it.
 fn earlier_copy(path: &Path) -> io::Result<Vec<Seen>> {
     let (text, lock) = (fs::read(path)?, path.metadata()?);
     let text = String::from_utf8_lossy(&text);
     let mut numbers = text.split_whitespace().map(|number| number.parse::<u64>().ok());
-    let [id, session, start] = std::array::from_fn(|_| numbers.next().flatten());
+    let [id, session, start, pipe] = std::array::from_fn(|_| numbers.next().flatten());
+    let mut processes: Vec<_> = Seen::all().collect();
+    let holders: Vec<_> = processes.iter().copied().filter(|seen| holds(seen, &lock)).collect();
     let is_in_group = |process: &Seen| Some(process.group.into()) == id;
     let is_proven = |process: &Seen| {
-        (Some(process.id.into()), Some(process.start)) == (id, start) || holds(process, &lock)
+        (Some(process.id.into()), Some(process.start)) == (id, start) || holders.contains(process)
     };
-    let mut processes: Vec<_> = Seen::all().collect();
-    if !processes.iter().any(|process| process.id == std::process::id()) {
-        return Err(io::Error::other("another process has the lock, and /proc cannot be read"));
-    }
-    // A wrapper such as `timeout` runs the program in another group of the same session.
-    processes.retain(|process| is_in_group(process) || Some(process.session.into()) == session);
+    let reads_requests = |process: &Seen| {
+        let input = fs::read_link(process.file("fd/0")).unwrap_or_default();
+        pipe.is_some_and(|pipe| input == Path::new(&format!("pipe:[{pipe}]")))
+    };
+    // A wrapper can run the program in another group (`timeout`), or in another session (`su -c`).
+    processes.retain(|process| {
+        is_in_group(process) || Some(process.session.into()) == session || reads_requests(process)
+    });
     let is_our_group = processes.iter().any(|process| is_in_group(process) && is_proven(process));
     processes.retain(|process| is_our_group && is_in_group(process) || is_proven(process));
+    if processes.is_empty() && holders.is_empty() {
+        // The holder may have ended meanwhile.
+        File::open(path)?.try_lock().map_err(|_locked| io::Error::other(HIDDEN))?;
+    }
     Ok(processes)
 }
 
@@ -101,4 +119,35 @@ fn kill(process: &Seen) -> Result<(), Errno> {
         Ok(())
     });
     if killed == Err(Errno::SRCH) { Ok(()) } else { killed }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::IoSlice;
+    use std::mem::MaybeUninit;
+    use std::os::unix::net::UnixStream;
+
+    use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
+
+    use super::*;
+
+    #[test]
+    fn lock_of_a_hidden_process_is_not_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("program.lock");
+        let file = File::create(&path).unwrap();
+        file.lock().unwrap();
+        // While a file waits in a socket, `/proc` shows no process that has it.
+        let (socket, _other_end) = UnixStream::pair().unwrap();
+        {
+            let (files, mut space) = ([file.as_fd()], [MaybeUninit::uninit(); 64]);
+            let mut control = SendAncillaryBuffer::new(&mut space);
+            assert!(control.push(SendAncillaryMessage::ScmRights(&files)));
+            sendmsg(&socket, &[IoSlice::new(b"x")], &mut control, SendFlags::empty()).unwrap();
+        }
+        drop(file);
+        // A process that another test is starting can have a copy.
+        while Seen::all().any(|process| holds(&process, &path.metadata().unwrap())) {}
+        assert!(acquire(&path).unwrap_err().to_string().contains(HIDDEN));
+    }
 }

@@ -10,7 +10,7 @@
 mod panic;
 mod sync_timer;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender, TrySendError};
 use std::sync::{Arc, OnceLock};
@@ -168,7 +168,7 @@ pub fn spawn<M: Machine>(
     };
     thread::Builder::new()
         .name("machine".to_owned())
-        .spawn(move || drop(worker.run_unless_it_panics().map(|outcome| end.send(outcome))))?;
+        .spawn(move || drop(end.send(worker.run_and_record_panic())))?;
     Ok((MachineHandle { queue, shared }, ended))
 }
 
@@ -189,13 +189,13 @@ struct Worker<M> {
 }
 
 impl<M: Machine> Worker<M> {
-    fn run_unless_it_panics(mut self) -> Option<Result<(), MachineError>> {
-        let outcome = catch_unwind(AssertUnwindSafe(|| self.run()));
-        if let Err(payload) = &outcome {
+    fn run_and_record_panic(mut self) -> Result<(), MachineError> {
+        catch_unwind(AssertUnwindSafe(|| self.run())).unwrap_or_else(|payload| {
             self.shared.panic.get_or_init(|| Panic::new(payload.as_ref(), &self.host));
             self.shared.is_running.store(false, Ordering::Release);
-        }
-        outcome.ok()
+            // The `drop` of a state machine must see the panic, or it may save a half changed state.
+            resume_unwind(payload)
+        })
     }
 
     fn run(&mut self) -> Result<(), MachineError> {

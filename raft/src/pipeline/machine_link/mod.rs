@@ -17,7 +17,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
-use protocol::machine::failure::{ENDED, PANICKED};
+use protocol::machine::failure::{ENDED, PANICKED, STARTING};
 use protocol::machine::{
     self as contract, AccessError, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION,
     CommandResult, Discard, PROGRAM_TYPE, Query, StateMachineServiceClient,
@@ -46,9 +46,6 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 const REFUSED_PAUSE: Duration = Duration::from_secs(5);
 /// The processes of a node start together. For this time, a missing one is not worth a warning.
 const START_WAIT: Duration = Duration::from_secs(2);
-
-/// Status while the answer to `attach` takes longer than [`START_WAIT`].
-const STARTING: &str = "attaching: the program is starting";
 
 /// Identity of this node, for the state machine.
 #[derive(Clone, Copy, Debug)]
