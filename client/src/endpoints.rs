@@ -99,13 +99,28 @@ fn parse(text: &str, place: &str) -> Result<Vec<Endpoint>, EndpointsError> {
         .map(|(line, word)| {
             let place =
                 if text.contains('\n') { format!("{place}:{line}") } else { place.to_owned() };
-            word.parse().map_err(|source| EndpointsError::Malformed { place, source })
+            parse_one(word).map_err(|source| EndpointsError::Malformed { place, source })
         })
         .collect::<Result<Vec<_>, _>>()?;
     if endpoints.is_empty() {
         return Err(EndpointsError::Empty { place: place.to_owned() });
     }
     Ok(endpoints)
+}
+
+/// Parses an endpoint, or a URL whose port shows the raft port.
+pub(crate) fn parse_one(text: &str) -> Result<Endpoint, EndpointError> {
+    from_url(text).map_or_else(|| text.parse(), Ok)
+}
+
+/// By default, an HTTP port ends in 3, and the raft port is the next one.
+fn from_url(text: &str) -> Option<Endpoint> {
+    let (scheme, rest) = text.split_once("://")?;
+    let (host, port) = rest.strip_suffix('/').unwrap_or(rest).rsplit_once(':')?;
+    let tens = port.strip_suffix(['3', '4'])?;
+    let endpoint = format!("{host}:{tens}4").parse().ok()?;
+    let is_plain = scheme.eq_ignore_ascii_case("http") && !host.contains('@');
+    (is_plain && matches!(endpoint, Endpoint::Tcp(_))).then_some(endpoint)
 }
 
 /// Splits at spaces and semicolons, and removes quotes. The path of a socket can contain them.
@@ -191,9 +206,20 @@ mod tests {
     }
 
     #[test]
-    fn url_is_answered_with_the_raft_address() {
+    fn url_with_a_usual_port_is_an_endpoint() {
+        let expected = ["a:7004", "[::1]:6014", "b:6004"].map(|text| text.parse().unwrap());
+        assert_eq!(parse("http://a:7003,HTTP://[::1]:6013/\nhttp://b:6004", "").unwrap(), expected);
+        for url in ["http://:6003", "http://a:65543", "http://user@a:6003", "ftp://a:6003"] {
+            parse(url, "").unwrap_err();
+        }
+    }
+
+    #[test]
+    fn other_url_is_answered_with_the_raft_address() {
         for (url, address) in [
-            ("http://a:7003", "a:7004"),
+            ("http://a:8080", "a:8081"),
+            ("https://a:7003", "a:7004"),
+            ("http://a:7003/v3", "a:7004"),
             ("HTTPS://[::1]:6003/v1", "[::1]:6004"),
             ("http://a/", "a:6004"),
         ] {

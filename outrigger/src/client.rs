@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
+use clap::ArgMatches;
 use clap::parser::ValueSource;
 use protocol::settings::environment;
 use raft_client::DEFAULT_ENDPOINT;
@@ -67,11 +68,20 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
 }
 
 /// Finds `--data DIR`, which `raft-client` does not know. Among the words of a value, it counts only
-/// if DIR is the directory of a cluster.
+/// at the beginning or the end, if DIR is the directory of a cluster, and no flag names other nodes.
 fn find_data(arguments: &[OsString]) -> Option<(PathBuf, Vec<OsString>)> {
     let mut places = (1..arguments.len()).take_while(|at| arguments[*at] != "--");
-    let (data, rest) = places.find_map(|at| data_at(arguments, at))?;
-    (data.join("supervisor.lock").exists() || matches(arguments).is_err()).then_some((data, rest))
+    let (at, (data, rest)) = places.find_map(|at| Some((at, data_at(arguments, at)?)))?;
+    let Ok(given) = matches(arguments) else { return Some((data, rest)) };
+    let is_at_edge = at == rest.len() || words_of_value(&given) == Some(arguments.len() - at);
+    let names_nodes = given.contains_id("endpoints") || given.contains_id("endpoints_file");
+    (is_at_edge && !names_nodes && data.join("supervisor.lock").exists()).then_some((data, rest))
+}
+
+/// Counts the words of the value or text with which a command ends.
+fn words_of_value(given: &ArgMatches) -> Option<usize> {
+    let (_, given) = given.subcommand()?;
+    ["value", "values", "text"].iter().find_map(|id| Some(given.try_get_raw(id).ok()??.len()))
 }
 
 /// If `--data DIR` begins at this position, returns the directory and all other arguments.

@@ -272,7 +272,7 @@ pub(crate) enum Verb {
     /// Exits with 0 if they do, otherwise with 1. Asks no other node, and takes 2 s at most.
     Health {
         /// Raft address of the node [default: the first of --endpoints]
-        #[arg(long, value_name = "ENDPOINT")]
+        #[arg(long, value_name = "ENDPOINT", value_parser = crate::endpoints::parse_one)]
         endpoint: Option<Endpoint>,
         /// Check only the processes. Use this where a failed check restarts the node, or keeps other
         /// nodes from starting

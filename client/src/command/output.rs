@@ -160,8 +160,8 @@ fn lines_of_list(list: &List, key_hex: bool) -> String {
         .pairs
         .iter()
         .map(|KeyValue { key, value, .. }| match value {
-            Some(value) => format!("{} = {}", quoting::key(key), quoting::value(value)),
-            None => quoting::key(key),
+            Some(value) => format!("{} = {}", quoting::key(key, true), quoting::value(value)),
+            None => quoting::key(key, false),
         })
         .collect();
     match list.pairs.last() {

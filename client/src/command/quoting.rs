@@ -1,4 +1,4 @@
-//! Shows any bytes on one line, so that different bytes never look the same.
+//! Shows any bytes on one line, so that different bytes never give the same text.
 //!
 //! Plain text stays as it is. Everything else is written as `$'…'`, which bash and zsh read back.
 
@@ -7,10 +7,12 @@ pub(super) fn value(bytes: &[u8]) -> String {
     plain(bytes).map_or_else(|| escaped(bytes), str::to_owned)
 }
 
-/// Shows a key, which ` = ` and a value may follow.
-pub(super) fn key(bytes: &[u8]) -> String {
-    let is_clear =
-        |key: &&str| !key.contains(" =") && !key.starts_with('…') && *key != "No such keys";
+/// Shows a key in a list. If it `has_value`, ` = ` follows.
+pub(super) fn key(bytes: &[u8], has_value: bool) -> String {
+    let is_clear = |key: &&str| {
+        let has_separator = has_value && (key.contains(" = ") || key.ends_with(" ="));
+        !has_separator && !key.starts_with("… there is more") && *key != "No such keys"
+    };
     plain(bytes).filter(is_clear).map_or_else(|| escaped(bytes), str::to_owned)
 }
 
@@ -32,7 +34,7 @@ fn text(bytes: &[u8]) -> Option<&str> {
 }
 
 fn plain(bytes: &[u8]) -> Option<&str> {
-    text(bytes).filter(|text| !text.starts_with("$'") && text.trim() == *text)
+    text(bytes).filter(|text| !text.starts_with("$'"))
 }
 
 fn escaped(bytes: &[u8]) -> String {
@@ -51,10 +53,18 @@ mod tests {
             (br"a\nb", r"a\nb"),
             (br"$'a\nb'", r"$'$\'a\\nb\''"),
             (b"a = b", "$'a = b'"),
-            (b"a ", "$'a '"),
+            (b"a =", "$'a ='"),
             (b"\xff", r"$'\xff'"),
         ] {
-            assert_eq!(key(bytes), shown);
+            assert_eq!(key(bytes, true), shown);
         }
+    }
+
+    #[test]
+    fn ordinary_text_is_not_quoted() {
+        for text in ["a ", " é", "a =b", "…", r"C:\dir", "it's"] {
+            assert_eq!([key(text.as_bytes(), true), value(text.as_bytes())], [text, text]);
+        }
+        assert_eq!(key(b"a = b", false), "a = b");
     }
 }

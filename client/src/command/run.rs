@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::endpoints::{EndpointsError, Sources};
+use crate::endpoints::{EndpointsError, Sources, parse_one};
 use crate::{
     Answer, CasResult, Client, CommandId, DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, Endpoint,
     EndpointError, Error, LogFilter, MAX_COMMAND_BYTES, Options, Range, Receipt, Refusal, bench,
@@ -209,7 +209,7 @@ fn start(cli: &Cli) -> Result<(Runtime, Client, Options), CliError> {
     let command_id = cli.command_id().map_err(CliError::Usage)?;
     let options = if let Verb::Health { endpoint, .. } = &cli.verb {
         let first = cli.common.endpoints.as_deref().and_then(|list| list.split(',').next());
-        let given = || first.unwrap_or(DEFAULT_ENDPOINT).parse();
+        let given = || parse_one(first.unwrap_or(DEFAULT_ENDPOINT));
         let endpoint = endpoint.clone().map_or_else(given, Ok);
         let endpoint =
             endpoint.map_err(|error: EndpointError| CliError::Usage(error.to_string()))?;

@@ -141,7 +141,7 @@ async fn refused_client_commands_explain_why() {
         (&["INCR", "k", "x"], 2, "usage", "x"),
         (&["GTE", "k"], 2, "usage", "'get'"),
         (&["--endpoints=nowhere", "GET", "k"], 2, "usage", "nowhere"),
-        (&["--endpoints=http://127.0.0.1:6003", "GET", "k"], 2, "usage", "without http://"),
+        (&["--endpoints=http://127.0.0.1:8080", "GET", "k"], 2, "usage", "without http://"),
         (&[&http_port, "GET", "k"], 1, "refused", "is an HTTP port"),
         (&["--timeout-ms=0", "GET", "k"], 2, "usage", "timeout-ms"),
         (&dead, 4, "no-leader", "127.0.0.1:1"),

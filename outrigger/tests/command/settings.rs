@@ -79,6 +79,16 @@ fn variables_lose_their_quotes_and_those_of_services_are_no_settings() {
 }
 
 #[test]
+fn existing_path_in_a_variable_stays_whole() {
+    let root = tempfile::tempdir().unwrap();
+    fs::create_dir(root.path().join("a # b")).unwrap();
+    for (value, path) in [("a # b", "a # b"), ("a # b/new", "a # b/new"), ("a # why", "a")] {
+        let line = format!("OUTRIGGER_DATA_DIR='{value}' outrigger raft --print-config");
+        expect_outputs(root.path(), &[(&line, &format!("data_dir = {path:?}"))]);
+    }
+}
+
+#[test]
 fn misspelt_variables_and_old_settings_get_a_warning() {
     let root = tempfile::tempdir().unwrap();
     for (line, warning) in [
@@ -87,6 +97,7 @@ fn misspelt_variables_and_old_settings_get_a_warning() {
         ("OUTRIGGER_JOIN=a outrigger node", "use `outrigger node --join`"),
         ("OUTRIGGER_XYZZY=5ecret outrigger node", "\"OUTRIGGER_XYZZY\" has no effect"),
         ("outrigger member --gossip-key 5ecret", "gossip_key has no effect (flag --gossip-key)"),
+        ("outrigger node --member-flags='--gossip-key 5ecret'", "member_flags is not shown"),
         ("OUTRIGGER_GOSSIP_KEY_FILE=a outrigger member", "gossip_key_file has no effect (env"),
         ("outrigger member --leave-on-terminate", "set it for raft"),
         ("outrigger state-machine --port 1 --bind=::1", "port has no effect (flag --port)"),

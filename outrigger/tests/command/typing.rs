@@ -12,6 +12,16 @@ fn commands_take_any_bytes_and_options_anywhere() {
         ("outrigger put k use --help --data data", r#"Set "k" to: "use --help""#),
         ("outrigger get --data=data k", "use --help"),
         ("outrigger --data data put k curl --data x", r#"to: "curl --data x""#),
+        ("outrigger put k --data data v", r#"to: "v""#),
+        ("outrigger --endpoints-file data/endpoints put k a --data data", r#"to: "a --data data""#),
+        (
+            "OUTRIGGER_ENDPOINTS_FILE=data/endpoints outrigger put k a --data data b",
+            r#"to: "a --data data b""#,
+        ),
+        (
+            "OUTRIGGER_ENDPOINTS=http://$(sed 's/4$/3/' data/endpoints)/ outrigger put k v",
+            "Success",
+        ),
         ("outrigger --data data put k v --output json", "Usage: outrigger "),
         ("printf 'PUT k piped' | outrigger submit - --data data", "Success"),
         ("printf 'GET k' | outrigger query - --data data", "piped"),

@@ -5,16 +5,22 @@
 
 use std::env;
 use std::ffi::{OsStr, OsString};
+use std::path::Path;
 
 use clap::{Arg, Command};
 
 /// Returns the value of a variable, without spaces and quotes around it, and without a comment after
-/// ` # `. `None` if it is empty, or [describes a service](describes_service).
+/// ` # `. `None` if it is empty, or [describes a service](describes_service). The name of an
+/// existing file or directory stays whole.
 pub fn value(name: impl AsRef<OsStr>) -> Option<OsString> {
     let raw = env::var_os(&name)?;
     let Some(text) = raw.to_str().map(unquoted) else { return Some(raw) };
     let is_setting = !text.is_empty() && !describes_service(&name.as_ref().to_string_lossy(), text);
-    is_setting.then(|| text.into())
+    // With a shortened path, a node would start without its data.
+    let is_path = Path::new(&raw)
+        .ancestors()
+        .any(|path| path.as_os_str().len() > text.len() && path.exists());
+    is_setting.then(|| if is_path { raw.clone() } else { text.into() })
 }
 
 /// Hides those variables from clap that it would read differently from [`value`].
