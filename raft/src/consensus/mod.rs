@@ -95,7 +95,7 @@
 //!   (thesis §4.2.3).
 //! - A leader resigns when a write takes longer than an election timeout. A resigning leader asks
 //!   the best successor to campaign.
-//! - A follower whose state machine does not work waits several election timeouts longer before it
+//! - A follower whose state machine does not work waits one election timeout longer before it
 //!   campaigns.
 //! - Removed nodes still receive the log for one election timeout, so that they learn about their
 //!   removal.

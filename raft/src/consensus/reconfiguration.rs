@@ -1,5 +1,8 @@
 //! Configuration changes by the leader (paper §6, thesis §4). There is one change at a time. If the
 //! voters differ, the leader uses a joint configuration, and leaves it by itself.
+//!
+//! That holds for a single voter, too. It costs a second entry, but there is only one code path,
+//! and one voter can become three without passing through two.
 
 use super::Raft;
 use super::io::{MembershipChange, ProposalError};

@@ -4,6 +4,9 @@
 //!
 //! A node that wants to leave repeats its request to the leader. The leader drops a request that is
 //! no longer repeated. Requests that arrive close together are handled in one change.
+//!
+//! The request is not stored, because it must end with its node: a cluster that stops as a whole
+//! must not shrink to nothing. So a node whose `raft` has crashed is removed only as a failed one.
 
 mod change;
 

@@ -5,6 +5,10 @@
 //!
 //! A new node starts with a longer peers file. The other nodes can keep the shorter one: they learn
 //! the new address from the new node's questions, and then send questions to it, too.
+//!
+//! Nodes without a cluster use each other only if one list is the beginning of the other. Both then
+//! name the same first node, and only this node creates a cluster. The search costs one more
+//! connection to each listed node.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

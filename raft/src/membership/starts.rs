@@ -7,6 +7,10 @@
 //!
 //! A connection carries votes and entries only after both nodes have passed this check. A node
 //! accepts one start of each peer at a time.
+//!
+//! The starts are not in the log: a node votes before any leader could record its start, and after
+//! a power cut no node knows yet what is committed. So no single order decides between two copies
+//! that start at the same moment. Both can be refused, and both then start over.
 
 pub(crate) mod file;
 #[cfg(test)]

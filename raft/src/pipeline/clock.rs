@@ -2,7 +2,8 @@
 //!
 //! It follows a majority of the voters' clocks that agree within a second. Without such a majority,
 //! it continues on the steady (monotonic) clock of this node. It never goes back along the log,
-//! except at an entry of the kind [`Kind::SetTime`].
+//! except at an entry of the kind [`Kind::SetTime`]. Without that entry, the error of one leader
+//! would stay for good. Greetings carry the clocks, so a node knows the time before it leads.
 //!
 //! A wall clock is kept as its *epoch*: what it showed when the steady clock was 0.
 

@@ -2,7 +2,11 @@
 //!
 //! The old cluster may have continued after its state was saved. Its clients then hold indexes
 //! (`ETag`s, positions of watches) that must not get another meaning. A log has no gaps, so the jump
-//! is a snapshot of the whole loaded state, under a new index.
+//! is a snapshot of the whole loaded state, under a new index. That costs a second copy.
+//!
+//! The *origin* is the id of the first cluster. State machines get it, because it seeds their
+//! random numbers. Snapshots carry it, so a new node attaches its state machine only after its
+//! first entry or snapshot.
 //!
 //! The file `jump` exists from `--load` until the jump. Integers are little-endian:
 //!

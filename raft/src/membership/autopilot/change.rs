@@ -1,4 +1,7 @@
 //! Computes the next change of the configuration, without clock or I/O.
+//!
+//! The number of voters stays odd: a fourth voter raises the quorum, but tolerates no further
+//! failure. So if one of five leaves and no node can replace it, another becomes a learner.
 
 use std::collections::{BTreeMap, BTreeSet};
 

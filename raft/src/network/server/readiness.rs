@@ -2,6 +2,9 @@
 //!
 //! A follower forwards requests. So it is ready while the leader can answer, even without its own
 //! state machine. While the leader's state machine does not work, no node is ready.
+//!
+//! The checks write nothing: a test write would wake every watcher, and make an idle log grow. The
+//! leader watches its commit index and what each voter stores, and greetings carry its verdict.
 
 use std::fmt::Write;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,7 @@
 //! Requests that wait for new entries in the log of this node.
+//!
+//! A query with `after_index` waits here, and then goes to the leader as a normal read. So the wait
+//! costs the leader nothing, and survives elections. Requests are woken once a tick at most.
 
 use std::time::Instant;
 

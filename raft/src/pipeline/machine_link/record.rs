@@ -4,6 +4,9 @@
 //! A key-value store without this record may come from a version that stored no index for its keys.
 //! So the record names, as its sequence number, the first entry of the leader's term. All older
 //! keys get that index. Until then, nodes can disagree on indexes, and requests that use them wait.
+//!
+//! The record's own index would also change the `ETag`s of the writes just before it. In a new
+//! cluster, the wait takes about 100 ms.
 
 use std::time::Duration;
 

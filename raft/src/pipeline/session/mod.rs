@@ -8,7 +8,8 @@
 //! The commands of a session can arrive in any order. So a duplicate is recognised by its exact
 //! number within a window, not by the highest number. Session ids are never reused. So a late retry
 //! in an old session is refused, and not applied as a new command. Another command with a number
-//! of the window is refused, too.
+//! of the window is refused, too, by its CRC32C. Two equal commands from a client that has forked
+//! still look like a retry.
 //!
 //! A session id cannot be guessed, so only the client that opened the session can use it. The state
 //! machine gets only the [`public_session_id`].

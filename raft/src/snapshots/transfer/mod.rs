@@ -11,6 +11,9 @@
 //!
 //! A transfer has its own connection, so that heartbeats do not wait for it. After an interruption
 //! the sender asks how much has arrived, and resumes there, even if the receiver has restarted.
+//!
+//! A transfer sends the file as it is, so its id and length are enough to resume. Two nodes have
+//! different files for the same entry, so a transfer starts again after a change of the leader.
 
 mod receiver;
 mod sender;

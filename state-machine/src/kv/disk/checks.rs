@@ -1,4 +1,7 @@
 //! Finds damage that fjall does not report when it opens a store.
+//!
+//! fjall checks its blocks, but not its lists of tables, nor that its journals are complete and in
+//! order. These checks do not read all data. One of them knows a file format of fjall.
 
 use std::fs::{self, File};
 use std::io;

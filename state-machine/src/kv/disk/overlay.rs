@@ -1,5 +1,9 @@
 //! Changes that are applied but not yet in the store. Each key is kept once, with its newest
 //! change.
+//!
+//! This saves a search in the store for each command. The disk is behind until the next sync. That
+//! is safe: after a crash, `raft` sends the later entries again. It compacts only what a snapshot
+//! contains, and the state machine syncs before a snapshot.
 
 use std::cmp::Ordering;
 use std::iter::Peekable;
