@@ -41,6 +41,7 @@ mkdir -p "$usr/share/outrigger"
 cp -r examples "$usr/share/outrigger/"
 rm -rf "$usr"/share/outrigger/examples/{rust,*/__pycache__}
 install -Dm644 -t "$usr/share/doc/outrigger" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT
+install -Dm644 -t "$usr/share/doc/outrigger/docs" docs/*.md
 
 # --- tar archive ----------------------------------------------------------------------------------
 
