@@ -11,7 +11,7 @@ use raft::consensus::{
 };
 use raft::network::peer_contract::{
     AppendEntries, AppendReply, Ballot, BallotReply, Forward, InstallReply, InstallSnapshot,
-    PeerServiceRequest, PeerServiceResponse, SnapshotOffer, SnapshotPiece, TurnRequest,
+    PeerServiceRequest, PeerServiceResponse, SnapshotOffer, SnapshotPiece,
 };
 use raft::pipeline::entries;
 use tarpc::ClientMessage;
@@ -203,7 +203,6 @@ pub(super) fn request_seeds() -> Vec<Vec<u8>> {
         Forward::Query { query: bytes.clone(), remaining_ms },
         Forward::Operate { operation: Operation::Snapshot { node: 0 }, remaining_ms },
         Forward::Leave,
-        Forward::SnapshotTurn(TurnRequest::Wanted),
         Forward::ChangeSession { session: 1, change: SessionChange::Renew, remaining_ms },
     ];
     let offer = SnapshotOffer { term: Term(5), id: 7, meta: meta(9), bytes: 1000 };

@@ -32,8 +32,6 @@ pub enum Origin {
         /// The peer's number for the request.
         number: u64,
     },
-    /// The snapshot task of this node.
-    SnapshotTask,
     /// This node, to leave the cluster.
     LeaveTask,
 }
@@ -51,7 +49,6 @@ enum Pending {
     Submit(oneshot::Receiver<SubmitOutcome>),
     Query(oneshot::Receiver<QueryOutcome>),
     Leave(oneshot::Receiver<Result<LeaveAnswer, Option<NodeId>>>),
-    Turn(oneshot::Receiver<Result<bool, Option<NodeId>>>),
 }
 
 impl World {
@@ -79,10 +76,6 @@ impl World {
             Call::Leave(node) => {
                 let (reply, answer) = oneshot::channel();
                 (EntriesEvent::Leave { node, reply }, Pending::Leave(answer))
-            }
-            Call::Turn(node, request) => {
-                let (reply, answer) = oneshot::channel();
-                (EntriesEvent::SnapshotTurn { node, request, reply }, Pending::Turn(answer))
             }
         };
         let Some(raft) = &mut self.slots[slot].raft else { return };
@@ -148,7 +141,6 @@ impl World {
             Origin::Peer { slot: to, start, number } => {
                 self.send(slot, to, Body::Forwarded(start, number, reply));
             }
-            Origin::SnapshotTask => self.on_turn_reply(slot, &reply),
             Origin::LeaveTask => self.on_leave_reply(slot, &reply),
         }
     }
@@ -196,10 +188,6 @@ impl Pending {
             Self::Query(answer) => try_receive(answer, queried),
             Self::Leave(answer) => try_receive(answer, |answer| match answer {
                 Ok(answer) => Reply::Leave(answer),
-                Err(leader) => Reply::NotLeader(leader),
-            }),
-            Self::Turn(answer) => try_receive(answer, |answer| match answer {
-                Ok(granted) => Reply::Turn(granted),
                 Err(leader) => Reply::NotLeader(leader),
             }),
         }

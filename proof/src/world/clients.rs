@@ -271,7 +271,7 @@ impl World {
                 let at = self.now;
                 self.end(number, if in_doubt { Outcome::Unknown } else { Outcome::Refused { at } });
             }
-            Reply::Turn(_) | Reply::Leave(_) => {}
+            Reply::Leave(_) => {}
         }
     }
 

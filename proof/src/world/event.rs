@@ -5,7 +5,7 @@ use protocol::client::Outcome;
 use protocol::machine::{Attach, Restoring, SnapshotChunk, SnapshotInfo};
 use raft::consensus::{Envelope, NodeId, SnapshotMeta, Term};
 use raft::network::peer_contract::{
-    InstallReply, LeaveAnswer, SnapshotOffer, SnapshotPiece, SnapshotRefusal, TurnRequest,
+    InstallReply, LeaveAnswer, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
 use raft::pipeline::command::Kind;
 use raft::pipeline::digest_commits::{MachineCall, MachineEvent};
@@ -167,8 +167,6 @@ pub enum Call {
     Query(Bytes),
     /// Asks the leader to remove this node.
     Leave(NodeId),
-    /// Asks the leader for permission to take a snapshot, or reports its end.
-    Turn(NodeId, TurnRequest),
 }
 
 /// The answer to a request.
@@ -186,8 +184,6 @@ pub enum Reply {
     Expired,
     /// The command is or was in the log. Its outcome is unknown.
     Unknown,
-    /// Whether the node may take a snapshot.
-    Turn(bool),
     /// The answer to a leave request.
     Leave(LeaveAnswer),
 }

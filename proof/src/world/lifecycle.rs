@@ -156,7 +156,6 @@ impl World {
         let core = Raft::new(Config { id: here.node, seed, ..self.plan.core.clone() }, restored);
         let membership = Arc::new(core.status().membership);
         let entries = DigestEntries::new(core, &tail, first, Autopilot::new(self.plan.policy))
-            .with_turn_ticks(self.plan.turn_ticks)
             .with_tick_ms(self.plan.tick / MS)
             .after_time(log_time_ms);
         let log = Log {

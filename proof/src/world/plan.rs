@@ -37,8 +37,6 @@ pub struct Plan {
     pub tick: Time,
     /// Timeout of requests at a node, in ticks.
     pub timeout_ticks: u64,
-    /// How long a node may take for a snapshot, in ticks.
-    pub turn_ticks: u64,
     /// How long a state machine may make no progress before it counts as failed, in ticks.
     pub machine_timeout_ticks: u64,
     /// Settings of the raft core.
@@ -79,7 +77,6 @@ impl Plan {
             think: pick([150 * MS, 200 * MS], rng),
             tick,
             timeout_ticks: 60,
-            turn_ticks: 60,
             machine_timeout_ticks: 20,
             core: Config {
                 id: NodeId(1),

@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 
 use protocol::machine::{SnapshotChunk, SnapshotInfo};
 use raft::consensus::{Index, LogId, SnapshotMeta, Term};
-use raft::network::peer_contract::TurnRequest;
 use raft::pipeline::digest_commits::{Capture, CaptureRefused, CommitsEvent};
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::pipeline::session::SessionTable;
@@ -14,8 +13,7 @@ use rand::RngExt;
 use tokio::sync::oneshot;
 
 use super::World;
-use super::callers::Origin;
-use super::event::{Call, Event, MachineWork, Reply};
+use super::event::{Event, MachineWork};
 use super::queue::{MS, SECOND, Time};
 
 /// An attempt without progress is given up after this time.
@@ -32,8 +30,6 @@ pub struct Taking {
 enum State {
     #[default]
     Idle,
-    /// Waits for permission from the leader.
-    Turn,
     /// Waits until the state machine has pinned its state.
     Pin,
     /// Waits for the session table of the second stage.
@@ -73,23 +69,8 @@ impl World {
         let schedule = Schedule { floor_bytes: self.plan.snapshot_floor_bytes, ratio_percent: 100 };
         if status.is_attached() && status.applied.0 > taken && schedule.is_due(grown, bytes, leads)
         {
-            raft.taking.enter(State::Turn, now);
-            self.ask_leader(slot, Origin::SnapshotTask, Call::Turn(node, TurnRequest::Wanted));
-        }
-    }
-
-    /// Handles the leader's answer to the request for permission.
-    pub fn on_turn_reply(&mut self, slot: usize, reply: &Reply) {
-        let now = self.now;
-        let Some(raft) = &mut self.slots[slot].raft else { return };
-        if !matches!(raft.taking.state, State::Turn) {
-            return;
-        }
-        if matches!(reply, Reply::Turn(true)) {
             raft.taking.enter(State::Pin, now);
             self.send_to_machine(slot, MachineWork::Pin);
-        } else {
-            raft.taking.enter(State::Idle, now);
         }
     }
 
@@ -135,7 +116,7 @@ impl World {
                 }
                 Ok(None) | Err(oneshot::error::TryRecvError::Closed) => self.finish_taking(slot),
             },
-            state @ (State::Idle | State::Turn | State::Pin | State::Read { .. }) => {
+            state @ (State::Idle | State::Pin | State::Read { .. }) => {
                 taking.state = state;
             }
         }
@@ -213,9 +194,7 @@ impl World {
     }
 
     fn finish_taking(&mut self, slot: usize) {
-        let (now, node) = (self.now, self.slots[slot].node);
         let Some(raft) = &mut self.slots[slot].raft else { return };
-        raft.taking.enter(State::Idle, now);
-        self.ask_leader(slot, Origin::SnapshotTask, Call::Turn(node, TurnRequest::Over));
+        raft.taking.enter(State::Idle, self.now);
     }
 }

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::deadline;
 use crate::network::peer_contract::{
-    Answers, Forward, ForwardResponse, LeaveAnswer, PeerServiceClient, TurnRequest,
+    Answers, Forward, ForwardResponse, LeaveAnswer, PeerServiceClient,
 };
 
 /// Maximum number of requests in a batch.
@@ -29,8 +29,6 @@ pub type QueryResult = Result<Answer, QueryError>;
 pub type OperateResult = Result<OperationOutcome, OperationError>;
 /// The leader's answer to a node that asks to leave.
 pub type LeaveResult = Result<LeaveAnswer, OperationError>;
-/// Whether the node may take a snapshot now.
-pub type TurnResult = Result<bool, OperationError>;
 
 /// A request to forward, and the caller that waits for the answer.
 #[derive(Debug)]
@@ -47,7 +45,6 @@ enum Caller {
     Query(oneshot::Sender<QueryResult>),
     Operate(oneshot::Sender<OperateResult>),
     Leave(oneshot::Sender<LeaveResult>),
-    SnapshotTurn(oneshot::Sender<TurnResult>),
 }
 
 impl ForwardItem {
@@ -71,14 +68,6 @@ impl ForwardItem {
         Self::new(Forward::Leave, due, Caller::Leave)
     }
 
-    /// Creates an item that asks to take a snapshot.
-    pub fn snapshot_turn(
-        request: TurnRequest,
-        due: Instant,
-    ) -> (Self, oneshot::Receiver<TurnResult>) {
-        Self::new(Forward::SnapshotTurn(request), due, Caller::SnapshotTurn)
-    }
-
     fn new<T>(
         request: Forward,
         due: Instant,
@@ -95,7 +84,6 @@ impl ForwardItem {
             Caller::Query(caller) => caller.is_closed(),
             Caller::Operate(caller) => caller.is_closed(),
             Caller::Leave(caller) => caller.is_closed(),
-            Caller::SnapshotTurn(caller) => caller.is_closed(),
         }
     }
 
@@ -123,8 +111,7 @@ impl ForwardItem {
             Forward::OpenSession { .. }
             | Forward::ChangeSession { .. }
             | Forward::Operate { .. }
-            | Forward::Leave
-            | Forward::SnapshotTurn(_) => 0,
+            | Forward::Leave => 0,
         }
     }
 }
@@ -159,8 +146,7 @@ pub fn bound_answer(outcomes: &mut [ForwardResponse]) {
             ForwardResponse::Query(answer) => *answer = Err(QueryError::Busy),
             ForwardResponse::Submit(Err(_))
             | ForwardResponse::Operate(_)
-            | ForwardResponse::Leave(_)
-            | ForwardResponse::SnapshotTurn(_) => {}
+            | ForwardResponse::Leave(_) => {}
         }
     }
 }
@@ -172,8 +158,7 @@ fn result_bytes(outcome: &ForwardResponse) -> usize {
         ForwardResponse::Submit(Err(_))
         | ForwardResponse::Query(Err(_))
         | ForwardResponse::Operate(_)
-        | ForwardResponse::Leave(_)
-        | ForwardResponse::SnapshotTurn(_) => return 0,
+        | ForwardResponse::Leave(_) => return 0,
     };
     match outcome {
         Outcome::Done(bytes) | Outcome::Refused(bytes) => bytes.len(),
@@ -201,9 +186,6 @@ impl Caller {
                 drop(caller.send(result));
             }
             (Self::Leave(caller), Ok(ForwardResponse::Leave(result))) => drop(caller.send(result)),
-            (Self::SnapshotTurn(caller), Ok(ForwardResponse::SnapshotTurn(result))) => {
-                drop(caller.send(result));
-            }
             (caller, Ok(_)) => caller.fail(Failure::Lost(INVALID_ANSWER.to_owned())),
             (caller, Err(failure)) => caller.fail(failure),
         }
@@ -221,7 +203,6 @@ impl Caller {
             }))),
             Self::Operate(caller) => drop(caller.send(Err(operation_error(failure)))),
             Self::Leave(caller) => drop(caller.send(Err(operation_error(failure)))),
-            Self::SnapshotTurn(caller) => drop(caller.send(Err(operation_error(failure)))),
         }
     }
 }
@@ -301,8 +282,7 @@ mod tests {
             | Forward::ChangeSession { .. }
             | Forward::Query { .. }
             | Forward::Operate { .. }
-            | Forward::Leave
-            | Forward::SnapshotTurn(_) => panic!("not a command"),
+            | Forward::Leave => panic!("not a command"),
         };
         batch.iter().map(sequence).collect()
     }

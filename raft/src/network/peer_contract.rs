@@ -167,17 +167,6 @@ pub struct InstallSnapshot {
 /// Answer to `install_snapshot`.
 pub type InstallReply = Reply<SnapshotResponse>;
 
-/// Request to the leader about the turn to take a snapshot. One node at a time has the turn.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TurnRequest {
-    /// Asks for permission.
-    Wanted,
-    /// Keeps the permission while the snapshot is taken.
-    Held,
-    /// Gives the turn back.
-    Over,
-}
-
 /// Arguments of `append_entries`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendEntries {
@@ -253,8 +242,6 @@ pub enum Forward {
     /// The sender asks to leave the cluster. The answer comes at once. The sender repeats the
     /// request until it has left.
     Leave,
-    /// The sender asks to take a snapshot. The answer comes at once.
-    SnapshotTurn(TurnRequest),
     /// Renews or closes a session.
     ChangeSession {
         /// Number of the session.
@@ -306,8 +293,6 @@ pub enum ForwardResponse {
     Operate(Result<OperationOutcome, OperationError>),
     /// To a node that asks to leave.
     Leave(Result<LeaveAnswer, OperationError>),
-    /// To a node that asks to take a snapshot: whether it may.
-    SnapshotTurn(Result<bool, OperationError>),
 }
 
 /// Connects to a peer. The connection is encrypted, and both nodes prove that they have the cluster

@@ -29,7 +29,6 @@ use super::feed::Feed;
 use super::leadership_transfer::Transfers;
 use super::outbox::Outbox;
 use super::pending::{Pending, Waiting};
-use super::turns::Turns;
 use super::{
     Committed, FromCommits, HOUSEKEEPING_TICKS, Read, ReadCaller, StageError, Tickets, ToCommits,
 };
@@ -80,8 +79,6 @@ pub struct DigestEntries {
     log_reads: LogReads,
     /// The newest snapshot, until the log has answered how far it can be compacted.
     taken: Option<SnapshotMeta>,
-    turns: Turns,
-    turn_ticks: u64,
     /// Session table of a received snapshot, while the core handles that snapshot.
     received: Option<Box<SessionTable>>,
     clock: Clock,
@@ -120,8 +117,6 @@ impl DigestEntries {
             feed: Feed::new(first),
             log_reads: LogReads::default(),
             taken: None,
-            turns: Turns::default(),
-            turn_ticks: 1,
             received: None,
             clock: Clock::new(id, membership),
             pace: Pace::default(),
@@ -156,12 +151,6 @@ impl DigestEntries {
     #[must_use]
     pub fn with_tick_ms(self, tick_ms: u64) -> Self {
         Self { tick_ms, ..self }
-    }
-
-    /// Sets the length of a snapshot turn in ticks.
-    #[must_use]
-    pub fn with_turn_ticks(self, turn_ticks: u64) -> Self {
-        Self { turn_ticks, ..self }
     }
 
     /// Handles all events in the queue. `clock_ms` is the wall clock, used only for time stamps.
@@ -289,9 +278,6 @@ impl DigestEntries {
             EntriesEvent::Describe { index, reply } => {
                 drop(reply.send(self.raft().describe(index)));
             }
-            EntriesEvent::SnapshotTurn { node, request, reply } => {
-                let _not_received = reply.send(self.request_snapshot_turn(node, request));
-            }
             EntriesEvent::SnapshotReceived { meta, session_table } => {
                 self.receive_snapshot(meta, session_table, actions);
             }
@@ -351,9 +337,6 @@ impl DigestEntries {
         let now = self.now;
         let raft = self.raft.as_ref().expect("no step is running");
         let status = raft.status();
-        if status.role == RoleName::Leader {
-            self.turns.lead(status.term, now, self.turn_ticks);
-        }
         let leads_elsewhere = status.leader.is_some_and(|leader| leader != status.id);
         let machine_is_broken = matches!(status.machine, MachineState::Broken { .. });
         self.pending.expire(now, machine_is_broken && leads_elsewhere, |id| {

@@ -23,7 +23,6 @@ mod outbox;
 pub mod pending;
 mod read;
 pub mod session;
-mod turns;
 
 use std::sync::Arc;
 

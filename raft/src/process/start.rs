@@ -40,7 +40,7 @@ use crate::process::tasks::{
     CommitsTask, EntriesTask, QUEUE_EVENTS, Synced, log_events, watch_directory,
 };
 use crate::settings::{Config, Discovery};
-use crate::snapshots::capture::{MAX_SNAPSHOT_REQUESTS, SNAPSHOT_TURN_DURATION, Snapshotter};
+use crate::snapshots::capture::{MAX_SNAPSHOT_REQUESTS, Snapshotter};
 use crate::snapshots::local::LocalSnapshots;
 use crate::snapshots::storage::Store;
 use crate::snapshots::transfer::{Receiver, Senders, SendersContext};
@@ -246,7 +246,6 @@ impl Opened {
             commits: commits.clone(),
             status: shared.commits.clone(),
             machine: config.state_machine.clone(),
-            routes: shared.routes.clone(),
             leader: shared.leader.clone(),
             known_machine,
             requests,
@@ -431,7 +430,6 @@ fn entries_stage(config: &Config, node: &Node, restored: Restored, first: Index)
         silent_ticks: config.election_ticks_min,
     };
     DigestEntries::new(raft, &tail, first, Autopilot::new(policy))
-        .with_turn_ticks(ticks(SNAPSHOT_TURN_DURATION))
         .with_tick_ms(u64::try_from(config.tick.as_millis()).unwrap_or(u64::MAX))
 }
 

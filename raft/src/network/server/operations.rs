@@ -11,8 +11,8 @@ use tokio::time::timeout_at;
 use super::client_service::ClientServer;
 use super::requests::remaining_ms;
 use crate::consensus::{Index, NodeId};
-use crate::network::forward::{ForwardItem, LeaveResult, OperateResult, TurnResult};
-use crate::network::peer_contract::{Forward, TurnRequest};
+use crate::network::forward::{ForwardItem, LeaveResult, OperateResult};
+use crate::network::peer_contract::Forward;
 use crate::pipeline::StageError;
 use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::digest_entries::EntriesEvent;
@@ -156,15 +156,9 @@ impl ClientServer {
             Ok(Ok(Err(reason))) => Err(OperationError::NoSnapshot { reason }),
             Ok(Err(_gone)) => Err(stopping()),
             Err(_elapsed) => {
-                Err(unknown("the snapshot is still waiting for its turn, or being taken"))
+                Err(unknown("the snapshot is still being taken, or the node knows no leader"))
             }
         }
-    }
-
-    /// Returns the leader's answer to a node that asks to take a snapshot.
-    pub(super) async fn snapshot_turn(&self, node: NodeId, request: TurnRequest) -> TurnResult {
-        let answer = self.ask(|reply| EntriesEvent::SnapshotTurn { node, request, reply }).await?;
-        answer.map_err(|leader| self.not_leader(leader))
     }
 
     /// Forwards an operation that only the leader can execute.

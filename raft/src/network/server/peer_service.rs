@@ -127,9 +127,6 @@ impl PeerServer {
                 ForwardResponse::Operate(self.local.operate_until(due, request).await)
             }
             Forward::Leave => ForwardResponse::Leave(self.local.may_leave(self.peer).await),
-            Forward::SnapshotTurn(request) => {
-                ForwardResponse::SnapshotTurn(self.local.snapshot_turn(self.peer, request).await)
-            }
         }
     }
 

@@ -13,7 +13,7 @@ use crate::consensus::{
 };
 use crate::membership::autopilot::GossipMember;
 use crate::network::backlog::Backlog;
-use crate::network::peer_contract::{LeaveAnswer, TurnRequest};
+use crate::network::peer_contract::LeaveAnswer;
 use crate::pipeline::command::Kind;
 use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::pipeline::session::SessionTable;
@@ -114,16 +114,6 @@ pub enum EntriesEvent {
         index: Index,
         /// `None` if the entry is unknown or not committed.
         reply: Reply<Option<SnapshotMeta>>,
-    },
-    /// A node asks for a turn to take a snapshot.
-    SnapshotTurn {
-        /// The node.
-        node: NodeId,
-        /// Its request.
-        request: TurnRequest,
-        /// Whether it is the node's turn. If this node does not lead, the error contains the
-        /// leader.
-        reply: Reply<Result<bool, Option<NodeId>>>,
     },
     /// A snapshot from the leader is durable.
     SnapshotReceived {

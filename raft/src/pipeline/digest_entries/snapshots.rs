@@ -2,8 +2,7 @@
 
 use super::super::ToCommits;
 use super::{DigestEntries, EntriesActions};
-use crate::consensus::{Index, Input, LogId, NodeId, SnapshotMeta, Status};
-use crate::network::peer_contract::TurnRequest;
+use crate::consensus::{Index, Input, LogId, SnapshotMeta};
 use crate::pipeline::session::SessionTable;
 
 impl DigestEntries {
@@ -14,17 +13,6 @@ impl DigestEntries {
         if let Some(meta) = self.taken.clone() {
             self.step(Input::SnapshotTaken { meta, compact_to }, actions);
         }
-    }
-
-    /// Returns whether `node` may take a snapshot now. If this node does not lead, the error
-    /// contains the leader, if known.
-    pub(super) fn request_snapshot_turn(
-        &mut self,
-        node: NodeId,
-        request: TurnRequest,
-    ) -> Result<bool, Option<NodeId>> {
-        let Status { id, term, .. } = self.status_as_leader()?;
-        Ok(self.turns.ask((id, term), (node, request), self.now, self.turn_ticks))
     }
 
     /// Handles a durable snapshot from the leader. The core may ignore it.

@@ -1,12 +1,10 @@
 //! Takes snapshots of the state machine, so that the log stays small.
 //!
 //! ```text
-//!  due (schedule, state machine or operator) ─▶ turn from the leader ─▶ begin_snapshot
+//!  due (schedule, state machine or operator) ─▶ offset of this node ─▶ begin_snapshot
 //!    ─▶ session table from digest_commits ─▶ read_snapshot … into a file ─▶ sync, rename
 //!    ─▶ the core compacts the log
 //! ```
-//!
-//! The leader gives a turn to one node at a time, because a snapshot costs CPU and disk.
 //!
 //! The state machine pins its state at an applied index while new entries arrive. The session table
 //! is copied later, so it can be newer. It contains its own index, so that a restored node applies
@@ -14,21 +12,18 @@
 
 mod schedule;
 mod taking;
-mod turn;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use protocol::wire::Endpoint;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
 use crate::consensus::NodeId;
 use crate::membership::node::Node;
 use crate::network::backoff::Backoff;
-use crate::network::peer_contract::TurnRequest;
-use crate::network::peers::Routes;
 use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::KnownMachine;
@@ -40,16 +35,13 @@ use self::taking::TakeError;
 
 /// Interval between two checks of the schedule.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A turn ends after this time, unless the node renews it.
-pub const SNAPSHOT_TURN_DURATION: Duration = Duration::from_secs(3);
-const RENEW_INTERVAL: Duration = Duration::from_millis(700);
-/// A turn is not renewed after this time, so that a state machine that hangs blocks no other node.
-const LONGEST_TURN: Duration = Duration::from_mins(10);
 /// Maximum number of operators that wait for a snapshot.
 pub const MAX_SNAPSHOT_REQUESTS: usize = 16;
 /// Backoff after a failure.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_mins(2);
+/// Longest pause after a failed attempt that took long.
+const MAX_PAUSE: Duration = Duration::from_mins(40);
 
 /// An operator's request, answered when the snapshot is durable. The error is text for operators.
 pub type SnapshotRequest = oneshot::Sender<Result<StoredSnapshot, String>>;
@@ -69,8 +61,6 @@ pub struct Snapshotter {
     pub status: watch::Receiver<CommitsStatus>,
     /// Endpoint of the state machine.
     pub machine: Endpoint,
-    /// Connections to the peers.
-    pub routes: watch::Receiver<Routes>,
     /// The current leader, if known.
     pub leader: watch::Receiver<Option<NodeId>>,
     /// Tells whether the state machine asks for a snapshot.
@@ -95,10 +85,13 @@ impl Snapshotter {
         let mut not_before = Instant::now();
         // A snapshot was due, and failed. The state machine may not ask for it again.
         let mut is_owed = false;
+        // When the snapshot that is due begins, and how long the last one took.
+        let (mut planned, mut took) = (None, None);
         let mut requests = Vec::new();
         loop {
             tokio::select! {
                 _ = checks.tick() => {}
+                () = sleep_until(planned.unwrap_or(not_before)), if planned.is_some() => {}
                 received = self.requests.recv_many(&mut requests, MAX_SNAPSHOT_REQUESTS), if requests.is_empty() => {
                     if received == 0 {
                         return;
@@ -106,16 +99,24 @@ impl Snapshotter {
                 }
             }
             requests.retain(|request: &SnapshotRequest| !request.is_closed());
-            let wanted =
-                !requests.is_empty() || (Instant::now() >= not_before && self.is_due(is_owed));
-            if !wanted || !self.ask_for_turn(TurnRequest::Wanted).await {
+            let is_due = Instant::now() >= not_before && self.is_due(is_owed);
+            // Without a leader, this node may not know which entries are committed.
+            if self.leader.borrow().is_none() || requests.is_empty() && !is_due {
+                planned = None;
+                continue;
+            }
+            if requests.is_empty() && planned.is_none_or(|begin| Instant::now() < begin) {
+                if planned.is_none() {
+                    planned = Some(Instant::now() + self.offset(took).await.unwrap_or_default());
+                }
                 continue;
             }
             let was_due = is_owed || self.is_due(false);
             let begun = Instant::now();
-            let taken = self.take_in_turn().await;
+            let taken = self.take_and_count_seconds().await;
+            // An operator may have got the last snapshot again, in no time.
+            took = planned.take().map(|_| begun.elapsed()).filter(|_| taken.is_ok()).or(took);
             self.metrics.snapshot_running_s.store(0, Ordering::Relaxed);
-            self.ask_for_turn(TurnRequest::Over).await;
             is_owed = was_due && taken.is_err();
             match &taken {
                 Ok(_) => {
@@ -127,7 +128,7 @@ impl Snapshotter {
                     tracing::warn!(%error, will_retry = is_owed, "snapshot failed");
                     // The attempt may have held up the commands. They get most of the time.
                     not_before =
-                        Instant::now() + backoff.next().max(4 * begun.elapsed().min(LONGEST_TURN));
+                        Instant::now() + backoff.next().max(MAX_PAUSE.min(4 * begun.elapsed()));
                 }
             }
             let answer = taken.map_err(|error| error.to_string());
@@ -151,22 +152,31 @@ impl Snapshotter {
             || self.schedule.is_due(grown, bytes, leads)
     }
 
-    /// Takes a snapshot and renews the turn meanwhile. Continues after a lost turn: two snapshots
-    /// at a time are only slower.
-    async fn take_in_turn(&self) -> Result<StoredSnapshot, TakeError> {
-        let renewing = async {
+    /// Returns how long a due snapshot waits, if the last one `took` this long. A learner need not
+    /// wait: no quorum depends on it.
+    async fn offset(&self, took: Option<Duration>) -> Option<Duration> {
+        let (reply, status) = oneshot::channel();
+        self.inbox.send(EntriesEvent::Status(reply)).await.ok()?;
+        let voters = status.await.ok()?.membership.voters;
+        let place = voters.iter().position(|voter| *voter == self.node.id)?;
+        let bytes = self.store.newest().map_or(0, |snapshot| snapshot.bytes);
+        let bytes = bytes.max(self.metrics.log_grown_bytes.load(Ordering::Relaxed));
+        let by_rate = || bytes.checked_div(self.bytes_per_s?).map(Duration::from_secs);
+        let expected = took.or_else(by_rate).unwrap_or_default();
+        Some(schedule::offset(UNIX_EPOCH.elapsed().ok()?, expected, place, voters.len()))
+    }
+
+    async fn take_and_count_seconds(&self) -> Result<StoredSnapshot, TakeError> {
+        let counting = async {
             let begun = Instant::now();
             loop {
-                sleep(RENEW_INTERVAL).await;
+                sleep(CHECK_INTERVAL).await;
                 self.metrics.snapshot_running_s.store(begun.elapsed().as_secs(), Ordering::Relaxed);
-                if begun.elapsed() < LONGEST_TURN {
-                    self.ask_for_turn(TurnRequest::Held).await;
-                }
             }
         };
         tokio::select! {
             taken = self.take() => taken,
-            never = renewing => never,
+            never = counting => never,
         }
     }
 }

@@ -1,4 +1,10 @@
-//! Decides when a snapshot is due.
+//! Decides when a snapshot is due, and when it begins.
+
+use std::time::Duration;
+
+/// Limits of a slot, see [`offset`]. The upper one limits how far the log grows meanwhile.
+const MIN_SLOT_MS: u128 = 1 << 7;
+const MAX_SLOT_MS: u128 = 1 << 16;
 
 /// Settings of the schedule.
 #[derive(Clone, Copy, Debug)]
@@ -20,11 +26,44 @@ impl Schedule {
     }
 }
 
+/// Returns how long the voter at `place` waits with a snapshot that will take about `expected`.
+///
+/// A snapshot costs CPU and disk. While one of three voters is slow, the other two are still a
+/// quorum. So each voter begins in its own slot of the wall clock, `now`. The length of a slot is a
+/// power of two, so that voters with similar times choose the same. If they do not, or if their
+/// clocks differ, snapshots can overlap. That is only slower.
+pub(crate) fn offset(now: Duration, expected: Duration, place: usize, voters: usize) -> Duration {
+    if voters < 2 {
+        return Duration::ZERO;
+    }
+    let slot_ms = expected.as_millis().clamp(MIN_SLOT_MS, MAX_SLOT_MS).next_power_of_two();
+    let round_ms = slot_ms * voters as u128;
+    let wait_ms = (round_ms + slot_ms * place as u128 - now.as_millis() % round_ms) % round_ms;
+    Duration::from_millis(u64::try_from(wait_ms).unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn snapshots_of_voters_do_not_overlap_whenever_they_are_due() {
+        let ms = Duration::from_millis;
+        let takes = [ms(2_100), ms(4_000), ms(3_000)];
+        for step in 0..500 {
+            let mut times = [0, 1, 2].map(|place| {
+                let due = ms(step * [37, 91, 53][place]);
+                let wait = offset(due, takes[place], place, 3);
+                assert!(wait < ms(3 * 4_096));
+                (due + wait, due + wait + takes[place])
+            });
+            times.sort();
+            assert!(times[0].1 <= times[1].0 && times[1].1 <= times[2].0, "{times:?}");
+        }
+        assert_eq!(offset(ms(7), takes[0], 0, 1), Duration::ZERO, "the only voter does not wait");
+    }
 
     #[test]
     fn snapshot_is_due_at_larger_of_floor_and_ratio() {
