@@ -86,11 +86,8 @@ python() {
 }
 
 tests() {
-  local long=()
-  # A comparison with another gossip library, which takes minutes.
-  [[ -n $all ]] || long=(--skip comparison::)
   # Many tests wait for real clusters.
-  RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} cargo test --workspace --locked --no-fail-fast -- "${long[@]}" 2>&1 |
+  RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} cargo test --workspace --locked --no-fail-fast 2>&1 |
     tee "$work/tests"
 }
 

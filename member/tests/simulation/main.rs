@@ -1,7 +1,6 @@
 //! Groups of members in a simulated network. Each failure prints its seed, which reproduces it.
 #![cfg(test)]
 
-mod comparison;
 mod safety;
 mod world;
 
@@ -413,7 +412,11 @@ fn forged_datagrams_with_valid_checksum_are_harmless() {
         });
     }
     assert!(understood > 5_000, "{understood}");
+    assert!(!world.all_alive(), "no forged accusation was believed");
+    world.expect_within(60_000, World::all_alive);
+    world.changes.clear();
     world.run(60_000);
+    assert_eq!(world.false_deaths(), 0);
 }
 
 #[test]

@@ -18,6 +18,24 @@ fn no_false_deaths_at_five_percent_loss() {
     }
 }
 
+/// Members that pause must not blame the others for the answers that they miss (Lifeguard).
+#[test]
+fn pauses_and_loss_cause_no_false_deaths_in_a_large_group() {
+    let mut world = World::converged(1, 40);
+    world.loss = 0.1;
+    for round in 0..60 {
+        world.pause(round % 20, 1_000 * (1 + round as u64 % 16));
+        world.run(2_000);
+    }
+    world.expect_within(60_000, World::all_alive);
+    let was_dead = |node: &usize| {
+        let id = world.nodes[*node].id;
+        world.changes.iter().any(|change| change.subject == id && change.state == State::Dead)
+    };
+    assert!((0..20).any(|node| was_dead(&node)), "no pause was long enough");
+    assert_eq!((20..40).find(was_dead), None, "this member never paused");
+}
+
 #[test]
 fn slow_network_causes_no_false_deaths() {
     let mut world = World::converged(1, 5);
