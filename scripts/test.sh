@@ -46,7 +46,7 @@ stage() { # NAME COMMAND…
 }
 
 # Packages that use the workspace, but do not belong to it.
-outside=(scripts/etcd-bench proof/processes proof/fuzz)
+outside=(scripts/etcd-bench proof/fuzz)
 
 format() {
   local package
@@ -164,7 +164,6 @@ if [[ -n $all ]]; then
   stage documentation documentation
   stage dependencies dependencies
   stage outside outside
-  stage processes scripts/processes.sh
   # With a release build, as in the README.
   stage release scripts/smoke.sh
   stage containers containers

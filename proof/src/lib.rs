@@ -9,8 +9,7 @@
 //! | [`decoders`] | all decoders as targets for a fuzzer | `tests/decoders`, `scripts/fuzz.sh` |
 //! | [`kv_program`] | the key-value store as a separate program | `world`, `nemesis` |
 //!
-//! `tests/model` checks every order of events in small clusters. The package `processes` runs whole
-//! processes in a simulated network.
+//! `tests/model` checks every order of events in small clusters.
 
 // The unit tests are built without the modules that have none, which takes a third of the time.
 #[cfg(not(test))]

@@ -253,7 +253,6 @@ mod tests {
         }
     }
 
-    #[cfg(not(feature = "simulated-network"))]
     #[tokio::test]
     async fn client_and_server_enable_tcp_keepalive() {
         let listener = Listener::tcp("127.0.0.1:0").await.unwrap();
