@@ -5,11 +5,11 @@
 #   fuzz.sh build                 only build
 #   fuzz.sh list                  list the targets
 #
-# New inputs are in target/fuzz/found/TARGET, and the next run starts with them. Inputs that break a
-# decoder are in target/fuzz/broken. Environment:
+# The corpus is in target/fuzz/found/TARGET: the seeds, and the inputs that earlier runs found. Inputs
+# that break a decoder are in target/fuzz/broken. Keep such an input as proof/fuzz/cases/TARGET/NAME,
+# where the tests read it. Environment:
 #
-#   MERGE      1: do not fuzz. Replace the corpora in proof/fuzz/corpus, which the tests use, with the
-#              smallest old and new inputs of the same coverage
+#   MERGE      1: do not fuzz. Reduce the corpus to the smallest inputs of the same coverage
 #   JOBS       number of targets that run at the same time     [2]
 #   RUNS       maximum number of inputs per target             [no limit]
 #   MAX_LEN    maximum size of an input, in bytes              [8192]
@@ -18,32 +18,31 @@ cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
 host=$(rustc -vV | sed -n 's/^host: //p')
 work=${CARGO_TARGET_DIR:-target}/fuzz
-corpora=proof/fuzz/corpus
 binary=$work/build/$host/release/proof-fuzz
-# Maximum number of inputs in a corpus, without seeds (seed-*) and inputs that broke a decoder (case-*).
-MOST_INPUTS=200
 # The flags of `cargo fuzz` without a sanitizer, because there is no unsafe code.
 export RUSTFLAGS="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
 -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=1 --cfg fuzzing"
+
+mapfile -d '' targets < <(grep -ozP '\btarget\(\s*"\K\w+' proof/src/decoders/mod.rs)
 
 build() {
   cargo +nightly build --release --locked --manifest-path proof/fuzz/Cargo.toml --target "$host" --target-dir "$work/build"
 }
 
 fuzz() { # SECONDS TARGET
-  local corpus=$corpora/$2 found=$work/found/$2
-  if [[ ! -d $corpus ]]; then
+  local found=$work/found/$2
+  if [[ " ${targets[*]} " != *" $2 "* ]]; then
     echo "fuzz.sh: no target $2" >&2
     return 1
   fi
   mkdir -p "$found" "$work/broken"
   if [[ -n ${MERGE:-} ]]; then
-    merge "$2" "$corpus" "$found"
+    merge "$2" "$found"
     return
   fi
-  TARGET=$2 "$binary" -max_total_time="$1" -runs="${RUNS:--1}" -max_len="${MAX_LEN:-8192}" -timeout=10 -rss_limit_mb=512 -print_final_stats=1 \
-    -artifact_prefix="$work/broken/$2-" "$found" "$corpus" >"$work/$2.log" 2>&1 &
+  TARGET=$2 CORPUS=$found "$binary" -max_total_time="$1" -runs="${RUNS:--1}" -max_len="${MAX_LEN:-8192}" -timeout=10 -rss_limit_mb=512 -print_final_stats=1 \
+    -artifact_prefix="$work/broken/$2-" "$found" >"$work/$2.log" 2>&1 &
   wait $!
   local code=$? executions corpus_inputs
   executions=$(sed -n 's/^stat::number_of_executed_units: *//p' "$work/$2.log")
@@ -58,19 +57,18 @@ fuzz() { # SECONDS TARGET
 }
 
 # Replaces a corpus with the smallest inputs of the same coverage.
-merge() { # TARGET CORPUS FOUND
+merge() { # TARGET CORPUS
   local small="$work/small/$1"
   rm -rf "$small" && mkdir -p "$small"
-  TARGET=$1 "$binary" -set_cover_merge=1 -max_len=2048 -rss_limit_mb=512 "$small" "$2" "$3" >"$work/$1.log" 2>&1 || return 1
-  find "$2" -type f ! -name 'seed-*' ! -name 'case-*' -delete
-  find "$small" -type f -printf '%s %p\n' | sort -n | head -n "$MOST_INPUTS" | cut -d ' ' -f 2 | xargs -r cp -t "$2"
+  TARGET=$1 "$binary" -set_cover_merge=1 -max_len="${MAX_LEN:-8192}" -rss_limit_mb=512 "$small" "$2" >"$work/$1.log" 2>&1 || return 1
+  rm -r "$2" && mv "$small" "$2" || return 1
   printf '%-16s %6d inputs kept\n' "$1" "$(find "$2" -type f | wc -l)"
 }
 
 seconds=60
 case ${1:-} in
   list)
-    ls "$corpora"
+    printf '%s\n' "${targets[@]}"
     exit
     ;;
   build)
@@ -79,14 +77,14 @@ case ${1:-} in
     ;;
   [0-9]*) seconds=$1 && shift ;;
 esac
-(($# > 0)) || set -- "$corpora"/*
+(($# > 0)) || set -- "${targets[@]}"
 build || exit 1
 failed=0
 for target; do
   while (($(jobs -rp | wc -l) >= ${JOBS:-2})); do
     wait -n || failed=1
   done
-  fuzz "$seconds" "${target##*/}" &
+  fuzz "$seconds" "$target" &
 done
 while (($(jobs -p | wc -l) > 0)); do
   wait -n || failed=1

@@ -6,7 +6,7 @@
 //! | [`world`] | simulates whole clusters, each from a seed | `tests/world.rs`, `scripts/simulate.sh` |
 //! | [`nemesis`] | injects faults into real processes and containers | `scripts/nemesis.sh`, `scripts/soak.sh` |
 //! | [`mutants`] | adds known bugs to a copy of the sources; the tests must fail | `scripts/mutants.sh` |
-//! | [`decoders`] | all decoders as targets for a fuzzer | `tests/decoders`, `scripts/fuzz.sh` |
+//! | [`decoders`] | all decoders as targets for a fuzzer | `tests/decoders.rs`, `scripts/fuzz.sh` |
 //! | [`kv_program`] | the key-value store as a separate program | `world`, `nemesis` |
 //!
 //! `tests/model` checks every order of events in small clusters.

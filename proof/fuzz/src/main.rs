@@ -16,6 +16,15 @@ static TARGET: LazyLock<&Target> = LazyLock::new(|| {
     Target::named(&name).unwrap_or_else(|| panic!("no target {name:?}"))
 });
 
-fuzz_target!(init: LazyLock::force(&TARGET), |bytes: &[u8]| {
+/// Writes the seeds of the decoder into the directory `CORPUS`, before the fuzzer reads it.
+fn write_seeds() {
+    let target = *TARGET;
+    let Ok(corpus) = std::env::var("CORPUS") else { return };
+    for (number, seed) in (target.seeds)().iter().enumerate() {
+        std::fs::write(format!("{corpus}/seed-{number:02}"), seed).expect("CORPUS is a directory");
+    }
+}
+
+fuzz_target!(init: write_seeds(), |bytes: &[u8]| {
     TARGET.feed(bytes);
 });

@@ -1,5 +1,5 @@
 //! Every decoder of external input, as a function of bytes. The fuzzer in `proof/fuzz` generates
-//! inputs, and keeps those that reach new code. `proof/tests/decoders` runs them without a fuzzer.
+//! inputs, and keeps those that reach new code. `proof/tests/decoders.rs` needs no fuzzer.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a finding")]
 

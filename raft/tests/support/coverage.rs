@@ -3,6 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// Returns the number of seeds that a test tries: the variable `SEEDS`, or else `default`.
+pub fn seed_count(default: u64) -> u64 {
+    let Ok(text) = std::env::var("SEEDS") else { return default };
+    let count = text.parse().ok().filter(|count| *count > 0);
+    count.unwrap_or_else(|| panic!("SEEDS must be a number above 0, not {text:?}"))
+}
+
 /// Number of events, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage(BTreeMap<&'static str, u64>);
