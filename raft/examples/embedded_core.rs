@@ -17,9 +17,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use raft::consensus::{
-    Config, Entry, HardState, Index, Input, LogId, MAX_APPEND_BYTES, MAX_UNCOMMITTED_BYTES,
-    Membership, MembershipChange, NodeId, NodeInfo, Payload, Persist, Proposal, ProposalError,
-    ProposalId, Raft, Restored, WINDOW_BYTES, WINDOW_MESSAGES,
+    Config, Entry, HardState, Index, Input, LogId, Membership, MembershipChange, NodeId, NodeInfo,
+    Payload, Persist, Proposal, ProposalError, ProposalId, Raft, Restored,
 };
 
 struct Replica {
@@ -121,20 +120,7 @@ impl Disk {
 
 /// Starts a replica with an empty disk.
 fn start(id: NodeId) -> Replica {
-    let config = Config {
-        id,
-        seed: id.0,
-        heartbeat_ticks: 2,
-        election_ticks_min: 10,
-        election_ticks_max: 20,
-        link_lost_ticks_max: 1,
-        max_append_bytes: MAX_APPEND_BYTES,
-        window_messages: WINDOW_MESSAGES,
-        window_bytes: WINDOW_BYTES,
-        log_cache_bytes: 1 << 20,
-        max_uncommitted_bytes: MAX_UNCOMMITTED_BYTES,
-    };
-    let raft = Raft::new(config, Restored::default());
+    let raft = Raft::new(Config::new(id, id.0), Restored::default());
     Replica { raft, disk: Disk::default(), applied: Index(0), data: Vec::new() }
 }
 

@@ -17,18 +17,11 @@
 //! The core is plain Rust without I/O: an input in, an output out.
 //!
 //! ```
-//! use raft::consensus::{Input, Membership, NodeId, NodeInfo, Raft, Restored};
-//! # use raft::consensus::{Config, MAX_APPEND_BYTES, MAX_UNCOMMITTED_BYTES};
-//! # use raft::consensus::{WINDOW_BYTES, WINDOW_MESSAGES};
-//! # let config = Config {
-//! #     id: NodeId(1), seed: 1, heartbeat_ticks: 2, election_ticks_min: 10, election_ticks_max: 20,
-//! #     link_lost_ticks_max: 1, max_append_bytes: MAX_APPEND_BYTES, window_bytes: WINDOW_BYTES,
-//! #     window_messages: WINDOW_MESSAGES, log_cache_bytes: 1 << 20,
-//! #     max_uncommitted_bytes: MAX_UNCOMMITTED_BYTES,
-//! # };
+//! use raft::consensus::{Config, Input, Membership, NodeId, NodeInfo, Raft, Restored};
 //!
 //! let node = NodeId(1);
-//! let raft = Raft::new(config, Restored::default());
+//! let seed = 1;
+//! let raft = Raft::new(Config::new(node, seed), Restored::default());
 //! let voters = Membership {
 //!     voters: [node].into(),
 //!     nodes: [(node, NodeInfo::default())].into(),

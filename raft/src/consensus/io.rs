@@ -7,6 +7,15 @@ use super::types::{
 };
 use bytes::Bytes;
 
+/// Maximum size of the entries in one append, in bytes.
+pub const MAX_APPEND_BYTES: usize = 1024 * 1024;
+/// Maximum number of appends in flight to one peer.
+pub const WINDOW_MESSAGES: usize = 16;
+/// Maximum bytes in flight to one peer.
+pub const WINDOW_BYTES: usize = 4 * 1024 * 1024;
+/// Maximum size of a leader's uncommitted entries, in bytes.
+pub const MAX_UNCOMMITTED_BYTES: usize = 64 * 1024 * 1024;
+
 /// Settings of a replica. A tick is the runtime's unit of time (10 ms by default).
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -36,6 +45,25 @@ pub struct Config {
     /// Maximum size of uncommitted entries, in bytes. When it is reached, the leader rejects
     /// proposals with `Busy`.
     pub max_uncommitted_bytes: usize,
+}
+
+impl Config {
+    /// Returns the default settings, for ticks of 10 ms.
+    pub fn new(id: NodeId, seed: u64) -> Self {
+        Self {
+            id,
+            seed,
+            heartbeat_ticks: 5,
+            election_ticks_min: 30,
+            election_ticks_max: 60,
+            link_lost_ticks_max: 3,
+            max_append_bytes: MAX_APPEND_BYTES,
+            window_messages: WINDOW_MESSAGES,
+            window_bytes: WINDOW_BYTES,
+            log_cache_bytes: 64 * 1024 * 1024,
+            max_uncommitted_bytes: MAX_UNCOMMITTED_BYTES,
+        }
+    }
 }
 
 /// State that a replica reads from its disk at start.

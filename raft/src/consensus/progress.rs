@@ -506,7 +506,7 @@ mod tests {
         let config = Config {
             window_messages: 2,
             window_bytes: 100,
-            ..super::super::replica::test_config()
+            ..Config::new(crate::consensus::NodeId(1), 7)
         };
         let mut window = Window::default();
         assert!(window.has_room(&config));

@@ -493,20 +493,3 @@ impl Output {
         self.refused.push((id, refusal));
     }
 }
-
-#[cfg(test)]
-pub(super) fn test_config() -> Config {
-    Config {
-        id: NodeId(1),
-        seed: 7,
-        heartbeat_ticks: 5,
-        election_ticks_min: 30,
-        election_ticks_max: 60,
-        link_lost_ticks_max: 2,
-        max_append_bytes: 1 << 20,
-        window_messages: 16,
-        window_bytes: 4 << 20,
-        log_cache_bytes: 16 << 20,
-        max_uncommitted_bytes: 64 << 20,
-    }
-}

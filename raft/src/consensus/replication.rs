@@ -13,15 +13,6 @@ use super::progress::{Mode, Progress, Rejection};
 use super::replica::{Common, Replica};
 use super::types::{Entry, Index, NodeId};
 
-/// Maximum size of the entries in one append, in bytes.
-pub const MAX_APPEND_BYTES: usize = 1024 * 1024;
-/// Maximum number of appends in flight to one peer.
-pub const WINDOW_MESSAGES: usize = 16;
-/// Maximum bytes in flight to one peer.
-pub const WINDOW_BYTES: usize = 4 * 1024 * 1024;
-/// Maximum size of a leader's uncommitted entries, in bytes.
-pub const MAX_UNCOMMITTED_BYTES: usize = 64 * 1024 * 1024;
-
 /// Maximum number of entries per read from disk.
 const MAX_FETCH_ENTRIES: u64 = 4096;
 

@@ -46,8 +46,6 @@ use crate::snapshots::storage::Store;
 use crate::snapshots::transfer::{Receiver, Senders, SendersContext};
 use crate::wal::{Disk, RealDisk, Wal, Writer};
 
-/// Longest random delay before the early pre-vote after a leader failed, in ticks.
-const LINK_LOST_TICKS_MAX: u32 = 3;
 /// Bytes of the newest payloads that are read at start. Followers that are a little behind need
 /// them.
 pub(super) const TAIL_BYTES: usize = 4 * 1024 * 1024;
@@ -404,17 +402,11 @@ fn entries_stage(config: &Config, node: &Node, restored: Restored, first: Index)
     let tail = restored.tail.clone();
     let raft = Raft::new(
         consensus::Config {
-            id: node.id,
-            seed: rand::random(),
             heartbeat_ticks: config.heartbeat_ticks,
             election_ticks_min: config.election_ticks_min,
             election_ticks_max: config.election_ticks_max,
-            link_lost_ticks_max: LINK_LOST_TICKS_MAX,
-            max_append_bytes: consensus::MAX_APPEND_BYTES,
-            window_messages: consensus::WINDOW_MESSAGES,
-            window_bytes: consensus::WINDOW_BYTES,
             log_cache_bytes: config.log_cache_bytes,
-            max_uncommitted_bytes: consensus::MAX_UNCOMMITTED_BYTES,
+            ..consensus::Config::new(node.id, rand::random())
         },
         restored,
     );

@@ -27,19 +27,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 const NODE: NodeId = NodeId(1);
 
 pub(crate) fn stage(log_cache_bytes: usize) -> DigestEntries {
-    let config = Config {
-        id: NODE,
-        seed: 1,
-        heartbeat_ticks: 5,
-        election_ticks_min: 30,
-        election_ticks_max: 60,
-        link_lost_ticks_max: 3,
-        max_append_bytes: 1024 * 1024,
-        window_messages: 16,
-        window_bytes: 4 * 1024 * 1024,
-        log_cache_bytes,
-        max_uncommitted_bytes: 64 * 1024 * 1024,
-    };
+    let config = Config { log_cache_bytes, ..Config::new(NODE, 1) };
     let policy = Policy {
         target_voters: 5,
         max_learners: 20,
