@@ -9,7 +9,7 @@ use raft::pipeline::command::Kind;
 use rand::RngExt;
 
 use super::World;
-use super::event::{Body, Call as Request, Event, Packet, Reply};
+use super::event::{Body, Call as Request, ClientTimer, Event, Packet, Reply};
 use super::plan::PlantedBug;
 use super::queue::{MS, SECOND, Time};
 use super::random::{Rng, stream};
@@ -22,17 +22,6 @@ const KEYS: usize = 6;
 const OPERATIONS_PER_KEY: u64 = 80;
 /// Clients give up an operation after this time.
 const TIMEOUT: Time = 12 * SECOND;
-
-/// Timer events of a client.
-#[derive(Clone, Copy, Debug)]
-pub enum ClientTimer {
-    /// Starts the next operation.
-    Next,
-    /// This attempt has timed out.
-    Timeout(u64),
-    /// Retries the operation, if this is still the current attempt.
-    Retry(u64),
-}
 
 pub struct Clients {
     all: Vec<Client>,

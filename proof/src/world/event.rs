@@ -11,9 +11,6 @@ use raft::pipeline::command::Kind;
 use raft::pipeline::digest_commits::{MachineCall, MachineEvent};
 use raft::pipeline::digest_entries::EntriesEvent;
 
-use super::clients::ClientTimer;
-use super::nemesis::FaultEnd;
-
 /// One of a machine's three processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
@@ -23,6 +20,29 @@ pub enum Part {
     Machine,
     /// Gossip.
     Member,
+}
+
+/// Timer events of a client.
+#[derive(Clone, Copy, Debug)]
+pub enum ClientTimer {
+    /// Starts the next operation.
+    Next,
+    /// This attempt has timed out.
+    Timeout(u64),
+    /// Retries the operation, if this is still the current attempt.
+    Retry(u64),
+}
+
+/// The end of a fault. The `usize` is the slot.
+#[derive(Clone, Copy, Debug)]
+pub enum FaultEnd {
+    /// A partition, by number.
+    Network(u64),
+    /// A full disk.
+    FullDisk(usize),
+    /// A disk that reports syncs without doing them. The `u64` is the generation of the slot: it
+    /// grows when the disks are replaced.
+    LyingSyncs(usize, u64),
 }
 
 /// One run of a process, from its start to its end.

@@ -13,7 +13,7 @@ use state_machine::machine::MachineError;
 
 use super::World;
 use super::event::{Event, LinkEvent, MachineRequest, MachineWork, Part};
-use super::invariants::check_attachment;
+use super::invariants::machine_is_ours::check_attachment;
 use super::machine::Ticket;
 use super::queue::{MS, SECOND, Time};
 

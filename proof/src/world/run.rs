@@ -10,10 +10,10 @@ use rand::RngExt;
 
 use super::World;
 use super::atlas::Atlas;
-use super::clients::{ClientTimer, Clients};
+use super::clients::Clients;
 use super::coverage::Coverage;
 use super::disk::SimulatedDisk;
-use super::event::{Event, Part};
+use super::event::{ClientTimer, Event, Part};
 use super::invariants::Invariants;
 use super::machine::{MachineDisk, Script};
 use super::nemesis::Nemesis;

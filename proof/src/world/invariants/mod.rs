@@ -14,7 +14,7 @@
 mod committed_entries_are_durable;
 mod committed_stays;
 mod log_matching;
-mod machine_is_ours;
+pub mod machine_is_ours;
 mod machines_agree;
 mod nothing_goes_back;
 
@@ -29,7 +29,6 @@ use super::raft_process::RaftProcess;
 use crate::support::invariants;
 
 pub use committed_stays::Committed;
-pub use machine_is_ours::check_attachment;
 
 /// Number of committed entries that a new leader is checked for. Earlier ones follow from these.
 const NEWEST: usize = 64;

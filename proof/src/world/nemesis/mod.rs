@@ -9,7 +9,7 @@ use raft::pipeline::digest_entries::EntriesEvent;
 use rand::RngExt;
 
 use super::World;
-use super::event::{Event, Part};
+use super::event::{Event, FaultEnd, Part};
 use super::machine::MachineFault;
 use super::network::Conditions;
 use super::queue::{MS, SECOND};
@@ -22,18 +22,6 @@ pub struct Nemesis {
     pub stopped: bool,
     /// Number of partitions so far. The end of an older partition does not end a newer one.
     cuts: u64,
-}
-
-/// The end of a fault. The `usize` is the slot.
-#[derive(Clone, Copy, Debug)]
-pub enum FaultEnd {
-    /// A partition, by number.
-    Network(u64),
-    /// A full disk.
-    FullDisk(usize),
-    /// A disk that reports syncs without doing them. The `u64` is the generation of the slot: it
-    /// grows when the disks are replaced.
-    LyingSyncs(usize, u64),
 }
 
 impl Nemesis {
