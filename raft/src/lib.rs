@@ -49,15 +49,46 @@
 //! Start reading at [`consensus`], which depends on no other module. Continue with [`pipeline`].
 //! [`process::run`] connects all parts.
 
+pub mod backoff;
 pub mod consensus;
-pub mod membership;
+pub mod counters;
+pub mod fatal;
 pub mod network;
 pub mod offline;
 pub mod pipeline;
 pub mod process;
 pub mod settings;
-pub mod snapshots;
 pub mod wal;
+
+// These two are declared here, because released programs also use their paths for higher modules.
+
+/// Who this node is, and who belongs to the cluster. The configuration in the log decides that.
+pub mod membership {
+    pub mod autopilot;
+    pub mod identity;
+    mod names;
+    pub mod node;
+    pub mod peer_list;
+    pub mod start_over;
+    pub mod starts;
+
+    #[doc(hidden)]
+    pub use crate::{
+        network::{gossip_link, leaving, peer_search},
+        process::{joining, other_cluster},
+    };
+}
+
+/// The files that replace the beginning of the log.
+pub mod snapshots {
+    pub mod capture;
+    pub mod continuity;
+    pub mod rate_limiter;
+    pub mod storage;
+
+    #[doc(hidden)]
+    pub use crate::{network::snapshot_transfer as transfer, pipeline::local_snapshots as local};
+}
 
 use std::time::{Duration, Instant};
 

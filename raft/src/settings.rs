@@ -11,8 +11,10 @@ use clap::{Parser, ValueEnum};
 use protocol::settings::{Common, Preset, within};
 use serde::Serialize;
 
-pub use self::checks::{ClientAccess, Config, Discovery};
+pub use self::checks::{Config, Discovery};
 use crate::membership::autopilot::{DEAD_AFTER_MS, PROMOTE_AFTER_MS};
+pub use crate::network::client_access::{ClientAccess, ClientAuth};
+use crate::network::connection_limits::HTTP_IDLE_TIMEOUT_MS;
 use crate::wal::SEGMENT_MIB;
 
 /// Default time between heartbeats, in milliseconds. A short election timeout reduces it.
@@ -20,10 +22,6 @@ const HEARTBEAT_MS: u32 = 50;
 /// Default of the longest election timeout, in milliseconds. If twice the shortest timeout is more,
 /// that is the default.
 const ELECTION_TIMEOUT_MAX_MS: u32 = 600;
-
-/// Default time that an idle HTTP connection stays open, in milliseconds. The client should close
-/// it first: load balancers keep theirs for 60 s, Go for 90 s.
-pub(crate) const HTTP_IDLE_TIMEOUT_MS: u32 = 120_000;
 
 /// Timings for slow links, taken from the program that Outrigger is modelled on.
 const ORIGINAL: Preset = Preset {
@@ -54,19 +52,6 @@ pub enum Timings {
     Default,
     /// For slow links: heartbeat 375 ms, election timeout 750–1500 ms
     Original,
-}
-
-/// Which clients need a token from `outrigger token`. Clients that need none can read and write.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ClientAuth {
-    /// Clients on other machines
-    #[default]
-    Remote,
-    /// All clients
-    All,
-    /// No client: every process that reaches the ports can read and write
-    None,
 }
 
 /// Settings from flags, environment variables and the configuration file.

@@ -12,21 +12,21 @@ use raft::consensus::{
     AppendOutcome, AppendResponse, Envelope, Index, LogId, MachineState, Membership, Message,
     NodeId, RoleName, SnapshotResponse, Status, Term, VoteResponse,
 };
-use raft::membership::gossip_link::GossipView;
 use raft::membership::identity::DataDir;
 use raft::membership::node::Node;
-use raft::membership::peer_search::Introductions;
 use raft::network::connection_limits::ConnectionLimits;
+use raft::network::gossip_link::GossipView;
 use raft::network::http::{self, Connections};
 use raft::network::peer_contract::PeerServiceRequest;
+use raft::network::peer_search::Introductions;
 use raft::network::server::{self, MAX_SESSION_OPENINGS, Shared};
+use raft::network::snapshot_transfer::Receiver;
 use raft::pipeline::digest_commits::CommitsStatus;
 use raft::pipeline::digest_entries::{Condition, EntriesEvent, Greeted};
+use raft::pipeline::local_snapshots::LocalSnapshots;
 use raft::pipeline::machine_link::KnownMachine;
 use raft::settings::ClientAccess;
-use raft::snapshots::local::LocalSnapshots;
 use raft::snapshots::storage::Store;
-use raft::snapshots::transfer::Receiver;
 use raft::wal::RealDisk;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;

@@ -1,6 +1,6 @@
 //! Decides whether a fault explains an unexpected exit of a process.
 
-use raft::process::tasks::FatalError;
+use raft::fatal::FatalError;
 
 use super::fault::{Fault, Kind, Need};
 use super::node::Program;

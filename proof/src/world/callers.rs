@@ -3,8 +3,8 @@
 
 use protocol::client::{Outcome, SubmitError};
 use raft::consensus::NodeId;
-use raft::network::backlog::Backlog;
 use raft::network::peer_contract::LeaveAnswer;
+use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_entries::{EntriesEvent, Submission};
 use raft::pipeline::{QueryOutcome, StageError, SubmitOutcome};
 use tokio::sync::oneshot;

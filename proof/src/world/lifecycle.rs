@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use raft::consensus::{Config, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
+use raft::counters::Metrics;
 use raft::membership::autopilot::Autopilot;
 use raft::pipeline::digest_commits::DigestCommits;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
-use raft::process::counters::Metrics;
+use raft::pipeline::local_snapshots::LocalSnapshots;
 use raft::process::tasks::{Synced, log_events};
 use raft::process::{RunError, StorageOptions, Stored};
-use raft::snapshots::local::LocalSnapshots;
 use raft::wal::{Disk, Options, Worker};
 use rand::RngExt;
 use state_machine::machine::MachineError;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raft::consensus::{Envelope, Membership, NodeId, Token};
+use raft::counters::Metrics;
 use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits};
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use raft::pipeline::leadership_transfer::TransferOutcome;
-use raft::process::counters::Metrics;
+use raft::pipeline::local_snapshots::LocalSnapshots;
 use raft::process::tasks::{FatalError, Synced};
-use raft::snapshots::local::LocalSnapshots;
 use raft::snapshots::storage::Store;
 use raft::wal::{Request, Worker};
 use tokio::sync::{mpsc, oneshot, watch};

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use self::change::{Situation, next_change};
 use crate::consensus::{Index, Membership, NodeId, NodeInfo, RoleName, Status};
-use crate::network::peer_contract::LeaveAnswer;
 
 /// Default time for which a learner must be caught up and alive before it becomes a voter, in ms.
 pub const PROMOTE_AFTER_MS: u32 = 2000;
@@ -25,6 +24,23 @@ pub const DEAD_AFTER_MS: u32 = 30_000;
 pub const MISSED_LEAVE_REQUESTS: u32 = 10;
 /// Nodes that ask to leave within this time of each other are removed together.
 pub const LEAVE_SETTLE: Duration = Duration::from_millis(300);
+
+/// The leader's answer to a node that asks to leave.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum LeaveAnswer {
+    /// The node has left: the committed configuration does not contain it.
+    Out {
+        /// Log index of that configuration.
+        index: u64,
+    },
+    /// The node will be removed if it continues to ask.
+    Pending,
+    /// The node must stay until the cluster can do without it.
+    Refused {
+        /// Shown to the operator.
+        reason: String,
+    },
+}
 
 /// A node that gossip knows and that runs `raft`.
 #[derive(Clone, Debug, PartialEq, Eq)]

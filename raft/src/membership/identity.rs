@@ -336,7 +336,7 @@ pub fn exists(directory: &Path) -> bool {
 }
 
 /// Whether the node in this directory has started before, but belongs to no cluster.
-pub(super) fn waits_for_cluster(directory: &Path) -> bool {
+pub(crate) fn waits_for_cluster(directory: &Path) -> bool {
     let file = directory.join("identity");
     let bytes = read(&RealDisk, &file, MAX_FILE_BYTES).unwrap_or_default();
     parse(&file, &bytes).is_ok_and(|identity| identity.cluster.is_none())

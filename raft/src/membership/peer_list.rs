@@ -105,7 +105,7 @@ impl PeerList {
 
     /// Creates the list of node `id`, without a file.
     #[cfg(test)]
-    pub(super) fn of(peers: &[&str], id: usize) -> Self {
+    pub(crate) fn of(peers: &[&str], id: usize) -> Self {
         let peers: Arc<[String]> = peers.iter().map(|peer| (*peer).to_owned()).collect();
         Self { path: PathBuf::new(), position: id - 1, apis: Arc::clone(&peers), peers }
     }

@@ -8,6 +8,9 @@ use protocol::wire::{Io, Listener};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::oneshot;
 
+/// Default time that an idle HTTP connection stays open, in milliseconds. The client should close
+/// it first: load balancers keep theirs for 60 s, Go for 90 s.
+pub(crate) const HTTP_IDLE_TIMEOUT_MS: u32 = 120_000;
 /// Maximum number of clients.
 const MAX_CLIENTS: u64 = 1024;
 /// Maximum number of HTTP connections.

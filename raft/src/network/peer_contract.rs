@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::consensus::{
     AppendResponse, LogId, NodeId, SnapshotMeta, SnapshotResponse, Term, VoteRequest, VoteResponse,
 };
+pub use crate::membership::autopilot::LeaveAnswer;
 use crate::membership::starts::{Start, Testimony};
 
 /// Requests from one node to another (Raft paper, Figure 2).
@@ -263,23 +264,6 @@ pub struct Answers {
     /// Ticket for `forward_rest`. `None` if all requests are answered, or if the other answers are
     /// lost.
     pub rest: Option<u64>,
-}
-
-/// The leader's answer to a node that asks to leave.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LeaveAnswer {
-    /// The node has left: the committed configuration does not contain it.
-    Out {
-        /// Log index of that configuration.
-        index: u64,
-    },
-    /// The node will be removed if it continues to ask.
-    Pending,
-    /// The node must stay until the cluster can do without it.
-    Refused {
-        /// Shown to the operator.
-        reason: String,
-    },
 }
 
 /// Answer to a [`Forward`] of the same kind.

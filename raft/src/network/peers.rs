@@ -19,16 +19,16 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
+use crate::backoff::Backoff;
 use crate::consensus::{AppendRequest, Envelope, Membership, Message, NodeId, Term};
+use crate::counters::Metrics;
 use crate::deadline;
 use crate::membership::node::Node;
-use crate::network::backoff::Backoff;
 use crate::network::forward::{self, ForwardItem};
 use crate::network::greeter::Greeter;
 use crate::network::peer_contract::{self as contract, AppendEntries, Ballot, PeerServiceClient};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::entries;
-use crate::process::counters::Metrics;
 
 /// Maximum number of messages that wait for one peer. More are dropped, and the core sends them
 /// again.

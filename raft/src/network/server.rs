@@ -24,23 +24,23 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::consensus::{Index, NodeId};
-use crate::membership::gossip_link::GossipView;
-use crate::membership::leaving::Leaving;
+use crate::counters::Metrics;
 use crate::membership::node::Node;
-use crate::membership::peer_search::Introductions;
+use crate::network::client_access::{ClientAccess, ClientAuth};
 use crate::network::connection_limits::{
     ConnectionLimits, SilentConnections, WRITE_TIMEOUT_MS, close_if_unread, for_health_checks,
 };
+use crate::network::gossip_link::GossipView;
 use crate::network::inbound::{Admitted, GRACE, Inbound};
+use crate::network::leaving::Leaving;
 use crate::network::peer_contract as contract;
+use crate::network::peer_search::Introductions;
 use crate::network::peers::Routes;
+use crate::network::snapshot_transfer::Receiver;
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::KnownMachine;
-use crate::process::counters::Metrics;
-use crate::settings::{ClientAccess, ClientAuth};
 use crate::snapshots::capture;
-use crate::snapshots::transfer::Receiver;
 pub(crate) use client_service::ClientServer;
 use peer_service::PeerServer;
 pub(crate) use readiness::Readiness;

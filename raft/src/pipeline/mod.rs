@@ -11,6 +11,7 @@
 //! Both stages are plain structs: an event in, actions out. They never wait, so simulations run the
 //! same code as production. The tasks around them are in [`crate::process::tasks`].
 
+pub mod backlog;
 mod clock;
 pub mod command;
 pub mod digest_commits;
@@ -18,18 +19,18 @@ pub mod digest_entries;
 pub mod entries;
 mod feed;
 pub mod leadership_transfer;
+pub mod local_snapshots;
 pub mod machine_link;
 mod outbox;
 pub mod pending;
 mod read;
 pub mod session;
 
-use std::sync::Arc;
-
 use protocol::client::{Outcome, SubmitError};
 use tokio::sync::oneshot;
 
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, SnapshotMeta};
+pub use crate::counters::{Ticket, Tickets};
 use crate::pipeline::session::SessionTable;
 use pending::Waiting;
 pub use read::{QueryOutcome, Read, ReadCaller};
@@ -61,28 +62,6 @@ pub enum StageError<E> {
 impl<E> From<E> for StageError<E> {
     fn from(error: E) -> Self {
         Self::Final(error)
-    }
-}
-
-/// Counts the callers in both stages. Each caller has a [`Ticket`] until it is answered.
-#[derive(Debug, Default)]
-pub struct Tickets(Arc<()>);
-
-/// Counts one caller.
-#[derive(Debug, Default)]
-pub struct Ticket {
-    _counted: Arc<()>,
-}
-
-impl Tickets {
-    /// Counts one more caller.
-    pub fn issue(&self) -> Ticket {
-        Ticket { _counted: Arc::clone(&self.0) }
-    }
-
-    /// Number of callers that wait.
-    pub fn outstanding(&self) -> usize {
-        Arc::strong_count(&self.0) - 1
     }
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use protocol::client::{Answer, QueryError};
 
 use super::{Reply, StageError, Ticket};
-use crate::network::backlog::Backlog;
+use crate::pipeline::backlog::Backlog;
 
 /// Outcome of a read.
 pub type QueryOutcome = Result<Answer, StageError<QueryError>>;

@@ -8,8 +8,9 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::tasks::FatalError;
-use crate::membership::{other_cluster, start_over};
+use crate::membership::start_over;
 use crate::network::server::{ClientServer, Readiness};
+use crate::process::other_cluster;
 use crate::settings::Config;
 
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -7,12 +7,12 @@ use protocol::keys::KeyFileError;
 use protocol::shortage;
 
 use crate::consensus::LogId;
+use crate::fatal::FatalError;
 use crate::membership::identity::IdentityError;
-use crate::membership::other_cluster::OtherCluster;
 use crate::membership::start_over;
 use crate::membership::starts::Proof;
 use crate::pipeline::session::SessionTableError;
-use crate::process::tasks::FatalError;
+use crate::process::other_cluster::OtherCluster;
 use crate::snapshots::continuity::LogSnapshotMismatch;
 use crate::snapshots::storage::{SnapshotDamage, SnapshotError};
 use crate::wal::{DiskError, OpenError, ReadError, WriteError};

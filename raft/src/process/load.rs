@@ -10,10 +10,10 @@ use super::{RunError, StorageOptions};
 use crate::consensus::{
     BatchNo, HardState, LogId, Membership, NodeInfo, Payload, Persist, SnapshotMeta, Term,
 };
+use crate::fatal::FatalError;
 use crate::membership::identity::{self, DataDir};
 use crate::offline::{ReadOnlyDisk, text_mode};
 use crate::pipeline::session::SessionTable;
-use crate::process::tasks::FatalError;
 use crate::settings::Config;
 use crate::snapshots::storage::{self, SnapshotError, SnapshotReader, Store};
 use crate::wal::{Disk, Wal};

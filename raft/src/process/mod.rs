@@ -2,12 +2,13 @@
 
 mod alarms;
 mod bootstrap;
-pub mod counters;
 mod drain;
 mod error;
+pub mod joining;
 mod jump;
 mod load;
 mod main;
+pub mod other_cluster;
 mod replay;
 mod report;
 mod start;
@@ -24,12 +25,13 @@ use tokio::task::{self, JoinSet};
 pub use self::error::RunError;
 pub use self::main::main;
 pub use self::stored::{StorageOptions, Stored};
+#[doc(hidden)]
+pub use crate::counters;
 
 use self::start::Opened;
-use self::tasks::FatalError;
-use crate::membership::joining;
-use crate::membership::leaving::Leaving;
+use crate::fatal::FatalError;
 use crate::network::http;
+use crate::network::leaving::Leaving;
 use crate::settings::Config;
 
 /// Longest time to stop after a signal.
@@ -184,9 +186,9 @@ mod tests {
     use super::bootstrap::existing_cluster;
     use super::*;
     use crate::consensus::{BatchNo, Entry, HardState, Index, LogId, Payload, Persist, Term};
-    use crate::membership::gossip_link::GossipView;
     use crate::membership::identity::{DataDir, IdentityError};
     use crate::membership::node::Node;
+    use crate::network::gossip_link::GossipView;
     use crate::settings::{Bootstrap, Settings};
     use crate::snapshots::continuity::LogSnapshotMismatch;
     use crate::wal::{Damage, Disk, DiskError, ReadError, RealDisk, WriteError};

@@ -15,8 +15,8 @@ use tokio::time::sleep;
 
 use super::start::Opened;
 use super::{RunError, RunMode, panic_text};
+use crate::backoff::Backoff;
 use crate::consensus::Index;
-use crate::network::backoff::Backoff;
 use crate::pipeline::command::Kind;
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::EntriesEvent;

@@ -18,32 +18,33 @@ use super::{
     RunError, RunMode, StorageOptions, Stored, Tasks, alarms, bootstrap, load, wait_for_stop,
 };
 use crate::consensus::{self, HardState, Index, LogId, NodeId, NodeInfo, Raft, Restored};
+use crate::counters::Metrics;
 use crate::in_ticks;
 use crate::membership::autopilot::{self, Autopilot, Policy};
-use crate::membership::gossip_link::{self, GossipView};
 use crate::membership::identity::DataDir;
-use crate::membership::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
 use crate::membership::node::Node;
-use crate::membership::peer_search::{Introductions, PeerSearch};
+use crate::membership::start_over;
 use crate::membership::starts::{self, Proof, Remembered, Starts};
-use crate::membership::{other_cluster, start_over};
 use crate::network::connection_limits::ConnectionLimits;
+use crate::network::gossip_link::{self, GossipView};
 use crate::network::http;
+use crate::network::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
+use crate::network::peer_search::{Introductions, PeerSearch};
 use crate::network::peers::Peers;
 use crate::network::server::{self, ClientServer, MAX_SESSION_OPENINGS, Shared};
+use crate::network::snapshot_transfer::{Receiver, Senders, SendersContext};
 use crate::pipeline::digest_commits::{self, CommitsEvent, DigestCommits, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent};
+use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices, record};
 use crate::pipeline::session::SessionTable;
-use crate::process::counters::Metrics;
+use crate::process::other_cluster;
 use crate::process::tasks::{
     CommitsTask, EntriesTask, QUEUE_EVENTS, Synced, log_events, watch_directory,
 };
 use crate::settings::{Config, Discovery};
 use crate::snapshots::capture::{MAX_SNAPSHOT_REQUESTS, Snapshotter};
-use crate::snapshots::local::LocalSnapshots;
 use crate::snapshots::storage::Store;
-use crate::snapshots::transfer::{Receiver, Senders, SendersContext};
 use crate::wal::{Disk, RealDisk, Wal, Writer};
 
 /// Bytes of the newest payloads that are read at start. Followers that are a little behind need

@@ -13,20 +13,17 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use crate::consensus::{
     BatchNo, Envelope, Event, HardState, Index, LogId, MachineState, Message, NodeId, RoleName,
 };
+use crate::counters::Metrics;
+pub use crate::fatal::FatalError;
 use crate::membership::autopilot::GossipMember;
-use crate::membership::identity::IdentityError;
-use crate::membership::other_cluster::OtherCluster;
-use crate::membership::starts::Proof;
 use crate::network::peers::Peers;
+use crate::network::snapshot_transfer::Senders;
 use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, DigestCommits, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, FetchFor};
 use crate::pipeline::{FromCommits, ToCommits};
-use crate::process::counters::Metrics;
 use crate::process::drain::{Drain, Unfinished};
 use crate::process::report::Reporter;
-use crate::snapshots::storage::SnapshotDamage;
-use crate::snapshots::transfer::Senders;
-use crate::wal::{ReadError, WalEvent, WriteError, Writer};
+use crate::wal::{ReadError, WalEvent, Writer};
 
 /// Maximum number of events that wait for a stage. If the queue is full, clients get `Busy`, and
 /// other senders wait.
@@ -36,41 +33,6 @@ const BATCH_EVENTS: usize = 1024;
 
 /// Time between two looks at the data directory.
 const DIRECTORY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// An error of this node's files that ends the running process.
-#[derive(Debug, thiserror::Error)]
-pub enum FatalError {
-    /// A write or sync failed.
-    #[error(transparent)]
-    Write(#[from] WriteError),
-    /// Entries that must exist cannot be read.
-    #[error(transparent)]
-    Read(#[from] ReadError),
-    /// A snapshot is damaged. Its file is renamed.
-    #[error(transparent)]
-    Snapshot(#[from] SnapshotDamage),
-    /// The identity of a new cluster cannot be written.
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    /// The data directory was moved or deleted, so no restart would find what this process writes.
-    #[error(
-        "{} is missing. If the directory was moved, move it back. If it was deleted, replace the node: \
-         start it with an empty directory and a join token", path.display()
-    )]
-    Missing {
-        /// The missing file.
-        path: PathBuf,
-    },
-    /// The directory is old or copied, and is marked to be moved aside.
-    #[error(transparent)]
-    Refused(Proof),
-    /// The settings name another cluster than the data directory.
-    #[error(transparent)]
-    OtherCluster(#[from] OtherCluster),
-    /// The process had to stop, but needed too long.
-    #[error("the process did not stop in time after a signal")]
-    TooSlow,
-}
 
 /// Ends the process when its data directory was moved or deleted. Until then, it can acknowledge
 /// commands that no restart would find.

@@ -13,23 +13,10 @@ use protocol::token::Token;
 use protocol::wire::Endpoint;
 use rustls::ServerConfig;
 
-use super::{Bootstrap, ClientAuth, ELECTION_TIMEOUT_MAX_MS, HEARTBEAT_MS, ORIGINAL, Settings};
+use super::{Bootstrap, ClientAccess, ELECTION_TIMEOUT_MAX_MS, HEARTBEAT_MS, ORIGINAL, Settings};
 use crate::membership::peer_list::{PeerList, PeerListError};
 use crate::network::http::{cors, https};
 use crate::snapshots::capture::Schedule;
-
-/// Access of clients to a node.
-#[derive(Clone, Debug, Default)]
-pub struct ClientAccess {
-    /// Which clients need a token.
-    pub auth: ClientAuth,
-    /// Certificate for HTTPS.
-    pub https: Option<Arc<ServerConfig>>,
-    /// Host names of the node in URLs.
-    pub http_hosts: Vec<String>,
-    /// Origins of the web pages that may use the HTTP port.
-    pub http_origins: Vec<String>,
-}
 
 /// How a node finds its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]

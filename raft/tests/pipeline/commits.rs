@@ -8,7 +8,7 @@ use protocol::client::{Answer, Outcome, QueryError, SubmitError};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
 use raft::consensus::{Entry, Index, LogId, Payload, Term};
-use raft::network::backlog::Backlog;
+use raft::pipeline::backlog::Backlog;
 use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::digest_commits::{
     CommitsActions, CommitsEvent, DigestCommits, MachineCall, MachineEvent, MachineTask,

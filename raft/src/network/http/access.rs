@@ -17,7 +17,7 @@ use protocol::token::{Role, Token};
 use super::api::Api;
 use super::cors;
 use super::problem::{Kind, Problem};
-use crate::settings::ClientAuth;
+use crate::network::client_access::ClientAuth;
 
 /// Routes that never need a token, for load balancers and supervisors. Their responses contain no
 /// data.

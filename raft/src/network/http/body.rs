@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::api::Api;
 use super::headers::{INDEX, RESULT};
 use super::problem::{Kind, Problem};
-use crate::network::backlog::Backlog;
+use crate::pipeline::backlog::Backlog;
 
 /// Maximum size of a command in JSON, in bytes. JSON rarely more than doubles the size.
 pub(super) const MAX_JSON_BYTES: usize = 2 * MAX_COMMAND_BYTES;

@@ -25,8 +25,7 @@ use super::headers::SESSION;
 use super::problem::{Kind, Problem};
 use super::routes::Routers;
 use super::unread::{self, Unread};
-use crate::network::connection_limits::{WRITE_TIMEOUT_MS, close_if_unread};
-use crate::settings::HTTP_IDLE_TIMEOUT_MS;
+use crate::network::connection_limits::{HTTP_IDLE_TIMEOUT_MS, WRITE_TIMEOUT_MS, close_if_unread};
 
 /// The routes that a spare connection serves.
 const MONITORING_ROUTES: [&str; 3] = ["/livez", "/readyz", "/metrics"];

@@ -25,10 +25,10 @@ use super::problem::Problem;
 use super::resources::{Resources, resident_bytes};
 use super::status::{core_status, readiness};
 use crate::consensus::{RoleName, Status};
-use crate::membership::gossip_link::GossipView;
+use crate::counters::Metrics;
+use crate::network::gossip_link::GossipView;
 use crate::network::server::Readiness;
 use crate::pipeline::digest_commits::CommitsStatus;
-use crate::process::counters::Metrics;
 use crate::snapshots::storage::StoredSnapshot;
 
 const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";

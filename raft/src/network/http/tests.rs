@@ -31,14 +31,14 @@ use super::{Connections, https, run};
 use crate::consensus::{
     Entry, Index, LogId, MachineState, Membership, NodeId, RoleName, Status, Term,
 };
-use crate::membership::gossip_link::GossipView;
+use crate::counters::Metrics;
+use crate::network::client_access::{ClientAccess, ClientAuth};
+use crate::network::gossip_link::GossipView;
 use crate::network::peers::{Route, Routes};
 use crate::network::server::Shared;
 use crate::pipeline::command::Kind;
 use crate::pipeline::digest_entries::{Condition, EntriesEvent, Submission};
 use crate::pipeline::{QueryOutcome, StageError, SubmitOutcome};
-use crate::process::counters::Metrics;
-use crate::settings::{ClientAccess, ClientAuth};
 
 /// Much longer than any step takes.
 const TIMEOUT: Duration = Duration::from_mins(1);

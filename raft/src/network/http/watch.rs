@@ -18,7 +18,7 @@ use super::access::bearer_token;
 use super::api::{Api, parameters};
 use super::headers::single_value;
 use super::problem::{Kind, Problem};
-use crate::network::backlog::Backlog;
+use crate::pipeline::backlog::Backlog;
 
 /// After this time without a command, a heartbeat is sent.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);

@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 use super::Shared;
 use super::audit;
 use crate::consensus::{Index, Membership, NodeId, Status};
-use crate::network::backlog::Backlog;
+use crate::pipeline::backlog::Backlog;
 use crate::pipeline::digest_entries::{Condition, EntriesEvent};
 use crate::pipeline::session::{granted_ttl_ms, session_id};
 

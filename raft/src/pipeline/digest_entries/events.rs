@@ -12,8 +12,8 @@ use crate::consensus::{
     SnapshotMeta, Status,
 };
 use crate::membership::autopilot::GossipMember;
-use crate::network::backlog::Backlog;
 use crate::network::peer_contract::LeaveAnswer;
+use crate::pipeline::backlog::Backlog;
 use crate::pipeline::command::Kind;
 use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::pipeline::session::SessionTable;

@@ -31,9 +31,9 @@ pub use self::known::KnownMachine;
 pub(crate) use self::ping::while_alive;
 pub use self::restore::{SnapshotPieces, SnapshotSource, SourceError};
 
+use crate::backoff::Backoff;
 use crate::consensus::{Index, LogId, NodeId, Term};
 use crate::deadline;
-use crate::network::backoff::Backoff;
 use crate::pipeline::digest_commits::{CommitsEvent, MachineCall, MachineEvent, MachineTask};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

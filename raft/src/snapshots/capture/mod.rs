@@ -21,13 +21,13 @@ use protocol::wire::Endpoint;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
+use crate::backoff::Backoff;
 use crate::consensus::NodeId;
+use crate::counters::Metrics;
 use crate::membership::node::Node;
-use crate::network::backoff::Backoff;
 use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::KnownMachine;
-use crate::process::counters::Metrics;
 use crate::snapshots::storage::{Store, StoredSnapshot};
 
 pub use self::schedule::Schedule;

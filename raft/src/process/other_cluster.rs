@@ -2,7 +2,6 @@
 //! after one start without `--join`: the node has then created a cluster of its own. A clone of
 //! the only node of a cluster is found by the same question, because it has no peer to greet.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -11,25 +10,11 @@ use protocol::token::Token;
 use protocol::wire::{ConnectError, Credentials, Hello, HelloError};
 use tokio::time::timeout;
 
-use super::node::Node;
+pub use crate::fatal::OtherCluster;
+use crate::membership::node::Node;
 use crate::settings::Config;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The settings name another cluster than the data directory.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "{} belongs to cluster {ours:032x}, but {setting} belongs to another cluster. A node that is \
-     started without --join creates a cluster of its own. To join the other cluster, move this \
-     directory away and start again with a join token: what was written to this node is not in \
-     that cluster. To keep this cluster, start without --join and the token",
-    directory.display()
-)]
-pub struct OtherCluster {
-    directory: PathBuf,
-    ours: u128,
-    setting: String,
-}
 
 /// Asks the nodes that the settings name. Returns whether the answer is final; it is not while none
 /// of them has told its cluster. `is_alone`: the cluster of this node has no other member.

@@ -23,11 +23,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::backoff::Backoff;
 use crate::deadline;
-use crate::membership::gossip_link::{self, GossipView};
 use crate::membership::node::Node;
 use crate::membership::peer_list::{Difference, PeerList};
-use crate::network::backoff::Backoff;
+use crate::network::gossip_link::{self, GossipView};
 use crate::pipeline::digest_entries::EntriesEvent;
 
 /// Time between two questions to the same node.

@@ -9,13 +9,13 @@ use tokio::sync::mpsc;
 
 use super::Receiver;
 use crate::consensus::{Index, LogId, Membership, NodeId, NodeInfo, SnapshotMeta, Term};
+use crate::counters::Metrics;
 use crate::membership::identity::DataDir;
 use crate::membership::node::Node;
 use crate::network::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
 use crate::pipeline::digest_entries::EntriesEvent;
+use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::session::Sessions;
-use crate::process::counters::Metrics;
-use crate::snapshots::local::LocalSnapshots;
 use crate::snapshots::storage::{Store, StoredSnapshot};
 use crate::wal::RealDisk;
 

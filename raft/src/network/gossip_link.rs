@@ -15,11 +15,11 @@ use protocol::wire::Endpoint;
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, watch};
 
+use crate::backoff::Backoff;
 use crate::consensus::{NodeId, NodeInfo};
 use crate::deadline;
 use crate::membership::autopilot::GossipMember;
 use crate::membership::node::Node;
-use crate::network::backoff::Backoff;
 use crate::pipeline::digest_entries::EntriesEvent;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

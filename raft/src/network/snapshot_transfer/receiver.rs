@@ -7,12 +7,12 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::task::{JoinError, spawn_blocking};
 
 use crate::consensus::{NodeId, Term, check_snapshot};
+use crate::counters::Metrics;
 use crate::membership::node::Node;
 use crate::network::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
 use crate::pipeline::digest_entries::EntriesEvent;
+use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::session::SessionTable;
-use crate::process::counters::Metrics;
-use crate::snapshots::local::LocalSnapshots;
 use crate::snapshots::storage::{IncomingSnapshot, SnapshotError, SnapshotId, StoredSnapshot};
 
 /// Time between two checks for progress. A partly received snapshot without progress is deleted.

@@ -11,9 +11,9 @@ use protocol::member::PEERS_FILE;
 use protocol::token::Token;
 use protocol::wire::{Credentials, Endpoint};
 
+use crate::backoff::Backoff;
 use crate::deadline;
 use crate::membership::{identity, start_over};
-use crate::network::backoff::Backoff;
 use crate::settings::Config;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

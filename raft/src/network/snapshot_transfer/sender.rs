@@ -11,17 +11,17 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::backoff::Backoff;
 use crate::consensus::{Envelope, LogId, Message, NodeId, Term, Token};
+use crate::counters::Metrics;
 use crate::deadline;
 use crate::membership::node::Node;
-use crate::network::backoff::Backoff;
 use crate::network::peer_contract::{
     InstallReply, InstallSnapshot, PeerServiceClient, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
 use crate::network::peers::{self, Routes};
 use crate::pipeline::digest_entries::EntriesEvent;
-use crate::process::counters::Metrics;
-use crate::snapshots::local::LocalSnapshots;
+use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::snapshots::rate_limiter::RateLimiter;
 use crate::snapshots::storage::{SnapshotError, StoredSnapshot};
 

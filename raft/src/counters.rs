@@ -11,7 +11,6 @@ use protocol::client::{Answer, Outcome, QueryError, SubmitError, Submitted};
 use tokio::sync::watch;
 
 use crate::consensus::BatchNo;
-use crate::pipeline::Tickets;
 use crate::wal::SyncCost;
 
 /// Upper bounds of the latency buckets, in seconds.
@@ -22,6 +21,28 @@ const LATENCIES: [f64; 16] = [
 /// Upper bounds of the buckets for entries per batch.
 const BATCHES: [f64; 12] =
     [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1_024.0, 4_096.0];
+
+/// Counts callers or connections. Each has a [`Ticket`] until it ends.
+#[derive(Debug, Default)]
+pub struct Tickets(Arc<()>);
+
+/// Counts one caller.
+#[derive(Debug, Default)]
+pub struct Ticket {
+    _counted: Arc<()>,
+}
+
+impl Tickets {
+    /// Counts one more caller.
+    pub fn issue(&self) -> Ticket {
+        Ticket { _counted: Arc::clone(&self.0) }
+    }
+
+    /// Number of callers that wait.
+    pub fn outstanding(&self) -> usize {
+        Arc::strong_count(&self.0) - 1
+    }
+}
 
 /// Commands, counted by outcome.
 #[derive(Debug, Default)]

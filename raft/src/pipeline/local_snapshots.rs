@@ -6,8 +6,8 @@
 use tokio::sync::mpsc;
 
 use crate::consensus::{LogId, SnapshotMeta};
+use crate::fatal::FatalError;
 use crate::pipeline::machine_link::{SnapshotPieces, SnapshotSource, SourceError};
-use crate::process::tasks::FatalError;
 use crate::snapshots::storage::{SnapshotError, SnapshotReader, Store, StoredSnapshot};
 
 /// The snapshots of this node, for reading.
