@@ -7,6 +7,7 @@
 //! | [`member`] | RPCs of the gossip daemon |
 //! | [`client`] | RPCs from clients to `raft` |
 //! | [`kv`] | commands and answers of the key-value store |
+//! | [`level`] | which entries, formats and rules a cluster uses |
 //! | [`keys`] | the key that all nodes of a cluster share |
 //! | [`token`] | rights of clients on other machines; how a new node gets the key |
 //! | [`settings`] | settings of a daemon, its log, and their reload by SIGHUP |
@@ -22,6 +23,7 @@ pub mod client;
 pub mod hex;
 pub mod keys;
 pub mod kv;
+pub mod level;
 pub mod machine;
 pub mod member;
 pub mod settings;

@@ -13,6 +13,7 @@ mod offline;
 mod old_bugs;
 mod paper;
 mod pipeline;
+mod recorded_log;
 mod simulation;
 mod snapshots;
 mod support;

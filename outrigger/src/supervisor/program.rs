@@ -71,7 +71,7 @@ impl fmt::Display for Exit {
             2 => "wrong flag, configuration or cluster key",
             3 => "cannot listen: address in use, or socket path too long",
             4 => "data directory not writable, or locked by another process",
-            11 => "damaged files",
+            11 => "damaged files, or files of another version",
             12 => "data directory of another node or cluster",
             13 => "a write or sync failed",
             14 => "no space left on the disk",

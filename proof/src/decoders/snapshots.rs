@@ -174,7 +174,7 @@ pub(super) fn piece_seeds() -> Vec<Vec<u8>> {
 /// Decodes a session table. An accepted table must encode to the same bytes and stay usable.
 pub(super) fn decode_session_table(bytes: &[u8]) -> bool {
     let Ok(session_table) = SessionTable::decode(bytes) else { return false };
-    let is_current = bytes.starts_with(&[3, 0]);
+    let is_current = matches!(bytes, [3 | 4, 0, ..]);
     assert!(!is_current || session_table.encode() == bytes, "the table has a second encoding");
     let last_index = session_table.last_index();
     let mut sessions = Sessions::from_table(session_table);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::client::operation::{Operation, OperationError, OperationOutcome};
 use protocol::client::{Answer, Outcome, QueryError, SessionChange, SubmitError};
+use protocol::level::LevelStatus;
 use protocol::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io};
 use serde::{Deserialize, Serialize};
 
@@ -66,6 +67,8 @@ pub struct Greeting {
     pub clock_ms: u64,
     /// Whether the cluster commits, as far as the sender knows.
     pub majority: Majority,
+    /// The cluster's level, and the highest one that the sender knows.
+    pub level: LevelStatus,
 }
 
 /// Whether the cluster commits, and which voters do not help.

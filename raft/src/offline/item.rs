@@ -101,8 +101,12 @@ fn print_entry<W: Write>(entry: &Entry, report: &mut Report<W>) -> io::Result<()
 
 fn describe(command: &Command) -> (String, Value) {
     let Command { kind, time_ms, session, sequence, acked_below, body } = command;
+    let shown = if *kind == Kind::Level {
+        command.level().to_string()
+    } else {
+        printable(&body[..shown_bytes(body)])
+    };
     let kind = kind_name(*kind);
-    let shown = printable(&body[..shown_bytes(body)]);
     let more = if body.len() > BODY_BYTES { "…" } else { "" };
     let text = format!(
         "{kind}, session {session}, sequence {sequence}, acknowledged below {acked_below}, time {time_ms} ms, \
@@ -132,6 +136,7 @@ fn kind_name(kind: Kind) -> &'static str {
         Kind::Quarantine => "quarantine",
         Kind::Machine => "state-machine",
         Kind::SetTime => "set-time",
+        Kind::Level => "level",
     }
 }
 

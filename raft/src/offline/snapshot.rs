@@ -44,6 +44,7 @@ pub(super) fn inspect<W: Write>(file: &Path, report: &mut Report<W>) -> io::Resu
 fn describe<W: Write>(found: &Inspection, report: &mut Report<W>) -> io::Result<()> {
     let Inspection { stored, cluster, frames, session_table_bytes, machine_bytes, .. } = found;
     let meta = &stored.meta;
+    let level = found.sessions.map(|header| header.level);
     report.line(
         || {
             let machine = match &found.machine {
@@ -51,14 +52,15 @@ fn describe<W: Write>(found: &Inspection, report: &mut Report<W>) -> io::Result<
                 None => format!("{machine_bytes} bytes"),
             };
             let sessions = match found.sessions {
-                Some(SessionTableHeader { last_index, time_ms, sessions }) => format!(
+                Some(SessionTableHeader { last_index, time_ms, sessions, .. }) => format!(
                     "{sessions}, of entries up to {last_index}, log time {time_ms} ms since 1970, {session_table_bytes} bytes"
                 ),
                 None => format!("{session_table_bytes} bytes"),
             };
+            let level = level.map_or("unknown".to_owned(), |level| level.to_string());
             format!(
                 "snapshot    {}\ncluster     {cluster:032x}\nlast entry  index {}, term {}\nmembership  of index {}: {}\n\
-                 sessions    {sessions}\nmachine     {machine}\nfile        {} bytes, {frames} complete frames",
+                 level       {level}\nsessions    {sessions}\nmachine     {machine}\nfile        {} bytes, {frames} complete frames",
                 stored.id,
                 meta.last.index,
                 meta.last.term,
@@ -75,6 +77,7 @@ fn describe<W: Write>(found: &Inspection, report: &mut Report<W>) -> io::Result<
                 "last": id_json(meta.last),
                 "membership_index": meta.membership_index.0,
                 "membership": membership_json(&meta.membership),
+                "level": level,
                 "sessions": found.sessions.map(|header| header.sessions),
                 "sessions_up_to": found.sessions.map(|header| header.last_index.0),
                 "log_time_ms": found.sessions.map(|header| header.time_ms),

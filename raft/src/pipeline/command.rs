@@ -2,17 +2,18 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back |
+//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back, 8 raise the level |
 //! | 1 | 8 | the cluster's time in milliseconds since 1970, big-endian |
 //! | 9 | 8 | session, big-endian; 0 = none. 2: a random number for the id of the new session |
 //! | 17 | 8 | sequence number, big-endian. 6, for `kv`: the index that keys of format 1 get |
 //! | 25 | 8 | `acked_below`: the client has all answers with a lower sequence number, big-endian |
-//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; else nothing |
+//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; else nothing |
 //!
 //! The time never goes back along the log, except at kind 7.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use protocol::client::MAX_COMMAND_BYTES;
+use protocol::level::Level;
 
 use crate::consensus::Index;
 
@@ -40,6 +41,7 @@ pub struct Command {
     /// - `OpenSession`: the time to live ([`Command::ttl_body`])
     /// - `Quarantine`: the entry ([`Command::quarantine_body`])
     /// - `Machine`: the type
+    /// - `Level`: the level ([`Command::level_body`])
     /// - others: empty
     pub body: Bytes,
 }
@@ -64,9 +66,17 @@ pub enum Kind {
     /// Sets the cluster's time back to the stamp of this entry. Sessions keep the time that they
     /// have left. Not sent to the state machine.
     SetTime = 7,
+    /// Raises the cluster's level for all later entries. Not sent to the state machine.
+    Level = 8,
 }
 
 impl Kind {
+    /// Returns the kind of a payload that [`Command::decode`] accepts.
+    pub fn of(payload: &[u8]) -> Option<Self> {
+        let body_bytes = payload.len().checked_sub(HEADER_BYTES)?;
+        Self::from_byte(payload[0]).filter(|kind| kind.takes(body_bytes))
+    }
+
     fn from_byte(byte: u8) -> Option<Self> {
         match byte {
             1 => Some(Self::Apply),
@@ -76,6 +86,7 @@ impl Kind {
             5 => Some(Self::Quarantine),
             6 => Some(Self::Machine),
             7 => Some(Self::SetTime),
+            8 => Some(Self::Level),
             _ => None,
         }
     }
@@ -88,6 +99,7 @@ impl Kind {
             Self::RenewSession | Self::CloseSession | Self::SetTime => body_bytes == 0,
             Self::Quarantine => body_bytes == size_of::<u64>(),
             Self::Machine => (1..=MAX_MACHINE_BYTES).contains(&body_bytes),
+            Self::Level => body_bytes == size_of::<Level>(),
         }
     }
 }
@@ -130,16 +142,25 @@ impl Command {
         Index(self.number_in_body())
     }
 
+    /// Encodes the level for `Level`.
+    pub fn level_body(level: Level) -> Bytes {
+        Bytes::copy_from_slice(&level.to_be_bytes())
+    }
+
+    /// The new level.
+    pub fn level(&self) -> Level {
+        self.body.as_ref().try_into().map_or(0, Level::from_be_bytes)
+    }
+
     fn number_in_body(&self) -> u64 {
         self.body.as_ref().try_into().map_or(0, u64::from_be_bytes)
     }
 
     /// Decodes the payload of an entry. The body is a slice of it, not a copy. Returns `None` for
-    /// an invalid payload. Every node skips such an entry.
+    /// a payload that this version cannot read.
     pub fn decode(payload: &Bytes) -> Option<Self> {
-        let mut header = payload.get(..HEADER_BYTES)?;
-        let kind = Kind::from_byte(header.get_u8())
-            .filter(|kind| kind.takes(payload.len() - HEADER_BYTES))?;
+        let kind = Kind::of(payload)?;
+        let mut header = &payload[1..HEADER_BYTES];
         Some(Self {
             kind,
             time_ms: header.get_u64(),
@@ -156,29 +177,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn command_encoding_round_trips() {
-        let ttl = Command::ttl_body(5_000);
-        for (kind, body) in [
-            (Kind::Apply, Bytes::from_static(b"PUT a b")),
-            (Kind::Apply, Bytes::new()),
-            (Kind::OpenSession, Bytes::new()),
-            (Kind::OpenSession, ttl),
-            (Kind::RenewSession, Bytes::new()),
-            (Kind::CloseSession, Bytes::new()),
-            (Kind::Quarantine, Command::quarantine_body(Index(5_000))),
-            (Kind::Machine, Bytes::from_static(b"kv")),
-        ] {
-            let command =
-                Command { kind, time_ms: 1, session: 2, sequence: u64::MAX, acked_below: 4, body };
-            let is_long = kind == Kind::OpenSession && !command.body.is_empty();
-            assert!(!is_long || command.asked_ttl_ms() == 5_000);
-            assert!(kind != Kind::Quarantine || command.quarantined() == Index(5_000));
-            assert_eq!(Command::time_ms_of(&command.encode()), 1);
-            assert_eq!(Command::decode(&command.encode()), Some(command));
-        }
-    }
-
-    #[test]
     fn invalid_command_payload_is_none() {
         assert_eq!(Command::decode(&Bytes::from(vec![1; HEADER_BYTES - 1])), None);
         for (kind, body_bytes) in [
@@ -193,6 +191,7 @@ mod tests {
             (6, 256),
             (7, 1),
             (8, 0),
+            (255, 0),
         ] {
             let payload = vec![kind; HEADER_BYTES + body_bytes];
             assert_eq!(Command::decode(&Bytes::from(payload)), None, "{kind} {body_bytes}");

@@ -66,6 +66,7 @@ impl Sessions {
                     | Verdict::Renewed
                     | Verdict::Closed
                     | Verdict::MachineRecorded
+                    | Verdict::LevelRaised
                     | Verdict::TimeSet => settled(index),
                     Verdict::Refused(error) => refused(error),
                 }
@@ -86,6 +87,7 @@ impl Sessions {
             | Kind::CloseSession
             | Kind::Quarantine
             | Kind::Machine
+            | Kind::Level
             | Kind::SetTime => settled(index),
             Kind::RenewSession if self.is_open(command.session) => settled(index),
             Kind::RenewSession => refused(SubmitError::SessionExpired { session: command.session }),

@@ -58,6 +58,7 @@ impl DigestEntries {
             starts: members.filter_map(|node| Some((*node, self.starts.of(*node)?))).collect(),
             clock_ms: self.clock.wall_ms(),
             majority: self.majority(&status),
+            level: protocol::level::LevelStatus::default(),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }

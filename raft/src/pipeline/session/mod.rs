@@ -29,6 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protocol::client::{Outcome, SubmitError};
+use protocol::level::Level;
 use ring::digest;
 
 pub use self::table::{SessionTable, SessionTableError, SessionTableHeader};
@@ -113,6 +114,8 @@ pub enum Verdict {
     MachineRecorded,
     /// The log time was set back. Nothing to apply.
     TimeSet,
+    /// The cluster has at least this level now. Nothing to apply.
+    LevelRaised,
     /// Not applied, for this reason.
     Refused(SubmitError),
 }
@@ -189,6 +192,16 @@ impl Sessions {
         &self.table.machine
     }
 
+    /// The cluster's level after the last entry.
+    pub fn level(&self) -> Level {
+        self.table.level()
+    }
+
+    /// The cluster's level when the entry `index` was committed.
+    pub fn level_at(&self, index: Index) -> Level {
+        self.table.level_at(index)
+    }
+
     /// Whether the state machine must skip the command at `index`.
     pub fn skips(&self, index: Index) -> bool {
         self.table.skipped.contains(&index)
@@ -241,6 +254,10 @@ impl Sessions {
             Kind::SetTime => {
                 self.set_time(command.time_ms);
                 Verdict::TimeSet
+            }
+            Kind::Level => {
+                self.table.raises.resize(command.level().max(self.level()).into(), index);
+                Verdict::LevelRaised
             }
             Kind::Apply if command.session == 0 => Verdict::Apply,
             Kind::Apply => self.fold_numbered(index, command),

@@ -2,13 +2,15 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 2 | version: 3 |
+//! | 0 | 2 | version: 3 at level 0, else 4 |
 //! | 2 | 8 | last entry in the table |
 //! | 10 | 8 | log time, milliseconds since 1970 |
 //! | 18 | 4 | number of sessions |
 //! | 22 | 4 | number of commands that must not be applied |
 //! | 26 | 8 | index up to which the list of those commands may be incomplete |
-//! | 34 | … | the sessions, by number ascending |
+//! | 34 | 2 | the cluster's level; only in version 4 |
+//! | 36 | 8 each | for each level from 1 on, the entry that raised the cluster to it |
+//! | … | … | the sessions, by number ascending |
 //! | … | 8 each | indexes of the commands that must not be applied, ascending |
 //! | … | 1 | length of the type of the cluster's state machine; not in version 1 |
 //! | … | … | this type |
@@ -44,12 +46,14 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
 use protocol::client::{Outcome, SESSION_WINDOW};
+use protocol::level::Level;
 
 use super::window::{Applied, Session};
 use super::{MAX_REMEMBERED_COMMANDS, MAX_SESSIONS, MAX_TTL_MS};
 use crate::consensus::{Index, SnapshotMeta};
 
-const VERSION: u16 = 3;
+const VERSION: u16 = 4;
+const WITHOUT_LEVEL: u16 = 3;
 
 const NOT_KEPT: u8 = 0;
 const DONE: u8 = 1;
@@ -71,6 +75,8 @@ pub struct SessionTable {
     pub(super) skips_known_after: Index,
     /// Type of the cluster's state machine; empty until it is recorded.
     pub(super) machine: Arc<str>,
+    /// For each level from 1 on, the entry that raised the cluster to it.
+    pub(super) raises: Vec<Index>,
 }
 
 /// Summary of a session table, from its first bytes.
@@ -82,6 +88,8 @@ pub struct SessionTableHeader {
     pub time_ms: u64,
     /// Number of sessions.
     pub sessions: usize,
+    /// The cluster's level.
+    pub level: Level,
 }
 
 /// The bytes are not a valid session table.
@@ -120,9 +128,20 @@ impl SessionTable {
         self.last_index
     }
 
-    /// Returns a table up to this entry. Only log time and state machine stay.
+    /// The cluster's level after the last entry.
+    pub fn level(&self) -> Level {
+        self.level_at(self.last_index)
+    }
+
+    pub(super) fn level_at(&self, index: Index) -> Level {
+        let raises = self.raises.partition_point(|raise| *raise <= index);
+        Level::try_from(raises).expect("one raise for each level")
+    }
+
+    /// Returns a table up to this entry. Only log time, level and state machine stay.
     pub(crate) fn without_sessions(self, last_index: Index) -> Self {
-        Self { last_index, time_ms: self.time_ms, machine: self.machine, ..Self::default() }
+        let Self { time_ms, machine, raises, .. } = self.up_to(last_index);
+        Self { last_index, time_ms, machine, raises, ..Self::default() }
     }
 
     /// Returns the table for a log that ends at `last`. If the table is newer, drops the sessions,
@@ -131,6 +150,7 @@ impl SessionTable {
         if self.last_index > last {
             self.skipped.split_off(&last.next());
             self.open.clear();
+            self.raises.retain(|raise| *raise <= last);
             self.last_index = last;
             self.skips_known_after = self.skips_known_after.min(last);
         }
@@ -161,12 +181,18 @@ impl SessionTable {
     /// Encodes the session table. This is slow for a large table: do not call it on an event loop.
     pub fn encode(&self) -> Vec<u8> {
         let mut buffer = Vec::new();
-        buffer.put_u16_le(VERSION);
+        // The level decides, not this program: every member must be able to install the snapshot.
+        let version = if self.level() == 0 { WITHOUT_LEVEL } else { VERSION };
+        buffer.put_u16_le(version);
         buffer.put_u64_le(self.last_index.0);
         buffer.put_u64_le(self.time_ms);
         put_count(&mut buffer, self.open.len());
         put_count(&mut buffer, self.skipped.len());
         buffer.put_u64_le(self.skips_known_after.0);
+        if version > WITHOUT_LEVEL {
+            buffer.put_u16_le(self.level());
+            self.raises.iter().for_each(|index| buffer.put_u64_le(index.0));
+        }
         for (number, session) in &self.open {
             put_session(&mut buffer, *number, session);
         }
@@ -180,10 +206,12 @@ impl SessionTable {
     /// version.
     pub fn header(bytes: &[u8]) -> Option<SessionTableHeader> {
         let mut reader = Reader { bytes, offset: 0 };
-        let is_known = (1..=VERSION).contains(&reader.u16().ok()?);
+        let version = reader.u16().ok().filter(|version| (1..=VERSION).contains(version))?;
         let (last_index, time_ms) = (Index(reader.u64().ok()?), reader.u64().ok()?);
         let sessions = reader.count().ok()?;
-        is_known.then_some(SessionTableHeader { last_index, time_ms, sessions })
+        let _skipped = (reader.count(), reader.u64());
+        let level = if version > WITHOUT_LEVEL { reader.u16().ok()? } else { 0 };
+        Some(SessionTableHeader { last_index, time_ms, sessions, level })
     }
 
     /// Decodes the session table of this snapshot.
@@ -307,6 +335,9 @@ impl Decoder<'_> {
         let known = self.table.skips_known_after <= self.table.last_index;
         self.reader.require(known, "skipped commands are unknown after the last entry")?;
         self.reader.require(sessions <= MAX_SESSIONS, "too many sessions")?;
+        if self.version > WITHOUT_LEVEL {
+            self.read_raises()?;
+        }
         for _ in 0..sessions {
             self.read_session()?;
         }
@@ -327,6 +358,15 @@ impl Decoder<'_> {
         let at_end = self.reader.offset == self.reader.bytes.len();
         self.reader.require(at_end, "there is data after the end")?;
         Ok(self.table)
+    }
+
+    fn read_raises(&mut self) -> Result<(), SessionTableError> {
+        for _ in 0..self.reader.u16()? {
+            self.table.raises.push(Index(self.reader.u64()?));
+        }
+        let SessionTable { raises, last_index, .. } = &self.table;
+        let fits = raises.is_sorted() && raises.last().is_some_and(|raise| raise <= last_index);
+        self.reader.require(fits, "raises of the level out of order")
     }
 
     fn read_session(&mut self) -> Result<(), SessionTableError> {

@@ -287,6 +287,20 @@ fn oldest_results_are_dropped_over_the_limit() {
 }
 
 #[test]
+fn level_never_falls_and_is_loaded_as_it_was_at_the_saved_entry() {
+    let mut sessions = Sessions::default();
+    for (index, level) in [(2, 1), (4, 2), (5, 2), (6, 1)] {
+        let raise = Command { body: Command::level_body(level), ..of_kind(Kind::Level, 0) };
+        sessions.fold(Index(index), &raise);
+    }
+    for (last, level) in [(1, 0), (2, 1), (3, 1), (4, 2), (6, 2)] {
+        assert_eq!(sessions.level_at(Index(last)), level);
+        let loaded = sessions.session_table().without_sessions(Index(last));
+        assert_eq!(SessionTable::decode(&loaded.encode()).map(|table| table.level()), Ok(level));
+    }
+}
+
+#[test]
 fn session_table_copy_does_not_change() {
     let mut sessions = with_session_at_1();
     sessions.fold(Index(2), &command(1, 1, 1));
@@ -321,7 +335,7 @@ fn step() -> impl Strategy<Value = Step> {
             command.kind = kind;
             match kind {
                 Kind::OpenSession => command.body = Command::ttl_body(ttl_ms),
-                Kind::RenewSession | Kind::CloseSession | Kind::SetTime => {
+                Kind::RenewSession | Kind::CloseSession | Kind::SetTime | Kind::Level => {
                     command.body = Bytes::new();
                 }
                 Kind::Quarantine => command.body = Command::quarantine_body(Index(ttl_ms)),
@@ -434,8 +448,8 @@ proptest! {
 fn invalid_session_table_is_refused_with_reason() {
     let (_, table) = table_of(&[]);
     let mut bytes = table.encode();
-    bytes[0] = 4;
-    assert_eq!(SessionTable::decode(&bytes), Err(SessionTableError::UnknownVersion { version: 4 }));
+    bytes[0] = 9;
+    assert_eq!(SessionTable::decode(&bytes), Err(SessionTableError::UnknownVersion { version: 9 }));
     let what = |bytes: &[u8]| match SessionTable::decode(bytes) {
         Err(SessionTableError::Malformed { what, .. }) => what,
         other => panic!("{other:?}"),

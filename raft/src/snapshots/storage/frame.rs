@@ -298,15 +298,11 @@ mod tests {
     /// The format on disk. A change needs a new [`VERSION`].
     #[test]
     fn snapshot_frame_format_is_stable() {
-        let table: [&[u8]; 4] = [
-            b"4\0\0\0\x22\x800\xcb\x01OUTRRAFT\x01\0\0\0\x05\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\
-              \x02\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x03\x09\x01\x07\0\0\0\x04",
-            b"\x03\0\0\x006K\xd9\xa1\x02ses",
-            b"\x07\0\0\0\xcf\x07\x14\xfb\x03machine",
-            b"\x14\0\0\0C\xf6\xde9\x04\x03\0\0\0\0\0\0\0Y\0\0\0\0\0\0\0\xef#r\x06",
-        ];
-        let file = file();
-        assert_eq!(file, table);
+        let recorded = include_str!("../../../tests/recorded_log.txt").replace(' ', "");
+        let (file, with_origin) = (file(), Head { origin: 6, ..head() }.encode());
+        for hex in file.iter().chain([&with_origin]).map(|bytes| protocol::hex::to_hex(bytes)) {
+            assert!(recorded.contains(&format!(":{hex}\n")), "not recorded: {hex}");
+        }
         assert_eq!(head_of(&file[0]), Ok(head()));
         let progress = follow(&file).unwrap();
         assert!(progress.is_complete());

@@ -1,0 +1,50 @@
+//! Levels: the log says which kinds of entries, formats and rules the cluster uses.
+//!
+//! | level | new |
+//! |---|---|
+//! | 0 | everything of the releases without levels |
+//! | 1 | the entry that raises the level; format 4 of the session table |
+
+use serde::{Deserialize, Serialize};
+
+/// A row of the table above. A program that knows a level knows all lower ones.
+pub type Level = u16;
+
+/// Highest level that this build knows.
+pub const KNOWN: Level = 1;
+
+/// The key-value store is the same up to this level. Stores of earlier releases name none.
+pub const FIRST_OF_STORE: Level = 1;
+
+const MARK: &str = "+level.";
+
+/// What a node says about levels.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LevelStatus {
+    /// Highest committed level that the node has heard of.
+    pub cluster: Level,
+    /// Highest level that its `raft` and its state machine both know. `None` until the state
+    /// machine attaches for the first time.
+    pub known: Option<Level>,
+}
+
+/// Returns the [version](crate::machine::Info::version) of the key-value store, with its level.
+pub fn store_version() -> String {
+    format!("{}{MARK}{KNOWN}", env!("CARGO_PKG_VERSION"))
+}
+
+/// Returns the highest level that a key-value store with this version knows.
+pub fn of_store(version: &str) -> Level {
+    version.rsplit_once(MARK).and_then(|(_, level)| level.parse().ok()).unwrap_or(FIRST_OF_STORE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_of_the_store_names_its_level() {
+        let versions = [&store_version(), "0.1.0", "3.0.0+level.12", "3.0.0+level.x"];
+        assert_eq!(versions.map(of_store), [KNOWN, 1, 12, 1]);
+    }
+}
