@@ -83,9 +83,7 @@ impl Client {
     /// # Errors
     /// See [`query`](Client::query).
     pub async fn list(&self, range: Range) -> Result<Answer<List>, Error> {
-        let Answer { read_index, result } =
-            self.for_kv().query(encode(&Command::List(range))?).await?;
-        Ok(Answer { read_index, result: decode_list(&result)? })
+        self.query_kv(&Command::List(range), decode_list).await
     }
 
     /// Reads a key, linearizably. Returns `None` if the key does not exist.
@@ -93,12 +91,19 @@ impl Client {
     /// # Errors
     /// See [`query`](Client::query).
     pub async fn get(&self, key: impl Into<Bytes>) -> Result<Answer<Option<Bytes>>, Error> {
-        let query = encode(&Command::Get { key: key.into() })?;
-        let Answer { read_index, result } = self.for_kv().query(query).await?;
-        Ok(Answer { read_index, result: decode_value(&result)? })
+        self.query_kv(&Command::Get { key: key.into() }, decode_value).await
     }
 
-    async fn submit_kv<T>(
+    pub(crate) async fn query_kv<T>(
+        &self,
+        query: &Command,
+        decode: impl FnOnce(&Bytes) -> Result<T, MalformedAnswer>,
+    ) -> Result<Answer<T>, Error> {
+        let Answer { read_index, result } = self.for_kv().query(encode(query)?).await?;
+        Ok(Answer { read_index, result: decode(&result)? })
+    }
+
+    pub(crate) async fn submit_kv<T>(
         &self,
         command: &Command,
         decode: impl FnOnce(&Bytes) -> Result<T, MalformedAnswer>,

@@ -1,16 +1,15 @@
 //! Parses the command line as people type it: any case, options anywhere, words as values.
 
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
-use protocol::hex::from_hex;
 use protocol::settings::environment;
 
 use super::cli::{Cli, Verb};
+use super::kv::KvCommand;
 
 /// Parses the arguments.
 ///
@@ -26,14 +25,8 @@ pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
             all.insert(1, [flag.into(), value].join(OsStr::new("=")));
         }
     }
-    let mut cli = Cli::from_arg_matches(&matches(&all)?)?;
-    for key in cli.verb.keys().into_iter().filter(|_| cli.common.key_hex) {
-        let bytes = key.to_str().and_then(from_hex).ok_or_else(|| {
-            let text = "with --key-hex, write two hexadecimal digits for each byte of a key";
-            command(arguments).error(ErrorKind::InvalidValue, text)
-        })?;
-        *key = OsString::from_vec(bytes.into());
-    }
+    let cli = Cli::from_arg_matches(&matches(&all)?);
+    let mut cli = cli.map_err(|error| error.format(&mut command(arguments)))?;
     cli.common.is_escaped = arguments.iter().any(|word| word == "--");
     if cli.common.is_escaped { Ok(cli) } else { refuse_late_option(cli, command(arguments)) }
 }
@@ -65,9 +58,7 @@ pub fn matches(arguments: &[OsString]) -> Result<ArgMatches, clap::Error> {
 /// Refuses a text with an option of the client after the first word. The user probably did not want
 /// to send the option.
 fn refuse_late_option(cli: Cli, mut command: clap::Command) -> Result<Cli, clap::Error> {
-    let (Verb::Put { value: words, .. }
-    | Verb::Append { value: words, .. }
-    | Verb::Cas { values: words, .. }
+    let (Verb::Kv(KvCommand { words, .. })
     | Verb::Submit { text: words }
     | Verb::Query { text: words }) = &cli.verb
     else {
@@ -173,6 +164,11 @@ mod tests {
         super::parse(&arguments)
     }
 
+    fn kv(words: &[&str]) -> KvCommand {
+        let Verb::Kv(kv) = parse(words).unwrap().verb else { panic!("{words:?}") };
+        kv
+    }
+
     #[test]
     fn command_definition_is_valid() {
         Cli::command().debug_assert();
@@ -194,19 +190,16 @@ mod tests {
             (&["--timeout-ms", "5", "PUT", "--no-forward", "put", "GET"], "put", "GET"),
             (&["--endpoints", "PUT:1", "PUT", "K", "V"], "K", "V"),
         ];
-        for (words, wanted_key, wanted_value) in cases {
-            let Verb::Put { key, value } = parse(words).unwrap().verb else {
-                panic!("{words:?} is not a PUT");
-            };
-            assert_eq!([key, value.join(OsStr::new(" "))], [*wanted_key, *wanted_value]);
+        for (words, key, value) in cases {
+            assert_eq!(kv(words).command.encode().unwrap(), format!("PUT {key} {value}"));
         }
     }
 
     #[test]
     fn verb_aliases_work_and_typos_get_a_suggestion() {
-        assert!(matches!(parse(&["SET", "k", "v"]).unwrap().verb, Verb::Put { .. }));
+        assert_eq!(kv(&["SET", "k", "v"]).command.encode().unwrap(), "PUT k v");
         for words in [["DELETE", "k"], ["rm", "k"], ["Delete", "k"]] {
-            assert!(matches!(parse(&words).unwrap().verb, Verb::Del { .. }), "{words:?}");
+            assert_eq!(kv(&words).command.encode().unwrap(), "DEL k", "{words:?}");
         }
         for (typed, meant) in [("GTE", "'get'"), ("gte", "'get'"), ("gett", "'get'")] {
             let refused = parse(&[typed, "k"]).unwrap_err().to_string();
@@ -233,7 +226,7 @@ mod tests {
             &["GET", "k", "--output", "json"],
         ] {
             let cli = parse(words).unwrap();
-            assert!(matches!(cli.verb, Verb::Get { .. }), "{words:?}");
+            assert_eq!(kv(words).command.encode().unwrap(), "GET k", "{words:?}");
             assert_eq!(cli.common.output, Format::Json, "{words:?}");
         }
     }
@@ -250,9 +243,8 @@ mod tests {
             (&["CAS", "k", "old", "--absent"], &["old", "--absent"]),
         ];
         for (words, wanted_values) in cases {
-            let Verb::Cas { key, values } = parse(words).unwrap().verb else { panic!() };
-            assert_eq!(key, "k", "{words:?}");
-            assert_eq!(values, *wanted_values, "{words:?}");
+            assert_eq!(kv(words).command.key(), "k", "{words:?}");
+            assert_eq!(kv(words).words, *wanted_values, "{words:?}");
         }
     }
 

@@ -5,10 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::bench::Workload;
-use crate::{CommandId, DEFAULT_LIST_PAIRS, Endpoint, MAX_LIST_PAIRS};
+use crate::{CommandId, Endpoint};
 use clap::{Args, Parser, Subcommand};
+use protocol::kv::table::VERBS;
 use protocol::token::Role;
 
+use super::kv::KvCommand;
 use super::output::Format;
 
 const AFTER_HELP: &str = "\
@@ -111,72 +113,8 @@ impl Common {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Set KEY to VALUE, or to the bytes of standard input
-    #[command(alias = "set")]
-    Put {
-        /// 1 to 4096 bytes
-        key: OsString,
-        /// Words, joined by single spaces, up to 1016 KiB in all. A single - reads standard input
-        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        value: Vec<OsString>,
-    },
-    /// Print the value of KEY
-    Get {
-        /// 1 to 4096 bytes
-        key: OsString,
-    },
-    /// Remove KEY
-    #[command(aliases = ["delete", "rm"])]
-    Del {
-        /// 1 to 4096 bytes
-        key: OsString,
-    },
-    /// Add BY to the number at KEY and print the result
-    Incr {
-        /// 1 to 4096 bytes
-        key: OsString,
-        /// An integer
-        #[arg(default_value = "1", allow_negative_numbers = true)]
-        by: i64,
-    },
-    /// Set KEY to VALUE if its current value is EXPECTED
-    ///
-    /// Otherwise prints the current value and fails.
-    #[command(
-        override_usage = "cas [OPTIONS] <KEY> <EXPECTED> <VALUE>...\n       cas [OPTIONS] <KEY> --absent <VALUE>..."
-    )]
-    Cas {
-        /// 1 to 4096 bytes
-        key: OsString,
-        /// EXPECTED: one word, in quotes if it contains spaces; or --absent, if KEY must not exist.
-        /// VALUE: all other words, joined by single spaces. Both together: up to 1016 KiB
-        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        values: Vec<OsString>,
-    },
-    /// Append VALUE to the value of KEY, and print the new length in bytes
-    Append {
-        /// 1 to 4096 bytes
-        key: OsString,
-        /// Words, joined by single spaces; up to 1016 KiB together with the current value
-        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        value: Vec<OsString>,
-    },
-    /// Print the keys that begin with PREFIX and their values, in byte order
-    List {
-        /// All keys if empty
-        #[arg(default_value = "")]
-        prefix: OsString,
-        /// Maximum number of keys, 1 to 10000; an answer also ends at 1 MiB. The output says if
-        /// there are more
-        #[arg(long, value_name = "N", default_value_t = DEFAULT_LIST_PAIRS, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_LIST_PAIRS)))]
-        limit: u32,
-        /// Print only keys after this one; use the last key of the previous answer
-        #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
-        after: OsString,
-        /// Do not print values
-        #[arg(long)]
-        keys_only: bool,
-    },
+    #[command(flatten)]
+    Kv(KvCommand),
     /// Send TEXT as a command to the replicated program, and print its answer
     Submit {
         /// Words, joined by single spaces; up to 1 MiB in all. A single - reads standard input;
@@ -314,23 +252,6 @@ impl Verb {
         sessions.into_iter().chain(target).collect()
     }
 
-    /// Returns the arguments that are keys.
-    pub(crate) fn keys(&mut self) -> Vec<&mut OsString> {
-        if let Self::List { prefix, after, .. } = self {
-            vec![prefix, after]
-        } else if let Self::Put { key, .. }
-        | Self::Get { key }
-        | Self::Del { key }
-        | Self::Incr { key, .. }
-        | Self::Cas { key, .. }
-        | Self::Append { key, .. } = self
-        {
-            vec![key]
-        } else {
-            Vec::new()
-        }
-    }
-
     /// Whether the command needs more rights than reading and writing.
     pub(crate) fn operates_cluster(&self) -> bool {
         matches!(
@@ -346,15 +267,8 @@ impl Verb {
     }
 
     fn is_write(&self) -> bool {
-        matches!(
-            self,
-            Self::Put { .. }
-                | Self::Del { .. }
-                | Self::Incr { .. }
-                | Self::Cas { .. }
-                | Self::Append { .. }
-                | Self::Submit { .. }
-        )
+        matches!(self, Self::Submit { .. })
+            || matches!(self, Self::Kv(kv) if !kv.command.verb().is_query)
     }
 }
 
@@ -367,8 +281,9 @@ impl Cli {
         if self.verb.is_write() {
             return Ok(Some(CommandId { session, sequence }));
         }
-        let writes = "PUT, DEL, INCR, CAS, APPEND and submit";
-        Err(format!("--session and --sequence work only for writes: {writes}"))
+        let writes = VERBS.iter().filter(|verb| !verb.is_query).filter_map(|verb| verb.cli.first());
+        let writes = writes.copied().collect::<Vec<_>>().join(", ").to_uppercase();
+        Err(format!("--session and --sequence work only for writes: {writes} and submit"))
     }
 }
 

@@ -4,8 +4,8 @@ use std::io::{self, Write};
 
 use crate::{Client, Error, Refusal, WatchResponse};
 
+use super::error::CliError;
 use super::output::{Format, Report};
-use super::run::CliError;
 
 /// Prints entries from `from` on, up to the present end of the log. With `follow`, also prints new
 /// entries, until an error. Without `from`, starts with the first entry that the node still has or,

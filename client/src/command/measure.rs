@@ -5,7 +5,7 @@ use crate::bench::{self, Cluster, Data, Workload};
 use serde_json::{Value, json};
 
 use super::cli::Bench;
-use super::run::CliError;
+use super::error::CliError;
 
 /// Results of the `bench` command.
 #[derive(Debug)]
@@ -40,7 +40,8 @@ pub(crate) async fn run(options: Options, bench: Bench) -> Result<Measured, CliE
             Err(CliError::Bench(bench::BenchError::new(*kind, first)))
         }
         _ if watch_term && !measured.is_term_unchanged() => {
-            Err(CliError::Election(Box::new(measured)))
+            let (text, terms) = (measured.text(), measured.terms());
+            Err(CliError::Election { text, terms, measured: measured.json() })
         }
         _ => Ok(measured),
     }

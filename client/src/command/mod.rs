@@ -2,7 +2,10 @@
 
 mod arguments;
 mod cli;
+mod error;
 mod health;
+mod input;
+mod kv;
 mod log;
 mod measure;
 mod naming;
@@ -22,8 +25,8 @@ use clap::CommandFactory;
 use tracing_subscriber::EnvFilter;
 
 pub use arguments::matches;
+use error::CliError;
 use output::Format;
-use run::CliError;
 
 /// Runs the command with these arguments. The first one is the name of the program.
 pub fn main(arguments: &[OsString]) -> ExitCode {

@@ -6,23 +6,12 @@ use futures_util::future::select_ok;
 use protocol::spelling::nearest;
 use tokio::time::Instant;
 
-use super::run::CliError;
+use super::error::{CliError, NameError};
 use crate::client::ask_members;
 use crate::{Client, Error, MemberStatus, Refusal};
 
 /// Longest time to ask for names after a request got no result.
 const NAMES_TIMEOUT: Duration = Duration::from_millis(250);
-
-/// Why a name does not select a node.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NameError {
-    #[error("no node has a name, id or address that begins with \"{text}\"; nodes: {known}")]
-    NotFound { text: String, known: String },
-    #[error("no node has the name \"{text}\". Did you mean {meant}? Nodes: {known}")]
-    Misspelt { text: String, meant: String, known: String },
-    #[error("\"{text}\" may be any of: {matches}; type more of the id or address")]
-    Ambiguous { text: String, matches: String },
-}
 
 /// Minimum length of the beginning of an id. Fewer digits are probably the number of a node.
 const MIN_PREFIX_BYTES: usize = 4;

@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use super::cli::Common;
+use super::error::CliError;
 use super::naming::{self, name_of};
 use super::output::Report;
-use super::run::CliError;
 use crate::{
     Client, DEFAULT_LEAVE_TIMEOUT, DEFAULT_SNAPSHOT_TIMEOUT, LeaderHint, MemberStatus, Options,
     SnapshotTaken,

@@ -15,8 +15,8 @@ use protocol::hex::to_hex;
 use protocol::kv::json::with_bytes;
 use serde_json::{Value, json};
 
+use super::error::CliError;
 use super::quoting;
-use super::run::CliError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
@@ -83,9 +83,9 @@ pub(crate) fn explain_json(failure: &CliError) -> String {
         object["value"] = Value::Null;
         object["read_index"] = json!(read_index);
     }
-    if let CliError::Election(measured) = failure {
-        object["message"] = json!(format!("an election happened: {}", measured.terms()));
-        object["measured"] = measured.json();
+    if let CliError::Election { terms, measured, .. } = failure {
+        object["message"] = json!(format!("an election happened: {terms}"));
+        object["measured"] = measured.clone();
     }
     if let CliError::ResultNotKept { key, index, command_id } = failure {
         object = with_bytes(object, "key", Some(key));

@@ -7,9 +7,9 @@ use protocol::client::health::Health;
 use protocol::machine::failure::BUSY;
 use serde_json::{Value, json};
 
+use super::error::CliError;
 use super::health::{self, UNKNOWN};
 use super::output::{Report, row, table};
-use super::run::CliError;
 use crate::{Client, Endpoint, MemberStatus, NodeStatus, Options};
 
 /// What a node says about itself.

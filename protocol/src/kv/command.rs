@@ -1,19 +1,7 @@
-//! Commands and queries of the key-value store, and their answers.
+//! Commands and queries of the key-value store as bytes, and their limits. [`table`](super::table)
+//! has the verbs, with their numbers, fields and answers.
 //!
-//! A command or query is one **line** of UTF-8 text:
-//!
-//! | line | effect | answer |
-//! |---|---|---|
-//! | `PUT key value` | sets a value: the rest of the line after the key and one space; may be empty | empty |
-//! | `DEL key` | deletes a key | `1`, or `0` if the key does not exist |
-//! | `INCR key` or `INCR key by` | adds a signed 64-bit number (default 1); a missing key counts as 0 | the new number in decimal |
-//! | `GET key` | reads a value | [`encode_value`] |
-//! | `GETS key` | reads a value and the index of its last change | [`encode_versioned`] |
-//! | `CAS key expected value` | sets the value if the current one is `expected`, which must not contain a space | [`encode_cas_result`] |
-//! | `CAS key --absent value` | sets the value if the key does not exist; if the key is named `--absent`, use the binary form | [`encode_cas_result`] |
-//! | `APPEND key value` | appends to the current value; a missing key counts as empty | the new length in bytes, in decimal |
-//! | `LIST` or `LIST prefix` | reads the first pairs whose keys have this prefix; only as a query | [`decode_list`](super::list::decode_list) |
-//!
+//! A command or query is one **line** of UTF-8 text: the verb and its fields, such as `PUT key value`.
 //! Verbs are upper case. Exactly one space separates the parts. In a line, a key cannot contain
 //! white space or control characters, and a value cannot contain a line break. One line break at
 //! the end of the line is ignored.
@@ -23,25 +11,24 @@
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 1 | `0x01` |
-//! | 1 | 1 | verb: 1 = PUT, 2 = DEL, 3 = INCR, 4 = GET, 5 = CAS, 6 = APPEND, 7 = LIST, 8 = GETS, 9 = CHECK, 10 = TXN |
-//! | 2 | 2 | length of the key (LIST: of the prefix; TXN: 0), little-endian |
-//! | 4 | .. | key (LIST: prefix, may be empty) |
-//! | .. | .. | PUT, APPEND: the value, to the end; INCR: the number to add, 8 bytes, little-endian, signed; CAS, LIST, CHECK, TXN: see below; others: nothing |
+//! | 1 | 1 | number of the verb |
+//! | 2 | 2 | length of the key (LIST: of the prefix; a transaction: 0) |
+//! | 4 | .. | key, then the other fields. All numbers are little-endian |
 //!
-//! - CAS: the length of the expected value (4 bytes, little-endian; `0xFFFFFFFF` = the key must not
-//!   exist), the expected value, and the new value to the end.
-//! - LIST: 1 byte (bit 0: keys only); the maximum number of pairs (4 bytes, little-endian); the key
-//!   after which the list starts, to the end (may be empty). See [`Range`].
-//! - CHECK: the expected index of the key's last change (8 bytes, little-endian; 0 = the key must
-//!   not exist). If these bytes are missing, the key must exist. CHECK has no line form.
-//! - TXN: a transaction of up to [`MAX_OPERATIONS`] commands: PUT, DEL, INCR, CAS, APPEND or CHECK.
-//!   Each has its length (4 bytes, little-endian), then its line or binary form. If a CAS or CHECK
-//!   fails, or a command is rejected, nothing is changed. TXN has no line form. See
-//!   [`encode_transaction`].
+//! | field | in a line | in the binary form |
+//! |---|---|---|
+//! | `Expected` | one word, or `--absent`; a key named `--absent` needs the binary form | its length (4 bytes; `0xFFFFFFFF` = absent), then the bytes |
+//! | `Value` | the rest of the line; may be empty | all bytes to the end |
+//! | `By` | a signed 64-bit number; 1 if it is missing | 8 bytes, signed |
+//! | `Index` | | 8 bytes, or nothing |
+//! | [`Range`] | the prefix, or nothing | 1 byte (bit 0: keys only); the limit (4 bytes); `after`, to the end |
+//! | `Operations` | | up to [`MAX_OPERATIONS`] commands: the length of each (4 bytes), then its line or binary form |
 //!
 //! Keys have 1 to [`MAX_KEY_BYTES`] bytes, values 0 to [`MAX_VALUE_BYTES`]. Both can contain any
 //! bytes. The two values of a CAS together have at most [`MAX_VALUE_BYTES`]. The values to which
 //! one transaction appends have at most [`MAX_APPENDED_BYTES`] together.
+
+use std::mem::take;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
@@ -54,6 +41,8 @@ pub use super::answer::{
 use super::answer::{put_sized, take_sized};
 use super::line;
 use super::list::Range;
+pub use super::table::Command;
+use super::table::{Field, Slot, VERBS};
 
 /// Longest key, in bytes (4 KiB).
 pub const MAX_KEY_BYTES: usize = 4096;
@@ -69,72 +58,13 @@ pub const MAX_OPERATIONS: usize = 128;
 pub const MAX_APPENDED_BYTES: usize = 8 << 20;
 
 const BINARY_MARK: u8 = 0x01;
-const TRANSACTION_VERB: u8 = 10;
 const ABSENT_BYTES: u32 = u32::MAX;
-
-/// A command or query.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Command {
-    /// Sets a value.
-    Put {
-        /// The key.
-        key: Bytes,
-        /// The new value.
-        value: Bytes,
-    },
-    /// Deletes a key.
-    Del {
-        /// The key.
-        key: Bytes,
-    },
-    /// Adds to a decimal number.
-    Incr {
-        /// The key.
-        key: Bytes,
-        /// The number to add.
-        by: i64,
-    },
-    /// Reads a value. As an entry of the log, it reads the state at its own index.
-    Get {
-        /// The key.
-        key: Bytes,
-    },
-    /// Compare-and-swap: sets a value if the current one is as expected.
-    Cas {
-        /// The key.
-        key: Bytes,
-        /// The expected value; None = the key must not exist.
-        expected: Option<Bytes>,
-        /// The new value.
-        value: Bytes,
-    },
-    /// Appends to a value.
-    Append {
-        /// The key.
-        key: Bytes,
-        /// The bytes to append.
-        value: Bytes,
-    },
-    /// Reads pairs in the order of their keys; only as a query.
-    List(Range),
-    /// Reads a value and the index of its last change.
-    Gets {
-        /// The key.
-        key: Bytes,
-    },
-    /// Checks the index of a key's last change.
-    Check {
-        /// The key.
-        key: Bytes,
-        /// The expected index; 0 = the key must not exist; None = the key must exist.
-        index: Option<u64>,
-    },
-    /// A transaction: applies all commands, or none if one is rejected or a condition fails.
-    Transaction(Vec<Command>),
-}
 
 /// Why bytes are not a valid [`Command`]. Never contains the command itself: it can be
 /// confidential.
+///
+/// The texts are answers to entries of the log, and all releases must give the same. So they do not
+/// name later verbs.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CommandError {
     /// No command.
@@ -150,7 +80,7 @@ pub enum CommandError {
     #[error("unknown verb; write PUT, DEL, INCR, GET, GETS, CAS, APPEND or LIST in upper case")]
     UnknownVerb,
     /// `CAS --absent …`: the key is missing or in the wrong place.
-    #[error("{CAS_USAGE}, or CAS key --absent value: write the key before --absent")]
+    #[error("CAS key expected value, or CAS key --absent value: write the key before --absent")]
     AbsentBeforeKey,
     /// A read or a transaction inside a transaction.
     #[error("a transaction can only contain PUT, DEL, INCR, CAS, APPEND and CHECK")]
@@ -195,16 +125,6 @@ pub enum CommandError {
     Truncated,
 }
 
-pub(super) const PUT_USAGE: &str = "PUT key value";
-pub(super) const DEL_USAGE: &str = "DEL key";
-pub(super) const INCR_USAGE: &str = "INCR key [by]";
-pub(super) const GET_USAGE: &str = "GET key";
-pub(super) const GETS_USAGE: &str = "GETS key";
-const CHECK_USAGE: &str = "CHECK key [index]";
-pub(super) const CAS_USAGE: &str = "CAS key expected value";
-pub(super) const APPEND_USAGE: &str = "APPEND key value";
-pub(super) const LIST_USAGE: &str = "LIST [prefix]";
-
 impl Command {
     /// Decodes a line or the binary form. Keys and values share the buffer.
     ///
@@ -216,7 +136,7 @@ impl Command {
             Some(&BINARY_MARK) => decode_binary(bytes)?,
             Some(_) => line::decode(bytes)?,
         };
-        command.check()?;
+        command.with_fields(check)?;
         Ok(command)
     }
 
@@ -225,192 +145,134 @@ impl Command {
     /// # Errors
     /// [`CommandError`] if the key or value exceeds its limit.
     pub fn encode(&self) -> Result<Bytes, CommandError> {
-        self.check()?;
-        Ok(line::encode(self).unwrap_or_else(|| self.encode_binary()))
+        self.with_fields(|fields| {
+            check(fields)?;
+            Ok(line::encode(self, fields).unwrap_or_else(|| encode_binary(self, fields)))
+        })
     }
 
     /// Returns the key. For LIST, returns the prefix; for a transaction, an empty key.
     pub fn key(&self) -> &Bytes {
         static NONE: Bytes = Bytes::new();
-        match self {
-            Command::Put { key, .. }
-            | Command::Del { key }
-            | Command::Incr { key, .. }
-            | Command::Get { key }
-            | Command::Gets { key }
-            | Command::Check { key, .. }
-            | Command::Cas { key, .. }
-            | Command::Append { key, .. } => key,
-            Command::List(range) => &range.prefix,
-            Command::Transaction(_) => &NONE,
-        }
+        self.with_fields(|fields| match *fields {
+            [Field::Key(key) | Field::Range(Range { prefix: key, .. }), ..] => key,
+            _ => &NONE,
+        })
     }
 
-    pub(super) fn value(&self) -> &[u8] {
-        match self {
-            Command::Put { value, .. }
-            | Command::Cas { value, .. }
-            | Command::Append { value, .. } => value,
-            Command::Del { .. }
-            | Command::Incr { .. }
-            | Command::Get { .. }
-            | Command::Gets { .. }
-            | Command::Check { .. }
-            | Command::List(_)
-            | Command::Transaction(_) => &[],
-        }
+    /// Returns the level that a cluster needs for this command, including its operations.
+    pub fn level(&self) -> u16 {
+        let operations = if let Self::Transaction(all) = self { &all[..] } else { &[] };
+        operations.iter().map(Self::level).fold(self.verb().level, u16::max)
     }
 
-    pub(super) fn expected(&self) -> &[u8] {
-        if let Command::Cas { expected: Some(expected), .. } = self { expected } else { &[] }
+    /// Returns the bytes to store; empty if the command has none.
+    pub fn value(&self) -> &[u8] {
+        self.with_fields(
+            |fields| if let [.., Field::Value(value)] = *fields { &value[..] } else { &[] },
+        )
     }
+}
 
-    fn check(&self) -> Result<(), CommandError> {
-        if let Command::Transaction(operations) = self {
-            return check_operations(operations);
+/// Checks the limits of a command.
+fn check(fields: &[Field<'_>]) -> Result<(), CommandError> {
+    let check_key = |key: &Bytes, least_bytes| {
+        let fits = (least_bytes..=MAX_KEY_BYTES).contains(&key.len());
+        fits.then_some(()).ok_or(CommandError::KeySize { bytes: key.len() })
+    };
+    let mut bytes = 0;
+    for field in fields {
+        match *field {
+            Field::Key(key) => check_key(key, 1)?,
+            Field::Range(range) => check_key(&range.prefix, 0).and(check_key(&range.after, 0))?,
+            Field::Value(value) | Field::Expected(Some(value)) => bytes += value.len(),
+            Field::Operations(operations) => check_operations(operations)?,
+            Field::Expected(None) | Field::By(_) | Field::Index(_) => {}
         }
-        let key_bytes = self.key().len();
-        let value_bytes = self.value().len() + self.expected().len();
-        let (least_bytes, after_bytes) =
-            if let Command::List(range) = self { (0, range.after.len()) } else { (1, 0) };
-        if key_bytes < least_bytes || key_bytes > MAX_KEY_BYTES {
-            return Err(CommandError::KeySize { bytes: key_bytes });
-        }
-        if after_bytes > MAX_KEY_BYTES {
-            return Err(CommandError::KeySize { bytes: after_bytes });
-        }
-        if value_bytes > MAX_VALUE_BYTES {
-            return Err(CommandError::ValueTooLarge { bytes: value_bytes });
-        }
-        Ok(())
     }
-
-    fn encode_binary(&self) -> Bytes {
-        let key = self.key();
-        let mut bytes = BytesMut::with_capacity(4 + key.len() + self.value().len().max(8));
-        bytes.put_u8(BINARY_MARK);
-        bytes.put_u8(match self {
-            Command::Put { .. } => 1,
-            Command::Del { .. } => 2,
-            Command::Incr { .. } => 3,
-            Command::Get { .. } => 4,
-            Command::Cas { .. } => 5,
-            Command::Append { .. } => 6,
-            Command::List(_) => 7,
-            Command::Gets { .. } => 8,
-            Command::Check { .. } => 9,
-            Command::Transaction(_) => TRANSACTION_VERB,
-        });
-        bytes.put_u16_le(u16::try_from(key.len()).expect("checked: at most MAX_KEY_BYTES"));
-        bytes.put_slice(key);
-        match self {
-            Command::Put { value, .. } | Command::Append { value, .. } => bytes.put_slice(value),
-            Command::Cas { expected, value, .. } => {
-                let checked = |expected: &Bytes| {
-                    u32::try_from(expected.len()).expect("checked: at most MAX_VALUE_BYTES")
-                };
-                bytes.put_u32_le(expected.as_ref().map_or(ABSENT_BYTES, checked));
-                bytes.put_slice(self.expected());
-                bytes.put_slice(value);
-            }
-            Command::List(range) => {
-                bytes.put_u8(range.keys_only.into());
-                bytes.put_u32_le(range.limit);
-                bytes.put_slice(&range.after);
-            }
-            Command::Incr { by, .. } => bytes.put_i64_le(*by),
-            Command::Check { index, .. } => {
-                bytes.extend(index.map(u64::to_le_bytes).iter().flatten());
-            }
-            Command::Transaction(operations) => {
-                for operation in operations {
-                    put_sized(&mut bytes, &operation.encode_binary());
-                }
-            }
-            Command::Del { .. } | Command::Get { .. } | Command::Gets { .. } => {}
-        }
-        bytes.freeze()
-    }
+    if bytes > MAX_VALUE_BYTES { Err(CommandError::ValueTooLarge { bytes }) } else { Ok(()) }
 }
 
 fn check_operations(operations: &[Command]) -> Result<(), CommandError> {
     if operations.len() > MAX_OPERATIONS {
         return Err(CommandError::TooManyOperations);
     }
-    operations.iter().try_for_each(|operation| match operation {
-        Command::Get { .. } | Command::Gets { .. } | Command::List(_) | Command::Transaction(_) => {
-            Err(CommandError::NotInTransaction)
-        }
-        Command::Put { .. }
-        | Command::Del { .. }
-        | Command::Incr { .. }
-        | Command::Cas { .. }
-        | Command::Append { .. }
-        | Command::Check { .. } => operation.check(),
+    operations.iter().try_for_each(|operation| {
+        operation.verb().json.ok_or(CommandError::NotInTransaction)?;
+        operation.with_fields(check)
     })
 }
 
-fn decode_binary(bytes: &Bytes) -> Result<Command, CommandError> {
-    let Some(&[_, verb, low, high]) = bytes.first_chunk::<4>() else {
-        return Err(CommandError::Truncated);
-    };
-    let key_end = 4 + usize::from(u16::from_le_bytes([low, high]));
-    if bytes.len() < key_end {
-        return Err(CommandError::Truncated);
-    }
-    let (key, rest) = (bytes.slice(4..key_end), bytes.slice(key_end..));
-    let alone = |usage| match rest.len() {
-        0 => Ok(key.clone()),
-        _ => Err(CommandError::TooMuch { usage }),
-    };
-    match verb {
-        1 => Ok(Command::Put { key, value: rest }),
-        2 => alone(DEL_USAGE).map(|key| Command::Del { key }),
-        3 => {
-            let by =
-                <[u8; 8]>::try_from(rest.as_ref()).map_err(|_size| CommandError::NotANumber)?;
-            Ok(Command::Incr { key, by: i64::from_le_bytes(by) })
+fn encode_binary(command: &Command, fields: &[Field<'_>]) -> Bytes {
+    let key = command.key();
+    let mut bytes = BytesMut::with_capacity(4 + key.len() + command.value().len().max(8));
+    let [low, high] = u16::try_from(key.len()).expect("at most MAX_KEY_BYTES").to_le_bytes();
+    bytes.put_slice(&[BINARY_MARK, command.verb().number, low, high]);
+    bytes.put_slice(key);
+    for field in fields {
+        match *field {
+            Field::Key(_) | Field::Index(None) => {}
+            Field::Expected(None) => bytes.put_u32_le(ABSENT_BYTES),
+            Field::Expected(Some(expected)) => put_sized(&mut bytes, expected),
+            Field::Value(value) => bytes.put_slice(value),
+            Field::By(by) => bytes.put_i64_le(*by),
+            Field::Index(Some(index)) => bytes.put_u64_le(*index),
+            Field::Range(range) => {
+                bytes.put_u8(range.keys_only.into());
+                bytes.put_u32_le(range.limit);
+                bytes.put_slice(&range.after);
+            }
+            Field::Operations(operations) => {
+                for one in operations {
+                    put_sized(&mut bytes, &one.with_fields(|fields| encode_binary(one, fields)));
+                }
+            }
         }
-        4 => alone(GET_USAGE).map(|key| Command::Get { key }),
-        5 => decode_cas(key, rest),
-        6 => Ok(Command::Append { key, value: rest }),
-        7 => decode_range(key, rest),
-        8 => alone(GETS_USAGE).map(|key| Command::Gets { key }),
-        9 => match rest.len() {
-            0 => Ok(Command::Check { key, index: None }),
-            8 => Ok(Command::Check { key, index: Some(rest.clone().get_u64_le()) }),
-            _ => Err(CommandError::TooMuch { usage: CHECK_USAGE }),
-        },
-        TRANSACTION_VERB if key.is_empty() => decode_operations(rest),
-        _ => Err(CommandError::UnknownVerb),
     }
+    bytes.freeze()
 }
 
-fn decode_cas(key: Bytes, mut rest: Bytes) -> Result<Command, CommandError> {
-    let expected = match rest.try_get_u32_le().map_err(|_short| CommandError::Truncated)? {
-        ABSENT_BYTES => None,
-        bytes if bytes as usize > rest.len() => return Err(CommandError::Truncated),
-        bytes => Some(rest.split_to(bytes as usize)),
-    };
-    Ok(Command::Cas { key, expected, value: rest })
+fn decode_binary(bytes: &Bytes) -> Result<Command, CommandError> {
+    use CommandError::{NotANumber, TooMuch, Truncated, UnknownVerb};
+    let (&[_, number, low, high], rest) = bytes.split_first_chunk().ok_or(Truncated)?;
+    let key_bytes = u16::from_le_bytes([low, high]).into();
+    let (key, mut rest) = rest.split_at_checked(key_bytes).ok_or(Truncated)?;
+    let verb = VERBS.iter().find(|verb| verb.number == number).ok_or(UnknownVerb)?;
+    let part = |part| bytes.slice_ref(part);
+    let command = verb.command(|slot| {
+        match slot {
+            Slot::Key(slot) => *slot = part(key),
+            Slot::Expected(expected) => match rest.try_get_u32_le().or(Err(Truncated))? {
+                ABSENT_BYTES => *expected = None,
+                size => *expected = Some(part(rest.split_off(..size as usize).ok_or(Truncated)?)),
+            },
+            Slot::Value(value) => *value = part(take(&mut rest)),
+            Slot::By(by) => {
+                *by = i64::from_le_bytes(take(&mut rest).try_into().or(Err(NotANumber))?);
+            }
+            Slot::Index(index) => *index = rest.try_get_u64_le().ok(),
+            Slot::Range(range) => {
+                range.keys_only = match rest.try_get_u8().or(Err(Truncated))? {
+                    flags @ (0 | 1) => flags == 1,
+                    _ => return Err(TooMuch { usage: verb.usage }),
+                };
+                range.limit = rest.try_get_u32_le().or(Err(Truncated))?;
+                (range.prefix, range.after) = (part(key), part(take(&mut rest)));
+            }
+            Slot::Operations(_) if !key.is_empty() => return Err(UnknownVerb),
+            Slot::Operations(all) => *all = decode_operations(part(take(&mut rest)))?,
+        }
+        Ok(())
+    })?;
+    if rest.is_empty() { Ok(command) } else { Err(TooMuch { usage: verb.usage }) }
 }
 
-fn decode_range(prefix: Bytes, mut rest: Bytes) -> Result<Command, CommandError> {
-    let keys_only = match rest.try_get_u8().map_err(|_short| CommandError::Truncated)? {
-        0 => false,
-        1 => true,
-        _ => return Err(CommandError::TooMuch { usage: LIST_USAGE }),
-    };
-    let limit = rest.try_get_u32_le().map_err(|_short| CommandError::Truncated)?;
-    Ok(Command::List(Range { prefix, after: rest, limit, keys_only }))
-}
-
-fn decode_operations(mut rest: Bytes) -> Result<Command, CommandError> {
+fn decode_operations(mut rest: Bytes) -> Result<Vec<Command>, CommandError> {
     let mut operations = Vec::new();
     while !rest.is_empty() {
         let operation = take_sized(&mut rest).ok_or(CommandError::Truncated)?;
         // Checked before decoding: nested transactions could exhaust the stack.
-        if operation.starts_with(&[BINARY_MARK, TRANSACTION_VERB]) {
+        if operation.starts_with(&[BINARY_MARK, Command::Transaction(Vec::new()).verb().number]) {
             return Err(CommandError::NotInTransaction);
         }
         if operations.len() == MAX_OPERATIONS {
@@ -418,7 +280,7 @@ fn decode_operations(mut rest: Bytes) -> Result<Command, CommandError> {
         }
         operations.push(Command::decode(&operation)?);
     }
-    Ok(Command::Transaction(operations))
+    Ok(operations)
 }
 
 #[cfg(test)]
@@ -563,20 +425,20 @@ mod tests {
             (b"\x01", CommandError::Truncated),
             (b"\x01\x01\x02\x00k", CommandError::Truncated),
             (b"\x01\x01\x00\x00v", CommandError::KeySize { bytes: 0 }),
-            (b"\x01\x02\x01\x00kx", CommandError::TooMuch { usage: DEL_USAGE }),
+            (b"\x01\x02\x01\x00kx", CommandError::TooMuch { usage: "DEL key" }),
             (b"\x01\x03\x01\x00k\x01", CommandError::NotANumber),
             (b"\x01\x05\x01\x00k", CommandError::Truncated),
             (b"\x01\x05\x01\x00k\x02\0\0\0v", CommandError::Truncated),
             (b"\x01\x05\x00\x00\x00\0\0\0v", CommandError::KeySize { bytes: 0 }),
             (b"\x01\x07\x01\x00k", CommandError::Truncated),
-            (b"\x01\x07\x00\x00\x02\x01\0\0\0", CommandError::TooMuch { usage: LIST_USAGE }),
-            (b"\x01\x09\x01\x00k\0\0", CommandError::TooMuch { usage: CHECK_USAGE }),
+            (b"\x01\x07\x00\x00\x02\x01\0\0\0", CommandError::TooMuch { usage: "LIST [prefix]" }),
+            (b"\x01\x09\x01\x00k\0\0", CommandError::TooMuch { usage: "CHECK key [index]" }),
             (b"\x01\x0a\x01\x00k", CommandError::UnknownVerb),
             (b"\x01\x0a\x00\x00\x06\0\0\0GET k", CommandError::Truncated),
             (b"\x01\x0a\x00\x00\x05\0\0\0GET k", CommandError::NotInTransaction),
             (b"\x01\x0a\x00\x00\x04\0\0\0\x01\x0a\0\0", CommandError::NotInTransaction),
             (&too_many, CommandError::TooManyOperations),
-            (b"\x01\x0b\x01\x00k", CommandError::UnknownVerb),
+            (b"\x01\xff\x01\x00k", CommandError::UnknownVerb),
         ];
         for (bytes, error) in cases {
             assert_eq!(decode(bytes).as_ref(), Err(error), "{}", bytes.escape_ascii());
@@ -604,37 +466,38 @@ mod tests {
     }
 
     fn any_command() -> impl Strategy<Value = Command> {
-        let reads = |command: &Command| {
-            matches!(command, Command::Get { .. } | Command::Gets { .. } | Command::List(_))
-        };
-        let writes = any_single_command().prop_filter("a write", move |command| !reads(command));
+        let writes = any_single_command().prop_filter("a write", |one| one.verb().json.is_some());
         let transaction = prop::collection::vec(writes, 0..4).prop_map(Command::Transaction);
         prop_oneof![9 => any_single_command(), 1 => transaction]
     }
 
+    /// A command of any row, so two rows with one name or number are noticed.
     fn any_single_command() -> impl Strategy<Value = Command> {
         let text = prop_oneof!["[a-z äß☃\t\r\n]{1,8}", "[a-z]{1,4}"].prop_map(Bytes::from);
         let raw = prop::collection::vec(any::<u8>(), 1..8).prop_map(Bytes::from);
         let part = prop_oneof![text, raw].boxed();
         let value = prop_oneof![Just(Bytes::new()), part.clone()];
-        prop_oneof![
-            (part.clone(), value.clone()).prop_map(|(key, value)| Command::Put { key, value }),
-            (part.clone(), value.clone()).prop_map(|(key, value)| Command::Append { key, value }),
-            (part.clone(), prop::option::of(value.clone()), value.clone())
-                .prop_map(|(key, expected, value)| Command::Cas { key, expected, value }),
-            (value.clone(), value, 0_u32..3, any::<bool>()).prop_map(
-                |(prefix, after, limit, keys_only)| {
-                    let limit = if limit == 0 { DEFAULT_LIST_PAIRS } else { limit };
-                    Command::List(Range { prefix, after, limit, keys_only })
+        let verb = prop::sample::select(VERBS.iter().collect::<Vec<_>>());
+        let limit = prop_oneof![Just(DEFAULT_LIST_PAIRS), 1_u32..3];
+        let parts = (verb, part, value.clone(), value, limit, any::<(i64, bool)>());
+        parts.prop_map(|(verb, key, value, other, limit, (number, flag))| {
+            let command = verb.command::<()>(|slot| {
+                let (value, other) = (value.clone(), other.clone());
+                match slot {
+                    Slot::Key(slot) => *slot = key.clone(),
+                    Slot::Expected(slot) => *slot = flag.then_some(other),
+                    Slot::Value(slot) => *slot = value,
+                    Slot::By(slot) => *slot = number,
+                    Slot::Index(slot) => *slot = flag.then_some(number.cast_unsigned()),
+                    Slot::Range(slot) => {
+                        *slot = Range { prefix: value, after: other, limit, keys_only: flag };
+                    }
+                    Slot::Operations(_) => {}
                 }
-            ),
-            part.clone().prop_map(|key| Command::Del { key }),
-            (part.clone(), any::<i64>()).prop_map(|(key, by)| Command::Incr { key, by }),
-            (part.clone(), any::<Option<u64>>())
-                .prop_map(|(key, index)| Command::Check { key, index }),
-            part.clone().prop_map(|key| Command::Gets { key }),
-            part.prop_map(|key| Command::Get { key }),
-        ]
+                Ok(())
+            });
+            command.unwrap()
+        })
     }
 
     proptest! {

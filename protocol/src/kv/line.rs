@@ -2,152 +2,92 @@
 
 use bytes::Bytes;
 
-use super::command::{
-    APPEND_USAGE, CAS_USAGE, Command, CommandError, DEL_USAGE, GET_USAGE, GETS_USAGE, INCR_USAGE,
-    LIST_USAGE, PUT_USAGE,
-};
+use super::command::CommandError;
 use super::list::Range;
+use super::table::{Command, Field, Slot, VERBS};
 
 /// Used instead of an expected value: the key must not exist.
 const ABSENT_WORD: &str = "--absent";
 
 /// Encodes a command as a line. Returns None if only the binary form can express it.
-pub(super) fn encode(command: &Command) -> Option<Bytes> {
-    if !has_line(command) {
-        return None;
+pub(super) fn encode(command: &Command, fields: &[Field<'_>]) -> Option<Bytes> {
+    let is_word = |word: &[u8]| str::from_utf8(word).is_ok_and(is_plain);
+    // Collected first, so that the line is allocated once, with its exact size.
+    let (mut words, mut count) = ([command.verb().line?.as_bytes(); 4], 1);
+    let by = if let [.., Field::By(by)] = fields { by.to_string() } else { String::new() };
+    for field in fields {
+        let (word, fits): (&[u8], _) = match *field {
+            Field::Key(key) => (key, is_word(key)),
+            Field::Expected(_) if command.key() == ABSENT_WORD => return None,
+            Field::Expected(None) => (ABSENT_WORD.as_bytes(), true),
+            Field::Expected(Some(value)) => (value, is_word(value) && value != ABSENT_WORD),
+            Field::Value(value) => (value, str::from_utf8(value).is_ok_and(is_one_line)),
+            Field::By(_) => (by.as_bytes(), true),
+            Field::Range(range) if *range == Range::default() => continue,
+            Field::Range(range @ Range { prefix, .. }) => {
+                (prefix, is_word(prefix) && *range == Range::of_prefix(prefix.clone()))
+            }
+            Field::Index(_) | Field::Operations(_) => return None,
+        };
+        *words.get_mut(count)? = fits.then_some(word)?;
+        count += 1;
     }
-    let line = |parts: &[&[u8]]| parts.concat();
-    let line = match command {
-        Command::Put { key, value } => line(&[b"PUT ", key, b" ", value]),
-        Command::Del { key } => line(&[b"DEL ", key]),
-        Command::Incr { key, by } => line(&[b"INCR ", key, format!(" {by}").as_bytes()]),
-        Command::Get { key } => line(&[b"GET ", key]),
-        Command::Gets { key } => line(&[b"GETS ", key]),
-        Command::Cas { key, expected, value } => {
-            let expected = expected.as_deref().unwrap_or(ABSENT_WORD.as_bytes());
-            line(&[b"CAS ", key, b" ", expected, b" ", value])
-        }
-        Command::Append { key, value } => line(&[b"APPEND ", key, b" ", value]),
-        Command::List(range) if range.prefix.is_empty() => line(&[b"LIST"]),
-        Command::List(range) => line(&[b"LIST ", &range.prefix]),
-        Command::Check { .. } | Command::Transaction(_) => unreachable!("they have no line"),
-    };
-    Some(line.into())
-}
-
-/// Returns true if the command can be written as a line.
-fn has_line(command: &Command) -> bool {
-    let one_line = |text: &str| !text.contains(['\n', '\r']);
-    let one_word = |text: &str| is_plain(text) && text != ABSENT_WORD;
-    let has_form = match command {
-        Command::Check { .. } | Command::Transaction(_) => false,
-        Command::List(range) => *range == Range::of_prefix(range.prefix.clone()),
-        Command::Cas { key, .. } => key != ABSENT_WORD.as_bytes(),
-        Command::Put { .. }
-        | Command::Del { .. }
-        | Command::Incr { .. }
-        | Command::Get { .. }
-        | Command::Gets { .. }
-        | Command::Append { .. } => true,
-    };
-    has_form
-        && str::from_utf8(command.key()).is_ok_and(is_plain)
-        && str::from_utf8(command.value()).is_ok_and(one_line)
-        && str::from_utf8(command.expected()).is_ok_and(one_word)
+    Some(words[..count].join(&b' ').into())
 }
 
 /// Returns true if a key can be used in a line: no white space, no control characters.
 fn is_plain(key: &str) -> bool {
-    !key.contains(|c: char| c.is_whitespace() || c.is_control())
+    key.bytes().all(|byte| byte.is_ascii_graphic())
+        || !key.contains(|c: char| c.is_whitespace() || c.is_control())
+}
+
+fn is_one_line(text: &str) -> bool {
+    // Without an early exit, many bytes are compared at once.
+    text.bytes().fold(0, |found, byte| found | u8::from(byte == b'\n' || byte == b'\r')) == 0
 }
 
 pub(super) fn decode(bytes: &Bytes) -> Result<Command, CommandError> {
     let text = str::from_utf8(bytes).map_err(|_not_utf8| CommandError::NotText)?;
     let line = text.strip_suffix('\n').map_or(text, |line| line.strip_suffix('\r').unwrap_or(line));
-    if line.contains(['\n', '\r']) {
+    if !is_one_line(line) {
         return Err(CommandError::ManyLines);
     }
-    let (verb, arguments) = match line.split_once(' ') {
-        Some((verb, arguments)) => (verb, Some(arguments)),
-        None => (line, None),
-    };
-    match verb {
-        "" => Err(CommandError::Empty),
-        "PUT" => {
-            let (key, value) = key_and_value(bytes, arguments, PUT_USAGE)?;
-            Ok(Command::Put { key, value })
-        }
-        "APPEND" => {
-            let (key, value) = key_and_value(bytes, arguments, APPEND_USAGE)?;
-            Ok(Command::Append { key, value })
-        }
-        "CAS" => {
-            let (key, rest) = key_and_rest(arguments, CAS_USAGE)?;
-            if key == ABSENT_WORD {
-                return Err(CommandError::AbsentBeforeKey);
+    let mut rest = Some(line);
+    let name = take_word(&mut rest).filter(|name| !name.is_empty()).ok_or(CommandError::Empty)?;
+    let verb = VERBS.iter().find(|verb| verb.line == Some(name));
+    let verb = verb.ok_or(CommandError::UnknownVerb)?;
+    let missing = |missing| CommandError::Missing { usage: verb.usage, missing };
+    let part = |text: &str| bytes.slice_ref(text.as_bytes());
+    let (mut key, mut value_name) = ("", "the value");
+    let command = verb.command(|slot| {
+        match slot {
+            Slot::Range(_) if rest.is_none_or(str::is_empty) => rest = None,
+            Slot::Key(slot) | Slot::Range(Range { prefix: slot, .. }) => {
+                key =
+                    take_word(&mut rest).filter(|key| !key.is_empty()).ok_or(missing("the key"))?;
+                *slot = is_plain(key).then(|| part(key)).ok_or(CommandError::KeyNotPlain)?;
             }
-            let missing = |missing| CommandError::Missing { usage: CAS_USAGE, missing };
-            let rest = rest.ok_or(missing("the expected value"))?;
-            let (expected, value) = rest.split_once(' ').ok_or(missing("the new value"))?;
-            let part = |text: &str| bytes.slice_ref(text.as_bytes());
-            let expected = Some(expected).filter(|word| *word != ABSENT_WORD).map(part);
-            Ok(Command::Cas { key: part(key), expected, value: part(value) })
+            Slot::Expected(_) if key == ABSENT_WORD => return Err(CommandError::AbsentBeforeKey),
+            Slot::Expected(expected) => {
+                let word = take_word(&mut rest).ok_or(missing("the expected value"))?;
+                *expected = (word != ABSENT_WORD).then(|| part(word));
+                value_name = "the new value";
+            }
+            Slot::Value(value) => *value = part(rest.take().ok_or(missing(value_name))?),
+            Slot::By(by) => {
+                *by = rest.take().unwrap_or("1").parse().or(Err(CommandError::NotANumber))?;
+            }
+            Slot::Index(_) | Slot::Operations(_) => return Err(CommandError::UnknownVerb),
         }
-        "LIST" => {
-            let key = match arguments {
-                None | Some("") => Bytes::new(),
-                Some(_) => only_key(bytes, arguments, LIST_USAGE)?,
-            };
-            Ok(Command::List(Range::of_prefix(key)))
-        }
-        "DEL" => only_key(bytes, arguments, DEL_USAGE).map(|key| Command::Del { key }),
-        "GET" => only_key(bytes, arguments, GET_USAGE).map(|key| Command::Get { key }),
-        "GETS" => only_key(bytes, arguments, GETS_USAGE).map(|key| Command::Gets { key }),
-        "INCR" => {
-            let (key, by) = key_and_rest(arguments, INCR_USAGE)?;
-            let by = by.map_or(Ok(1), |by| by.parse().map_err(|_bad| CommandError::NotANumber))?;
-            Ok(Command::Incr { key: bytes.slice_ref(key.as_bytes()), by })
-        }
-        _ => Err(CommandError::UnknownVerb),
-    }
+        Ok(())
+    })?;
+    if rest.is_some() { Err(CommandError::TooMuch { usage: verb.usage }) } else { Ok(command) }
 }
 
-/// Splits the arguments into the key and everything after the next space.
-fn key_and_rest<'a>(
-    arguments: Option<&'a str>,
-    usage: &'static str,
-) -> Result<(&'a str, Option<&'a str>), CommandError> {
-    let arguments = arguments.unwrap_or_default();
-    let (key, rest) = match arguments.split_once(' ') {
-        Some((key, rest)) => (key, Some(rest)),
-        None => (arguments, None),
-    };
-    if key.is_empty() {
-        return Err(CommandError::Missing { usage, missing: "the key" });
-    }
-    if !is_plain(key) {
-        return Err(CommandError::KeyNotPlain);
-    }
-    Ok((key, rest))
-}
-
-fn key_and_value(
-    bytes: &Bytes,
-    arguments: Option<&str>,
-    usage: &'static str,
-) -> Result<(Bytes, Bytes), CommandError> {
-    let (key, value) = key_and_rest(arguments, usage)?;
-    let value = value.ok_or(CommandError::Missing { usage, missing: "the value" })?;
-    Ok((bytes.slice_ref(key.as_bytes()), bytes.slice_ref(value.as_bytes())))
-}
-
-fn only_key(
-    bytes: &Bytes,
-    arguments: Option<&str>,
-    usage: &'static str,
-) -> Result<Bytes, CommandError> {
-    match key_and_rest(arguments, usage)? {
-        (key, None) => Ok(bytes.slice_ref(key.as_bytes())),
-        (_, Some(_)) => Err(CommandError::TooMuch { usage }),
-    }
+/// Takes the text before the next space. After the last word, `rest` is None.
+fn take_word<'a>(rest: &mut Option<&'a str>) -> Option<&'a str> {
+    let text = (*rest)?;
+    let end = text.bytes().position(|byte| byte == b' ').unwrap_or(text.len());
+    *rest = text.get(end + 1..);
+    text.get(..end)
 }

@@ -8,10 +8,8 @@
 //! | 1 | .. | for each pair: length of the key (2, little-endian), key, index of its last change (8, little-endian); unless keys only: length of the value (4, little-endian), value |
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use serde_json::{Value, json};
 
 use super::answer::{MalformedAnswer, put_sized, take_sized};
-use super::json::with_bytes;
 
 /// Most pairs in one answer.
 pub const MAX_LIST_PAIRS: u32 = 10_000;
@@ -43,6 +41,12 @@ impl Range {
     }
 }
 
+impl Default for Range {
+    fn default() -> Self {
+        Self::of_prefix(Bytes::new())
+    }
+}
+
 /// A key-value pair with its version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyValue {
@@ -61,26 +65,6 @@ pub struct List {
     pub pairs: Vec<KeyValue>,
     /// Whether there are more pairs. Set [`Range::after`] to the last key to continue.
     pub more: bool,
-}
-
-impl List {
-    /// Converts to JSON. If there are more pairs, `after` is the last key. See
-    /// [`json`](super::json).
-    pub fn to_json(&self) -> Value {
-        let pair = |KeyValue { key, value, index }: &KeyValue| {
-            let object = with_bytes(json!({ "index": index }), "key", Some(key));
-            match value {
-                Some(value) => with_bytes(object, "value", Some(value)),
-                None => object,
-            }
-        };
-        let pairs: Value = self.pairs.iter().map(pair).collect();
-        let object = json!({ "pairs": pairs, "more": self.more });
-        match self.pairs.last() {
-            Some(last) if self.more => with_bytes(object, "after", Some(&last.key)),
-            _ => object,
-        }
-    }
 }
 
 /// Encodes an answer to `LIST`.

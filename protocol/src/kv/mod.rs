@@ -1,7 +1,8 @@
-//! Commands and answers of the key-value store. All other code treats them as opaque bytes.
+//! Commands and answers of the key-value store. Begin with [`table`].
 
 mod answer;
 pub mod command;
 pub mod json;
 mod line;
 pub mod list;
+pub mod table;

@@ -26,24 +26,9 @@ pub(super) const LIST_IN_LOG: &str = "LIST is a query: send it as a query, not a
 /// The engine is broken.
 pub(super) fn query<E: Engine>(engine: &E, query: &Bytes) -> Result<CommandResult, MachineError> {
     match Command::decode(query) {
-        Ok(Command::Get { key }) => {
-            let found = stored::get(engine, &key)?;
-            Ok(CommandResult::Done(encode_value(found.as_ref().map(|found| &found.value[..]))))
-        }
-        Ok(Command::Gets { key }) => {
-            let found = stored::get(engine, &key)?;
-            Ok(CommandResult::Done(encode_versioned(found.as_ref())))
-        }
         Ok(Command::List(range)) => Ok(CommandResult::Done(list::read(engine, &range)?)),
-        Ok(
-            Command::Put { .. }
-            | Command::Del { .. }
-            | Command::Incr { .. }
-            | Command::Cas { .. }
-            | Command::Append { .. }
-            | Command::Check { .. }
-            | Command::Transaction(_),
-        ) => Ok(refused("this command cannot be a query: submit it")),
+        Ok(command) if command.verb().is_query => Batch::new(engine).execute(command),
+        Ok(_) => Ok(refused("this command cannot be a query: submit it")),
         Err(error) => Ok(refused(&error.to_string())),
     }
 }
@@ -146,7 +131,7 @@ impl<'a, E: Engine> Batch<'a, E> {
             if may_be_reverted && !before.contains_key(key) {
                 before.insert(key.clone(), self.changes.get(key).cloned());
             }
-            let is_condition = matches!(operation, Command::Cas { .. } | Command::Check { .. });
+            let is_condition = operation.verb().is_condition();
             let stopped = match self.execute(operation)? {
                 CommandResult::Done(answer) if is_condition && answer[..] != [HOLDS] => {
                     TransactionResult::Failed { operation: position, answer }

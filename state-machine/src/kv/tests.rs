@@ -195,8 +195,11 @@ fn failed_transaction_reverts_only_its_own_changes() {
 #[test]
 fn refused_command_advances_the_applied_index() {
     on_both_engines(|machine| {
-        apply(machine, &["FROB", "-", "INCR"]);
-        assert_eq!(machine.applied().index, 3);
+        let before = dump(machine);
+        let results = apply(machine, &["FROB", "-", "INCR"]);
+        assert!(results[0].starts_with("refused unknown verb"), "{results:?}");
+        assert_eq!(results[1..], ["skipped", "refused INCR key [by]: the key is missing"]);
+        assert_eq!((machine.applied().index, dump(machine)), (3, before));
     });
 }
 

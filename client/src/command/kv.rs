@@ -1,0 +1,211 @@
+//! The commands of the key-value store. Their arguments and output follow from [`VERBS`].
+
+use std::convert::Infallible;
+use std::ffi::OsString;
+
+use bytes::Bytes;
+use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, ArgMatches, Args, FromArgMatches, Subcommand, value_parser};
+use protocol::hex::from_hex;
+use protocol::kv::command::{Command, MAX_VALUE_BYTES, decode_cas_result, decode_value};
+use protocol::kv::json::with_bytes;
+use protocol::kv::table::{Reply, Slot, VERBS, Verb};
+use serde_json::json;
+
+use super::error::CliError;
+use super::input::{bytes_of, joined, read_input};
+use super::output::{Report, result_text};
+use super::quoting::quoted;
+use crate::{Answer, CasResult, Client, DEFAULT_LIST_PAIRS, MAX_LIST_PAIRS, Range, Receipt};
+
+/// A command as the user typed it.
+#[derive(Debug)]
+pub(crate) struct KvCommand {
+    pub(crate) command: Command,
+    /// The words of EXPECTED and VALUE.
+    pub(crate) words: Vec<OsString>,
+}
+
+#[derive(Args)]
+struct RangeArguments {
+    /// All keys if empty
+    #[arg(default_value = "")]
+    prefix: OsString,
+    /// Maximum number of keys, 1 to 10000; an answer also ends at 1 MiB. The output says if there
+    /// are more
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_LIST_PAIRS, value_parser = value_parser!(u32).range(1..=i64::from(MAX_LIST_PAIRS)))]
+    limit: u32,
+    /// Print only keys after this one; use the last key of the previous answer
+    #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
+    after: OsString,
+    /// Do not print values
+    #[arg(long)]
+    keys_only: bool,
+}
+
+/// Returns the arguments and the help of a verb, if the command line has it.
+fn definition(verb: &Verb) -> Option<clap::Command> {
+    let (name, aliases) = verb.cli.split_first()?;
+    let mut command = clap::Command::new(name).aliases(aliases).about(verb.help);
+    if let Some((summary, _)) = verb.help.split_once('\n') {
+        command = command.about(summary).long_about(verb.help);
+    }
+    let word = |id, shown| Arg::new(id).value_name(shown).value_parser(value_parser!(OsString));
+    let words = |id, shown| {
+        let words = word(id, shown).required(true).action(ArgAction::Append).num_args(1..);
+        words.trailing_var_arg(true).allow_hyphen_values(true)
+    };
+    let Ok(_blank) = verb.command::<Infallible>(|slot| {
+        let so_far = std::mem::take(&mut command);
+        command = match slot {
+            Slot::Key(_) => so_far.arg(word("key", "KEY").required(true).help("1 to 4096 bytes")),
+            // One argument for both values, because EXPECTED may look like an option.
+            Slot::Expected(_) => so_far
+                .arg(words("values", "VALUES").help(
+                    "EXPECTED: one word, in quotes if it contains spaces; or --absent, if KEY must \
+                     not exist. VALUE: all other words, joined by single spaces. Both together: up \
+                     to 1016 KiB",
+                ))
+                .override_usage(format!(
+                    "{name} [OPTIONS] <KEY> <EXPECTED> <VALUE>...\n       \
+                     {name} [OPTIONS] <KEY> --absent <VALUE>..."
+                )),
+            Slot::Value(_) if so_far.get_arguments().any(Arg::is_trailing_var_arg_set) => so_far,
+            Slot::Value(_) => so_far.arg(words("value", "VALUE").help(format!(
+                "Words, joined by single spaces{}",
+                match *name {
+                    "put" => ", up to 1016 KiB in all. A single - reads standard input",
+                    "append" => "; up to 1016 KiB together with the current value",
+                    _ => ", up to 1016 KiB in all",
+                }
+            ))),
+            Slot::By(_) => {
+                let by = word("by", "BY").value_parser(value_parser!(i64)).default_value("1");
+                so_far.arg(by.allow_negative_numbers(true).help("An integer"))
+            }
+            Slot::Range(_) => RangeArguments::augment_args(so_far),
+            Slot::Index(_) | Slot::Operations(_) | _ => unreachable!("no argument for {slot:?}"),
+        };
+        Ok(())
+    });
+    Some(command)
+}
+
+impl Subcommand for KvCommand {
+    fn augment_subcommands(command: clap::Command) -> clap::Command {
+        command.subcommands(VERBS.iter().filter_map(definition))
+    }
+
+    fn augment_subcommands_for_update(command: clap::Command) -> clap::Command {
+        Self::augment_subcommands(command)
+    }
+
+    fn has_subcommand(name: &str) -> bool {
+        VERBS.iter().any(|verb| verb.cli.contains(&name))
+    }
+}
+
+impl FromArgMatches for KvCommand {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let unknown = || clap::Error::new(ErrorKind::InvalidSubcommand);
+        let (name, given) = matches.subcommand().ok_or_else(unknown)?;
+        let verb = VERBS.iter().find(|verb| verb.cli.contains(&name)).ok_or_else(unknown)?;
+        let all = |id| given.get_many::<OsString>(id).unwrap_or_default().cloned().collect();
+        let key_of = |word: OsString| {
+            let is_hex = given.get_flag("key_hex");
+            let key = if is_hex { word.to_str().and_then(from_hex) } else { Some(bytes_of(word)) };
+            let text = "with --key-hex, write two hexadecimal digits for each byte of a key";
+            key.ok_or_else(|| clap::Error::raw(ErrorKind::InvalidValue, text))
+        };
+        let mut words: Vec<OsString> = Vec::new();
+        let command = verb.command::<clap::Error>(|slot| {
+            match slot {
+                Slot::Key(key) => *key = key_of(given.get_one("key").cloned().unwrap_or_default())?,
+                Slot::Expected(expected) => {
+                    words = all("values");
+                    *expected = (words[0] != "--absent").then(|| joined(&words[..1]));
+                }
+                Slot::Value(value) if words.is_empty() => {
+                    words = all("value");
+                    *value = joined(&words);
+                }
+                Slot::Value(value) => *value = joined(&words[1..]),
+                Slot::By(by) => *by = given.get_one("by").copied().unwrap_or_default(),
+                Slot::Range(range) => {
+                    let RangeArguments { prefix, limit, after, keys_only } =
+                        RangeArguments::from_arg_matches(given)?;
+                    *range =
+                        Range { prefix: key_of(prefix)?, after: key_of(after)?, limit, keys_only };
+                }
+                Slot::Index(_) | Slot::Operations(_) | _ => return Err(unknown()),
+            }
+            Ok(())
+        })?;
+        Ok(Self { command, words })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|new| *self = new)
+    }
+}
+
+impl KvCommand {
+    /// Sends the command, and reports its answer.
+    pub(super) async fn run(self, client: &Client, key_hex: bool) -> Result<Report, CliError> {
+        let Self { command, words } = self;
+        let (verb, key) = (command.verb(), command.key());
+        let mut json = with_bytes(json!({}), "key", Some(key));
+        if let Command::List(range) = command {
+            Ok(Report::of_list(&client.list(range).await?, key_hex))
+        } else if matches!(command, Command::Put { .. }) && words == ["-"] {
+            let value = read_input(MAX_VALUE_BYTES)?;
+            json["bytes"] = json!(value.len());
+            let text = format!("Success! Set {} to {} bytes", quoted(key), value.len());
+            Ok(Report::of_write(&client.put(key.clone(), value).await?, text, json))
+        } else if matches!(command, Command::Cas { .. }) && words.len() < 2 {
+            let usage = "CAS KEY EXPECTED VALUE, or CAS KEY --absent VALUE";
+            Err(CliError::Usage(format!("the new value is missing: {usage}")))
+        } else if verb.is_query {
+            let Answer { read_index, result } =
+                client.query_kv(&command, |answer| Ok(answer.clone())).await?;
+            json["read_index"] = json!(read_index);
+            let json = verb.reply.add_to(json, Some(&result))?;
+            Ok(Report::new(text_of(&command, &result, read_index)?, json))
+        } else {
+            let receipt = client.submit_kv(&command, |answer| Ok(answer.clone())).await?;
+            let (index, answer) = (receipt.index, receipt.result.as_ref());
+            if verb.reply == Reply::Swapped {
+                require_swap(key.clone(), &receipt)?;
+                json["swapped"] = json!(true);
+            } else if verb.reply != Reply::Stored {
+                let json = verb.reply.add_to(json, answer)?;
+                let text = answer.map(|answer| text_of(&command, answer, index)).transpose()?;
+                let text = result_text(&receipt, |_| text.unwrap_or_default());
+                return Ok(Report::of_write(&receipt, text, json));
+            }
+            let text = format!("Success! Set {} to: {}", quoted(key), quoted(command.value()));
+            Ok(Report::of_write(&receipt, text, with_bytes(json, "value", Some(command.value()))))
+        }
+    }
+}
+
+fn text_of(command: &Command, answer: &Bytes, read_index: u64) -> Result<Bytes, CliError> {
+    let key = command.key().clone();
+    match (command.verb().reply, &answer[..]) {
+        (Reply::Removed, b"1") => Ok(format!("Success! Removed {}", quoted(&key)).into()),
+        (Reply::Removed, _) => Ok(format!("There was no {} to remove", quoted(&key)).into()),
+        (Reply::Value, _) => decode_value(answer)?.ok_or(CliError::NotFound { key, read_index }),
+        _ => Ok(answer.clone()),
+    }
+}
+
+fn require_swap(key: Bytes, receipt: &Receipt<Bytes>) -> Result<(), CliError> {
+    let Receipt { command_id, index, .. } = *receipt;
+    match receipt.result.as_ref().map(decode_cas_result).transpose()? {
+        Some(CasResult::Done) => Ok(()),
+        Some(CasResult::Mismatch { present }) => {
+            Err(CliError::Mismatch { key, present, index, command_id })
+        }
+        None => Err(CliError::ResultNotKept { key, index, command_id }),
+    }
+}
