@@ -16,9 +16,8 @@ use rustix::process::{
 };
 use tracing::info;
 
-use super::error::ProgramError;
-use super::process::{spawn, wait_for};
-use super::socket::SOCKET_VARIABLE;
+use super::error::{ProgramError, SOCKET_VARIABLE};
+use super::processes::{spawn, wait_for};
 use super::stderr::LastError;
 use super::{executable, lock};
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use super::socket::SOCKET_VARIABLE;
+/// Environment variable with the path of the socket.
+pub const SOCKET_VARIABLE: &str = "OUTRIGGER_MACHINE_SOCKET";
 
 /// Why a program is stopped and started again.
 #[derive(Debug, Error)]

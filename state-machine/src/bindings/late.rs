@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::error::ProgramError;
 use super::message::Answer;
-use super::process::{CHECK_INTERVAL, spawn};
+use super::processes::spawn;
 use super::progress::Deadline;
+use super::timing::CHECK_INTERVAL;
 
 /// Maximum number of unanswered requests whose answers are still recognised.
 const MAX_UNANSWERED: usize = 64;

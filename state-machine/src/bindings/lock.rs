@@ -22,8 +22,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use tracing::warn;
 
 use super::error::ProgramError;
-use super::process::wait_for;
-use super::processes::Seen;
+use super::processes::{Seen, wait_for};
 
 const DOING: &str = "lock the program's directory";
 const HIDDEN: &str = "a process that this user cannot inspect holds program.lock. It may be an \

@@ -15,6 +15,8 @@ use serde_json::value::RawValue;
 
 use super::frame::{self, ApplyFrame};
 
+/// Longest line of a program (16 MiB).
+pub(super) const MAX_LINE_BYTES: usize = 16 << 20;
 /// The protocol versions of this build: lowest and highest.
 pub(super) const PROTOCOL: [u64; 2] = [1, 1];
 

@@ -11,14 +11,13 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IoSlice, Read, Write};
 use std::iter;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use protocol::machine::failure;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::PollFlags;
 use rustix::net::{Shutdown, shutdown};
 use tracing::{info, warn};
 
@@ -27,22 +26,17 @@ pub use super::child::CommandLine;
 use super::error::ProgramError;
 use super::frame;
 use super::late::Late;
-use super::message::{Answer, Message, NoAnswer};
+use super::message::{Answer, MAX_LINE_BYTES, Message, NoAnswer};
+use super::processes::{spawn, wait_for};
 use super::program::{Conversation, Launcher};
 use super::progress::Deadline;
-use super::stderr::{LastError, MAX_LOG_LINE_BYTES};
-use super::timing::START_FACTOR;
+use super::stderr::{LastError, MAX_LOG_LINE_BYTES, SHOWN_BYTES, read_line, start_of};
+use super::timing::{CHECK_INTERVAL, START_FACTOR};
 
-/// Longest line of a program (16 MiB).
-pub(super) const MAX_LINE_BYTES: usize = 16 << 20;
-/// Interval at which a silent program is checked.
-pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of unread answers. A correct program has at most one.
 const QUEUED_ANSWERS: usize = 16;
 /// Size of the buffer for answers.
 const READ_BUFFER_BYTES: usize = 64 << 10;
-/// Length of a bad line in an error message.
-pub(super) const SHOWN_BYTES: usize = 200;
 /// Requests whose time depends on the size of the state. Progress extends their deadline.
 const STATE_REQUESTS: [&str; 4] = ["hello", "restore", "snapshot", "sync"];
 
@@ -258,18 +252,6 @@ impl Drop for Process {
     }
 }
 
-pub(super) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), ProgramError> {
-    let thread = thread::Builder::new().name(name.to_owned()).spawn(work);
-    thread.map(drop).map_err(ProgramError::system("start a thread"))
-}
-
-/// Waits until the file is ready, at most `limit`. Returns whether it is.
-pub(super) fn wait_for(file: BorrowedFd<'_>, flags: PollFlags, limit: Duration) -> bool {
-    let limit = Timespec::try_from(limit).ok();
-    let ready = poll(&mut [PollFd::from_borrowed_fd(file, flags)], limit.as_ref());
-    ready.is_ok_and(|files| files > 0)
-}
-
 /// Returns whether the program closed its side of a socket.
 pub(super) fn has_hung_up(socket: impl AsFd) -> bool {
     wait_for(socket.as_fd(), PollFlags::RDHUP, Duration::ZERO)
@@ -330,23 +312,6 @@ fn lines(stdout: impl Read) -> impl Iterator<Item = Result<Answer, ProgramError>
 
 fn bad_answer(line: &[u8], reason: String) -> ProgramError {
     ProgramError::BadAnswer { reason, line: start_of(line, SHOWN_BYTES) }
-}
-
-pub(super) fn start_of(line: &[u8], max_bytes: usize) -> String {
-    let shown = &line[..line.len().min(max_bytes)];
-    format!("{}{}", String::from_utf8_lossy(shown), if shown.len() < line.len() { "…" } else { "" })
-}
-
-/// Reads the next line, without its LF or CRLF. Stops after `max_bytes` + 1 bytes if the line is
-/// longer. Returns false at the end of the input.
-pub(super) fn read_line(input: &mut impl BufRead, line: &mut Vec<u8>, max_bytes: usize) -> bool {
-    line.clear();
-    let read = input.take(max_bytes as u64 + 1).read_until(b'\n', line);
-    if line.ends_with(b"\n") {
-        line.pop();
-        line.pop_if(|last| *last == b'\r');
-    }
-    read.is_ok_and(|bytes| bytes > 0)
 }
 
 #[cfg(test)]

@@ -1,7 +1,14 @@
-//! The processes of this system, as `/proc` shows them.
+//! The processes of this system, as `/proc` shows them, and the means to wait for one.
 
 use std::fs;
+use std::os::fd::BorrowedFd;
 use std::path::PathBuf;
+use std::thread;
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::error::ProgramError;
 
 /// A process that has not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,4 +39,16 @@ impl Seen {
     pub(super) fn file(&self, name: &str) -> PathBuf {
         format!("/proc/{}/{name}", self.id).into()
     }
+}
+
+pub(super) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), ProgramError> {
+    let thread = thread::Builder::new().name(name.to_owned()).spawn(work);
+    thread.map(drop).map_err(ProgramError::system("start a thread"))
+}
+
+/// Waits until the file is ready, at most `limit`. Returns whether it is.
+pub(super) fn wait_for(file: BorrowedFd<'_>, flags: PollFlags, limit: Duration) -> bool {
+    let limit = Timespec::try_from(limit).ok();
+    let ready = poll(&mut [PollFd::from_borrowed_fd(file, flags)], limit.as_ref());
+    ready.is_ok_and(|files| files > 0)
 }

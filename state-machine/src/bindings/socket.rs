@@ -12,14 +12,13 @@ use tracing::info;
 
 use super::child::{ChildProcess, CommandLine};
 use super::error::ProgramError;
+pub use super::error::SOCKET_VARIABLE;
 use super::message::Encoding;
-use super::process::{CHECK_INTERVAL, Process, has_hung_up, spawn, wait_for};
+use super::process::{Process, has_hung_up};
+use super::processes::{spawn, wait_for};
 use super::program::Launcher;
 use super::stderr::LastError;
-use super::timing::START_FACTOR;
-
-/// Environment variable with the path of the socket.
-pub const SOCKET_VARIABLE: &str = "OUTRIGGER_MACHINE_SOCKET";
+use super::timing::{CHECK_INTERVAL, START_FACTOR};
 
 /// Listens on a Unix socket for one program at a time.
 #[derive(Debug)]

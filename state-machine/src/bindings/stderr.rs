@@ -1,13 +1,13 @@
 //! Logs what a program prints, and keeps the line that most likely says why it ended.
 
-use std::io::{BufReader, Read};
+use std::io::{BufRead, BufReader, Read};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tracing::info;
 
-use super::process::{SHOWN_BYTES, read_line, start_of};
-
+/// Length of a bad line in an error message.
+pub(super) const SHOWN_BYTES: usize = 200;
 /// A longer line of a program is logged in parts.
 pub(super) const MAX_LOG_LINE_BYTES: usize = 4096;
 /// Longest wait for the last line. A child of the program can keep the pipe open.
@@ -52,4 +52,21 @@ impl LastError {
     fn heard(&self) -> MutexGuard<'_, Heard> {
         self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+pub(super) fn start_of(line: &[u8], max_bytes: usize) -> String {
+    let shown = &line[..line.len().min(max_bytes)];
+    format!("{}{}", String::from_utf8_lossy(shown), if shown.len() < line.len() { "…" } else { "" })
+}
+
+/// Reads the next line, without its LF or CRLF. Stops after `max_bytes` + 1 bytes if the line is
+/// longer. Returns false at the end of the input.
+pub(super) fn read_line(input: &mut impl BufRead, line: &mut Vec<u8>, max_bytes: usize) -> bool {
+    line.clear();
+    let read = input.take(max_bytes as u64 + 1).read_until(b'\n', line);
+    if line.ends_with(b"\n") {
+        line.pop();
+        line.pop_if(|last| *last == b'\r');
+    }
+    read.is_ok_and(|bytes| bytes > 0)
 }

@@ -6,6 +6,8 @@ use std::time::Duration;
 use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
 use protocol::wire::MAX_DEADLINE;
 
+/// Interval at which a silent program is checked.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A snapshot is due when the commands since the last one took this long.
 const SNAPSHOT_AFTER: Duration = Duration::from_secs(5);
 /// The commands must also have taken this many times as long as the last snapshot. Otherwise a

@@ -25,13 +25,11 @@ use crate::machine::{Machine, MachineError};
 pub use pinned::PinnedSnapshot;
 pub use transfer::SNAPSHOT_IDLE;
 use transfer::{Pinned, Restore};
+pub use waiting::MAX_WAITING_BATCHES;
 use waiting::{Batch, WaitingBatches};
 
 /// How long a batch waits for its predecessor before it is refused.
 pub const PREDECESSOR_WAIT: Duration = Duration::from_secs(1);
-
-/// Maximum number of batches that wait for their predecessor. Further ones are refused at once.
-pub const MAX_WAITING_BATCHES: usize = 8;
 
 /// Maximum total size of the results in one answer. Further results become
 /// [`CommandResult::Skipped`].

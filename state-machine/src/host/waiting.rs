@@ -6,7 +6,8 @@ use std::time::Instant;
 use protocol::machine::entries::Entry;
 use protocol::machine::{Applied, ApplyError};
 
-use super::MAX_WAITING_BATCHES;
+/// Maximum number of batches that wait for their predecessor. Further ones are refused at once.
+pub const MAX_WAITING_BATCHES: usize = 8;
 
 /// A checked batch, with the ticket of its call.
 #[derive(Debug)]
