@@ -14,93 +14,28 @@
 
 use std::error::Error;
 use std::fs;
-use std::io::{self, Cursor, Read, Write};
+use std::io::{self, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
-use replica::{Machine, Notice, Replica, settings};
-use state_machine::machine::{
-    Bytes, CommandResult, Entry, EntryKind, LogId, MachineError, RestoreFailure,
-};
+use replica::state::{Context, InMemory, Outcome, State};
+use replica::{Notice, Replica, settings};
 
 /// A sum in memory. After a restart, it is restored from the newest snapshot and the log.
-#[derive(Default)]
-struct Counter {
-    sum: u64,
-    applied: LogId,
-    restoring: Vec<u8>,
-}
+#[derive(PartialEq, serde::Serialize, serde::Deserialize)]
+struct Counter(u64);
 
-impl Counter {
-    fn add(&mut self, command: &[u8]) -> CommandResult {
-        let number = str::from_utf8(command).ok().and_then(|text| text.parse().ok());
-        match number.and_then(|number| self.sum.checked_add(number)) {
-            Some(sum) => {
-                self.sum = sum;
-                CommandResult::Done(sum.to_string().into())
-            }
-            None => CommandResult::Refused("not a number, or too large".into()),
-        }
-    }
-}
+impl State for Counter {
+    const NAME: &str = "counter";
 
-impl Machine for Counter {
-    fn name(&self) -> &'static str {
-        "counter"
+    fn apply(&mut self, command: &[u8], _context: &mut Context) -> Outcome {
+        let number = str::from_utf8(command)?.parse()?;
+        self.0 = self.0.checked_add(number).ok_or("the sum is too large")?;
+        Ok(self.0.to_string().into())
     }
 
-    fn applied(&self) -> LogId {
-        self.applied
-    }
-
-    fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
-        let results = entries.iter().map(|entry| {
-            self.applied = LogId { term: entry.header.term, index: self.applied.index + 1 };
-            match entry.header.kind {
-                EntryKind::Skip => CommandResult::Skipped,
-                EntryKind::Command => self.add(&entry.command),
-            }
-        });
-        Ok(results.collect())
-    }
-
-    fn query(&self, _query: &Bytes) -> Result<CommandResult, MachineError> {
-        Ok(CommandResult::Done(self.sum.to_string().into()))
-    }
-
-    fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
-        Ok(Box::new(Cursor::new(self.sum.to_string())))
-    }
-
-    fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
-        self.restoring.clear();
-        Ok(())
-    }
-
-    fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
-        self.restoring.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
-        let sum = str::from_utf8(&self.restoring).ok().and_then(|text| text.parse().ok());
-        let damaged = || RestoreFailure::BadSnapshot("not a number".to_owned());
-        (self.sum, self.applied) = (sum.ok_or_else(damaged)?, applied);
-        Ok(())
-    }
-
-    fn abandon_restore(&mut self) {
-        self.restoring.clear();
-    }
-
-    // The sum is in memory, so nothing is durable.
-
-    fn durable_index(&self) -> u64 {
-        0
-    }
-
-    fn sync(&mut self) -> Result<(), MachineError> {
-        Ok(())
+    fn query(&self, _query: &[u8]) -> Outcome {
+        Ok(self.0.to_string().into())
     }
 }
 
@@ -148,7 +83,7 @@ async fn run(out: &mut impl Write) -> Result<(), Box<dyn Error>> {
     let mut replicas = Vec::new();
     for id in 1..=3 {
         let settings = settings(&peers, id, directory.path().join(id.to_string()))?;
-        replicas.push(Replica::start(settings, Counter::default()).await?);
+        replicas.push(Replica::start(settings, InMemory::new(Counter(0))).await?);
     }
     for (id, replica) in (1..).zip(&replicas) {
         let receipt = replica.submit(format!("{id}")).await?;

@@ -1,7 +1,7 @@
 //! A replica inside your program: log, network and consensus, with your own state machine.
 //!
-//! Implement [`Machine`], list the addresses of all nodes in a peers file, and start one
-//! [`Replica`] per node:
+//! Implement [`Machine`], or the smaller trait of the module [`state`]. List the addresses
+//! of all nodes in a peers file, and start one [`Replica`] per node:
 //!
 //! ```no_run
 //! use replica::{Replica, settings};
@@ -34,3 +34,4 @@ pub use raft::settings::Config;
 pub use raft_client::{Answer, Client, Error, NodeStatus, Receipt, SnapshotTaken};
 pub use replica::{Replica, ReplicaError, settings};
 pub use state_machine::machine::Machine;
+pub use state_machine::state;

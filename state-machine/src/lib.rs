@@ -7,7 +7,8 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`machine`] | the trait `Machine` |
+//! | [`state`] | the small trait `State`: apply, query, save, load |
+//! | [`machine`] | the full trait `Machine` |
 //! | [`host`] | order, gaps, fencing and snapshots: the same for every state machine |
 //! | [`attachment`] | the owner of a state machine's data |
 //! | `repair` | sets damaged data aside, so that raft rebuilds it |
@@ -17,8 +18,8 @@
 //!
 //! The contract with raft is in [`protocol::machine`].
 //!
-//! To write your own state machine in Rust, implement [`machine::Machine`] and pass it to
-//! [`serve`].
+//! To write your own state machine in Rust, begin with [`state`]. If it has files of its own,
+//! implement [`machine::Machine`], as [`register`] does, and pass it to [`open_and_serve`].
 
 pub mod attachment;
 pub mod bindings;
@@ -33,6 +34,7 @@ pub mod register;
 mod repair;
 pub mod server;
 pub mod settings;
+pub mod state;
 #[cfg(test)]
 mod test_support;
 pub mod worker;

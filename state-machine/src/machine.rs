@@ -11,7 +11,8 @@ use thiserror::Error;
 
 pub use crate::attachment::Attachment;
 
-/// A deterministic state machine with a copy on every node.
+/// A deterministic state machine with a copy on every node. For a state in memory,
+/// [`State`](crate::state::State) is simpler.
 ///
 /// Every node applies the same entries in the same order, and must get the same state and the same
 /// results. So `apply` may use only its arguments and the state. It must not use:

@@ -13,35 +13,40 @@
 //! `outrigger check --commands FILE --queries FILE --executable target/release/bank`.
 
 use std::collections::BTreeMap;
-use std::io::{Cursor, Read};
 use std::process::ExitCode;
 
-use state_machine::machine::{
-    Bytes, CommandResult, Entry, EntryKind, LogId, Machine, MachineError, RestoreFailure,
-};
+use state_machine::state::{Context, InMemory, Outcome, State};
 
 fn main() -> ExitCode {
-    state_machine::serve(Bank::default())
+    state_machine::serve(InMemory::new(Bank::default()))
 }
 
 /// Balances by name, in memory. After a restart, they are restored from the newest snapshot and the
 /// log.
-#[derive(Default)]
+#[derive(Default, PartialEq, serde::Serialize, serde::Deserialize)]
 struct Bank {
     balances: BTreeMap<String, u64>,
-    applied: LogId,
-    restoring: Vec<u8>,
 }
 
 impl Bank {
+    fn add(&mut self, name: &str, amount: u32) -> u64 {
+        let balance = self.balances.entry(name.to_owned()).or_default();
+        *balance += u64::from(amount);
+        *balance
+    }
+}
+
+impl State for Bank {
+    const NAME: &str = "bank";
+
     /// Returns the new balance, or why the command is refused.
-    fn run(&mut self, command: &[u8]) -> Result<u64, String> {
+    fn apply(&mut self, command: &[u8], _context: &mut Context) -> Outcome {
         let text = str::from_utf8(command).unwrap_or_default();
         let amount = |digits: &str| digits.parse().map_err(|_| format!("not an amount: {digits}"));
         match text.split_whitespace().collect::<Vec<_>>()[..] {
             ["deposit", name, digits] => {
                 let amount: u32 = amount(digits)?;
-                Ok(self.add(name, amount))
+                Ok(self.add(name, amount).to_string().into())
             }
             ["transfer", from, to, digits] => {
                 let amount = amount(digits)?;
@@ -50,87 +55,30 @@ impl Bank {
                 let rest = rest.ok_or_else(|| format!("{from} has only {balance}"))?;
                 self.balances.insert(from.to_owned(), rest);
                 self.add(to, amount);
-                Ok(self.balances[from])
+                Ok(self.balances[from].to_string().into())
             }
-            _ => Err("use: deposit NAME AMOUNT, or: transfer FROM TO AMOUNT".to_owned()),
+            _ => Err("use: deposit NAME AMOUNT, or: transfer FROM TO AMOUNT".into()),
         }
     }
 
-    fn add(&mut self, name: &str, amount: u32) -> u64 {
-        let balance = self.balances.entry(name.to_owned()).or_default();
-        *balance += u64::from(amount);
-        *balance
-    }
-}
-
-impl Machine for Bank {
-    fn name(&self) -> &'static str {
-        "bank"
-    }
-
-    fn applied(&self) -> LogId {
-        self.applied
-    }
-
-    fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
-        let results = entries.iter().map(|entry| {
-            self.applied = LogId { term: entry.header.term, index: self.applied.index + 1 };
-            match entry.header.kind {
-                EntryKind::Skip => CommandResult::Skipped,
-                EntryKind::Command => match self.run(&entry.command) {
-                    Ok(balance) => CommandResult::Done(balance.to_string().into()),
-                    Err(reason) => CommandResult::Refused(reason.into()),
-                },
-            }
-        });
-        Ok(results.collect())
-    }
-
-    fn query(&self, name: &Bytes) -> Result<CommandResult, MachineError> {
+    fn query(&self, name: &[u8]) -> Outcome {
         let balance = str::from_utf8(name).ok().and_then(|name| self.balances.get(name));
-        Ok(CommandResult::Done(balance.unwrap_or(&0).to_string().into()))
+        Ok(balance.unwrap_or(&0).to_string().into())
     }
 
-    /// One line for each account.
-    fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
+    /// One line for each account. Without `save` and `load`, the state is saved as JSON.
+    fn save(&self) -> Outcome {
         let lines = self.balances.iter().map(|(name, balance)| format!("{name} {balance}\n"));
-        Ok(Box::new(Cursor::new(lines.collect::<String>())))
+        Ok(lines.collect::<String>().into())
     }
 
-    fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
-        self.restoring.clear();
-        Ok(())
-    }
-
-    fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
-        self.restoring.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
-        let text = String::from_utf8(std::mem::take(&mut self.restoring)).ok();
-        let account = |line: &str| {
-            let (name, balance) = line.split_once(' ')?;
-            Some((name.to_owned(), balance.parse().ok()?))
-        };
-        let balances = text.and_then(|text| text.lines().map(account).collect::<Option<_>>());
-        let damaged = || RestoreFailure::BadSnapshot("not a list of balances".to_owned());
-        (self.balances, self.applied) = (balances.ok_or_else(damaged)?, applied);
-        Ok(())
-    }
-
-    fn abandon_restore(&mut self) {
-        self.restoring.clear();
-    }
-
-    // The state is in memory, so nothing is durable.
-
-    fn durable_index(&self) -> u64 {
-        0
-    }
-
-    fn sync(&mut self) -> Result<(), MachineError> {
-        Ok(())
+    fn load(saved: &[u8]) -> Outcome<Self> {
+        let mut bank = Bank::default();
+        for line in str::from_utf8(saved)?.lines() {
+            let (name, balance) = line.split_once(' ').ok_or("not a list of balances")?;
+            bank.balances.insert(name.to_owned(), balance.parse()?);
+        }
+        Ok(bank)
     }
 }
 
@@ -140,9 +88,9 @@ mod tests {
 
     #[test]
     fn transfer_needs_enough_money() {
-        let entries = ["deposit ann 5", "transfer ann bob 6"].map(Entry::with_command);
-        let expected =
-            [CommandResult::Done("5".into()), CommandResult::Refused("ann has only 5".into())];
-        assert_eq!(Bank::default().apply(&entries).unwrap(), expected);
+        let (mut bank, context) = (Bank::default(), &mut Context::default());
+        assert_eq!(bank.apply(b"deposit ann 5", context).unwrap(), "5");
+        let refused = bank.apply(b"transfer ann bob 6", context).unwrap_err();
+        assert_eq!(refused.to_string(), "ann has only 5");
     }
 }

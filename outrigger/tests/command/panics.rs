@@ -1,22 +1,18 @@
 //! A state machine in Rust that panics. It runs in this process, in place of that of a node.
 
-use std::io::Read;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use state_machine::daemon::run_machine;
-use state_machine::machine::{
-    Bytes, CommandResult, Entry, LogId, Machine, MachineError, RestoreFailure,
-};
-use state_machine::register::Register;
 use state_machine::settings::ProcessConfig;
+use state_machine::state::{Context, InMemory, Outcome, State};
 use state_machine::worker::SyncPolicy;
 
 use crate::harness::{Cluster, run};
 use crate::programs::wait_for_status;
 
-#[derive(Default)]
-struct Fragile(Register);
+#[derive(PartialEq, serde::Serialize, serde::Deserialize)]
+struct Fragile(Vec<u8>);
 
 static DROP_SAW_PANIC: AtomicBool = AtomicBool::new(false);
 
@@ -26,49 +22,21 @@ impl Drop for Fragile {
     }
 }
 
-impl Machine for Fragile {
-    fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
-        assert!(entries.iter().all(|entry| entry.command != "bad"), "no\nseat");
-        self.0.apply(entries)
+impl State for Fragile {
+    const NAME: &str = "register";
+
+    fn apply(&mut self, command: &[u8], _: &mut Context) -> Outcome {
+        assert!(command != b"bad", "no\nseat");
+        Ok(std::mem::replace(&mut self.0, command.to_vec()).into())
     }
 
-    fn name(&self) -> &'static str {
-        self.0.name()
+    fn query(&self, _: &[u8]) -> Outcome {
+        Ok(self.0.clone().into())
     }
 
-    fn applied(&self) -> LogId {
-        self.0.applied()
-    }
-
-    fn durable_index(&self) -> u64 {
-        0
-    }
-
-    fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
-        self.0.query(query)
-    }
-
-    fn sync(&mut self) -> Result<(), MachineError> {
-        Ok(())
-    }
-
-    fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
+    fn save(&self) -> Outcome {
         panic!("no paper")
     }
-
-    fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
-        Ok(())
-    }
-
-    fn write_restore(&mut self, _: &[u8]) -> Result<(), RestoreFailure> {
-        Ok(())
-    }
-
-    fn finish_restore(&mut self, _: LogId) -> Result<(), RestoreFailure> {
-        Ok(())
-    }
-
-    fn abandon_restore(&mut self) {}
 }
 
 fn use_cluster(cluster: &Cluster) {
@@ -103,8 +71,12 @@ async fn panic_is_named_with_its_entry_which_can_be_skipped() {
     let supervise = async {
         loop {
             drop(
-                run_machine(config.clone(), |_| Ok(Fragile::default()), std::future::pending())
-                    .await,
+                run_machine(
+                    config.clone(),
+                    |_| Ok(InMemory::new(Fragile(Vec::new()))),
+                    std::future::pending(),
+                )
+                .await,
             );
             tokio::task::yield_now().await;
         }
