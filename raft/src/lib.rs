@@ -11,8 +11,8 @@
 //!                 └────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Single arrows are bounded queues, double arrows are RPC. One event loop runs everything except
-//! the thread of the log.
+//! Double arrows are RPC. Single arrows are bounded queues, except that `digest_entries` calls
+//! `digest_commits` directly. One event loop runs everything except the thread of the log.
 //!
 //! The core is plain Rust without I/O: an input in, an output out.
 //!

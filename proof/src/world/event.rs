@@ -59,10 +59,8 @@ pub struct Process {
 pub enum Event {
     /// A tick of raft's clock.
     Tick(Process),
-    /// Raft's first stage (`digest_entries`) handles its inbox.
-    RunEntries(Process),
-    /// Raft's second stage (`digest_commits`) handles its inbox.
-    RunCommits(Process),
+    /// Raft's pipeline handles its events.
+    RunPipeline(Process),
     /// The write and sync of the log complete.
     Synced(Process),
     /// An event for the first stage.
@@ -109,8 +107,7 @@ impl Event {
     pub fn process(&self) -> Option<Process> {
         match self {
             Self::Tick(process)
-            | Self::RunEntries(process)
-            | Self::RunCommits(process)
+            | Self::RunPipeline(process)
             | Self::Synced(process)
             | Self::ToEntries(process, _)
             | Self::Link(process, _)

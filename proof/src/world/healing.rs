@@ -202,7 +202,7 @@ impl World {
                         status.commit_index,
                         status.first_index,
                         status.last,
-                        raft.commits.status().machine,
+                        raft.entries.commits().status().machine,
                     );
                     let _ = write!(
                         text,

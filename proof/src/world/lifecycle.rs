@@ -155,7 +155,9 @@ impl World {
             slot == 0 && here.generation == 0 && restored.last == LogId::default();
         let core = Raft::new(Config { id: here.node, seed, ..self.plan.core.clone() }, restored);
         let membership = Arc::new(core.status().membership);
-        let entries = DigestEntries::new(core, &tail, first, Autopilot::new(self.plan.policy))
+        let commits = DigestCommits::new(first, session_table)
+            .with_machine_timeout(self.plan.machine_timeout_ticks);
+        let entries = DigestEntries::new(core, &tail, commits, Autopilot::new(self.plan.policy))
             .with_tick_ms(self.plan.tick / MS)
             .after_time(log_time_ms);
         let log = Log {
@@ -169,11 +171,8 @@ impl World {
         here.raft = Some(RaftProcess {
             entries,
             inbox: Vec::new(),
-            entries_scheduled: false,
-            commits: DigestCommits::new(first, session_table)
-                .with_machine_timeout(self.plan.machine_timeout_ticks),
+            is_scheduled: false,
             commits_inbox: Vec::new(),
-            commits_scheduled: false,
             log,
             planned: here.shadow.clone(),
             membership,

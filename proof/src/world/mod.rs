@@ -148,8 +148,7 @@ impl World {
     fn dispatch(&mut self, event: Event) {
         match event {
             Event::Tick(process) => self.tick(process),
-            Event::RunEntries(process) => self.run_entries(process.slot),
-            Event::RunCommits(process) => self.run_commits(process.slot),
+            Event::RunPipeline(process) => self.run_pipeline(process.slot),
             Event::Synced(process) => self.finish_sync(process.slot),
             Event::ToEntries(process, event) => self.send_to_entries(process.slot, *event),
             Event::Packet(packet) => self.receive(*packet),

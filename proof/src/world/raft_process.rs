@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raft::consensus::{Envelope, Membership, NodeId, Token};
 use raft::counters::Metrics;
-use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits};
+use raft::pipeline::digest_commits::CommitsEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use raft::pipeline::leadership_transfer::TransferOutcome;
 use raft::pipeline::local_snapshots::LocalSnapshots;
@@ -51,18 +51,14 @@ pub struct Log {
 }
 
 pub struct RaftProcess {
-    /// First stage.
+    /// First stage, which contains the second.
     pub entries: DigestEntries,
     /// Events for the first stage.
     pub inbox: Vec<EntriesEvent>,
-    /// Whether the first stage is scheduled to run.
-    pub entries_scheduled: bool,
-    /// Second stage.
-    pub commits: DigestCommits,
+    /// Whether the pipeline is scheduled to run.
+    pub is_scheduled: bool,
     /// Events for the second stage.
     pub commits_inbox: Vec<CommitsEvent>,
-    /// Whether the second stage is scheduled to run.
-    pub commits_scheduled: bool,
     pub log: Log,
     /// Expected contents of the log after all pending writes.
     pub planned: Shadow,

@@ -1,8 +1,8 @@
-//! Runs the two stages and carries out their actions, like the real tasks around them.
+//! Runs the two stages and carries out their actions, like the real task around them.
 
 use raft::consensus::{Event as CoreEvent, Message, RoleName};
 use raft::pipeline::digest_commits::CommitsEvent;
-use raft::pipeline::digest_entries::{EntriesActions, EntriesEvent};
+use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 use raft::process::tasks::token;
 use raft::wal::{Question, Request};
 use rand::RngExt;
@@ -22,48 +22,57 @@ impl World {
         self.send_to_entries(process.slot, EntriesEvent::Tick);
     }
 
-    /// Queues an event for the first stage, and schedules the stage.
+    /// Queues an event for the first stage.
     pub fn send_to_entries(&mut self, slot: usize, event: EntriesEvent) {
-        let process = self.raft_of(slot);
         let Some(raft) = &mut self.slots[slot].raft else { return };
         raft.inbox.push(event);
-        if !raft.entries_scheduled {
-            raft.entries_scheduled = true;
-            // Events that arrive before then are handled in the same batch.
-            let delay = if self.rng.random_bool(0.7) { 20 } else { self.rng.random_range(20..MS) };
-            self.at(delay, Event::RunEntries(process));
-        }
+        self.schedule_pipeline(slot);
     }
 
-    /// Queues an event for the second stage, and schedules the stage.
+    /// Queues an event for the second stage.
     pub fn send_to_commits(&mut self, slot: usize, event: CommitsEvent) {
-        let process = self.raft_of(slot);
         let Some(raft) = &mut self.slots[slot].raft else { return };
         raft.commits_inbox.push(event);
-        if !raft.commits_scheduled {
-            raft.commits_scheduled = true;
-            let delay = if self.rng.random_bool(0.7) { 10 } else { self.rng.random_range(10..MS) };
-            self.at(delay, Event::RunCommits(process));
+        self.schedule_pipeline(slot);
+    }
+
+    fn schedule_pipeline(&mut self, slot: usize) {
+        let Some(raft) = &mut self.slots[slot].raft else { return };
+        if !std::mem::replace(&mut raft.is_scheduled, true) {
+            // Events that arrive before then are handled in the same batch.
+            let delay = if self.rng.random_bool(0.7) { 20 } else { self.rng.random_range(20..MS) };
+            self.at(delay, Event::RunPipeline(self.raft_of(slot)));
         }
     }
 
-    /// Runs the first stage on its queued events.
-    pub fn run_entries(&mut self, slot: usize) {
+    /// Runs both stages on their queued events.
+    pub fn run_pipeline(&mut self, slot: usize) {
         let wall_ms = self.slots[slot].wall_ms(self.now);
         let Some(raft) = &mut self.slots[slot].raft else { return };
-        raft.entries_scheduled = false;
-        let before = Before::of(raft);
+        raft.is_scheduled = false;
         let mut events = std::mem::take(&mut raft.inbox);
-        let actions = raft.entries.handle(&mut events, wall_ms);
-        raft.inbox = events;
+        let mut commits_events = std::mem::take(&mut raft.commits_inbox);
+        self.run_stage(slot, |stage| stage.handle(&mut events, wall_ms));
+        self.run_stage(slot, |stage| stage.digest_commits(&mut commits_events));
+        while let Some(raft) = &mut self.slots[slot].raft
+            && let Some(call) = raft.entries.next_call()
+        {
+            self.execute_call(slot, call);
+        }
+        self.answer_peers(slot);
+        self.answer_callers(slot);
+        self.continue_taking(slot);
+    }
+
+    fn run_stage(&mut self, slot: usize, run: impl FnOnce(&mut DigestEntries) -> EntriesActions) {
+        let Some(raft) = &mut self.slots[slot].raft else { return };
+        let before = Before::of(raft);
+        let actions = run(&mut raft.entries);
         let core = raft.entries.raft();
         self.trace.write_u64(core.commit_index().0 << 16 ^ core.hard_state().term.0);
         self.trace.write_u64((actions.send.len() * 64 + actions.persist.len()) as u64);
         self.check_step(slot, &before, &actions);
         self.execute(slot, actions);
-        self.answer_peers(slot);
-        self.answer_callers(slot);
-        self.continue_taking(slot);
     }
 
     fn execute(&mut self, slot: usize, actions: EntriesActions) {
@@ -100,9 +109,6 @@ impl World {
                 self.ask_peer(slot, envelope);
             }
         }
-        for message in actions.to_commits {
-            self.send_to_commits(slot, CommitsEvent::FromEntries(message));
-        }
     }
 
     fn on_core_event(&mut self, slot: usize, event: CoreEvent) {
@@ -121,22 +127,5 @@ impl World {
             }
             CoreEvent::Dropped { .. } => self.coverage.count("messages dropped by the core"),
         }
-    }
-
-    /// Runs the second stage on its queued events.
-    pub fn run_commits(&mut self, slot: usize) {
-        let Some(raft) = &mut self.slots[slot].raft else { return };
-        raft.commits_scheduled = false;
-        let mut events = std::mem::take(&mut raft.commits_inbox);
-        let actions = raft.commits.handle(&mut events);
-        raft.commits_inbox = events;
-        for call in actions.calls {
-            self.execute_call(slot, call);
-        }
-        for message in actions.to_entries {
-            self.send_to_entries(slot, EntriesEvent::FromCommits(message));
-        }
-        self.answer_callers(slot);
-        self.continue_taking(slot);
     }
 }

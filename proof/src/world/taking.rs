@@ -62,7 +62,7 @@ impl World {
         }
         let newest = raft.store.newest();
         let taken = newest.as_ref().map_or(0, |newest| newest.meta.last.index.0);
-        let status = raft.commits.status();
+        let status = raft.entries.commits().status();
         let leads = raft.leader == Some(node);
         let bytes = newest.map_or(0, |newest| newest.bytes);
         let grown = raft.metrics.log_grown_bytes.load(Ordering::Relaxed);

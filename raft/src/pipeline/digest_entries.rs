@@ -5,6 +5,7 @@
 //! the log and the peers, then the rest. It never waits for a full queue. When a limit is reached,
 //! callers get `Busy`, and the timers continue.
 
+mod committed;
 mod condition;
 mod events;
 mod greetings;
@@ -25,16 +26,14 @@ use self::condition::Pace;
 pub use self::greetings::{Greeted, Heard, Turn};
 use self::log_reads::LogReads;
 use super::clock::Clock;
-use super::feed::Feed;
+use super::digest_commits::{DigestCommits, Read};
 use super::leadership_transfer::Transfers;
 use super::outbox::Outbox;
 use super::pending::{Pending, Waiting};
-use super::{
-    Committed, FromCommits, HOUSEKEEPING_TICKS, Read, ReadCaller, StageError, Tickets, ToCommits,
-};
+use super::{HOUSEKEEPING_TICKS, StageError, Tickets};
 use crate::consensus::{
-    Entry, Envelope, Event, Fetch, Index, Input, MachineState, NodeId, Output, Proposal,
-    ProposalError, ProposalId, Raft, ReadId, RoleName, SnapshotMeta, Status, Token,
+    Entry, Envelope, Event, Index, Input, MachineState, NodeId, Output, Proposal, ProposalError,
+    ProposalId, Raft, ReadId, RoleName, SnapshotMeta, Status, Token,
 };
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
@@ -51,16 +50,7 @@ const PEER_ANSWER_TICKS: u64 = 1_000;
 /// sent, and the other nodes learn which node leads next.
 const LINGER_TICKS: u64 = 10;
 
-/// A read that no quorum has confirmed.
-#[derive(Debug)]
-struct Unconfirmed {
-    caller: ReadCaller,
-    expires: u64,
-    /// `None` if the second stage already has the read.
-    read: Option<Read>,
-}
-
-/// The first stage.
+/// The first stage. It contains the second one.
 #[derive(Debug)]
 pub struct DigestEntries {
     /// `None` only during a step of the core.
@@ -70,12 +60,14 @@ pub struct DigestEntries {
     /// Proposals of the current step, until the core has given them an index.
     proposed: BTreeMap<ProposalId, Waiting>,
     pending: Pending,
-    reads: BTreeMap<ReadId, Unconfirmed>,
     commands_waiting: Tickets,
-    reads_waiting: Tickets,
     peers_waiting: BTreeMap<Token, (oneshot::Sender<Envelope>, u64)>,
     outbox: Outbox,
-    feed: Feed,
+    commits: DigestCommits,
+    /// First of the entries that the log is reading for the second stage.
+    fetching: Option<Index>,
+    /// What the log has read, until the second stage runs.
+    fetched: Vec<Entry>,
     log_reads: LogReads,
     /// The newest snapshot, until the log has answered how far it can be compacted.
     taken: Option<SnapshotMeta>,
@@ -100,8 +92,8 @@ pub struct DigestEntries {
 }
 
 impl DigestEntries {
-    /// Starts with a restored core, its newest entries, and the first index for the second stage.
-    pub fn new(raft: Raft, tail: &[Entry], first: Index, autopilot: Autopilot) -> Self {
+    /// Starts with a restored core, its newest entries, and the second stage.
+    pub fn new(raft: Raft, tail: &[Entry], commits: DigestCommits, autopilot: Autopilot) -> Self {
         let Status { id, membership, .. } = raft.status();
         let mut stage = Self {
             raft: Some(raft),
@@ -109,12 +101,12 @@ impl DigestEntries {
             next_id: 1,
             proposed: BTreeMap::new(),
             pending: Pending::default(),
-            reads: BTreeMap::new(),
             commands_waiting: Tickets::default(),
-            reads_waiting: Tickets::default(),
             peers_waiting: BTreeMap::new(),
             outbox: Outbox::default(),
-            feed: Feed::new(first),
+            commits,
+            fetching: None,
+            fetched: Vec::new(),
             log_reads: LogReads::default(),
             taken: None,
             received: None,
@@ -181,7 +173,6 @@ impl DigestEntries {
             let status = self.raft().status();
             self.transfers.settle(&status, self.now);
         }
-        self.feed(&mut actions);
         if self.draining && self.is_needed() {
             self.drained_from = self.now + LINGER_TICKS;
         }
@@ -200,7 +191,7 @@ impl DigestEntries {
 
     /// Whether callers wait here, or this node leads although another node could lead.
     fn is_needed(&self) -> bool {
-        let waiting = self.commands_waiting.outstanding() + self.reads_waiting.outstanding();
+        let waiting = self.commands_waiting.outstanding() + self.commits.reads.waiting();
         let status = self.raft().status();
         let leads = status.role == RoleName::Leader;
         let successor = || self.autopilot.successor(&status, &BTreeSet::new(), None);
@@ -235,10 +226,7 @@ impl DigestEntries {
             EntriesEvent::Submit(submission) => self.admit(submission, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
                 let expires = self.now.saturating_add(timeout_ticks);
-                let ticket = self.reads_waiting.issue();
-                let caller = ReadCaller::new(reply);
-                let read = Read { query, caller, expires, ticket, backlog, times_asked: 0 };
-                self.read(read, actions);
+                self.read(Read::new(query, expires, backlog, reply), actions);
             }
             EntriesEvent::PeerRequest { question, reply } => {
                 let token = Token(self.fresh_id());
@@ -259,16 +247,14 @@ impl DigestEntries {
             EntriesEvent::Fetched { purpose: FetchFor::Core, entries } => {
                 self.step(Input::Fetched(entries), actions);
             }
-            EntriesEvent::Fetched { purpose: FetchFor::Feed(generation), entries } => {
-                if self.feed.end_fetch(generation) {
-                    self.send_committed(entries, actions);
-                }
+            EntriesEvent::Fetched { purpose: FetchFor::Feed, entries } => {
+                (self.fetching, self.fetched) = (None, entries);
             }
             EntriesEvent::Fetched { purpose: FetchFor::Client, entries } => {
                 self.end_log_read(entries, actions);
             }
             EntriesEvent::ReadLog { from, reply } => self.read_log(from, reply, actions),
-            EntriesEvent::FeedGone { generation } => self.end_compacted_fetch(generation),
+            EntriesEvent::FeedGone => self.end_compacted_fetch(),
             EntriesEvent::SnapshotTaken { meta, oldest } => {
                 actions.compaction_index = Some(oldest.min(meta.last.index));
                 actions.weigh_after = Some(meta.last.index);
@@ -281,7 +267,6 @@ impl DigestEntries {
             EntriesEvent::SnapshotReceived { meta, session_table } => {
                 self.receive_snapshot(meta, session_table, actions);
             }
-            EntriesEvent::FromCommits(message) => self.on_commits_message(message, actions),
             EntriesEvent::GossipMembers(gossip_members) => {
                 self.autopilot.gossip_members(&gossip_members);
             }
@@ -312,7 +297,7 @@ impl DigestEntries {
         if !self.is_refused() || self.raft().leader().is_some() {
             self.step(Input::Tick, actions);
         }
-        actions.to_commits.push(ToCommits::Tick(self.now));
+        self.commits.tick(self.now);
         if self.now.is_multiple_of(HOUSEKEEPING_TICKS) {
             let status = self.raft().status();
             self.pace.observe(&status, self.running_ms());
@@ -342,10 +327,6 @@ impl DigestEntries {
         self.pending.expire(now, machine_is_broken && leads_elsewhere, |id| {
             id.index <= raft.commit_index() && raft.term_at(id.index) == Some(id.term)
         });
-        for (_, read) in self.reads.extract_if(.., |_, read| read.expires <= now) {
-            let reason = "no quorum confirmed the leader in time".to_owned();
-            read.caller.refuse(QueryError::Unavailable { reason }.into());
-        }
         self.peers_waiting.retain(|_, (reply, expires)| *expires > now && !reply.is_closed());
     }
 
@@ -375,23 +356,14 @@ impl DigestEntries {
 
     fn read(&mut self, read: Read, actions: &mut EntriesActions) {
         if self.draining || self.is_refused() {
-            return read.answer(Err(StageError::NotLeader { leader: self.other_leader() }));
+            return read.end(Err(StageError::NotLeader { leader: self.other_leader() }));
         }
-        if self.reads_waiting.outstanding() > MAX_WAITING_CALLERS {
-            return read.answer(Err(QueryError::Busy.into()));
+        if self.commits.reads.waiting() >= MAX_WAITING_CALLERS {
+            return read.end(Err(QueryError::Busy.into()));
         }
         let id = ReadId(self.fresh_id());
-        let (caller, expires) = (read.caller.clone(), read.expires);
-        // A single read is sent before the quorum has confirmed it, but its answer waits for the
-        // quorum. Several reads are sent together, after their round of heartbeats.
-        let read = match self.raft().read_index().filter(|_| self.reads.is_empty()) {
-            Some(read_index) => {
-                actions.to_commits.push(ToCommits::Query { read_index, read });
-                None
-            }
-            None => Some(read),
-        };
-        self.reads.insert(id, Unconfirmed { caller, expires, read });
+        let read_index = self.raft().read_index();
+        self.commits.reads.add(id, read, read_index);
         self.step(Input::Read(id), actions);
     }
 
@@ -404,17 +376,6 @@ impl DigestEntries {
     fn other_leader(&self) -> Option<NodeId> {
         let ours = self.raft().status().id;
         self.raft().leader().filter(|leader| *leader != ours)
-    }
-
-    fn on_commits_message(&mut self, message: FromCommits, actions: &mut EntriesActions) {
-        match message {
-            FromCommits::Taken(last) => self.feed.taken(last),
-            FromCommits::Applied(index) => self.step(Input::Applied(index), actions),
-            FromCommits::Machine(state) => self.step(Input::Machine(state), actions),
-            FromCommits::Attach { attachment, applied, from } => {
-                actions.to_commits.push(self.feed_or_restore(attachment, applied, from));
-            }
-        }
     }
 
     fn fresh_id(&mut self) -> u64 {
@@ -453,7 +414,7 @@ impl DigestEntries {
             actions.persist.push(persist);
         }
         if let Some(meta) = output.install {
-            self.install(meta, actions);
+            self.install(meta.last.index, actions);
         }
         if let Some(base) = output.compact {
             self.compact(base, actions);
@@ -472,22 +433,16 @@ impl DigestEntries {
             }
         }
         for (id, read_index) in output.reads {
-            let Some(Unconfirmed { caller, read, .. }) = self.reads.remove(&id) else { continue };
-            caller.confirm();
-            if let Some(read) = read {
-                actions.to_commits.push(ToCommits::Query { read_index, read });
-            }
+            self.commits.reads.confirm(id, read_index);
         }
         for (id, refusal) in output.refused_reads {
-            if let Some(read) = self.reads.remove(&id) {
-                read.caller.refuse(stage_error(refusal, QueryError::Busy));
-            }
+            self.commits.reads.refuse(id, stage_error(refusal, QueryError::Busy));
         }
         let core_reads = |fetch| (FetchFor::Core, fetch, MAX_FETCH_BYTES);
         actions.fetch.extend(output.fetch.into_iter().map(core_reads));
         if output.events.iter().any(|event| matches!(event, Event::LeaderChanged { .. })) {
             self.pace.forget_leader();
-            actions.to_commits.push(ToCommits::LeaderElsewhere(self.other_leader()));
+            self.commits.set_other_leader(self.other_leader());
         }
         for event in &output.events {
             if let Event::MembershipChanged { membership, .. } = event {
@@ -510,31 +465,6 @@ impl DigestEntries {
                 drop(reply.send(message));
             }
         }
-    }
-
-    /// Sends committed, durable entries to the second stage while there is room.
-    fn feed(&mut self, actions: &mut EntriesActions) {
-        let ready = self.raft().ready_index();
-        while let Some((next, room)) = self.feed.wanted(ready) {
-            let entries = self.raft().cached_entries(next, ready, room);
-            if entries.is_empty() {
-                let generation = self.feed.begin_fetch();
-                let range = Fetch { from: next, to: ready };
-                actions.fetch.push((FetchFor::Feed(generation), range, room));
-                return;
-            }
-            self.send_committed(entries, actions);
-        }
-    }
-
-    fn send_committed(&mut self, entries: Vec<Entry>, actions: &mut EntriesActions) {
-        self.feed.sent(&entries);
-        let leader = self.raft().leader();
-        let committed = entries.into_iter().map(|entry| {
-            let waiting = self.pending.take_committed(entry.id, leader);
-            Committed { entry, waiting }
-        });
-        actions.to_commits.push(ToCommits::Committed(committed.collect()));
     }
 }
 

@@ -39,9 +39,7 @@ use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices, record};
 use crate::pipeline::session::SessionTable;
 use crate::process::other_cluster;
-use crate::process::tasks::{
-    CommitsTask, EntriesTask, QUEUE_EVENTS, Synced, log_events, watch_directory,
-};
+use crate::process::tasks::{PipelineTask, QUEUE_EVENTS, Synced, log_events, watch_directory};
 use crate::settings::{Config, Discovery};
 use crate::snapshots::capture::{MAX_SNAPSHOT_REQUESTS, Snapshotter};
 use crate::snapshots::storage::Store;
@@ -190,12 +188,12 @@ impl Opened {
         let empty = restored.last.index == Index(0);
         let log_time_ms = session_table.as_ref().map_or(0, SessionTable::time_ms);
         let (remembered, to_store) = watch::channel(self.remembered);
-        let stage = entries_stage(&config, &node, restored, first)
-            .with_starts(Starts::new(remembered))
-            .after_time(log_time_ms);
         let second_stage = DigestCommits::new(first, session_table)
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick));
-        let (status, mut commits_status) = watch::channel(second_stage.status());
+        let stage = entries_stage(&config, &node, restored, second_stage)
+            .with_starts(Starts::new(remembered))
+            .after_time(log_time_ms);
+        let (status, mut commits_status) = watch::channel(stage.commits().status());
         let mut tasks = JoinSet::new();
         if let Some(Jump { after: last, .. }) = self.jump {
             let (snapshot_requests, stop) = (snapshot_requests.clone(), stop.clone());
@@ -252,7 +250,7 @@ impl Opened {
             bytes_per_s: config.snapshot_bytes_per_s,
             metrics: Arc::clone(&metrics),
         };
-        let entries_task = EntriesTask {
+        let pipeline = PipelineTask {
             stage,
             inbox: inbox_events,
             synced: synced_seen.clone(),
@@ -260,21 +258,16 @@ impl Opened {
             peers,
             senders,
             keep_trailing_bytes: config.keep_trailing_bytes,
-            commits: commits.clone(),
+            commits: commits_events,
+            calls,
+            status,
             leader,
             committed,
             tick: config.tick,
             metrics,
         };
-        let commits_task = CommitsTask {
-            stage: second_stage,
-            inbox: commits_events,
-            entries: inbox.clone(),
-            calls,
-            status,
-        };
 
-        let draining = tasks.spawn(entries_task.run(stopping)).id();
+        let draining = tasks.spawn(pipeline.run(stopping)).id();
         tasks.spawn(wait_for_stop(mode, Arc::clone(&leaving), stop));
         tasks.spawn(
             Leaver {
@@ -287,7 +280,6 @@ impl Opened {
             }
             .run(),
         );
-        tasks.spawn(commits_task.run());
         tasks.spawn(snapshotter.run());
         tasks.spawn(feed_machine(
             config.state_machine.clone(),
@@ -399,7 +391,12 @@ fn overdue_compaction(store: &Store) -> Option<EntriesEvent> {
     Some(EntriesEvent::SnapshotTaken { meta: newest.meta.clone(), oldest })
 }
 
-fn entries_stage(config: &Config, node: &Node, restored: Restored, first: Index) -> DigestEntries {
+fn entries_stage(
+    config: &Config,
+    node: &Node,
+    restored: Restored,
+    commits: DigestCommits,
+) -> DigestEntries {
     let tail = restored.tail.clone();
     let raft = Raft::new(
         consensus::Config {
@@ -422,7 +419,7 @@ fn entries_stage(config: &Config, node: &Node, restored: Restored, first: Index)
         settle_ticks: ticks(autopilot::LEAVE_SETTLE),
         silent_ticks: config.election_ticks_min,
     };
-    DigestEntries::new(raft, &tail, first, Autopilot::new(policy))
+    DigestEntries::new(raft, &tail, commits, Autopilot::new(policy))
         .with_tick_ms(u64::try_from(config.tick.as_millis()).unwrap_or(u64::MAX))
 }
 

@@ -1,13 +1,13 @@
-//! The tasks that run the two pipeline stages. The tasks wait for events; the stages decide.
+//! The task that runs the pipeline. The task waits for events; the stages decide.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::{mpsc, watch};
-use tokio::task::spawn_blocking;
+use tokio::task::{spawn_blocking, yield_now};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::consensus::{
@@ -18,9 +18,8 @@ pub use crate::fatal::FatalError;
 use crate::membership::autopilot::GossipMember;
 use crate::network::peers::Peers;
 use crate::network::snapshot_transfer::Senders;
-use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, DigestCommits, MachineCall};
+use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, FetchFor};
-use crate::pipeline::{FromCommits, ToCommits};
 use crate::process::drain::{Drain, Unfinished};
 use crate::process::report::Reporter;
 use crate::wal::{ReadError, WalEvent, Writer};
@@ -104,10 +103,10 @@ pub fn log_events(
                 }
             }
             // A snapshot has replaced these entries.
-            (FetchFor::Feed(generation), ReadError::Compacted { .. }) => {
-                drop(inbox.blocking_send(EntriesEvent::FeedGone { generation }));
+            (FetchFor::Feed, ReadError::Compacted { .. }) => {
+                drop(inbox.blocking_send(EntriesEvent::FeedGone));
             }
-            (FetchFor::Core | FetchFor::Feed(_) | FetchFor::Client, error) => {
+            (FetchFor::Core | FetchFor::Feed | FetchFor::Client, error) => {
                 drop(failed.blocking_send(error.into()));
             }
         },
@@ -124,7 +123,7 @@ pub fn token(purpose: FetchFor) -> u64 {
     match purpose {
         FetchFor::Core => 0,
         FetchFor::Client => 1,
-        FetchFor::Feed(generation) => generation + 2,
+        FetchFor::Feed => 2,
     }
 }
 
@@ -132,15 +131,15 @@ fn purpose(token: u64) -> FetchFor {
     match token {
         0 => FetchFor::Core,
         1 => FetchFor::Client,
-        _ => FetchFor::Feed(token - 2),
+        _ => FetchFor::Feed,
     }
 }
 
-/// Runs the first stage, [`DigestEntries`].
-pub struct EntriesTask {
-    /// The stage that this task runs.
+/// Runs both stages.
+pub struct PipelineTask {
+    /// The first stage, which contains the second.
     pub stage: DigestEntries,
-    /// Events for the stage.
+    /// Events for the first stage.
     pub inbox: mpsc::Receiver<EntriesEvent>,
     /// Progress of the log. The newest value includes all earlier ones.
     pub synced: watch::Receiver<Synced>,
@@ -152,8 +151,12 @@ pub struct EntriesTask {
     pub senders: Senders,
     /// Bytes of log entries to keep although a snapshot contains them.
     pub keep_trailing_bytes: u64,
-    /// Events for the second stage.
-    pub commits: mpsc::Sender<CommitsEvent>,
+    /// Events for the second stage. Results do not wait behind new commands.
+    pub commits: mpsc::Receiver<CommitsEvent>,
+    /// Calls to the state machine.
+    pub calls: mpsc::Sender<MachineCall>,
+    /// Status of the second stage, for the other tasks; sent only when it changes.
+    pub status: watch::Sender<CommitsStatus>,
     /// Present leader, for tasks that forward requests.
     pub leader: watch::Sender<Option<NodeId>>,
     /// Last committed entry, for requests that wait for the next one. Closed when the process
@@ -165,7 +168,7 @@ pub struct EntriesTask {
     pub metrics: Arc<Metrics>,
 }
 
-impl EntriesTask {
+impl PipelineTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
         let mut drain: Option<Drain> = None;
@@ -174,7 +177,9 @@ impl EntriesTask {
         // After a stall, many ticks at once would look like a silent leader.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut events = Vec::with_capacity(BATCH_EVENTS);
-        let mut overflow = VecDeque::new();
+        let mut commits_events = Vec::new();
+        // A state machine that has not attached yet is no news.
+        let mut is_broken = true;
         let membership = self.stage.raft().status().membership;
         let mut reporter = Reporter::new(Arc::clone(self.peers.node()), &membership);
         self.peers.follow_membership(membership);
@@ -194,11 +199,7 @@ impl EntriesTask {
                     self.announce_committed();
                 }
                 Ok(()) = self.synced.changed() => synced = true,
-                permit = self.commits.reserve(), if !overflow.is_empty() => {
-                    if let (Ok(permit), Some(message)) = (permit, overflow.pop_front()) {
-                        permit.send(CommitsEvent::FromEntries(message));
-                    }
-                }
+                Some(event) = self.commits.recv() => commits_events.push(event),
                 _ = self.inbox.recv_many(&mut events, BATCH_EVENTS) => {}
             }
             self.add_waiting(&mut events, synced);
@@ -207,7 +208,22 @@ impl EntriesTask {
             reporter.observe(&events, steady_ms);
             let actions = self.stage.handle_at(&mut events, clock_ms(), steady_ms);
             reporter.report(&actions.events, &actions.send);
-            self.execute(actions, &mut overflow);
+            self.execute(actions);
+
+            let waiting = std::iter::from_fn(|| self.commits.try_recv().ok());
+            commits_events.extend(waiting.take(BATCH_EVENTS));
+            let actions = self.stage.digest_commits(&mut commits_events);
+            reporter.report(&actions.events, &actions.send);
+            if let Some(state) = actions.machine {
+                log_machine_state(state, &mut is_broken);
+            }
+            let is_replaying = !actions.fetch.is_empty();
+            self.execute(actions);
+            self.publish_commits();
+            if is_replaying {
+                // The log may answer at once, again and again. Timers and connections must run, too.
+                yield_now().await;
+            }
         }
         self.inbox.close();
         self.stage.refuse_remaining(std::iter::from_fn(|| self.inbox.try_recv().ok()));
@@ -263,7 +279,7 @@ impl EntriesTask {
         }
     }
 
-    fn execute(&mut self, actions: EntriesActions, overflow: &mut VecDeque<ToCommits>) {
+    fn execute(&mut self, actions: EntriesActions) {
         let mut bases = actions.compact.into_iter().peekable();
         for (place, persist) in actions.persist.into_iter().enumerate() {
             while let Some((_, base)) = bases.next_if(|(after, _)| *after <= place) {
@@ -289,16 +305,19 @@ impl EntriesTask {
         for (purpose, range, max_bytes) in actions.fetch {
             self.log.fetch(token(purpose), range.from, range.to, max_bytes);
         }
-        let is_install = |message: &&ToCommits| matches!(message, ToCommits::Install { .. });
-        let installs = actions.to_commits.iter().filter(is_install).count();
-        self.metrics.snapshots_installed.inc_by(installs as u64);
-        overflow.extend(actions.to_commits);
-        while let Some(message) = overflow.pop_front() {
-            let Ok(permit) = self.commits.try_reserve() else {
-                return overflow.push_front(message);
-            };
-            permit.send(CommitsEvent::FromEntries(message));
+        self.metrics.snapshots_installed.inc_by(actions.installed);
+    }
+
+    /// Passes on the calls and the status of the second stage.
+    fn publish_commits(&mut self) {
+        while self.calls.capacity() > 0
+            && let Some(call) = self.stage.next_call()
+        {
+            // If the queue is closed, the process is stopping.
+            drop(self.calls.try_send(call));
         }
+        let status = self.stage.commits().status();
+        self.status.send_if_modified(|known| std::mem::replace(known, status) != *known);
     }
 
     fn send(&mut self, message: Envelope) {
@@ -346,69 +365,6 @@ fn in_ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Runs the second stage, [`DigestCommits`].
-pub struct CommitsTask {
-    /// The stage that this task runs.
-    pub stage: DigestCommits,
-    /// Events for the stage.
-    pub inbox: mpsc::Receiver<CommitsEvent>,
-    /// Events for the first stage.
-    pub entries: mpsc::Sender<EntriesEvent>,
-    /// Calls to the state machine.
-    pub calls: mpsc::Sender<MachineCall>,
-    /// Status for the other tasks; sent only when it changes.
-    pub status: watch::Sender<CommitsStatus>,
-}
-
-impl CommitsTask {
-    /// Runs until the inbox is closed.
-    pub async fn run(mut self) {
-        let mut events = Vec::with_capacity(BATCH_EVENTS);
-        let mut overflow = VecDeque::new();
-        // A state machine that has not attached yet is no news.
-        let mut is_broken = true;
-        loop {
-            tokio::select! {
-                biased;
-                permit = self.calls.reserve(), if !overflow.is_empty() => {
-                    if let (Ok(permit), Some(call)) = (permit, overflow.pop_front()) {
-                        permit.send(call);
-                    }
-                }
-                received = self.inbox.recv_many(&mut events, BATCH_EVENTS) => {
-                    if received == 0 {
-                        return;
-                    }
-                }
-            }
-            let actions = self.stage.handle(&mut events);
-            overflow.extend(actions.calls);
-            while let Some(call) = overflow.pop_front() {
-                let Ok(permit) = self.calls.try_reserve() else {
-                    overflow.push_front(call);
-                    break;
-                };
-                permit.send(call);
-            }
-            for message in actions.to_entries {
-                if let FromCommits::Machine(state) = message {
-                    log_machine_state(state, &mut is_broken);
-                }
-                // The first stage never waits for this stage, so this call ends.
-                if self.entries.send(EntriesEvent::FromCommits(message)).await.is_err() {
-                    return;
-                }
-            }
-            let status = self.stage.status();
-            self.status.send_if_modified(|known| {
-                let changed = *known != status;
-                *known = status;
-                changed
-            });
-        }
-    }
-}
-
 fn log_machine_state(state: MachineState, was_broken: &mut bool) {
     let is_broken = matches!(state, MachineState::Broken { .. });
     if std::mem::replace(was_broken, is_broken) == is_broken {
@@ -450,10 +406,10 @@ mod tests {
         let unreadable = DiskError { action: "read", path: "segment".into(), source };
         assert!(failure_of(FetchFor::Core, unreadable.into()).is_none());
         assert!(failure_of(FetchFor::Core, ReadError::Stopped).is_some());
-        assert!(failure_of(FetchFor::Feed(0), beyond()).is_some(), "committed entries stay");
+        assert!(failure_of(FetchFor::Feed, beyond()).is_some(), "committed entries stay");
         let compacted = ReadError::Compacted { first: Index(9) };
         assert!(
-            failure_of(FetchFor::Feed(0), compacted).is_none(),
+            failure_of(FetchFor::Feed, compacted).is_none(),
             "the stage decides whether it needs them"
         );
     }

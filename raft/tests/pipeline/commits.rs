@@ -7,19 +7,19 @@ use bytes::Bytes;
 use protocol::client::{Answer, Outcome, QueryError, SubmitError};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
-use raft::consensus::{Entry, Index, LogId, Payload, Term};
+use raft::consensus::{Entry, Index, LogId, MachineState, Payload, ReadId, Term};
 use raft::pipeline::backlog::Backlog;
 use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::digest_commits::{
-    CommitsActions, CommitsEvent, DigestCommits, MachineCall, MachineEvent, MachineTask,
+    CommitsEvent, DigestCommits, MachineCall, MachineEvent, MachineTask, Read,
 };
 use raft::pipeline::pending::Waiting;
 use raft::pipeline::session::{CommandId, SessionTable, checksum};
-use raft::pipeline::{
-    Committed, FromCommits, QueryOutcome, Read, ReadCaller, StageError::Final, SubmitOutcome,
-    Ticket, ToCommits,
-};
+use raft::pipeline::{QueryOutcome, StageError::Final, SubmitOutcome, Ticket};
 use tokio::sync::oneshot;
+
+/// A committed entry, and its caller.
+pub(crate) type Committed = (Entry, Option<Waiting>);
 
 /// The second stage with a state machine that counts applied commands.
 pub(crate) struct World {
@@ -32,7 +32,9 @@ pub(crate) struct World {
     pub(crate) queries: Vec<u64>,
     /// Last indexes of the snapshots that the state machine was told to load.
     pub(crate) restores: Vec<u64>,
-    pub(crate) to_entries: Vec<FromCommits>,
+    /// Each change of the state machine's health.
+    pub(crate) states: Vec<MachineState>,
+    reads: u64,
     refused: Vec<String>,
     pub(crate) discarded: Vec<String>,
 }
@@ -51,7 +53,8 @@ impl World {
             unanswered: Vec::new(),
             queries: Vec::new(),
             restores: Vec::new(),
-            to_entries: Vec::new(),
+            states: Vec::new(),
+            reads: 0,
             refused: Vec::new(),
             discarded: Vec::new(),
         }
@@ -65,10 +68,11 @@ impl World {
         world
     }
 
-    pub(crate) fn handle(&mut self, event: CommitsEvent) {
-        let CommitsActions { calls, to_entries } = self.stage.handle(&mut vec![event]);
-        self.to_entries.extend(to_entries);
-        for MachineCall { attachment, task } in calls {
+    /// Calls the stage as the first stage would, and passes its calls to the state machine.
+    pub(crate) fn run(&mut self, call: impl FnOnce(&mut DigestCommits)) {
+        call(&mut self.stage);
+        self.states.extend(self.stage.flush());
+        while let Some(MachineCall { attachment, task }) = self.stage.next_call() {
             assert_eq!(attachment, self.attachment);
             match task {
                 MachineTask::Apply { first, entries } => {
@@ -95,32 +99,32 @@ impl World {
         }
     }
 
-    pub(crate) fn hear(&mut self, message: ToCommits) {
-        self.handle(CommitsEvent::FromEntries(message));
+    pub(crate) fn handle(&mut self, event: CommitsEvent) {
+        self.run(|stage| stage.handle(&mut vec![event]));
+    }
+
+    pub(crate) fn tick(&mut self, now: u64) {
+        self.run(|stage| stage.tick(now));
     }
 
     pub(crate) fn machine(&mut self, event: MachineEvent) {
         self.handle(CommitsEvent::Machine(event));
     }
 
-    /// Attaches a state machine. Returns the index from which it must be fed.
-    pub(crate) fn attach(&mut self, applied: u64) -> u64 {
+    /// Connects a state machine.
+    pub(crate) fn attach(&mut self, applied: u64) {
         self.attachment += 1;
         self.unanswered.clear();
         let attachment = self.attachment;
         let applied = LogId::new(Term(1), Index(applied));
         self.machine(MachineEvent::Attached { attachment, applied, name: "kv".to_owned() });
-        let asked = self.to_entries.iter().rev().find_map(|message| {
-            let FromCommits::Attach { attachment: a, applied: at, from } = message else {
-                return None;
-            };
-            (*a == attachment && *at == applied).then_some(from.0)
-        });
-        asked.expect("the first stage is asked to feed it")
     }
 
-    pub(crate) fn start_feed(&mut self) {
-        self.hear(ToCommits::FeedStarted { attachment: self.attachment });
+    /// Accepts the state machine. Returns the index from which it must be fed.
+    pub(crate) fn start_feed(&mut self) -> u64 {
+        let applied = self.stage.attaching().expect("the state machine waits");
+        self.run(|stage| stage.begin_feeding(applied));
+        self.stage.wanted().0.0
     }
 
     pub(crate) fn detach(&mut self) {
@@ -135,7 +139,11 @@ impl World {
     }
 
     pub(crate) fn commit(&mut self, batch: Vec<Committed>) {
-        self.hear(ToCommits::Committed(batch));
+        self.run(|stage| {
+            for (entry, waiting) in batch {
+                stage.take(&entry, waiting);
+            }
+        });
     }
 
     pub(crate) fn commit_one(&mut self, entry: Entry) -> oneshot::Receiver<SubmitOutcome> {
@@ -176,7 +184,7 @@ pub(crate) fn with_caller(entry: Entry) -> (Committed, oneshot::Receiver<SubmitO
     let (reply, answer) = oneshot::channel();
     let (command_id, checksum) = identify(&entry);
     let waiting = Waiting { reply, expires: 100, ticket: Ticket::default(), command_id, checksum };
-    (Committed { entry, waiting: Some(waiting) }, answer)
+    ((entry, Some(waiting)), answer)
 }
 
 fn identify(entry: &Entry) -> (Option<CommandId>, u32) {
@@ -186,7 +194,7 @@ fn identify(entry: &Entry) -> (Option<CommandId>, u32) {
 }
 
 pub(crate) fn without_caller(entry: Entry) -> Committed {
-    Committed { entry, waiting: None }
+    (entry, None)
 }
 
 pub(crate) fn read_at(world: &mut World, read_index: u64) -> oneshot::Receiver<QueryOutcome> {
@@ -199,12 +207,10 @@ fn read_for(
     backlog: Backlog,
 ) -> oneshot::Receiver<QueryOutcome> {
     let (reply, answer) = oneshot::channel();
-    let query = Bytes::from_static(b"GET");
-    let ticket = Ticket::default();
-    let caller = ReadCaller::new(reply);
-    caller.confirm();
-    let read = Read { query, caller, expires: 100, ticket, backlog, times_asked: 0 };
-    world.hear(ToCommits::Query { read_index: Index(read_index), read });
+    world.reads += 1;
+    let id = ReadId(world.reads);
+    world.stage.reads.add(id, Read::new("GET".into(), 100, backlog, reply), None);
+    world.run(|stage| stage.reads.confirm(id, Index(read_index)));
     answer
 }
 
@@ -287,7 +293,7 @@ fn session_survives_time_without_commands() {
     let mut world = World::attached();
     let _opened = world.commit_one(open(1));
     for now in 1..=1_000 {
-        world.hear(ToCommits::Tick(now));
+        world.tick(now);
     }
     let mut answer = world.commit_one(command(2, 1, 1));
     world.answer_all();
@@ -303,8 +309,8 @@ fn restarted_machine_is_fed_from_applied_index() {
     assert_eq!(world.applied_indexes(), [2, 4, 5]);
     world.detach();
     world.applied.clear();
-    assert_eq!(world.attach(1), 2, "the machine lost its entries after 1");
-    world.start_feed();
+    world.attach(1);
+    assert_eq!(world.start_feed(), 2, "the machine lost its entries after 1");
     world.commit(log[1..].iter().cloned().map(without_caller).collect());
     world.answer_all();
     assert_eq!(world.applied_indexes(), [2, 4, 5], "3 is still a duplicate");
@@ -316,8 +322,8 @@ fn callers_wait_for_state_machine_to_return() {
     let mut sent = world.commit_one(command(1, 0, 0));
     world.detach();
     let mut unsent = world.commit_one(command(2, 0, 0));
-    assert_eq!(world.attach(0), 1);
-    world.start_feed();
+    world.attach(0);
+    assert_eq!(world.start_feed(), 1);
     world.commit(vec![without_caller(command(1, 0, 0)), without_caller(command(2, 0, 0))]);
     assert!(sent.try_recv().is_err() && unsent.try_recv().is_err());
     world.answer_all();
@@ -339,8 +345,8 @@ fn applied_command_without_result_is_reported_applied() {
 #[test]
 fn machine_ahead_after_restart_gets_no_old_entries() {
     let mut world = World::new();
-    assert_eq!(world.attach(2), 1, "the session table lacks entries 1 and 2");
-    world.start_feed();
+    world.attach(2);
+    assert_eq!(world.start_feed(), 1, "the session table lacks entries 1 and 2");
     world.commit(vec![
         without_caller(open(1)),
         without_caller(command(2, 1, 1)),
@@ -357,11 +363,10 @@ fn machine_ahead_after_restart_gets_no_old_entries() {
 }
 
 #[test]
-fn feed_of_earlier_attachment_is_ignored() {
+fn machine_gets_no_entries_before_it_is_accepted() {
     let mut world = World::new();
     world.attach(5);
     world.attach(0);
-    world.hear(ToCommits::FeedStarted { attachment: 1 });
     world.commit(vec![without_caller(command(1, 0, 0))]);
     assert_eq!(world.applied_indexes(), [] as [u64; 0]);
     world.start_feed();
@@ -372,9 +377,8 @@ fn feed_of_earlier_attachment_is_ignored() {
 #[test]
 fn refused_machine_is_detached_with_reason() {
     let mut world = World::new();
-    let attachment = world.attachment + 1;
     world.attach(9);
-    world.hear(ToCommits::MachineRefused { attachment, reason: "of another log".to_owned() });
+    world.run(|stage| stage.refuse("of another log"));
     assert_eq!(world.refused, ["of another log"]);
     assert_eq!(&*world.stage.status().machine, "of another log");
 }
@@ -429,9 +433,9 @@ fn commands_and_reads_time_out() {
     let mut world = World::new();
     let mut command_answer = world.commit_one(command(1, 0, 0));
     let mut read_answer = read_at(&mut world, 1);
-    world.hear(ToCommits::Tick(95));
+    world.tick(95);
     assert!(command_answer.try_recv().is_err() && read_answer.try_recv().is_err());
-    world.hear(ToCommits::Tick(100));
+    world.tick(100);
     let reason = "not connected yet".to_owned();
     let expected = SubmitError::CommittedNotApplied { index: 1, reason, is_stuck: false };
     assert_eq!(command_answer.try_recv().unwrap(), Err(expected.into()));
@@ -441,17 +445,13 @@ fn commands_and_reads_time_out() {
 #[test]
 fn window_reopens_after_entries_reach_machine() {
     let mut world = World::attached();
-    let taken = |world: &World| {
-        let taken = world.to_entries.iter().filter(|m| matches!(m, FromCommits::Taken(_)));
-        taken.count()
-    };
     // Each entry is a batch, and at most four batches are in flight.
-    for index in 1..=6 {
+    for index in 1..=8 {
         let large = entry_of(index, Kind::Apply, (0, 0), vec![0; 1024 * 1024]);
         world.commit(vec![without_caller(large)]);
     }
-    assert_eq!(taken(&world), 4);
+    assert_eq!(world.stage.wanted(), (Index(9), 0));
     world.answer_all();
-    assert_eq!(taken(&world), 6);
-    assert_eq!(world.applied_indexes(), [1, 2, 3, 4, 5, 6]);
+    assert_eq!(world.stage.wanted(), (Index(9), 4 << 20));
+    assert_eq!(world.applied_indexes(), [1, 2, 3, 4, 5, 6, 7, 8]);
 }

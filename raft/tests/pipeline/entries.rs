@@ -1,10 +1,11 @@
-//! `digest_entries` with a real core of one voter.
+//! The pipeline with a real core of one voter.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::client::SubmitError;
 use protocol::client::operation::OperationError;
+use protocol::machine::CommandResult;
 use raft::consensus::{
     AppendOutcome, AppendRequest, AppendResponse, BatchNo, Config, Entry, Envelope, Index, LogId,
     Membership, Message, NodeId, NodeInfo, Payload, Raft, Restored, Term, Token,
@@ -12,14 +13,15 @@ use raft::consensus::{
 use raft::membership::autopilot::{Autopilot, GossipMember, Policy};
 use raft::network::peer_contract::LeaveAnswer;
 use raft::pipeline::command::{Command, Kind};
+use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{
     DigestEntries, EntriesActions, EntriesEvent, FetchFor, MAX_WAITING_CALLERS, Submission,
 };
 use raft::pipeline::leadership_transfer::TransferOutcome;
 use raft::pipeline::{
-    Committed, FromCommits, Reply,
+    Reply,
     StageError::{self, Final},
-    SubmitOutcome, ToCommits,
+    SubmitOutcome,
 };
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -39,7 +41,7 @@ pub(crate) fn stage(log_cache_bytes: usize) -> DigestEntries {
         silent_ticks: 30,
     };
     let raft = Raft::new(config, Restored::default());
-    DigestEntries::new(raft, &[], Index(1), Autopilot::new(policy))
+    DigestEntries::new(raft, &[], DigestCommits::new(Index(1), None), Autopilot::new(policy))
 }
 
 pub(crate) fn membership(voters: &[NodeId], learners: &[NodeId]) -> Membership {
@@ -58,7 +60,7 @@ fn synced(stage: &DigestEntries, batch: BatchNo) -> EntriesEvent {
     EntriesEvent::Synced { batch, hard_state: raft.hard_state(), last: raft.last() }
 }
 
-/// Runs the stage until it has nothing to do. Its writes are synced at once.
+/// Runs the first stage until it has nothing to do. Its writes are synced at once.
 pub(crate) fn settle(stage: &mut DigestEntries, first: Vec<EntriesEvent>) -> EntriesActions {
     let mut all = EntriesActions::default();
     let mut events = first;
@@ -69,8 +71,7 @@ pub(crate) fn settle(stage: &mut DigestEntries, first: Vec<EntriesEvent>) -> Ent
         all.send.extend(actions.send);
         let before = all.persist.len();
         all.compact.extend(actions.compact.into_iter().map(|(after, base)| (before + after, base)));
-        events.extend(actions.to_commits.iter().filter_map(taken));
-        all.to_commits.extend(actions.to_commits);
+        all.installed += actions.installed;
         events.extend(durable);
         if events.is_empty() {
             return all;
@@ -127,18 +128,53 @@ pub(crate) fn append(
     Envelope { from, to: NODE, term, token: Token::default(), body: Message::Append(request) }
 }
 
-pub(crate) fn batch(message: &ToCommits) -> Option<&Vec<Committed>> {
-    if let ToCommits::Committed(batch) = message { Some(batch) } else { None }
+/// Runs the second stage. Returns the indexes of the entries that it takes.
+pub(crate) fn taken(stage: &mut DigestEntries) -> Vec<u64> {
+    stage.digest_commits(&mut Vec::new()).taken.iter().map(|entry| entry.id.index.0).collect()
 }
 
-fn taken(message: &ToCommits) -> Option<EntriesEvent> {
-    let last = batch(message)?.last()?.entry.id.index;
-    Some(EntriesEvent::FromCommits(FromCommits::Taken(last)))
+/// Connects a state machine, and runs the second stage.
+pub(crate) fn attach(stage: &mut DigestEntries, applied: LogId) -> EntriesActions {
+    let attached = MachineEvent::Attached { attachment: 1, applied, name: "kv".to_owned() };
+    stage.digest_commits(&mut vec![CommitsEvent::Machine(attached)])
 }
 
-fn committed(actions: &EntriesActions) -> Vec<(u64, bool)> {
-    let batches = actions.to_commits.iter().filter_map(batch);
-    batches.flatten().map(|c| (c.entry.id.index.0, c.waiting.is_some())).collect()
+/// Answers the oldest batch, which has one entry.
+fn apply_one(stage: &mut DigestEntries) -> EntriesActions {
+    let results = vec![CommandResult::Done(Bytes::new())];
+    stage.digest_commits(&mut vec![CommitsEvent::Machine(MachineEvent::Applied { results })])
+}
+
+/// The only voter, with a state machine that has applied all entries.
+fn leader_with_machine() -> DigestEntries {
+    let mut stage = leader(64 << 20);
+    let last = stage.raft().last();
+    attach(&mut stage, last);
+    stage
+}
+
+/// Commits 20 entries. Each is a batch, and four fill the queue of the second stage.
+fn commit_large_entries(stage: &mut DigestEntries) {
+    settle(stage, (0..20).map(|_| submission(vec![7; 1 << 20].into()).0).collect());
+}
+
+#[test]
+fn machine_that_hangs_leaves_entries_in_the_log() {
+    let mut stage = leader_with_machine();
+    commit_large_entries(&mut stage);
+    let count = |stage: &mut _| (0..20).flat_map(|_| taken(stage)).count();
+    assert_eq!(count(&mut stage), 8, "four are in flight, and four are queued");
+    assert_eq!(apply_one(&mut stage).taken.len() + count(&mut stage), 1);
+}
+
+#[test]
+fn long_replay_without_a_machine_advances_in_short_runs() {
+    let mut stage = leader(64 << 20);
+    taken(&mut stage);
+    commit_large_entries(&mut stage);
+    let runs = [(); 9].map(|()| taken(&mut stage).len());
+    assert!(runs.iter().all(|entries| *entries <= 4), "{runs:?}");
+    assert_eq!(runs.iter().sum::<usize>(), 20);
 }
 
 #[test]
@@ -151,16 +187,18 @@ fn command_without_leader_is_refused() {
 
 #[test]
 fn caller_is_passed_on_with_durable_entry() {
-    let mut stage = leader(1024 * 1024);
+    let mut stage = leader_with_machine();
     let last = stage.raft().last().index.0;
     let (event, mut answer) = submission(Bytes::from_static(b"x"));
     let first = stage.handle(&mut vec![event], 1_000);
-    assert_eq!(committed(&first), [], "the entry is not durable yet");
+    assert_eq!(taken(&mut stage), [0; 0], "the entry is not durable yet");
     let persist = first.persist.last().unwrap();
     let synced = synced(&stage, persist.batch);
-    let second = settle(&mut stage, vec![synced]);
-    assert_eq!(committed(&second), [(last + 1, true)]);
-    assert!(answer.try_recv().is_err(), "the second stage answers");
+    settle(&mut stage, vec![synced]);
+    assert_eq!(taken(&mut stage), [last + 1]);
+    assert!(answer.try_recv().is_err(), "the entry is not applied yet");
+    apply_one(&mut stage);
+    assert_eq!(answer.try_recv().unwrap().unwrap().0, Index(last + 1));
 }
 
 #[test]
@@ -189,12 +227,19 @@ fn excess_callers_are_told_to_retry() {
 fn returning_machine_is_fed_from_disk() {
     let mut stage = leader(4 * 1024);
     fill_log(&mut stage);
-    let attach = FromCommits::Attach { attachment: 3, applied: LogId::default(), from: Index(1) };
-    let actions = settle(&mut stage, vec![EntriesEvent::FromCommits(attach)]);
-    assert!(matches!(actions.to_commits[..], [ToCommits::FeedStarted { attachment: 3 }]));
-    let (purpose, range, _) = actions.fetch[0];
-    assert!(matches!(purpose, FetchFor::Feed(_)));
+    let (purpose, range, _) = attach(&mut stage, LogId::default()).fetch[0];
+    assert_eq!(purpose, FetchFor::Feed);
     assert_eq!(range.from, Index(1));
+    let entries = vec![Entry { id: LogId::new(Term(1), Index(1)), payload: Payload::Noop }];
+    settle(&mut stage, vec![EntriesEvent::Fetched { purpose, entries }]);
+    assert_eq!(taken(&mut stage), [1]);
+
+    // The state machine restarts while the log reads entry 2.
+    assert!(attach(&mut stage, LogId::default()).fetch.is_empty(), "one read at a time");
+    let entries = vec![Entry { id: LogId::new(Term(1), Index(2)), payload: Payload::Noop }];
+    settle(&mut stage, vec![EntriesEvent::Fetched { purpose, entries }]);
+    let actions = stage.digest_commits(&mut Vec::new());
+    assert_eq!((actions.taken.len(), actions.fetch[0].1.from), (0, Index(1)));
 }
 
 fn read_log(from: u64) -> (EntriesEvent, oneshot::Receiver<Result<Vec<Entry>, Index>>) {
@@ -265,14 +310,12 @@ fn machine_with_foreign_log_is_refused() {
     let last = stage.raft().last();
     let beyond = LogId::new(last.term, last.index.next());
     let other_term = LogId::new(Term(last.term.0 + 1), last.index);
-    for (attachment, applied) in [(1, beyond), (2, other_term)] {
-        let attach = FromCommits::Attach { attachment, applied, from: Index(1) };
-        let actions = settle(&mut stage, vec![EntriesEvent::FromCommits(attach)]);
-        let refused = actions.to_commits.iter().any(|message| {
-            matches!(message, ToCommits::MachineRefused { attachment: a, reason }
-                if *a == attachment && reason.contains("fed from another log"))
-        });
-        assert!(refused, "{applied}");
+    for applied in [beyond, other_term] {
+        attach(&mut stage, applied);
+        let MachineTask::Refuse(reason) = stage.next_call().unwrap().task else {
+            panic!("{applied}")
+        };
+        assert!(reason.contains("fed from another log"), "{reason}");
     }
 }
 
@@ -313,7 +356,7 @@ fn log_time_advances_with_the_ticks_while_the_clock_is_behind_it() {
 
 #[test]
 fn stopping_node_finishes_pending_requests_only() {
-    let mut stage = leader(1024 * 1024);
+    let mut stage = leader_with_machine();
     let (under_way, _answer) = submission(Bytes::from_static(b"x"));
     let first = stage.handle(&mut vec![under_way], 1_000);
     let (late, mut refused) = submission(Bytes::from_static(b"y"));
@@ -322,9 +365,10 @@ fn stopping_node_finishes_pending_requests_only() {
     assert!(!stage.is_drained(), "a caller waits");
     let persist = first.persist.last().unwrap();
     let synced = synced(&stage, persist.batch);
-    let actions = settle(&mut stage, vec![synced]);
+    settle(&mut stage, vec![synced]);
+    taken(&mut stage);
     assert!(!stage.is_drained(), "the second stage has the caller");
-    drop(actions);
+    apply_one(&mut stage);
     assert!(!stage.is_drained(), "the answer may not be sent yet");
     for _ in 0..10 {
         settle(&mut stage, vec![EntriesEvent::Tick]);
@@ -374,7 +418,6 @@ fn stopping_leader_completes_configuration_change_first() {
             events.push(EntriesEvent::Drain);
         }
         events.extend(actions.persist.last().map(|persist| synced(&stage, persist.batch)));
-        events.extend(actions.to_commits.iter().filter_map(taken));
     }
     panic!("the leader does not transfer leadership");
 }

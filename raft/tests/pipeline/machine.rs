@@ -6,13 +6,9 @@ use raft::consensus::{
     AppendOutcome, AppendResponse, Envelope, Index, MachineState, Membership, Message, NodeId,
     VoteResponse,
 };
+use raft::pipeline::StageError::{self, Final};
 use raft::pipeline::digest_commits::{DigestCommits, MachineEvent};
-use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
-use raft::pipeline::{
-    FromCommits,
-    StageError::{self, Final},
-    ToCommits,
-};
+use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 
 use super::commits::{World, command, read_at, without_caller};
 use super::entries::{append, membership, settle, stage, submission};
@@ -22,19 +18,11 @@ use super::quarantine::quarantine;
 const TIMEOUT_TICKS: u64 = 100;
 
 fn pass(world: &mut World, from: u64, to: u64) {
-    (from..to).for_each(|now| world.hear(ToCommits::Tick(now)));
-}
-
-fn states(world: &World) -> Vec<MachineState> {
-    let state = |message: &FromCommits| match message {
-        FromCommits::Machine(state) => Some(*state),
-        FromCommits::Taken(_) | FromCommits::Applied(_) | FromCommits::Attach { .. } => None,
-    };
-    world.to_entries.iter().filter_map(state).collect()
+    (from..to).for_each(|now| world.tick(now));
 }
 
 fn newest(world: &World) -> MachineState {
-    *states(world).last().expect("a state was reported")
+    *world.states.last().expect("a state was reported")
 }
 
 #[test]
@@ -48,7 +36,7 @@ fn machine_hanging_in_command_or_read_is_broken() {
         pass(&mut world, 0, 10);
         hang(&mut world);
         pass(&mut world, 10, 10 + TIMEOUT_TICKS);
-        assert!(matches!(newest(&world), MachineState::Broken { .. }), "{:?}", states(&world));
+        assert!(matches!(newest(&world), MachineState::Broken { .. }), "{:?}", world.states);
     }
 }
 
@@ -102,7 +90,7 @@ fn slow_machine_with_long_queue_is_healthy() {
     assert_eq!(newest(&world), MachineState::Works);
     let broken = |state: &MachineState| matches!(state, MachineState::Broken { .. });
     assert_eq!(
-        states(&world).iter().filter(|state| broken(state)).count(),
+        world.states.iter().filter(|state| broken(state)).count(),
         1,
         "only before it was attached"
     );
@@ -190,7 +178,7 @@ fn old_leader_with_broken_machine_releases_callers() {
     let mut write = world.commit_one(command(1, 0, 0));
     let mut read = read_at(&mut world, 1);
     let leader = Some(NodeId(2));
-    world.hear(ToCommits::LeaderElsewhere(leader));
+    world.run(|stage| stage.set_other_leader(leader));
     pass(&mut world, 0, 10);
     assert!(write.try_recv().is_err() && read.try_recv().is_err(), "the machine may still answer");
     pass(&mut world, 10, 11);
@@ -211,7 +199,7 @@ fn query_that_crashed_machine_is_not_forwarded() {
     let mut world = impatient();
     let mut deadly = read_at(&mut world, 0);
     world.detach();
-    world.hear(ToCommits::LeaderElsewhere(Some(NodeId(2))));
+    world.run(|stage| stage.set_other_leader(Some(NodeId(2))));
     pass(&mut world, 0, 11);
     let refused = deadly.try_recv().unwrap();
     assert!(matches!(refused, Err(Final(QueryError::Unavailable { .. }))), "{refused:?}");
@@ -229,10 +217,8 @@ fn campaigns_after(machine: MachineState, link_lost: bool) -> u32 {
     let leader = NodeId(2);
     let mut stage = stage(1024);
     settle(&mut stage, vec![EntriesEvent::Bootstrap(trio())]);
-    let mut events = vec![
-        EntriesEvent::PeerMessage(heartbeat(&stage, leader)),
-        EntriesEvent::FromCommits(FromCommits::Machine(machine)),
-    ];
+    let mut events = vec![EntriesEvent::PeerMessage(heartbeat(&stage, leader))];
+    stage.note_machine(machine, &mut EntriesActions::default());
     events.extend(link_lost.then_some(EntriesEvent::LinkLost(leader)));
     let mut ticks = 0;
     while !settle(&mut stage, events)
@@ -339,7 +325,7 @@ impl Trio {
     }
 
     fn machine(&mut self, state: MachineState) {
-        self.tell(EntriesEvent::FromCommits(FromCommits::Machine(state)));
+        self.stage.note_machine(state, &mut EntriesActions::default());
     }
 }
 

@@ -7,14 +7,16 @@ use raft::consensus::{
     AppendOutcome, Entry, Envelope, Index, LogId, Message, NodeId, Payload, SnapshotMeta, Term,
 };
 use raft::pipeline::command::{Command, Kind};
-use raft::pipeline::digest_commits::{Capture, CaptureRefused, CommitsEvent, MachineEvent};
+use raft::pipeline::digest_commits::{
+    Capture, CaptureRefused, CommitsEvent, MachineEvent, MachineTask,
+};
 use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, FetchFor};
 use raft::pipeline::session::SessionTable;
-use raft::pipeline::{Committed, FromCommits, StageError::Final, SubmitOutcome, ToCommits};
+use raft::pipeline::{StageError::Final, SubmitOutcome};
 use tokio::sync::oneshot;
 
 use super::commits::{
-    World, command, done, entry, entry_of, open, read_at, with_caller, without_caller,
+    Committed, World, command, done, entry, entry_of, open, read_at, with_caller, without_caller,
 };
 use super::entries;
 
@@ -66,29 +68,16 @@ fn table_at(index: usize) -> SessionTable {
 }
 
 fn install(world: &mut World, index: u64, session_table: SessionTable) {
-    let (session_table, callers) = (Box::new(session_table), Vec::new());
-    world.hear(ToCommits::Install { meta: meta(index), session_table, callers });
-    world.hear(ToCommits::Compacted(Index(index)));
+    world.stage.install(Index(index), session_table, Vec::new());
+    world.run(|stage| stage.compacted(Index(index)));
 }
 
 /// Restores a state machine that is behind the log from the snapshot at `index`.
 fn restore(world: &mut World, index: u64) {
-    let attachment = world.attachment;
-    world.hear(ToCommits::MachineBehind { attachment, snapshot: meta(index) });
+    assert!(world.stage.attaching().is_some());
+    world.run(|stage| stage.restore(meta(index)));
     assert_eq!(world.restores.pop(), Some(index));
     world.machine(MachineEvent::Restored { applied: id(index) });
-}
-
-/// Applied index of the attached state machine, and the index from which it must be fed.
-fn last_asked(world: &World) -> (u64, u64) {
-    let asked = world.to_entries.iter().rev().find_map(|message| match message {
-        FromCommits::Attach { attachment, applied, from } => {
-            assert_eq!(*attachment, world.attachment);
-            Some((applied.index.0, from.0))
-        }
-        FromCommits::Taken(_) | FromCommits::Applied(_) | FromCommits::Machine(_) => None,
-    });
-    asked.expect("the first stage is asked")
 }
 
 #[test]
@@ -121,13 +110,13 @@ fn capture_waits_for_results_in_flight() {
 #[test]
 fn late_or_outdated_capture_is_refused() {
     let mut world = World::new();
-    world.hear(ToCommits::Tick(5));
+    world.tick(5);
     let mut first = capture(&mut world, 7);
     let mut second = capture(&mut world, 8);
     assert_eq!(first.try_recv().unwrap(), Err(CaptureRefused::Superseded));
-    world.hear(ToCommits::Tick(3_000));
+    world.tick(3_000);
     assert!(second.try_recv().is_err());
-    world.hear(ToCommits::Tick(3_005));
+    world.tick(3_005);
     let late = CaptureRefused::Late { last_index: Index(0), at_least: Index(8) };
     assert_eq!(second.try_recv().unwrap(), Err(late));
 }
@@ -135,8 +124,8 @@ fn late_or_outdated_capture_is_refused() {
 #[test]
 fn start_from_snapshot_equals_start_from_log() {
     let mut world = World::with_table(Some(table_at(3)));
-    assert_eq!(world.attach(1), 2, "the machine lacks entries of the session table");
-    world.start_feed();
+    world.attach(1);
+    assert_eq!(world.start_feed(), 2, "the machine lacks entries of the session table");
     world.commit(plain(&log()[1..]));
     world.answer_all();
     assert_eq!(world.applied_indexes(), [2, 4], "3 repeats 2, and 5 is refused");
@@ -149,17 +138,15 @@ fn start_from_snapshot_equals_start_from_log() {
 #[test]
 fn machine_behind_log_base_is_restored() {
     let mut world = World::with_table(Some(table_at(3)));
-    assert_eq!(world.attach(0), 1);
+    world.attach(0);
     let mut read = read_at(&mut world, 4);
-    let attachment = world.attachment;
-    world.hear(ToCommits::MachineBehind { attachment, snapshot: meta(2) });
+    world.run(|stage| stage.restore(meta(2)));
     assert_eq!(world.restores, [2]);
     assert!(world.stage.status().machine.contains("restoring"));
     world.commit(plain(&log()[3..4]));
     assert_eq!(world.applied_indexes(), [] as [u64; 0], "the machine is restoring");
     world.machine(MachineEvent::Restored { applied: id(2) });
-    assert_eq!(last_asked(&world), (2, 3));
-    world.start_feed();
+    assert_eq!(world.start_feed(), 3);
     world.commit(plain(&log()[2..4]));
     assert!(world.queries.is_empty() && read.try_recv().is_err());
     world.answer_all();
@@ -171,16 +158,14 @@ fn machine_behind_log_base_is_restored() {
 fn failed_restore_is_repeated_at_next_attachment() {
     let mut world = World::with_table(Some(table_at(3)));
     world.attach(0);
-    let attachment = world.attachment;
-    world.hear(ToCommits::MachineBehind { attachment, snapshot: meta(2) });
+    world.run(|stage| stage.restore(meta(2)));
     world.detach();
     world.machine(MachineEvent::Restored { applied: id(2) });
     assert_eq!(&*world.stage.status().machine, "killed", "a late answer is ignored");
-    world.hear(ToCommits::MachineBehind { attachment, snapshot: meta(2) });
-    assert_eq!(world.restores, [2], "an answer for an earlier attachment is ignored");
+    assert_eq!(world.stage.attaching(), None);
     world.attach(0);
     restore(&mut world, 2);
-    assert_eq!(last_asked(&world), (2, 3));
+    assert_eq!(world.start_feed(), 3);
 }
 
 #[test]
@@ -189,7 +174,7 @@ fn install_brings_session_table_and_results() {
     world.commit(plain(&log()[..1]));
     world.answer_all();
     install(&mut world, 4, table_at(5));
-    assert_eq!(last_asked(&world), (1, 2));
+    assert_eq!(world.stage.attaching(), Some(id(1)));
     assert!(world.stage.status().machine.contains("behind the log"));
     restore(&mut world, 4);
     world.start_feed();
@@ -210,15 +195,12 @@ fn install_keeps_results_of_batches_in_flight() {
     let (second, mut answer) = with_caller(command(2, 1, 1));
     world.commit(vec![without_caller(open(1)), second]);
     install(&mut world, 4, table_at(5));
-    let asked = |world: &World| {
-        world.to_entries.iter().filter(|m| matches!(m, FromCommits::Attach { .. })).count()
-    };
-    assert_eq!(asked(&world), 1, "a batch is in flight");
+    assert_eq!(world.stage.attaching(), None, "a batch is in flight");
     world.commit(plain(&log()[4..]));
     assert_eq!(world.unanswered.len(), 1, "the machine gets no new batch");
     world.answer_all();
     assert_eq!(answer.try_recv().unwrap(), Ok(done(2, "r2")));
-    assert_eq!((asked(&world), last_asked(&world)), (2, (2, 3)));
+    assert_eq!(world.stage.attaching(), Some(id(2)));
     restore(&mut world, 4);
     world.start_feed();
     world.commit(vec![without_caller(log()[4].clone()), without_caller(command(6, 0, 0))]);
@@ -240,10 +222,8 @@ fn install_answers_callers_of_covered_entries() {
     let (unlisted, mut unlisted_answer) = with_caller(command(9, 1, 77));
     let (nameless, mut nameless_answer) = with_caller(command(9, 0, 0));
     let (other, mut other_answer) = with_caller(entry_of(9, Kind::Apply, (1, 2), "other"));
-    let callers =
-        [listed, unlisted, nameless, other].map(|committed| committed.waiting.unwrap()).into();
-    let session_table = Box::new(table_at(5));
-    world.hear(ToCommits::Install { meta: meta(5), session_table, callers });
+    let callers = [listed, unlisted, nameless, other].map(|(_, waiting)| waiting.unwrap()).into();
+    world.stage.install(Index(5), table_at(5), callers);
     assert_eq!(listed_answer.try_recv().unwrap(), Ok(done(4, "r4")));
     assert_eq!(other_answer.try_recv().unwrap(), Err(SubmitError::sequence_reused(2).into()));
     for answer in [&mut unlisted_answer, &mut nameless_answer] {
@@ -331,7 +311,7 @@ fn sessions_are_opened_renewed_and_closed_without_a_machine() {
 fn table_omits_skipped_commands_of_compacted_entries() {
     let with = |base: u64| {
         let mut world = elsewhere(5);
-        world.hear(ToCommits::Compacted(Index(base)));
+        world.run(|stage| stage.compacted(Index(base)));
         let session_table = captured(&mut world, 5);
         session_table.encode().len()
     };
@@ -345,46 +325,29 @@ fn machine_behind_compacted_log_is_restored() {
     world.attach(1);
     world.start_feed();
     world.commit(plain(&log()[1..3]));
-    world.hear(ToCommits::Compacted(Index(3)));
+    world.run(|stage| stage.compacted(Index(3)));
     world.commit(plain(&log()[3..4]));
     assert!(world.stage.status().is_attached(), "the machine got all compacted entries");
-    world.hear(ToCommits::Compacted(Index(5)));
+    world.run(|stage| stage.compacted(Index(5)));
     assert!(!world.stage.status().is_attached(), "the machine lacks the compacted entry 5");
     world.answer_all();
-    assert_eq!(last_asked(&world), (4, 5));
+    assert_eq!(world.stage.attaching(), Some(id(4)));
     restore(&mut world, 5);
-    assert_eq!(last_asked(&world), (5, 6));
-}
-
-/// A leader that reads old entries from its log for its state machine. Returns the generation of
-/// the read, too.
-fn leader_that_reads_for_its_machine() -> (DigestEntries, u64) {
-    let mut stage = entries::leader(4 * 1024);
-    entries::fill_log(&mut stage);
-    let attach = FromCommits::Attach { attachment: 3, applied: LogId::default(), from: Index(1) };
-    let actions = entries::settle(&mut stage, vec![EntriesEvent::FromCommits(attach)]);
-    let (FetchFor::Feed(generation), ..) = actions.fetch[0] else { panic!("{:?}", actions.fetch) };
-    (stage, generation)
+    assert_eq!(world.start_feed(), 6);
 }
 
 #[test]
 fn feed_continues_at_base_of_compacted_log() {
-    let (mut stage, generation) = leader_that_reads_for_its_machine();
+    let mut stage = entries::leader(4 * 1024);
+    entries::fill_log(&mut stage);
+    assert_eq!(entries::attach(&mut stage, LogId::default()).fetch[0].0, FetchFor::Feed);
     let compact_to = Index(15);
     let meta = stage.raft().describe(compact_to).expect("the entry is committed");
     let taken = EntriesEvent::SnapshotTaken { meta: meta.clone(), oldest: compact_to };
-    let events = vec![
-        taken,
-        EntriesEvent::CompactionIndex(compact_to),
-        EntriesEvent::FeedGone { generation },
-    ];
+    let events = vec![taken, EntriesEvent::CompactionIndex(compact_to), EntriesEvent::FeedGone];
     let actions = entries::settle(&mut stage, events);
     assert_eq!(actions.compact, [(0, meta)]);
-    assert!(matches!(actions.to_commits[0], ToCommits::Compacted(Index(15))));
-    let fed = actions.to_commits.iter().filter_map(entries::batch).flatten();
-    let fed = fed.map(|committed| committed.entry.id.index);
-    let first = fed.chain(actions.fetch.iter().map(|(_, range, _)| range.from)).min();
-    assert_eq!(first, Some(Index(16)));
+    assert_eq!(stage.digest_commits(&mut Vec::new()).fetch[0].1.from, Index(16));
 }
 
 #[test]
@@ -418,13 +381,6 @@ impl Follower {
         )
     }
 
-    fn attach(&mut self, applied: u64, from: u64) -> ToCommits {
-        let (applied, from) = (id(applied), Index(from));
-        let attach = FromCommits::Attach { attachment: 3, applied, from };
-        let mut actions = entries::settle(&mut self.stage, vec![EntriesEvent::FromCommits(attach)]);
-        actions.to_commits.remove(0)
-    }
-
     /// Appends entries that the leader has already committed.
     fn append(&mut self, prev: LogId, entries: Vec<Entry>) -> EntriesActions {
         let commit_index = entries.last().map_or(prev.index, |entry| entry.id.index);
@@ -444,24 +400,13 @@ impl Follower {
 fn feed_continues_after_snapshot_from_leader() {
     let mut follower = Follower::new();
     let actions = follower.receives(4, table_at(5));
-    let [ToCommits::Install { meta, session_table, callers }, ToCommits::Compacted(base)] =
-        &actions.to_commits[..]
-    else {
-        panic!("{:?}", actions.to_commits)
-    };
-    assert_eq!(
-        (meta.last.index, session_table.last_index(), *base),
-        (Index(4), Index(5), Index(4))
-    );
-    assert!(callers.is_empty());
+    assert_eq!((actions.installed, follower.stage.commits().wanted().0), (1, Index(5)));
     let bases: Vec<_> = actions.compact.iter().map(|(_, base)| base.last).collect();
     assert_eq!(bases, [id(4)]);
     let again = follower.receives(3, table_at(5));
-    assert!(again.to_commits.is_empty(), "an older snapshot is ignored");
-    let actions = follower.append(id(4), vec![command(5, 9, 1), command(6, 0, 0)]);
-    let batches = actions.to_commits.iter().filter_map(entries::batch);
-    let indexes: Vec<_> = batches.flatten().map(|committed| committed.entry.id.index.0).collect();
-    assert_eq!(indexes, [5, 6]);
+    assert_eq!(again.installed, 0, "an older snapshot is ignored");
+    follower.append(id(4), vec![command(5, 9, 1), command(6, 0, 0)]);
+    assert_eq!(entries::taken(&mut follower.stage), [5, 6]);
 }
 
 /// Regression: a snapshot and the entries after it arrived in one step. The log got the entries
@@ -488,34 +433,13 @@ fn only_machine_below_log_base_gets_snapshot() {
     let mut follower = Follower::new();
     follower.receives(4, table_at(5));
     for applied in [0, 3] {
-        let answer = follower.attach(applied, applied + 1);
-        let ToCommits::MachineBehind { attachment: 3, snapshot } = answer else {
-            panic!("{answer:?}")
-        };
-        assert_eq!(snapshot.last, id(4));
+        entries::attach(&mut follower.stage, id(applied));
+        assert_eq!(follower.stage.next_call().unwrap().task, MachineTask::Restore(meta(4)));
     }
-    let answer = follower.attach(4, 5);
-    assert!(matches!(answer, ToCommits::FeedStarted { attachment: 3 }), "{answer:?}");
-}
-
-#[test]
-fn early_attachment_is_fed_remaining_entries() {
-    let mut follower = Follower::new();
-    follower.receives(4, table_at(5));
-    let answer = follower.attach(4, 1);
-    assert!(matches!(answer, ToCommits::FeedStarted { attachment: 3 }), "{answer:?}");
-    let actions = follower.append(id(4), vec![command(5, 9, 1)]);
-    assert!(actions.fetch.is_empty(), "{:?}", actions.fetch);
-    assert!(actions.to_commits.iter().any(|message| entries::batch(message).is_some()));
-}
-
-#[test]
-fn empty_read_of_earlier_attachment_is_ignored() {
-    let (mut stage, generation) = leader_that_reads_for_its_machine();
-    let attach = FromCommits::Attach { attachment: 4, applied: LogId::default(), from: Index(1) };
-    entries::settle(&mut stage, vec![EntriesEvent::FromCommits(attach)]);
-    let actions = entries::settle(&mut stage, vec![EntriesEvent::FeedGone { generation }]);
-    assert!(actions.to_commits.is_empty() && actions.fetch.is_empty());
+    entries::attach(&mut follower.stage, id(4));
+    assert!(follower.stage.commits().status().is_attached());
+    follower.append(id(4), vec![command(5, 9, 1)]);
+    assert_eq!(entries::taken(&mut follower.stage), [5]);
 }
 
 #[test]
@@ -532,16 +456,7 @@ fn callers_of_entries_replaced_by_snapshot_are_released() {
     let meta = SnapshotMeta { last, ..meta(0) };
     let session_table = covering(last.index.0);
     let received = EntriesEvent::SnapshotReceived { meta, session_table: Box::new(session_table) };
-    let mut actions = stage.handle(&mut vec![received], 1_000);
-    let place = actions.to_commits.iter().position(|m| matches!(m, ToCommits::Install { .. }));
-    let ToCommits::Install { meta, session_table, callers } =
-        actions.to_commits.swap_remove(place.expect("the snapshot is installed"))
-    else {
-        unreachable!()
-    };
-    assert_eq!(callers.len(), 1);
-    let mut world = World::new();
-    world.hear(ToCommits::Install { meta, session_table, callers });
+    assert_eq!(stage.handle(&mut vec![received], 1_000).installed, 1);
     assert!(matches!(answer.try_recv().unwrap(), Err(Final(SubmitError::Unknown { .. }))));
 }
 
@@ -586,5 +501,5 @@ fn wrong_results_are_refused_during_install() {
     assert!(world.stage.status().machine.contains("3 results for a batch of 2"));
     world.attach(0);
     restore(&mut world, 4);
-    assert_eq!(last_asked(&world), (4, 5));
+    assert_eq!(world.start_feed(), 5);
 }

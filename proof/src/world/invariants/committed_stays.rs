@@ -1,7 +1,6 @@
 //! Checks that committed entries never change and are the same on every node.
 
 use raft::consensus::{Entry, Index, LogId, Membership, Payload, RoleName, Term};
-use raft::pipeline::ToCommits;
 use raft::pipeline::digest_entries::EntriesActions;
 
 use super::log_matching::{Written, digest_of};
@@ -95,19 +94,16 @@ impl World {
 
     /// Checks that entries for the second stage are committed, and durable on this node's disk.
     pub(super) fn check_handed_on(&self, slot: usize, actions: &EntriesActions) {
-        for message in &actions.to_commits {
-            let ToCommits::Committed(batch) = message else { continue };
-            for Entry { id, payload } in batch.iter().map(|committed| &committed.entry) {
-                let known = self.invariants.committed.get(id.index);
-                let known = known.map(|one| (one.term, one.written.digest));
-                assert_eq!(
-                    known,
-                    Some((id.term, digest_of(payload))),
-                    "slot {slot} applies another entry {id}"
-                );
-                let durable = self.slots[slot].holds(*id);
-                assert!(durable, "slot {slot} applies {id} before it is durable there");
-            }
+        for Entry { id, payload } in &actions.taken {
+            let known = self.invariants.committed.get(id.index);
+            let known = known.map(|one| (one.term, one.written.digest));
+            assert_eq!(
+                known,
+                Some((id.term, digest_of(payload))),
+                "slot {slot} applies another entry {id}"
+            );
+            let durable = self.slots[slot].holds(*id);
+            assert!(durable, "slot {slot} applies {id} before it is durable there");
         }
     }
 

@@ -39,24 +39,21 @@ pub(super) struct Prepared {
 
 impl Sessions {
     /// Adds an entry to the session table. An entry that is already there changes nothing, but its
-    /// caller still needs an answer.
+    /// caller still needs an answer. `command` is its decoded payload.
     ///
     /// # Panics
     /// If entries are missing: the table would differ from that of the other nodes.
-    pub(super) fn fold_entry(&mut self, entry: &Entry) -> CallerAnswer {
+    pub(super) fn fold_entry(&mut self, entry: &Entry, command: Option<&Command>) -> CallerAnswer {
         let index = entry.id.index;
         let is_new = index > self.last_index();
         if is_new {
             assert_eq!(index, self.last_index().next(), "a committed entry is missing");
             self.advance(index);
         }
-        let Payload::Command(payload) = &entry.payload else {
-            return settled(index);
-        };
-        match Command::decode(payload) {
+        match command {
             Some(command) if is_new => {
                 let command_id = CommandId::new(command.session, command.sequence);
-                match self.fold(index, &command) {
+                match self.fold(index, command) {
                     Verdict::Quarantined(entry) => CallerAnswer::Quarantined(entry),
                     Verdict::Apply => CallerAnswer::ResultOf(Source { first: index, command_id }),
                     Verdict::Duplicate { first } => {
@@ -71,7 +68,8 @@ impl Sessions {
                     Verdict::Refused(error) => refused(error),
                 }
             }
-            Some(command) => self.recall(index, &command),
+            Some(command) => self.recall(index, command),
+            None if !matches!(entry.payload, Payload::Command(_)) => settled(index),
             None => {
                 let reason = format!("entry {index} is not a command of this version");
                 refused(SubmitError::Unknown { reason })
@@ -130,12 +128,9 @@ impl Sessions {
     }
 
     /// Prepares an entry for the state machine: a command to apply, or an entry to skip.
-    pub(super) fn prepare(&self, entry: &Entry) -> Prepared {
-        let LogId { index, term: Term(term) } = entry.id;
-        let command = match &entry.payload {
-            Payload::Command(payload) if !self.skips(index) => Command::decode(payload),
-            Payload::Command(_) | Payload::Noop | Payload::Membership(_) => None,
-        };
+    pub(super) fn prepare(&self, id: LogId, command: Option<Command>) -> Prepared {
+        let LogId { index, term: Term(term) } = id;
+        let command = command.filter(|_| !self.skips(index));
         let Some(Command { kind: Kind::Apply, time_ms, session, sequence, body, .. }) = command
         else {
             // See `EntryHeader::index_floor`.
@@ -143,10 +138,10 @@ impl Sessions {
             let sequence = record.map_or(0, |record| record.sequence);
             let (kind, time_ms, session) = (EntryKind::Skip, 0, 0);
             let header = EntryHeader { kind, term, time_ms, session, sequence };
-            return Prepared { id: entry.id, header, command: Bytes::new() };
+            return Prepared { id, header, command: Bytes::new() };
         };
         let header = EntryHeader { kind: EntryKind::Command, term, time_ms, session, sequence };
-        Prepared { id: entry.id, header, command: body }
+        Prepared { id, header, command: body }
     }
 }
 

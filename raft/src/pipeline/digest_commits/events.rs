@@ -1,4 +1,4 @@
-//! Events and actions of the second stage.
+//! Events, calls and status of the second stage.
 
 use std::sync::Arc;
 
@@ -6,15 +6,13 @@ use bytes::Bytes;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryBlob;
 
-use super::super::{FromCommits, Reply, ToCommits};
+use super::super::Reply;
 use crate::consensus::{Index, LogId, SnapshotMeta};
 use crate::pipeline::session::SessionTable;
 
 /// An event for this stage.
 #[derive(Debug)]
 pub enum CommitsEvent {
-    /// From the first stage.
-    FromEntries(ToCommits),
     /// From the link to the state machine.
     Machine(MachineEvent),
     /// A new snapshot needs the session table.
@@ -124,15 +122,6 @@ pub enum MachineTask {
     /// Make the state machine discard its state, because it differs from the other nodes. Then
     /// connect again. Contains the reason.
     Discard(String),
-}
-
-/// Actions of this stage, to carry out in this order.
-#[derive(Debug, Default)]
-pub struct CommitsActions {
-    /// Calls to the state machine.
-    pub calls: Vec<MachineCall>,
-    /// Messages to the first stage.
-    pub to_entries: Vec<FromCommits>,
 }
 
 /// Status of this stage.

@@ -4,95 +4,70 @@
 //! to the state machine in batches, of which several can be in flight. After a reconnect, the state
 //! machine gets the entries that it lacks. Duplicates, and refused and quarantined commands are
 //! replaced by entries that it skips.
-//!
-//! ```text
-//!             Attached                 FeedStarted
-//!  Detached ───────────▶ Attaching ──────────────────▶ Attached
-//!     ▲                   │     ▲                         │ Install or Compacted: it is behind;
-//!     │                   │     │                         │ or an entry was quarantined
-//!     │      MachineBehind│     │Restored     none left   ▼
-//!     │                   ▼     │         ┌─────────── Draining: waits for the batches in flight
-//!  (from any            Restoring         ▼
-//!   state)                           Attaching
-//! ```
-//!
-//! A snapshot from the leader brings the session table of another node. The state machine is then
-//! behind the log, and is restored from the snapshot. Before that, the stage waits for the batches
-//! in flight, so that their results are not mistaken for results of later entries.
 
 mod answers;
+mod attachment;
+mod batches;
 mod callers;
 mod captures;
 mod events;
-mod flow;
 mod health;
 mod pace;
 mod quarantine;
 mod reads;
 mod stall;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::client::Outcome;
-use protocol::machine::{CommandResult, KV_TYPE, PROGRAM_TYPE};
+use protocol::machine::CommandResult;
 
+pub use self::batches::MAX_QUEUED_BYTES;
 pub use self::events::{
-    Capture, CaptureRefused, CommitsActions, CommitsEvent, CommitsStatus, MachineCall,
-    MachineEvent, MachineTask,
+    Capture, CaptureRefused, CommitsEvent, CommitsStatus, MachineCall, MachineEvent, MachineTask,
 };
 pub use self::health::MACHINE_TIMEOUT;
+pub use self::reads::{Read, Reads};
 
 use self::answers::CallerAnswer;
+use self::attachment::Machine;
+use self::batches::{Batches, Sent};
 use self::callers::Callers;
 use self::captures::Captures;
-use self::events::ATTACHED;
-use self::flow::{Flow, Sent};
 use self::health::Health;
-use self::pace::Pace;
-use self::reads::Reads;
 use self::stall::Unanswered;
+use super::HOUSEKEEPING_TICKS;
 use super::pending::{NO_RESPONSE, Waiting};
-use super::{Committed, FromCommits, HOUSEKEEPING_TICKS, ToCommits};
-use crate::consensus::{Index, LogId, NodeId, SnapshotMeta};
+use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload};
+use crate::pipeline::command::Command;
 use crate::pipeline::session::{SessionTable, Sessions};
 
 /// Default of [`DigestCommits::with_machine_timeout`].
 const MACHINE_TIMEOUT_TICKS: u64 = 100;
 
-#[derive(Debug)]
-enum Machine {
-    /// Not connected.
-    Detached,
-    /// Connected. The first stage was asked which entries the state machine needs.
-    Attaching {
-        /// Its last applied entry.
-        applied: LogId,
-    },
-    /// Loads a snapshot.
-    Restoring,
-    /// Gets entries in order.
-    Attached,
-    /// Behind a new snapshot, or an entry was quarantined. After the batches in flight, the first
-    /// stage is asked again.
-    Draining,
-}
-
 /// The second stage.
 #[derive(Debug)]
 pub struct DigestCommits {
     sessions: Sessions,
+    /// The entry to take next. It goes back for a state machine that lacks older entries.
+    next: Index,
+    /// The limits for batches and queries in flight also limit these.
+    calls: VecDeque<MachineCall>,
+    /// Whether the state machine has answered since its health was last judged.
+    has_answered: bool,
     machine: Machine,
     /// Type of the attached state machine.
     machine_name: String,
     attachment: u64,
-    /// [`ATTACHED`], or the reason why the state machine gets no entries.
+    /// `attached`, or the reason why the state machine gets no entries.
     reason: Arc<str>,
     applied: LogId,
-    flow: Flow,
+    batches: Batches,
     callers: Callers,
-    reads: Reads,
+    /// The first stage adds reads, and tells whether a quorum confirms them.
+    pub reads: Reads,
     captures: Captures,
     health: Health,
     /// Whether the state machine cannot continue, because an entry breaks it each time.
@@ -125,12 +100,15 @@ impl DigestCommits {
         };
         Self {
             sessions,
+            next: first,
+            calls: VecDeque::new(),
+            has_answered: false,
             machine: Machine::Detached,
             machine_name: String::new(),
             attachment: 0,
             reason: Arc::from("not connected yet"),
             applied: LogId::default(),
-            flow: Flow::default(),
+            batches: Batches::default(),
             callers: Callers::default(),
             reads: Reads::default(),
             captures: Captures::default(),
@@ -154,31 +132,98 @@ impl DigestCommits {
     }
 
     /// Handles all events in the queue.
-    pub fn handle(&mut self, events: &mut Vec<CommitsEvent>) -> CommitsActions {
-        let mut actions = CommitsActions::default();
-        let mut has_answered = false;
+    pub fn handle(&mut self, events: &mut Vec<CommitsEvent>) {
         for event in events.drain(..) {
             match event {
-                CommitsEvent::FromEntries(message) => {
-                    self.on_entries_message(message, &mut actions);
-                }
-                CommitsEvent::Machine(event) => {
-                    has_answered |= matches!(
-                        event,
-                        MachineEvent::Applied { .. } | MachineEvent::Answered { .. }
-                    );
-                    self.on_machine_event(event, &mut actions);
-                }
+                CommitsEvent::Machine(event) => self.on_machine_event(event),
                 CommitsEvent::Capture(capture) => self.captures.wait(capture, self.now),
             }
         }
-        self.refuse_wrong_machine(&mut actions);
-        self.send_batches(&mut actions);
+        self.refuse_wrong_machine();
+    }
+
+    /// Returns the entry that this stage takes next, and for how many bytes it has room.
+    pub fn wanted(&self) -> (Index, usize) {
+        (self.next, self.batches.room_bytes())
+    }
+
+    /// Adds a committed, durable entry to the session table, and queues it for the state machine.
+    /// `waiting` is its caller, if the caller waits on this node.
+    pub fn take(&mut self, entry: &Entry, waiting: Option<Waiting>) {
+        let index = entry.id.index;
+        self.next = index.next();
+        let command = match &entry.payload {
+            Payload::Command(payload) => Command::decode(payload),
+            Payload::Noop | Payload::Membership(_) => None,
+        };
+        if index > self.sessions.last_index() || waiting.is_some() {
+            let answer = self.sessions.fold_entry(entry, command.as_ref());
+            if let CallerAnswer::Quarantined(entry) = answer {
+                self.quarantine(entry, index);
+            }
+            if let Some(waiting) = waiting {
+                self.answer(index, waiting, answer);
+            }
+        }
+        if self.is_attached() && index > self.last_given() {
+            self.batches.push(self.sessions.prepare(entry.id, command));
+        }
+    }
+
+    /// Makes calls of the queued entries and reads. Returns the health of the state machine, if it
+    /// has changed.
+    pub fn flush(&mut self) -> Option<MachineState> {
+        self.refuse_wrong_machine();
+        while let Some((first, entries)) = self.batches.next_batch(self.now) {
+            self.call(MachineTask::Apply { first, entries });
+        }
         self.note_unanswered();
-        self.ask_ready_reads(&mut actions);
-        self.update_health(has_answered, &mut actions);
+        self.ask_ready_reads();
         self.captures.answer_if_ready(&self.sessions, self.results_up_to());
-        actions
+        self.update_health()
+    }
+
+    /// Removes the oldest call for the state machine.
+    pub fn next_call(&mut self) -> Option<MachineCall> {
+        self.calls.pop_front()
+    }
+
+    /// Sets the time, in ticks.
+    pub fn tick(&mut self, now: u64) {
+        self.now = now;
+        if now.is_multiple_of(HOUSEKEEPING_TICKS) {
+            self.expire();
+        }
+    }
+
+    /// Sets the leader; `None` if this node leads or no leader is known.
+    pub fn set_other_leader(&mut self, leader: Option<NodeId>) {
+        self.other_leader = leader;
+    }
+
+    /// Handles a snapshot from the leader, which has replaced the log. Answers the callers of the
+    /// replaced entries from the session table of the snapshot. If an attached state machine lacks
+    /// some of these entries, it is restored from the snapshot.
+    pub fn install(&mut self, last: Index, session_table: SessionTable, callers: Vec<Waiting>) {
+        self.sessions.install(session_table);
+        for waiting in callers {
+            let outcome = self.sessions.outcome_of_replaced(waiting.command_id, waiting.checksum);
+            waiting.answer(outcome);
+        }
+        self.next = last.next();
+        self.check_behind_log(last);
+    }
+
+    /// Records that the log no longer has the entries up to `base`.
+    pub fn compacted(&mut self, base: Index) {
+        self.next = self.next.max(base.next());
+        self.sessions.compacted(base);
+        self.check_behind_log(base);
+    }
+
+    /// Last entry that the state machine has applied.
+    pub fn applied(&self) -> Index {
+        self.applied.index
     }
 
     /// Returns the status for other tasks.
@@ -197,120 +242,38 @@ impl DigestCommits {
         matches!(self.machine, Machine::Attached)
     }
 
-    fn on_entries_message(&mut self, message: ToCommits, actions: &mut CommitsActions) {
-        match message {
-            ToCommits::Committed(batch) => self.take(batch, actions),
-            ToCommits::FeedStarted { attachment } => {
-                if let Some(applied) = self.attaching(attachment) {
-                    match self.applied_quarantined(applied.index) {
-                        Some(entry) => self.discard(entry, actions),
-                        None => self.begin_feeding(applied, actions),
-                    }
-                }
-            }
-            ToCommits::MachineBehind { attachment, snapshot } => {
-                if self.attaching(attachment).is_some() {
-                    self.restore(snapshot, actions);
-                }
-            }
-            ToCommits::MachineRefused { attachment, reason } => {
-                if attachment == self.attachment {
-                    self.refuse(&reason, actions);
-                }
-            }
-            ToCommits::Install { meta, session_table, callers } => {
-                self.install(&meta, *session_table, callers, actions);
-            }
-            ToCommits::Compacted(base) => {
-                self.sessions.compacted(base);
-                self.check_behind_log(base, actions);
-            }
-            ToCommits::Query { read_index, read } => self.reads.wait(read_index, read),
-            ToCommits::LeaderElsewhere(leader) => self.other_leader = leader,
-            ToCommits::Tick(now) => {
-                self.now = now;
-                if now.is_multiple_of(HOUSEKEEPING_TICKS) {
-                    self.expire();
-                }
-            }
-        }
-    }
-
-    fn on_machine_event(&mut self, event: MachineEvent, actions: &mut CommitsActions) {
+    fn on_machine_event(&mut self, event: MachineEvent) {
+        self.has_answered |=
+            matches!(event, MachineEvent::Applied { .. } | MachineEvent::Answered { .. });
         match event {
             MachineEvent::Attached { attachment, applied, name } => {
                 self.detach("attaching");
                 self.machine_name = name;
                 self.attachment = attachment;
-                self.ask_to_feed(applied, actions);
+                self.machine = Machine::Attaching { applied };
             }
-            MachineEvent::Detached { reason, poison } => {
-                match poison {
-                    Some(entry) => self.detach_poisoned(entry, &reason),
-                    None => self.detach(&reason),
-                }
-                self.release_taken(actions);
-            }
+            MachineEvent::Detached { reason, poison } => match poison {
+                Some(entry) => self.detach_poisoned(entry, &reason),
+                None => self.detach(&reason),
+            },
             MachineEvent::Alive => {
                 if self.reads.can_be_running(self.applied.index) {
                     self.health.is_busy(self.now);
                 }
             }
-            MachineEvent::Applied { results } => self.digest_results(results, actions),
+            MachineEvent::Applied { results } => self.digest_results(results),
             MachineEvent::Answered { query, result } => self.reads.answer(query, outcome(result)),
             MachineEvent::Restored { applied } => {
                 if matches!(self.machine, Machine::Restoring) {
-                    self.ask_to_feed(applied, actions);
+                    self.machine = Machine::Attaching { applied };
                 }
             }
         }
-    }
-
-    /// Returns the last applied entry of the state machine, if this connection waits for the answer
-    /// of the first stage.
-    fn attaching(&self, attachment: u64) -> Option<LogId> {
-        if let Machine::Attaching { applied } = self.machine
-            && attachment == self.attachment
-        {
-            Some(applied)
-        } else {
-            None
-        }
-    }
-
-    /// Asks the first stage what the state machine needs. `applied` is its last applied entry.
-    fn ask_to_feed(&mut self, applied: LogId, actions: &mut CommitsActions) {
-        self.machine = Machine::Attaching { applied };
-        let from = applied.index.min(self.sessions.last_index()).next();
-        let attachment = self.attachment;
-        actions.to_entries.push(FromCommits::Attach { attachment, applied, from });
-    }
-
-    /// Adds a batch to the session table, and queues it for the state machine.
-    fn take(&mut self, batch: Vec<Committed>, actions: &mut CommitsActions) {
-        let Some(last) = batch.last().map(|committed| committed.entry.id.index) else { return };
-        for Committed { entry, waiting } in batch {
-            let index = entry.id.index;
-            if index > self.sessions.last_index() || waiting.is_some() {
-                let answer = self.sessions.fold_entry(&entry);
-                if let CallerAnswer::Quarantined(entry) = answer {
-                    self.quarantine(entry, index, actions);
-                }
-                if let Some(waiting) = waiting {
-                    self.answer(index, waiting, answer);
-                }
-            }
-            if self.is_attached() && index > self.last_given() {
-                self.flow.push(self.sessions.prepare(&entry));
-            }
-        }
-        self.flow.took(last);
-        self.release_taken(actions);
     }
 
     /// Newest entry that the state machine has or will get.
     fn last_given(&self) -> Index {
-        self.flow.last().unwrap_or(self.applied.index)
+        self.batches.last().unwrap_or(self.applied.index)
     }
 
     /// Answers a caller, or lets it wait for the result.
@@ -327,72 +290,12 @@ impl DigestCommits {
         }
     }
 
-    /// Handles a snapshot from the leader, which has replaced the log. Answers the callers of the
-    /// replaced entries from the session table of the snapshot. If an attached state machine lacks
-    /// some of these entries, it is restored from the snapshot.
-    fn install(
-        &mut self,
-        meta: &SnapshotMeta,
-        session_table: SessionTable,
-        callers: Vec<Waiting>,
-        actions: &mut CommitsActions,
-    ) {
-        self.sessions.install(session_table);
-        for waiting in callers {
-            let outcome = self.sessions.outcome_of_replaced(waiting.command_id, waiting.checksum);
-            waiting.answer(outcome);
-        }
-        self.check_behind_log(meta.last.index, actions);
-    }
-
-    /// Prepares to restore an attached state machine if it lacks entries up to `base`, because the
-    /// log no longer has them.
-    fn check_behind_log(&mut self, base: Index, actions: &mut CommitsActions) {
-        if self.is_attached() && self.last_given() < base {
-            self.drain(&format!("behind the log, which begins after index {base}"), actions);
-        }
-    }
-
-    /// Drops the queued entries. After the batches in flight, the first stage decides what the
-    /// state machine gets next.
-    fn drain(&mut self, reason: &str, actions: &mut CommitsActions) {
-        self.flow.drop_unsent();
-        self.release_taken(actions);
-        self.machine = Machine::Draining;
-        self.reason = Arc::from(reason);
-        self.ask_when_drained(actions);
-    }
-
-    fn ask_when_drained(&mut self, actions: &mut CommitsActions) {
-        if matches!(self.machine, Machine::Draining) && self.flow.nothing_in_flight() {
-            self.ask_to_feed(self.applied, actions);
-        }
-    }
-
-    fn restore(&mut self, snapshot: SnapshotMeta, actions: &mut CommitsActions) {
-        self.machine = Machine::Restoring;
-        self.reason = Arc::from(format!("restoring the snapshot at index {}", snapshot.last.index));
-        actions.calls.push(self.call(MachineTask::Restore(snapshot)));
-    }
-
-    fn send_batches(&mut self, actions: &mut CommitsActions) {
-        while let Some((first, entries)) = self.flow.next_batch(self.now) {
-            actions.calls.push(self.call(MachineTask::Apply { first, entries }));
-        }
-        self.release_taken(actions);
-    }
-
-    /// Tells the first stage which batches are no longer queued here.
-    fn release_taken(&mut self, actions: &mut CommitsActions) {
-        actions.to_entries.extend(self.flow.released().into_iter().map(FromCommits::Taken));
-    }
-
-    fn digest_results(&mut self, results: Vec<CommandResult>, actions: &mut CommitsActions) {
-        let Some(batch) = self.flow.returned(self.now) else { return };
+    fn digest_results(&mut self, results: Vec<CommandResult>) {
+        let Some(batch) = self.batches.returned(self.now) else { return };
         if results.len() != batch.len() {
             let (expected, got) = (batch.len(), results.len());
             let reason = format!("got {got} results for a batch of {expected} entries");
-            return self.refuse(&reason, actions);
+            return self.refuse(&reason);
         }
         for (Sent { id, command_id }, result) in batch.into_iter().zip(results) {
             self.applied = id;
@@ -404,40 +307,27 @@ impl DigestCommits {
             }
             self.callers.applied(id.index, outcome, &self.sessions);
         }
-        actions.to_entries.push(FromCommits::Applied(self.applied.index));
-        self.ask_when_drained(actions);
+        self.attach_when_drained();
     }
 
     /// Reports whether the state machine works. If it is broken, answers all callers when another
     /// node leads. Without another leader, callers get an answer only if an entry breaks the state
     /// machine each time.
-    fn update_health(&mut self, has_answered: bool, actions: &mut CommitsActions) {
+    fn update_health(&mut self) -> Option<MachineState> {
+        let has_answered = std::mem::take(&mut self.has_answered);
         let applied = self.applied.index;
         let is_idle = applied >= self.sessions.last_index() && self.reads.are_answered();
         let is_well =
             self.is_attached() && (is_idle || has_answered && applied >= self.caught_up_at);
-        let news = self.health.observe(self.now, is_well, self.flow.given());
-        actions.to_entries.extend(news.map(FromCommits::Machine));
+        let news = self.health.observe(self.now, is_well, self.batches.given());
         if let Some(leader) = self.other_leader.filter(|_| self.health.is_broken()) {
             self.callers.give_up(&self.no_result_reason(), false, |_| true);
             self.reads.give_up(leader);
         } else if self.is_stuck && self.health.is_broken_for_long(self.now) {
             self.callers.give_up(&self.reason, true, |_| true);
-            self.reads.refuse(&self.reason);
+            self.reads.refuse_all(&self.reason);
         }
-    }
-
-    fn begin_feeding(&mut self, applied: LogId, actions: &mut CommitsActions) {
-        self.machine = Machine::Attached;
-        self.reason = Arc::from(ATTACHED);
-        self.maybe_applied.clear();
-        self.flow.begin(applied.index, Pace::new(&self.machine_name, self.health.timeout_ticks()));
-        self.caught_up_at = self.sessions.last_index();
-        self.health.attached(self.now);
-        self.applied = applied;
-        self.highest_applied = self.highest_applied.max(applied.index);
-        self.callers.applied_before_attach(applied.index, &self.sessions);
-        actions.to_entries.push(FromCommits::Applied(applied.index));
+        news
     }
 
     /// Results are known up to this entry. Without an attached state machine, no more results are
@@ -454,45 +344,15 @@ impl DigestCommits {
         }
     }
 
-    fn call(&self, task: MachineTask) -> MachineCall {
-        MachineCall { attachment: self.attachment, task }
+    fn call(&mut self, task: MachineTask) {
+        self.calls.push_back(MachineCall { attachment: self.attachment, task });
     }
 
-    /// Disconnects a state machine of another type than that of the cluster. It would give other
-    /// results.
-    fn refuse_wrong_machine(&mut self, actions: &mut CommitsActions) {
-        let (cluster, ours) = (self.sessions.machine(), &self.machine_name);
-        if !matches!(self.machine, Machine::Detached) && !cluster.is_empty() && **cluster != **ours
-        {
-            let reason = format!(
-                "the cluster runs {}, but this node runs {}. Start it with the same program as the \
-                 others, or begin a new cluster with an empty directory",
-                machine_text(cluster),
-                machine_text(ours)
-            );
-            self.refuse(&reason, actions);
-        }
-    }
-
-    fn refuse(&mut self, reason: &str, actions: &mut CommitsActions) {
-        actions.calls.push(self.call(MachineTask::Refuse(reason.to_owned())));
-        self.detach(reason);
-    }
-
-    fn detach(&mut self, reason: &str) {
-        self.machine = Machine::Detached;
-        self.is_stuck = false;
-        self.reason = Arc::from(reason);
-        self.flow.abandon();
-        self.reads.ask_again();
-        self.health.detached();
-    }
-
-    fn ask_ready_reads(&mut self, actions: &mut CommitsActions) {
+    fn ask_ready_reads(&mut self) {
         while self.is_attached()
-            && let Some(task) = self.reads.next_ready(self.applied.index, self.flow.given())
+            && let Some(task) = self.reads.next_ready(self.applied.index, self.batches.given())
         {
-            actions.calls.push(self.call(task));
+            self.call(task);
         }
     }
 
@@ -502,14 +362,6 @@ impl DigestCommits {
         self.callers.give_up(&reason, is_stuck, |waiting| waiting.expires <= now);
         self.reads.expire(now, &reason);
         self.captures.expire(self.now, self.sessions.last_index());
-    }
-}
-
-fn machine_text(name: &str) -> String {
-    match name {
-        KV_TYPE => "the key-value store".to_owned(),
-        PROGRAM_TYPE => "an external program (-- PROGRAM)".to_owned(),
-        other => format!("the state machine \"{other}\""),
     }
 }
 

@@ -5,7 +5,7 @@
 //! rebuilt. This state machine gets neither the quarantine command nor later entries. So its last
 //! applied entry is the quarantined entry or a later one, but before the quarantine command.
 
-use super::{CommitsActions, DigestCommits, Machine, MachineTask};
+use super::{DigestCommits, Machine, MachineTask};
 use crate::consensus::Index;
 
 impl DigestCommits {
@@ -32,22 +32,17 @@ impl DigestCommits {
     }
 
     /// Makes the state machine skip `entry`, because of the quarantine at `quarantined_at`.
-    pub(super) fn quarantine(
-        &mut self,
-        entry: Index,
-        quarantined_at: Index,
-        actions: &mut CommitsActions,
-    ) {
+    pub(super) fn quarantine(&mut self, entry: Index, quarantined_at: Index) {
         self.callers.quarantined(entry);
         if self.is_stuck && self.poison == Some(entry) {
             self.detach(&skipped(entry, "the program ended"));
         }
-        if !self.flow.has_taken(entry) {
+        if !self.batches.has_taken(entry) {
             return;
         }
         self.maybe_applied.insert(entry, quarantined_at);
         if matches!(self.machine, Machine::Attached) {
-            self.drain(&format!("entry {entry} was quarantined"), actions);
+            self.drain(&format!("entry {entry} was quarantined"));
         }
     }
 
@@ -60,12 +55,12 @@ impl DigestCommits {
     }
 
     /// Disconnects a state machine that has applied a quarantined entry, and lets it be rebuilt.
-    pub(super) fn discard(&mut self, entry: Index, actions: &mut CommitsActions) {
+    pub(super) fn discard(&mut self, entry: Index) {
         let reason = format!(
             "the state machine has applied entry {entry}, which was quarantined. Its state differs \
              from the other nodes, and must be rebuilt"
         );
-        actions.calls.push(self.call(MachineTask::Discard(reason.clone())));
+        self.call(MachineTask::Discard(reason.clone()));
         self.detach(&reason);
     }
 }

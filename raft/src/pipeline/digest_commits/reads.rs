@@ -1,12 +1,17 @@
-//! Reads that wait until an index is applied, and reads that were sent to the state machine.
+//! Linearizable reads, from their arrival to their answer.
+//!
+//! A read needs two things: a quorum confirms that this node leads, and the state machine answers
+//! when it has applied the read index. The caller gets the answer when both are done.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use protocol::client::{Answer, Outcome, QueryError};
 
-use super::super::{Read, StageError};
 use super::events::MachineTask;
-use crate::consensus::{Index, NodeId};
+use crate::consensus::{Index, NodeId, ReadId};
+use crate::pipeline::backlog::Backlog;
+use crate::pipeline::{QueryOutcome, Reply, StageError};
 
 /// Maximum number of queries that the state machine has at a time. With more queries, the last ones
 /// could time out before they are executed. A time-out ends the connection.
@@ -14,14 +19,56 @@ const MAX_QUERIES_IN_FLIGHT: usize = 16;
 /// Maximum bytes of queries that the state machine has at a time, except for one longer query.
 const MAX_QUERY_BYTES_IN_FLIGHT: usize = 8 << 20;
 
-/// Reads that are not answered yet.
+const MACHINE_FAILED: &str = "the state machine failed while it had this query";
+
+/// A read, and its caller.
+#[derive(Debug)]
+pub struct Read {
+    query: Bytes,
+    reply: Reply<QueryOutcome>,
+    expires: u64,
+    backlog: Backlog,
+    /// Entries up to here must be applied first. `None` until the read is queued.
+    index: Option<Index>,
+    /// Whether a quorum has confirmed the read, or why none will. `None` until that is known.
+    quorum: Option<Result<(), StageError<QueryError>>>,
+    /// An answer that waits for the quorum.
+    answer: Option<Answer>,
+    /// How often the query was sent to the state machine.
+    times_asked: u8,
+}
+
+impl Read {
+    /// Creates a read that times out at the tick `expires`. It is refused if the caller's
+    /// connection has too many unread answers in its `backlog`.
+    pub fn new(query: Bytes, expires: u64, backlog: Backlog, reply: Reply<QueryOutcome>) -> Self {
+        let (index, quorum, answer) = (None, None, None);
+        Self { query, reply, expires, backlog, index, quorum, answer, times_asked: 0 }
+    }
+
+    /// Answers the caller, if it still waits.
+    pub fn end(self, outcome: QueryOutcome) {
+        drop(self.reply.send(outcome));
+    }
+
+    fn needs_machine(&self) -> bool {
+        self.index.is_some() && self.answer.is_none()
+    }
+
+    /// Whether the state machine got the query, and has not answered. The query may have broken it.
+    fn is_suspect(&self) -> bool {
+        self.times_asked > 0 && self.answer.is_none()
+    }
+}
+
+/// Reads whose callers wait.
 #[derive(Debug, Default)]
-pub(super) struct Reads {
-    waiting: BTreeMap<(Index, u64), Read>,
-    asked: BTreeMap<u64, (Index, Read)>,
-    newest: u64,
+pub struct Reads {
+    all: BTreeMap<ReadId, Read>,
+    /// Reads to send to the state machine, by their read index.
+    queued: BTreeSet<(Index, ReadId)>,
     /// Queries that the state machine has not answered yet, even if their callers timed out.
-    unanswered: BTreeMap<u64, Sent>,
+    unanswered: BTreeMap<ReadId, Sent>,
 }
 
 /// A query that the state machine has.
@@ -33,9 +80,43 @@ struct Sent {
 }
 
 impl Reads {
-    pub(super) fn wait(&mut self, read_index: Index, read: Read) {
-        self.newest += 1;
-        self.waiting.insert((read_index, self.newest), read);
+    /// Number of callers that wait.
+    pub fn waiting(&self) -> usize {
+        self.all.len()
+    }
+
+    /// Adds a read that is not confirmed yet. Ids must rise.
+    ///
+    /// If its `index` is known, a single read goes to the state machine during its round of
+    /// heartbeats, which saves time. Several reads are sent together, after their round.
+    pub fn add(&mut self, id: ReadId, mut read: Read, index: Option<Index>) {
+        let is_single = self.all.last_key_value().is_none_or(|(_, last)| last.quorum.is_some());
+        read.index = index.filter(|_| is_single);
+        self.queued.extend(read.index.map(|index| (index, id)));
+        self.all.insert(id, read);
+    }
+
+    /// A quorum has confirmed that this node led after the read arrived.
+    pub fn confirm(&mut self, id: ReadId, index: Index) {
+        let Some(read) = self.all.get_mut(&id) else { return };
+        read.quorum = Some(Ok(()));
+        if let Some(answer) = read.answer.take() {
+            self.end(id, Ok(answer));
+        } else if read.index.is_none() {
+            read.index = Some(index);
+            self.queued.insert((index, id));
+        }
+    }
+
+    /// No quorum confirms the read. The caller gets the error, and can ask another leader.
+    ///
+    /// But a query that the state machine has not answered yet may break it. Then the caller waits
+    /// for the answer or the failure. Otherwise the query could break the next leader, too.
+    pub fn refuse(&mut self, id: ReadId, error: StageError<QueryError>) {
+        match self.all.get_mut(&id) {
+            Some(read) if read.is_suspect() => read.quorum = Some(Err(error)),
+            _ => self.end(id, Err(error)),
+        }
     }
 
     /// Returns the next read for the state machine, which has applied `applied`, and marks it as
@@ -47,48 +128,48 @@ impl Reads {
         {
             return None;
         }
-        let ((read_index, query), mut read) = loop {
-            let first = self.waiting.first_entry().filter(|first| first.key().0 <= applied)?;
-            let (place, read) = first.remove_entry();
-            if !read.caller.ask() {
-                continue;
-            }
+        while self.queued.first()?.0 <= applied {
+            let (read_index, id) = self.queued.pop_first()?;
+            let read = self.all.get_mut(&id).expect("a read that ends leaves the queue");
             if !read.backlog.is_full() {
-                break (place, read);
+                read.times_asked += 1;
+                let bytes = read.query.clone();
+                self.unanswered.insert(id, Sent { after: given, bytes: bytes.len() });
+                return Some(MachineTask::Query { query: id.0, read_index, bytes });
             }
-            read.answer(Err(QueryError::Busy.into()));
-        };
-        let bytes = read.query.clone();
-        self.unanswered.insert(query, Sent { after: given, bytes: bytes.len() });
-        read.times_asked += 1;
-        self.asked.insert(query, (read_index, read));
-        Some(MachineTask::Query { query, read_index, bytes })
+            self.end(id, Err(QueryError::Busy.into()));
+        }
+        None
     }
 
-    /// Answers a read. The answer counts as unread in its connection until it is written.
+    /// Takes an answer of the state machine. It counts as unread in its connection until it is
+    /// written.
     pub(super) fn answer(&mut self, query: u64, outcome: Outcome) {
-        self.unanswered.remove(&query);
-        if let Some((read_index, read)) = self.asked.remove(&query) {
-            let held =
-                read.backlog.hold_outcome(outcome).ok_or(StageError::Final(QueryError::Busy));
-            read.answer(held.map(|outcome| Answer { read_index: read_index.0, outcome }));
+        let id = ReadId(query);
+        let Some(read) = self.unanswered.remove(&id).and(self.all.get_mut(&id)) else { return };
+        let Some(outcome) = read.backlog.hold_outcome(outcome) else {
+            return self.end(id, Err(QueryError::Busy.into()));
+        };
+        let answer = Answer { read_index: read.index.expect("it was queued").0, outcome };
+        match read.quorum.take() {
+            Some(confirmed) => self.end(id, confirmed.map(|()| answer)),
+            None => read.answer = Some(answer),
         }
     }
 
     /// Moves the unanswered reads back to the queue, because the state machine is disconnected.
     /// Refuses the reads that were sent twice.
     pub(super) fn ask_again(&mut self) {
-        self.unanswered.clear();
-        for (query, (read_index, read)) in std::mem::take(&mut self.asked) {
+        for id in std::mem::take(&mut self.unanswered).into_keys() {
+            let Some(read) = self.all.get(&id) else { continue };
             // One of these queries may have broken the state machine. The others deserve a retry.
             if read.times_asked > 1 {
                 let reason = "the state machine failed twice while it had this query".to_owned();
-                read.answer(Err(QueryError::Refused { reason }.into()));
-            } else if read.caller.is_refused() {
-                let reason = "the state machine failed while it had this query".to_owned();
-                read.answer(Err(QueryError::Unavailable { reason }.into()));
+                self.end(id, Err(QueryError::Refused { reason }.into()));
+            } else if matches!(read.quorum, Some(Err(_))) {
+                self.end(id, Err(unavailable(MACHINE_FAILED)));
             } else {
-                self.waiting.insert((read_index, query), read);
+                self.queued.extend(read.index.map(|index| (index, id)));
             }
         }
     }
@@ -108,35 +189,93 @@ impl Reads {
     /// to the leader. But refuses the queries that the state machine has got: they may have broken
     /// it, and could break the leader's state machine, too.
     pub(super) fn give_up(&mut self, leader: NodeId) {
-        let waiting = std::mem::take(&mut self.waiting).into_values();
-        let asked = std::mem::take(&mut self.asked).into_values().map(|(_, read)| read);
-        for read in waiting.chain(asked) {
-            let refused = if read.times_asked > 0 {
-                let reason = "the state machine failed while it had this query".to_owned();
-                QueryError::Unavailable { reason }.into()
-            } else {
-                StageError::NotLeader { leader: Some(leader) }
-            };
-            read.answer(Err(refused));
-        }
+        self.fail(Read::is_suspect, || unavailable(MACHINE_FAILED));
+        self.fail(Read::needs_machine, || StageError::NotLeader { leader: Some(leader) });
     }
 
-    /// Answers the callers whose timeout has passed.
+    /// Answers the callers whose timeout has passed. `reason` is about the state machine.
     pub(super) fn expire(&mut self, now: u64, reason: &str) {
-        let error = QueryError::Unavailable { reason: reason.to_owned() };
-        self.fail(&error, |read| read.expires <= now);
+        self.fail(
+            |read| read.expires <= now && read.quorum.is_none() && !read.is_suspect(),
+            || unavailable("no quorum confirmed the leader in time"),
+        );
+        self.fail(|read| read.expires <= now, || unavailable(reason));
     }
 
     /// Refuses all reads, because an entry breaks the state machine each time.
-    pub(super) fn refuse(&mut self, reason: &str) {
-        self.fail(&QueryError::MachineFails { reason: reason.to_owned() }, |_| true);
+    pub(super) fn refuse_all(&mut self, reason: &str) {
+        let error = || QueryError::MachineFails { reason: reason.to_owned() }.into();
+        self.fail(Read::needs_machine, error);
     }
 
-    fn fail(&mut self, error: &QueryError, which: impl Fn(&Read) -> bool) {
-        let waiting = self.waiting.extract_if(.., |_, read| which(read)).map(|(_, read)| read);
-        let asked = self.asked.extract_if(.., |_, (_, read)| which(read));
-        for read in waiting.chain(asked.map(|(_, (_, read))| read)) {
-            read.answer(Err(error.clone().into()));
+    fn fail(&mut self, which: impl Fn(&Read) -> bool, error: impl Fn() -> StageError<QueryError>) {
+        let failed = self.all.iter().filter(|(_, read)| which(read)).map(|(id, _)| *id);
+        for id in failed.collect::<Vec<_>>() {
+            self.end(id, Err(error()));
+        }
+    }
+
+    fn end(&mut self, id: ReadId, outcome: QueryOutcome) {
+        let Some(read) = self.all.remove(&id) else { return };
+        if let Some(index) = read.index {
+            self.queued.remove(&(index, id));
+        }
+        read.end(outcome);
+    }
+}
+
+fn unavailable(reason: &str) -> StageError<QueryError> {
+    QueryError::Unavailable { reason: reason.to_owned() }.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    const ID: ReadId = ReadId(1);
+    const INDEX: Index = Index(7);
+    const DONE: Outcome = Outcome::Done(Bytes::new());
+    const DEPOSED: StageError<QueryError> = StageError::NotLeader { leader: None };
+
+    /// One read that the state machine has, and that is not confirmed.
+    fn asked() -> (Reads, oneshot::Receiver<QueryOutcome>) {
+        let (mut reads, (reply, outcome)) = (Reads::default(), oneshot::channel());
+        reads.add(ID, Read::new(Bytes::new(), 9, Backlog::default(), reply), Some(INDEX));
+        assert!(reads.next_ready(INDEX, INDEX).is_some());
+        (reads, outcome)
+    }
+
+    #[test]
+    fn answer_waits_for_the_confirmation() {
+        let (mut reads, mut outcome) = asked();
+        reads.answer(ID.0, DONE);
+        outcome.try_recv().unwrap_err();
+        reads.confirm(ID, INDEX);
+        assert_eq!(outcome.try_recv().unwrap(), Ok(Answer { read_index: 7, outcome: DONE }));
+    }
+
+    #[test]
+    fn deposed_leader_does_not_answer() {
+        let (mut reads, mut outcome) = asked();
+        reads.answer(ID.0, DONE);
+        reads.refuse(ID, DEPOSED);
+        assert_eq!(outcome.try_recv().unwrap(), Err(DEPOSED));
+    }
+
+    #[test]
+    fn refusal_waits_until_the_machine_answers_or_fails() {
+        for (answers, expected) in [(true, DEPOSED), (false, unavailable(MACHINE_FAILED))] {
+            let (mut reads, mut outcome) = asked();
+            reads.refuse(ID, DEPOSED);
+            outcome.try_recv().unwrap_err();
+            if answers {
+                reads.answer(ID.0, DONE);
+            } else {
+                reads.ask_again();
+            }
+            assert_eq!(outcome.try_recv().unwrap(), Err(expected));
         }
     }
 }

@@ -23,7 +23,7 @@ impl DigestCommits {
     pub(super) fn note_unanswered(&mut self) {
         let (first, since) = (self.highest_applied.next(), self.now);
         self.unanswered.take_if(|unanswered| unanswered.first != first);
-        if let Some(last) = self.flow.end_of_oldest().filter(|last| *last >= first) {
+        if let Some(last) = self.batches.end_of_oldest().filter(|last| *last >= first) {
             let unanswered = self.unanswered.get_or_insert(Unanswered { first, last, since });
             unanswered.last = unanswered.last.min(last);
         }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use super::super::{FromCommits, QueryOutcome, Reply, SubmitOutcome, ToCommits};
+use super::super::{QueryOutcome, Reply, SubmitOutcome};
 use super::{Condition, Greeted, Heard};
 use crate::consensus::{
-    BatchNo, Entry, Envelope, Event, Fetch, HardState, Index, LogId, Membership, NodeId, Persist,
-    SnapshotMeta, Status,
+    BatchNo, Entry, Envelope, Event, Fetch, HardState, Index, LogId, MachineState, Membership,
+    NodeId, Persist, SnapshotMeta, Status,
 };
 use crate::membership::autopilot::GossipMember;
 use crate::network::peer_contract::LeaveAnswer;
@@ -95,10 +95,7 @@ pub enum EntriesEvent {
         reply: Reply<Result<Vec<Entry>, Index>>,
     },
     /// The log no longer has the entries for the second stage.
-    FeedGone {
-        /// Generation of the read.
-        generation: u64,
-    },
+    FeedGone,
     /// A snapshot of this node is durable.
     SnapshotTaken {
         /// The snapshot.
@@ -122,8 +119,6 @@ pub enum EntriesEvent {
         /// Its session table.
         session_table: Box<SessionTable>,
     },
-    /// A message from the second stage.
-    FromCommits(FromCommits),
     /// The nodes that gossip knows now.
     GossipMembers(Arc<Vec<GossipMember>>),
     /// First configuration of a new cluster.
@@ -173,8 +168,8 @@ pub enum EntriesEvent {
 pub enum FetchFor {
     /// The core, for a peer that is far behind.
     Core,
-    /// The state machine. Contains the generation of the read.
-    Feed(u64),
+    /// The second stage.
+    Feed,
     /// A client.
     Client,
 }
@@ -194,8 +189,12 @@ pub struct EntriesActions {
     pub weigh_after: Option<Index>,
     /// Compact the log to this snapshot, after this many writes of `persist`.
     pub compact: Vec<(usize, SnapshotMeta)>,
-    /// Send to the second stage, in order.
-    pub to_commits: Vec<ToCommits>,
     /// Log for operators. A changed configuration also changes the connections to peers.
     pub events: Vec<Event>,
+    /// Log for operators: the new health of the state machine.
+    pub machine: Option<MachineState>,
+    /// Count: snapshots from the leader that were installed.
+    pub installed: u64,
+    /// Nothing to do: the second stage has taken these entries. Simulations check them.
+    pub taken: Vec<Entry>,
 }

@@ -136,7 +136,7 @@ impl World {
         let event = timeout(TIMEOUT, self.told.recv()).await;
         match event.expect("an event in time").expect("the link is running") {
             CommitsEvent::Machine(event) => event,
-            other @ (CommitsEvent::FromEntries(_) | CommitsEvent::Capture(_)) => {
+            other @ CommitsEvent::Capture(_) => {
                 panic!("unexpected event: {other:?}")
             }
         }

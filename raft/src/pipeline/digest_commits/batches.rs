@@ -13,6 +13,10 @@ use crate::pipeline::session::{CommandId, public_session_id};
 /// Size at which a batch is closed.
 const BATCH_BYTES: usize = 1024 * 1024;
 
+/// Maximum size of the queued entries; the last one may exceed it. Further entries stay in the log,
+/// so that a slow state machine does not use up the memory.
+pub const MAX_QUEUED_BYTES: usize = 4 * 1024 * 1024;
+
 /// An entry in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sent {
@@ -21,20 +25,19 @@ pub(super) struct Sent {
     pub(super) command_id: Option<CommandId>,
 }
 
-/// Entries between the first stage and the state machine.
+/// Entries that the state machine has not applied yet.
 #[derive(Debug, Default)]
-pub(super) struct Flow {
+pub(super) struct Batches {
     unsent: VecDeque<Prepared>,
-    /// Last entry of each batch from the first stage that is still in `unsent`, at least in part.
-    untaken: VecDeque<Index>,
+    unsent_bytes: usize,
     in_flight: VecDeque<Vec<Sent>>,
     pace: Pace,
     given: Index,
-    /// Lowest index in any call of [`Flow::begin`]. Entries up to this index were never sent.
+    /// Lowest index in any call of [`Batches::begin`]. Entries up to this index were never sent.
     fed_after: Option<Index>,
 }
 
-impl Flow {
+impl Batches {
     /// Records that a state machine that has applied `applied` gets the entries after it.
     pub(super) fn begin(&mut self, applied: Index, pace: Pace) {
         self.pace = pace;
@@ -48,12 +51,12 @@ impl Flow {
     }
 
     pub(super) fn push(&mut self, entry: Prepared) {
+        self.unsent_bytes += weight_bytes(&entry);
         self.unsent.push_back(entry);
     }
 
-    /// Records a batch from the first stage. `last` is its last entry.
-    pub(super) fn took(&mut self, last: Index) {
-        self.untaken.push_back(last);
+    pub(super) fn room_bytes(&self) -> usize {
+        MAX_QUEUED_BYTES.saturating_sub(self.unsent_bytes)
     }
 
     /// Newest entry that is queued or in flight.
@@ -90,6 +93,7 @@ impl Flow {
             && commands < self.pace.commands()
             && let Some(entry) = self.unsent.pop_front()
         {
+            self.unsent_bytes -= weight_bytes(&entry);
             commands += usize::from(entry.header.kind == EntryKind::Command);
             // The state machine may reveal the session id to other clients.
             let session = public_session_id(entry.header.session);
@@ -109,21 +113,18 @@ impl Flow {
         self.in_flight.pop_front()
     }
 
-    /// Returns the last entry of each batch from the first stage that is no longer queued here.
-    pub(super) fn released(&mut self) -> Vec<Index> {
-        let held_from = self.unsent.front().map(|entry| entry.id.index);
-        let held = |last: &Index| held_from.is_some_and(|held| *last >= held);
-        let free = self.untaken.iter().take_while(|last| !held(last)).count();
-        self.untaken.drain(..free).collect()
-    }
-
     pub(super) fn drop_unsent(&mut self) {
         self.unsent.clear();
+        self.unsent_bytes = 0;
     }
 
     /// Drops all entries, because the state machine is disconnected.
     pub(super) fn abandon(&mut self) {
-        self.unsent.clear();
+        self.drop_unsent();
         self.in_flight.clear();
     }
+}
+
+fn weight_bytes(entry: &Prepared) -> usize {
+    size_of::<Prepared>() + entry.command.len()
 }

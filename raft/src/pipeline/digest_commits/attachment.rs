@@ -1,0 +1,138 @@
+//! The states of the connection to the state machine.
+//!
+//! ```text
+//!             Attached                begin_feeding
+//!  Detached ───────────▶ Attaching ──────────────────▶ Attached
+//!     ▲                   │     ▲                         │ it is behind the log,
+//!     │                   │     │                         │ or an entry was quarantined
+//!     │            restore│     │Restored     none left   ▼
+//!     │                   ▼     │         ┌─────────── Draining: waits for the batches in flight
+//!  (from any            Restoring         ▼
+//!   state)                           Attaching
+//! ```
+//!
+//! A snapshot from the leader brings the session table of another node. The state machine is then
+//! behind the log, and is restored from the snapshot. Before that, the stage waits for the batches
+//! in flight, so that their results are not mistaken for results of later entries.
+
+use std::sync::Arc;
+
+use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
+
+use super::DigestCommits;
+use super::events::{ATTACHED, MachineTask};
+use super::pace::Pace;
+use crate::consensus::{Index, LogId, SnapshotMeta};
+
+#[derive(Debug)]
+pub(super) enum Machine {
+    /// Not connected.
+    Detached,
+    /// Connected. The first stage must compare it with the log.
+    Attaching {
+        /// Its last applied entry.
+        applied: LogId,
+    },
+    /// Loads a snapshot.
+    Restoring,
+    /// Gets entries in order.
+    Attached,
+    /// Behind a new snapshot, or an entry was quarantined. After the batches in flight, the first
+    /// stage compares again.
+    Draining,
+}
+
+impl DigestCommits {
+    /// Returns the last applied entry of a state machine that waits for [`Self::begin_feeding`],
+    /// [`Self::restore`] or [`Self::refuse`].
+    pub fn attaching(&self) -> Option<LogId> {
+        if let Machine::Attaching { applied } = self.machine { Some(applied) } else { None }
+    }
+
+    /// Accepts the state machine, which fits the log. It gets the entries after `applied`.
+    pub fn begin_feeding(&mut self, applied: LogId) {
+        if let Some(entry) = self.applied_quarantined(applied.index) {
+            return self.discard(entry);
+        }
+        self.next = applied.index.min(self.sessions.last_index()).next();
+        self.machine = Machine::Attached;
+        self.reason = Arc::from(ATTACHED);
+        self.maybe_applied.clear();
+        self.batches
+            .begin(applied.index, Pace::new(&self.machine_name, self.health.timeout_ticks()));
+        self.caught_up_at = self.sessions.last_index();
+        self.health.attached(self.now);
+        self.applied = applied;
+        self.highest_applied = self.highest_applied.max(applied.index);
+        self.callers.applied_before_attach(applied.index, &self.sessions);
+    }
+
+    /// Makes the state machine load a snapshot, which has entries that it lacks.
+    pub fn restore(&mut self, snapshot: SnapshotMeta) {
+        self.machine = Machine::Restoring;
+        self.reason = Arc::from(format!("restoring the snapshot at index {}", snapshot.last.index));
+        self.call(MachineTask::Restore(snapshot));
+    }
+
+    /// Disconnects a state machine that must not be used. The reason is for operators.
+    pub fn refuse(&mut self, reason: &str) {
+        self.call(MachineTask::Refuse(reason.to_owned()));
+        self.detach(reason);
+    }
+
+    /// Disconnects a state machine of another type than that of the cluster. It would give other
+    /// results.
+    pub(super) fn refuse_wrong_machine(&mut self) {
+        let (cluster, ours) = (self.sessions.machine(), &self.machine_name);
+        if !matches!(self.machine, Machine::Detached) && !cluster.is_empty() && **cluster != **ours
+        {
+            let reason = format!(
+                "the cluster runs {}, but this node runs {}. Start it with the same program as the \
+                 others, or begin a new cluster with an empty directory",
+                machine_text(cluster),
+                machine_text(ours)
+            );
+            self.refuse(&reason);
+        }
+    }
+
+    /// Prepares to restore an attached state machine if it lacks entries up to `base`, because the
+    /// log no longer has them.
+    pub(super) fn check_behind_log(&mut self, base: Index) {
+        if self.is_attached() && self.last_given() < base {
+            self.drain(&format!("behind the log, which begins after index {base}"));
+        }
+    }
+
+    /// Drops the queued entries. After the batches in flight, the first stage decides what the
+    /// state machine gets next.
+    pub(super) fn drain(&mut self, reason: &str) {
+        self.batches.drop_unsent();
+        self.machine = Machine::Draining;
+        self.reason = Arc::from(reason);
+        self.attach_when_drained();
+    }
+
+    pub(super) fn attach_when_drained(&mut self) {
+        if matches!(self.machine, Machine::Draining) && self.batches.nothing_in_flight() {
+            self.machine = Machine::Attaching { applied: self.applied };
+        }
+    }
+
+    pub(super) fn detach(&mut self, reason: &str) {
+        self.machine = Machine::Detached;
+        self.is_stuck = false;
+        self.reason = Arc::from(reason);
+        self.batches.abandon();
+        self.reads.ask_again();
+        self.health.detached();
+    }
+}
+
+fn machine_text(name: &str) -> String {
+    match name {
+        KV_TYPE => "the key-value store".to_owned(),
+        PROGRAM_TYPE => "an external program (-- PROGRAM)".to_owned(),
+        other => format!("the state machine \"{other}\""),
+    }
+}

@@ -1,0 +1,125 @@
+//! Gives the committed entries to the second stage, from memory or from disk, as it has room.
+
+use super::{DigestEntries, EntriesActions, FetchFor};
+use crate::consensus::{Entry, Fetch, Input, LogId, MachineState};
+use crate::pipeline::digest_commits::{CommitsEvent, DigestCommits, MAX_QUEUED_BYTES, MachineCall};
+
+impl DigestEntries {
+    /// Runs the second stage on its events and on the committed entries. Call it after each
+    /// [`Self::handle`], and then take the calls with [`Self::next_call`].
+    ///
+    /// One run takes at most [`MAX_QUEUED_BYTES`] of entries, so that a long replay does not delay
+    /// the heartbeats. The next event or tick continues it.
+    pub fn digest_commits(&mut self, events: &mut Vec<CommitsEvent>) -> EntriesActions {
+        let applied_before = self.commits.applied();
+        self.commits.handle(events);
+        if let Some(applied) = self.commits.attaching() {
+            self.attach(applied);
+        }
+        let mut actions = EntriesActions { taken: self.next_entries(), ..Default::default() };
+        let leader = self.raft().leader();
+        for entry in &actions.taken {
+            self.commits.take(entry, self.pending.take_committed(entry.id, leader));
+        }
+        if let Some(state) = self.commits.flush() {
+            self.note_machine(state, &mut actions);
+        }
+        if self.commits.applied() != applied_before {
+            self.step(Input::Applied(self.commits.applied()), &mut actions);
+        }
+        self.begin_fetch(&mut actions);
+        actions
+    }
+
+    /// The second stage, read-only.
+    pub fn commits(&self) -> &DigestCommits {
+        &self.commits
+    }
+
+    /// Removes the oldest call for the state machine.
+    pub fn next_call(&mut self) -> Option<MachineCall> {
+        self.commits.next_call()
+    }
+
+    /// Tells the core that the state machine has started or stopped working.
+    pub fn note_machine(&mut self, state: MachineState, actions: &mut EntriesActions) {
+        actions.machine = Some(state);
+        self.step(Input::Machine(state), actions);
+    }
+
+    /// Returns the committed, durable entries in memory that the second stage wants now.
+    fn next_entries(&mut self) -> Vec<Entry> {
+        let (next, room_bytes) = self.commits.wanted();
+        // During the read, another state machine or a snapshot may have arrived.
+        let fetched = std::mem::take(&mut self.fetched);
+        if room_bytes == 0 {
+            Vec::new()
+        } else if fetched.first().is_some_and(|entry| entry.id.index == next) {
+            fetched
+        } else {
+            self.raft().cached_entries(next, self.raft().ready_index(), room_bytes)
+        }
+    }
+
+    /// Asks the log for entries that are no longer in memory. Waits until half of the queue is
+    /// free: a slow state machine would otherwise cause a read for each small batch.
+    fn begin_fetch(&mut self, actions: &mut EntriesActions) {
+        let ((from, room_bytes), to) = (self.commits.wanted(), self.raft().ready_index());
+        if from <= to
+            && self.fetching.is_none()
+            && room_bytes >= MAX_QUEUED_BYTES / 2
+            && self.raft().cached_entries(from, from, 0).is_empty()
+        {
+            self.fetching = Some(from);
+            actions.fetch.push((FetchFor::Feed, Fetch { from, to }, room_bytes));
+        }
+    }
+
+    /// Handles a read of entries that the log no longer has, because a snapshot has replaced them.
+    ///
+    /// # Panics
+    /// If the state machine still needs the entries: the log has lost them.
+    pub(super) fn end_compacted_fetch(&mut self) {
+        let is_needed = self.fetching.take() == Some(self.commits.wanted().0);
+        assert!(!is_needed, "the log has lost entries that the state machine needs");
+    }
+
+    /// Decides what a state machine that has applied `applied` gets: a refusal, a snapshot, or
+    /// entries.
+    fn attach(&mut self, applied: LogId) {
+        if let Some(reason) = self.mismatch_reason(applied) {
+            self.commits.refuse(&reason);
+        } else if let Some(snapshot) = self.raft().snapshot()
+            && applied.index < snapshot.last.index
+        {
+            // Even if the log still has the older entries: they can take long, and a changed
+            // program can give them other results.
+            self.commits.restore(snapshot.clone());
+        } else {
+            self.commits.begin_feeding(applied);
+        }
+    }
+
+    /// Returns why a state machine that has applied `applied` does not fit this log. A state
+    /// machine gets only entries that are durable in the log. So its entries come from another log
+    /// if its last entry is after the end of this log, or has another term.
+    fn mismatch_reason(&self, applied: LogId) -> Option<String> {
+        let last = self.raft().last();
+        if applied.index > last.index {
+            return Some(format!(
+                "the state machine has applied entry {}, but the log ends at {}: it was fed from \
+                 another log. Give each raft its own state machine, or empty the directory of the \
+                 state machine to rebuild it",
+                applied.index, last.index
+            ));
+        }
+        let term = self.raft().term_at(applied.index).filter(|_| applied.index.0 > 0)?;
+        (term != applied.term).then(|| {
+            format!(
+                "entry {} of the state machine has term {}, but the log has term {term}: it was \
+                 fed from another log. Empty the directory of the state machine to rebuild it",
+                applied.index, applied.term
+            )
+        })
+    }
+}
