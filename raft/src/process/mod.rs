@@ -7,6 +7,7 @@ mod error;
 pub mod joining;
 mod jump;
 mod load;
+mod log_events;
 mod main;
 pub mod other_cluster;
 mod replay;
