@@ -8,7 +8,7 @@ use std::process::{self, ExitCode};
 
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use protocol::settings::environment;
+use protocol::settings::{Program, environment};
 use rustix::fs::Mode;
 
 use crate::check::{self, Check};
@@ -19,7 +19,7 @@ use crate::dev::{self, Dev};
 use crate::maintenance::{self, Upgrade};
 use crate::node::{self, Node};
 use crate::save::{self, Save};
-use crate::supervisor::{Program, this_executable};
+use crate::supervisor::this_executable;
 use crate::variables;
 
 const AFTER_HELP: &str = "\
@@ -98,7 +98,7 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
         )));
     }
     if is_option || is_client_command(verb) {
-        variables::warn_of_misspelt();
+        variables::warn_of_misspelt(definition);
         return match with_cluster(arguments) {
             Ok(arguments) => raft_client::command::main(&arguments),
             Err(error) => {
@@ -108,7 +108,7 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
         };
     }
     if verb == "dev" {
-        variables::warn_of_misspelt();
+        variables::warn_of_misspelt(definition);
     }
     let definition = definition().mut_subcommands(environment::without_irregular);
     let matches = with_grouped_help(definition).get_matches_from(arguments);
@@ -145,7 +145,7 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode, CommandError> {
     match verb {
         Verb::Dev(dev) => dev::run(&dev),
         // It parses the arguments again, together with its file.
-        Verb::Node(_) => node::run(&arguments[1..]),
+        Verb::Node(_) => node::run(&arguments[1..], variables::warnings(definition)),
         Verb::Kill(target) => commands::kill(&target),
         Verb::Stop(target) => commands::stop(&target),
         Verb::Start(target) => commands::start(&target),

@@ -15,9 +15,8 @@ use tempfile::NamedTempFile;
 use crate::commands::CommandError;
 use crate::control::real_path;
 use crate::dev::Dev;
-use crate::supervisor::{
-    Bootstrap, NodeProvider, NodeSettings, Programs, RAFT_OFFSET, STOP_GRACE, lock, run,
-};
+use crate::ports::RAFT_OFFSET;
+use crate::supervisor::{Bootstrap, NodeProvider, NodeSettings, Programs, STOP_GRACE, lock, run};
 
 pub(crate) const LOG_FILE: &str = "outrigger.log";
 const CLUSTER_FILE: &str = "cluster.json";

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use protocol::settings::Program;
 use protocol::spelling::nearest;
 use raft_client::Client;
 use tokio::runtime::Runtime;
@@ -16,7 +17,6 @@ use crate::control::{
     self, ControlError, Description, ProcessState, Request, RunningSupervisor, pause,
 };
 use crate::logs::{self, Follower};
-use crate::supervisor::Program;
 
 /// Time between two looks at a process that starts or stops.
 const INTERVAL: Duration = Duration::from_millis(10);

@@ -17,6 +17,7 @@ use std::os::unix::net::{SocketAddr as UnixAddress, UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use protocol::settings::Program;
 use raft_client::{Credentials, Endpoint, KeyFile, Options};
 use rustix::net::sockopt::socket_peercred;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, socket_with};
@@ -27,7 +28,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::logs;
-use crate::supervisor::{Program, RAFT_OFFSET};
+use crate::ports::RAFT_OFFSET;
 
 /// Names of the sockets begin with this.
 const PREFIX: &str = "outrigger/";

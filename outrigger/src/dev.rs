@@ -16,20 +16,17 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use protocol::settings::SUPERVISOR_VARIABLE;
+use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use tokio::time::sleep;
 
 use crate::cluster::{Cluster, LOG_FILE};
 use crate::commands::{self, CommandError, print};
 use crate::control::{self, ControlError, Request, RunningSupervisor};
 use crate::logs::{self, Follower, ProgramOutput, message_of};
-use crate::ports;
+use crate::ports::{self, HTTP_OFFSET, RAFT_OFFSET};
 use crate::readiness::{Readiness, State};
 use crate::signals::StopSignals;
-use crate::supervisor::{
-    HTTP_OFFSET, Program, Programs, RAFT_OFFSET, check_load, children, create_directory,
-    this_executable,
-};
+use crate::supervisor::{Programs, check_load, children, create_directory, this_executable};
 
 /// Time between two looks at a cluster that starts.
 const START_INTERVAL: Duration = Duration::from_millis(10);

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read, Seek, SeekFrom};
 use std::mem;
 use std::path::{Path, PathBuf};
 
-use crate::supervisor::Program;
+use protocol::settings::Program;
 
 /// Bytes that are read at a time, and the longest line.
 const MAX_BYTES: u64 = 64 * 1024;

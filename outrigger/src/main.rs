@@ -48,7 +48,7 @@ fn main() -> ExitCode {
     if matches!(name, Some("raft" | "member" | "state-machine" | "raft-client"))
         && std::env::var_os(protocol::settings::SUPERVISOR_VARIABLE).is_none()
     {
-        variables::warn_of_misspelt();
+        variables::warn_of_misspelt(cli::definition);
     }
     match name {
         Some("raft") => raft::main(),

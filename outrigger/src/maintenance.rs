@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use protocol::machine::KV_TYPE;
+use protocol::settings::Program;
 use protocol::wire::MAX_DEADLINE;
 use raft_client::{Client, Options};
 use tokio::runtime::Runtime;
@@ -13,7 +14,6 @@ use crate::commands::{self, ClusterArgs, CommandError, print, runtime};
 use crate::control::{Description, NodeDescription, Request, RunningSupervisor, pause};
 use crate::logs;
 use crate::readiness::{self, CatchUp, PROGRAM_ENDED, PROGRAM_FAILS_AFTER, SHOWN_LINES};
-use crate::supervisor::Program;
 
 /// Longest time to wait for a node whose state machine does not catch up.
 const STALL_LIMIT: Duration = Duration::from_mins(2);

@@ -15,8 +15,8 @@ use serde::Serialize;
 use self::config::Config;
 use crate::commands::{CommandError, print_line};
 use crate::control::{self, ControlError};
+use crate::ports;
 use crate::supervisor::{self, Bootstrap, NodeProvider, NodeSettings, Programs, check_load, lock};
-use crate::{ports, variables};
 
 const DEFAULT_PORT_BASE: u16 = 6000;
 
@@ -103,11 +103,11 @@ impl NodeProvider for OneNode {
     }
 }
 
-/// Runs the node. `arguments` begins with the word `node`.
-pub(crate) fn run(arguments: &[OsString]) -> Result<ExitCode, CommandError> {
+/// Runs the node. `arguments` begins with the word `node`. Its log begins with `warnings`.
+pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitCode, CommandError> {
     let config = Config::read(arguments)?;
     log::install(&config.given.common);
-    for warning in [variables::warnings(), config.warnings()].concat() {
+    for warning in [warnings, config.warnings()].concat() {
         tracing::warn!("{warning}");
     }
     if config.given.common.print_config {

@@ -5,7 +5,9 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, TcpListener, UdpSocket};
 use std::path::PathBuf;
 
-use crate::supervisor::{HTTP_OFFSET, RAFT_OFFSET};
+/// Offsets of the ports of a node from its port base.
+pub(crate) const HTTP_OFFSET: u16 = 3;
+pub(crate) const RAFT_OFFSET: u16 = 4;
 
 /// A port that another program uses.
 #[derive(Debug, PartialEq, Eq)]

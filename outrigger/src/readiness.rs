@@ -5,13 +5,13 @@ mod catch_up;
 use std::time::{Duration, Instant};
 
 use protocol::machine::failure::{self, NOT_A_PROGRAM};
+use protocol::settings::Program;
 use raft_client::{Client, Endpoint, NodeStatus, Options};
 
 pub(crate) use self::catch_up::CatchUp;
 use self::catch_up::is_normal;
 use crate::control::{Description, NodeDescription, ProcessState};
 use crate::logs;
-use crate::supervisor::Program;
 
 /// Default of `raft --target-voters`.
 const MOST_VOTERS: usize = 5;

@@ -2,11 +2,12 @@
 
 use std::io::{self, Write};
 
-use clap::{Arg, Args, Command, CommandFactory};
+use clap::{Arg, Command, CommandFactory};
 use protocol::settings::{DaemonSettings, NODE_FILE_VARIABLE, SUPERVISOR_VARIABLE, environment};
 use protocol::spelling::nearest;
 
-use crate::node::Node;
+/// Returns all commands of `outrigger`. Called only if needed, because it is slow.
+type Definition = fn() -> Command;
 
 const PREFIX: &str = "OUTRIGGER_";
 /// Variables that belong to no flag: of the client, between processes, of packages, of tests.
@@ -33,15 +34,17 @@ pub(crate) fn processes() -> [Command; 3] {
 }
 
 /// Returns a warning for each unknown variable.
-pub(crate) fn warnings() -> Vec<String> {
+pub(crate) fn warnings(definition: Definition) -> Vec<String> {
     let general = "`outrigger node --print-config` lists the settings";
-    unknown().map(|(name, advice)| warning(&name, advice.as_deref().unwrap_or(general))).collect()
+    unknown(definition)
+        .map(|(name, advice)| warning(&name, advice.as_deref().unwrap_or(general)))
+        .collect()
 }
 
 /// Prints a warning for each variable that is similar to a setting. Others can belong to a script
 /// that runs many commands.
-pub(crate) fn warn_of_misspelt() {
-    for text in unknown().filter_map(|(name, advice)| Some(warning(&name, &advice?))) {
+pub(crate) fn warn_of_misspelt(definition: Definition) {
+    for text in unknown(definition).filter_map(|(name, advice)| Some(warning(&name, &advice?))) {
         // The command works without its warnings.
         drop(writeln!(io::stderr(), "outrigger: warning: {text}"));
     }
@@ -52,16 +55,16 @@ fn warning(name: &str, advice: &str) -> String {
 }
 
 /// Returns the names of the unknown variables, with the correction if there is one.
-fn unknown() -> impl Iterator<Item = (String, Option<String>)> {
-    let known = std::cell::LazyCell::new(known);
+fn unknown(definition: Definition) -> impl Iterator<Item = (String, Option<String>)> {
+    let known = std::cell::LazyCell::new(move || known(definition));
     std::env::vars_os().filter_map(move |(name, _)| {
         let name = name.into_string().ok()?;
         let (prefix, typed) = name.split_once('_')?;
         // The prefix can be misspelt, too.
         nearest(prefix, ["OUTRIGGER"]).filter(|_| prefix.len() + 2 >= PREFIX.len())?;
         environment::value(&name).filter(|_| !known.contains(&name))?;
-        let node = Node::augment_args(Command::new("node"));
-        let flag = node.get_arguments().find(|arg| {
+        let own = definition();
+        let flag = own.find_subcommand("node")?.get_arguments().find(|arg| {
             arg.get_env().is_none() && arg.get_id().as_str().eq_ignore_ascii_case(typed)
         });
         let advice = match flag.and_then(Arg::get_long) {
@@ -73,8 +76,8 @@ fn unknown() -> impl Iterator<Item = (String, Option<String>)> {
     })
 }
 
-fn known() -> Vec<String> {
-    let (processes, own) = (processes(), crate::cli::definition());
+fn known(definition: Definition) -> Vec<String> {
+    let (processes, own) = (processes(), definition());
     let commands = processes.iter().chain(own.get_subcommands());
     let flags = commands.flat_map(Command::get_arguments).filter_map(|arg| arg.get_env()?.to_str());
     // Their processes warn of these.

@@ -8,13 +8,13 @@ use std::os::unix::fs::FileTypeExt;
 
 use clap::{Args, Command, FromArgMatches};
 use protocol::settings::{
-    self, DaemonSettings, File, Layers, Merged, NODE_FILE_VARIABLE, Row, SettingError, Source,
-    Sources,
+    self, DaemonSettings, File, Layers, Merged, NODE_FILE_VARIABLE, Program, Row, SettingError,
+    Source, Sources,
 };
 
 use super::Node;
 use crate::commands::CommandError;
-use crate::supervisor::{NodeSettings, Program};
+use crate::supervisor::NodeSettings;
 use crate::variables;
 
 /// Keys for the arguments that are not flags.

@@ -12,7 +12,7 @@ use rustix::process::{
     set_child_subreaper, wait, waitid,
 };
 
-use super::program::Exit;
+use super::exit::Exit;
 
 /// Makes this process the parent of its descendants whose parent ends. It must then call [`reap`].
 pub(super) fn adopt_orphans() {

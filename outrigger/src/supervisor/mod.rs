@@ -4,9 +4,9 @@
 //! processes until the actual state is the desired one.
 
 pub(crate) mod children;
+mod exit;
 mod node;
 mod process;
-mod program;
 
 use std::fs::File;
 use std::io;
@@ -16,19 +16,19 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use protocol::keys::KEY_FILE;
+use protocol::settings::Program;
 use protocol::shortage;
 use raft::membership::start_over;
-use raft::wal::{Disk, RealDisk};
 use rustix::process::Pid;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep_until;
 use tracing::{error, info, warn};
 
+use exit::Exit;
 pub(crate) use node::{
-    Bootstrap, HTTP_OFFSET, NodeSettings, Programs, RAFT_OFFSET, check_load, this_executable,
+    Bootstrap, NodeSettings, Programs, check_load, create_directory, this_executable,
 };
 use process::Process;
-pub(crate) use program::{Exit, Program};
 
 use crate::commands::{CommandError, runtime};
 use crate::control::{Control, Description, NodeDescription, Request, real_path};
@@ -43,11 +43,6 @@ pub(crate) const STOP_GRACE: Duration = Duration::from_secs(20);
 const IDLE: Duration = Duration::from_mins(1);
 /// Exit code if a data directory cannot be changed.
 const UNUSABLE_DIRECTORY: u8 = 4;
-
-/// Creates a missing data directory, so that its name survives a power failure.
-pub(crate) fn create_directory(directory: &Path) -> io::Result<()> {
-    if directory.is_dir() { Ok(()) } else { RealDisk.create_dir(directory) }
-}
 
 /// Makes sure that a directory has one supervisor, until the returned file is closed.
 pub(crate) fn lock(directory: &Path) -> Result<File, CommandError> {

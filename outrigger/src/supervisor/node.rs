@@ -9,17 +9,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use clap::{Args, ValueEnum};
-use protocol::settings::SUPERVISOR_VARIABLE;
+use protocol::settings::{Program, SUPERVISOR_VARIABLE};
+use raft::wal::{Disk, RealDisk};
 use serde::{Deserialize, Serialize};
 use state_machine::bindings::executable;
 
-use super::program::Program;
 use crate::commands::CommandError;
 use crate::logs;
-
-/// Offsets of the ports of a node from its port base.
-pub(crate) const HTTP_OFFSET: u16 = 3;
-pub(crate) const RAFT_OFFSET: u16 = 4;
+use crate::ports::RAFT_OFFSET;
 
 /// Variable for `raft --promote-after-ms`.
 const PROMOTE_AFTER: &str = "OUTRIGGER_PROMOTE_AFTER_MS";
@@ -205,7 +202,7 @@ impl NodeSettings {
 
     /// Returns the command that starts a process. Creates the directories for its files.
     pub(super) fn command(&self, program: Program) -> io::Result<Command> {
-        super::create_directory(&self.dir)?;
+        create_directory(&self.dir)?;
         for directory in ["run", "log"] {
             fs::create_dir_all(self.dir.join(directory))?;
         }
@@ -314,6 +311,11 @@ impl NodeSettings {
             command.arg("--key-file").arg(key_file);
         }
     }
+}
+
+/// Creates a missing data directory, so that its name survives a power failure.
+pub(crate) fn create_directory(directory: &Path) -> io::Result<()> {
+    if directory.is_dir() { Ok(()) } else { RealDisk.create_dir(directory) }
 }
 
 /// Returns the raft address of the node that has this gossip address.

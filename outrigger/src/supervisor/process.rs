@@ -5,10 +5,11 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
+use protocol::settings::Program;
 use rustix::process::{Pid, Signal};
 
 use super::children::{has_group, signal_group};
-use super::program::{Exit, Program};
+use super::exit::Exit;
 use crate::control::{ProcessDescription, ProcessState};
 
 /// Pause before the first restart. Each further failure doubles it.

@@ -30,7 +30,7 @@ pub use layers::{Layers, Loaded, Merged, NODE_FILE_VARIABLE, keys, load, load_in
 use log::{DEFAULT_FILTER, LogFormat};
 pub use print::Row;
 pub use retired::Retired;
-pub use supervision::{SUPERVISOR_VARIABLE, stop_with_supervisor};
+pub use supervision::{Program, SUPERVISOR_VARIABLE, stop_with_supervisor};
 
 const UNEXPECTED: u8 = 1;
 const BAD_CONFIGURATION: u8 = 2;

@@ -1,18 +1,52 @@
-//! A daemon stops when its supervisor ends, even if the supervisor was killed.
+//! The daemons of a node. Each stops when its supervisor ends, even if the supervisor was killed.
 
+use std::fmt;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::thread;
 
+use clap::ValueEnum;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use rustix::process::{
     Pid, PidfdFlags, Signal, getpid, getppid, kill_process, pidfd_open,
     set_parent_process_death_signal,
 };
+use serde::{Deserialize, Serialize};
 
 /// Environment variable with the process id of the supervisor.
 pub const SUPERVISOR_VARIABLE: &str = "OUTRIGGER_SUPERVISOR";
+
+/// A program of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+pub enum Program {
+    /// Gossip daemon
+    Member,
+    /// Your program, or the key-value store
+    StateMachine,
+    /// Consensus
+    Raft,
+}
+
+impl Program {
+    /// In the order in which they start. They stop in the opposite order.
+    pub const ALL: [Self; 3] = [Self::Member, Self::StateMachine, Self::Raft];
+
+    /// Name of the program, and of its files.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Member => "member",
+            Self::StateMachine => "state-machine",
+            Self::Raft => "raft",
+        }
+    }
+}
+
+impl fmt::Display for Program {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
 
 /// Arranges that this process gets SIGTERM when its supervisor ends. Returns false, and prints why,
 /// if the supervisor has ended already or cannot be watched.

@@ -1,43 +1,10 @@
-//! The programs of a node, and the meaning of their exit codes.
+//! How a process ended, and what its exit code means.
 
 use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use clap::ValueEnum;
 use rustix::process::Signal;
-use serde::{Deserialize, Serialize};
-
-/// A program of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
-pub(crate) enum Program {
-    /// Gossip daemon
-    Member,
-    /// Your program, or the key-value store
-    StateMachine,
-    /// Consensus
-    Raft,
-}
-
-impl Program {
-    /// In the order in which they start. They stop in the opposite order.
-    pub(crate) const ALL: [Self; 3] = [Self::Member, Self::StateMachine, Self::Raft];
-
-    /// Name of the program, and of its files.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Member => "member",
-            Self::StateMachine => "state-machine",
-            Self::Raft => "raft",
-        }
-    }
-}
-
-impl fmt::Display for Program {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Exit(pub(crate) ExitStatus);
