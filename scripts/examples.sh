@@ -48,7 +48,7 @@ replicate() { # NAME PROGRAM ARGUMENTS
 break_program() {
   local said index
   export DATA_DIR=$work/broken
-  scripts/cluster.sh up 1 -- sh client/tests/cluster/harness/fragile.sh >/dev/null || fail "the cluster did not start"
+  scripts/cluster.sh up 1 -- sh outrigger/tests/harness/fragile.sh >/dev/null || fail "the cluster did not start"
   ! "$client" --endpoints-file "$DATA_DIR/endpoints" submit crash 2>/dev/null || fail "the program should have ended"
   scripts/cluster.sh down >/dev/null
   ! said=$(scripts/cluster.sh up 2>&1) || fail "'up' did not notice that the program ends"

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::harness::Cluster;
-use crate::processes::{WRAPPER, script};
-use crate::programs::{PROGRAM, edit};
+use super::processes::{WRAPPER, script};
+use super::programs::{PROGRAM, edit};
+use crate::harness::command::Cluster;
 
 const NUMBERS: &str = "5\n7\n-3\n";
 const WORDS: &str = "pear\napple\nfig\nplum\n";

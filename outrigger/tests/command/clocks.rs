@@ -6,8 +6,8 @@ use std::time::UNIX_EPOCH;
 
 use serde_json::Value;
 
-use crate::harness::wait_until;
-use crate::nodes::Nodes;
+use crate::harness::nodes::Nodes;
+use crate::harness::wait::wait_until;
 
 /// Returns the variables with which the clock of a node follows [`set_clock`].
 fn fake_clock(nodes: &Nodes) -> Option<[(&'static str, PathBuf); 4]> {
@@ -73,7 +73,7 @@ fn time_that_is_a_year_ahead_comes_back_also_from_a_backup() {
     assert_eq!(error_hours(&nodes, 'a'), 365 * 24, "the only voter is its own majority");
     let (data, backup) = (nodes.path('a'), nodes.path("backup"));
     let backup = backup.to_str().unwrap();
-    crate::harness::succeed(&["save", backup, "--data", data.to_str().unwrap()]);
+    crate::harness::command::succeed(&["save", backup, "--data", data.to_str().unwrap()]);
     set_clock(&nodes, "+0");
     nodes.start('b', &["--load", backup]);
     for name in ['a', 'b'] {

@@ -2,8 +2,9 @@
 
 use serde_json::Value;
 
-use crate::harness::{is_alive, pids, succeed, wait_until};
-use crate::nodes::Nodes;
+use crate::harness::command::{is_alive, pids, succeed};
+use crate::harness::nodes::Nodes;
+use crate::harness::wait::wait_until;
 
 /// Name of a directory that no node runs in.
 const BACKUP: char = 'z';

@@ -7,7 +7,8 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::{Cluster, is_alive, pids, run, succeed, wait_until};
+use crate::harness::command::{Cluster, is_alive, pids, run, succeed};
+use crate::harness::wait::wait_until;
 
 #[test]
 fn cluster_survives_the_loss_of_its_leader_and_grows() {
@@ -84,16 +85,10 @@ fn upgrade_restarts_all_nodes_and_a_saved_state_begins_a_new_cluster() {
 
     let survivor = format!("{}/node2", cluster.data());
     for (name, source) in [("from-file", file), ("from-node", &survivor)] {
-        let directory = cluster.directory.path().join(name);
-        let directory = directory.to_str().unwrap();
-        let mut node = Command::new(env!("CARGO_BIN_EXE_outrigger"))
-            .args(["node", directory, "--load", source, "--port-base", &cluster.port_base])
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
+        let mut node = cluster.start_node(name, 1, &["--load", source]);
         assert_eq!(cluster.client(&["get", "color"]), "blue\n");
-        succeed(&["stop", "--data", directory]);
-        assert!(node.wait().unwrap().success());
+        succeed(&["stop", "--data", node.data_dir().to_str().unwrap()]);
+        assert_eq!(node.supervisor().exit_code(), Some(0));
     }
 }
 
@@ -108,8 +103,7 @@ fn node_without_its_program_does_not_start() {
 
 #[test]
 fn saved_state_is_loaded_only_once() {
-    const PROGRAM: &str =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../client/tests/cluster/harness/fragile.sh");
+    const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/harness/fragile.sh");
     let (first, second) = (Cluster::new(), Cluster::new());
     let file = first.directory.path().join("state");
     let file = file.to_str().unwrap();

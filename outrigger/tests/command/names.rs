@@ -1,8 +1,9 @@
 //! Logs, answers and metrics name nodes by name, and say whether a failure is over.
 
-use crate::harness::{succeed, wait_until};
-use crate::http::Http;
-use crate::nodes::Nodes;
+use crate::harness::command::succeed;
+use crate::harness::nodes::Nodes;
+use crate::harness::plain_http::Http;
+use crate::harness::wait::wait_until;
 
 /// Returns a node as the log shows it.
 fn named(nodes: &Nodes, name: char) -> String {

@@ -8,8 +8,8 @@ use state_machine::settings::ProcessConfig;
 use state_machine::state::{Context, InMemory, Outcome, State};
 use state_machine::worker::SyncPolicy;
 
-use crate::harness::{Cluster, run};
-use crate::programs::wait_for_status;
+use super::programs::wait_for_status;
+use crate::harness::command::{Cluster, run};
 
 #[derive(PartialEq, serde::Serialize, serde::Deserialize)]
 struct Fragile(Vec<u8>);

@@ -8,8 +8,9 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::{Cluster, is_alive, run, wait_until};
-use crate::programs::{PROGRAM, cluster_that_sold, edit};
+use super::programs::{PROGRAM, cluster_that_sold, edit};
+use crate::harness::command::{Cluster, is_alive, run};
+use crate::harness::wait::wait_until;
 
 const OUTRIGGER: &str = env!("CARGO_BIN_EXE_outrigger");
 /// Runs a state machine in Rust, without `exec`.
@@ -157,8 +158,7 @@ fn name_of_a_new_data_directory_is_synced() {
     }
     let cluster = Cluster::new();
     // The node ends at once, because its port is in use.
-    let _port =
-        TcpListener::bind(("127.0.0.1", cluster.port_base.parse::<u16>().unwrap() + 4)).unwrap();
+    let _port = TcpListener::bind(("127.0.0.1", cluster.port(1, 4))).unwrap();
     let output = Command::new("strace")
         .args(["-y", "-e", "trace=fsync", OUTRIGGER, "node", &cluster.data()])
         .args(["--port-base", &cluster.port_base])

@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::harness::{Cluster, run, succeed, wait_until};
+use crate::harness::command::{Cluster, run, succeed};
+use crate::harness::wait::wait_until;
 
 pub(crate) const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/seats.sh");
 

@@ -2,12 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use serde_json::Value;
 
-use crate::harness::{Cluster, run, succeed, wait_until};
-use crate::http::ask;
+use crate::harness::command::{Cluster, run, succeed};
+use crate::harness::node::Node;
+use crate::harness::plain_http::ask;
+use crate::harness::wait::wait_until;
 
 const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
 /// The first digits of all ports in the fixtures.
@@ -43,7 +45,7 @@ fn unpack(fixture: &Path) -> Cluster {
 /// Returns all pairs as the state machine of this node has them. Only a leader answers reads.
 pub(crate) fn pairs_at(cluster: &Cluster, node: u16) -> Vec<Value> {
     let (name, mut pairs) = (format!("node{node}"), None);
-    let address = format!("127.0.0.1:{}", port_base(cluster, node) + 4);
+    let address = format!("127.0.0.1:{}", cluster.port(node, 4));
     let key_files =
         ["cluster.key", "node1/cluster.key"].map(|file| format!("{}/{file}", cluster.data()));
     let key_file = key_files.iter().find(|file| Path::new(file).exists()).unwrap();
@@ -62,10 +64,6 @@ pub(crate) fn pairs_at(cluster: &Cluster, node: u16) -> Vec<Value> {
 
 fn get(cluster: &Cluster, node: u16, route: &str) -> Value {
     serde_json::from_str(&ask(cluster, node, &format!("GET /v1/{route}"), &[], "").body).unwrap()
-}
-
-fn port_base(cluster: &Cluster, node: u16) -> u16 {
-    cluster.port_base.parse::<u16>().unwrap() + 10 * (node - 1)
 }
 
 /// Checks that all nodes have the same pairs and indexes, with these fields as in the file.
@@ -153,9 +151,9 @@ fn conditional_write_is_not_committed_before_the_conversion() {
     // The state machine cannot start, so nothing is converted.
     let lock = fs::File::open(format!("{}/node1/machine/lock", cluster.data())).unwrap();
     lock.lock().unwrap();
-    let node = Node::start(&cluster, 1, &[]);
+    let node = start_node(&cluster, 1, &[]);
     wait_until("the node leads", || {
-        run(&["--data", &node.directory, "status"]).0
+        run(&["--data", node.data_dir().to_str().unwrap(), "status"]).0
             && get(&cluster, 1, "status")["role"] == "leader"
     });
     let reply = ask(&cluster, 1, "PUT /v1/kv/k1?timeout_ms=300", &["If-Match: \"1\""], "new");
@@ -164,31 +162,11 @@ fn conditional_write_is_not_committed_before_the_conversion() {
     check_pairs(&cluster, 1, &Path::new(RELEASES).join("9e7614db/1-log.jsonl"), &["value"]);
 }
 
-/// A process of `outrigger node`, which ends with the test.
-struct Node {
-    directory: String,
-    process: Child,
-}
-
-impl Node {
-    fn start(cluster: &Cluster, node: u16, more: &[&str]) -> Node {
-        let (data, name) = (cluster.data(), format!("node{node}"));
-        let directory = format!("{data}/{name}");
-        // On its own machine, a node has its own copy. The first release had no key.
-        drop(fs::copy(format!("{data}/cluster.key"), format!("{directory}/cluster.key")));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_outrigger"));
-        let port_base = port_base(cluster, node).to_string();
-        command.args(["node", &directory, "--name", &name, "--port-base", &port_base]).args(more);
-        Node { directory, process: command.stderr(Stdio::null()).spawn().unwrap() }
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        drop(run(&["stop", "--data", &self.directory]));
-        drop(self.process.kill());
-        drop(self.process.wait());
-    }
+fn start_node(cluster: &Cluster, node: u16, more: &[&str]) -> Node {
+    let data = cluster.data();
+    // On its own machine, a node has its own copy. The first release had no key.
+    drop(fs::copy(format!("{data}/cluster.key"), format!("{data}/node{node}/cluster.key")));
+    cluster.start_node(&format!("data/node{node}"), node, more)
 }
 
 #[test]
@@ -196,18 +174,19 @@ fn node_opens_with_the_commands_of_the_readme() {
     for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
         for fixture in fixtures(name) {
             let cluster = unpack(&fixture);
-            let first = Node::start(&cluster, 1, &[]);
+            let first = start_node(&cluster, 1, &[]);
             // An earlier token would contain only the recorded addresses.
-            let address = format!("127.0.0.1:{}", port_base(&cluster, 1) + 4);
+            let address = format!("127.0.0.1:{}", cluster.port(1, 4));
             wait_until("the first node knows its new address", || {
-                let (answers, members) = run(&["--data", &first.directory, "members"]);
+                let (answers, members) =
+                    run(&["--data", first.data_dir().to_str().unwrap(), "members"]);
                 answers && members.contains(&address)
             });
-            let token = succeed(&["--data", &first.directory, "token", "join"]);
+            let token = succeed(&["--data", first.data_dir().to_str().unwrap(), "token", "join"]);
             let seed = format!("127.0.0.1:{}", cluster.port_base);
             let join = ["--join", &seed, "--join-token", token.lines().next().unwrap()];
             let _others: Vec<_> =
-                (2..=nodes).map(|node| Node::start(&cluster, node, &join)).collect();
+                (2..=nodes).map(|node| start_node(&cluster, node, &join)).collect();
             check_pairs(
                 &cluster,
                 nodes,

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::harness::{Cluster, succeed};
-use crate::releases::pairs_at;
+use super::releases::pairs_at;
+use crate::harness::command::{Cluster, succeed};
 
 const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/counter.py");
 const ONE_NODE: [&str; 3] =

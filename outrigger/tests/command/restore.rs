@@ -1,13 +1,13 @@
 //! Clusters that begin with `--load`, and clients that knew the old cluster.
 
 use std::fs;
-use std::process::{Command, Stdio};
 
 use raft_client::{Client, Options};
 
-use crate::check::is_installed;
-use crate::harness::{Cluster, run, succeed, wait_until};
-use crate::http::{Reply, ask};
+use super::check::is_installed;
+use crate::harness::command::{Cluster, run, succeed};
+use crate::harness::plain_http::{Reply, ask};
+use crate::harness::wait::wait_until;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python");
 /// Its state depends on all that an entry says. `fail` breaks it, and `set` its snapshots.
@@ -132,7 +132,7 @@ async fn position_beyond_the_log_gets_an_answer() {
     let from = beyond.to_string();
     let (_, text) = run(&["--data", &cluster.data(), "log", "--follow", &from]);
     assert!(text.contains("there is no entry"), "{text}");
-    let endpoint = format!("127.0.0.1:{}", cluster.port_base.parse::<u16>().unwrap() + 4);
+    let endpoint = format!("127.0.0.1:{}", cluster.port(1, 4));
     let client = Client::new(Options::new(vec![endpoint.parse().unwrap()]));
     let text = client.watch(beyond).await.unwrap_err().to_string();
     assert!(text.contains("there is no entry"), "{text}");
@@ -228,17 +228,14 @@ fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     let expected = old.client(&["query", "all"]);
     let poison = index(&ask(&old, 1, "POST /v1/submit", &[], "fail")).to_string();
     let data = new.data();
-    let start = |flags: &[&str]| {
-        let mut node = Command::new(env!("CARGO_BIN_EXE_outrigger"));
-        node.args(["node", &data, "--port-base", &new.port_base]).args(flags);
-        node.args(["--", "python3", &dice]).stderr(Stdio::null()).spawn().unwrap()
-    };
+    let start =
+        |flags: &[&str]| new.start_node("data", 1, &[flags, &["--", "python3", &dice]].concat());
     let shows =
         |text: &str| wait_until(text, || run(&["--data", &data, "status"]).1.contains(text));
     let mut node = start(&["--load", &stop(&old)]);
     shows("AssertionError");
     stop(&new);
-    assert!(node.wait().unwrap().success());
+    assert_eq!(node.supervisor().exit_code(), Some(0));
     let mut node = start(&[]);
     shows(&format!("outrigger quarantine {poison}"));
     assert_eq!(ask(&new, 1, "POST /v1/submit", &[], "roll").status, 503);
@@ -248,5 +245,5 @@ fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     assert_eq!(new.client(&["--timeout-ms", "60000", "query", "all"]), expected);
     assert!(index(&ask(&new, 1, "POST /v1/submit", &[], "roll")) > 1 << 50);
     stop(&new);
-    assert!(node.wait().unwrap().success());
+    assert_eq!(node.supervisor().exit_code(), Some(0));
 }

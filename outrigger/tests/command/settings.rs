@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use crate::harness::{expect_outputs, shell, wait_until};
-use crate::nodes::Nodes;
+use crate::harness::command::{expect_outputs, shell};
+use crate::harness::nodes::Nodes;
+use crate::harness::wait::wait_until;
 
 /// Returns the lines of a printed configuration that are in force, without their comments.
 fn values(text: &str) -> Vec<&str> {

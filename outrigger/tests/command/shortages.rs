@@ -5,9 +5,9 @@ use std::fs;
 use protocol::keys::{ClusterKeys, KeyFile};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
-use crate::harness::{PATIENCE, wait_until};
-use crate::http::Http;
-use crate::nodes::Nodes;
+use crate::harness::nodes::Nodes;
+use crate::harness::plain_http::Http;
+use crate::harness::wait::{PATIENCE, wait_until};
 
 fn limit_open_files(pid: u64, files: u64) {
     let pid = Pid::from_raw(pid.try_into().unwrap()).unwrap();

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::harness::wait_until;
-use crate::nodes::Nodes;
+use crate::harness::nodes::Nodes;
+use crate::harness::wait::wait_until;
 
 fn last_line(nodes: &Nodes) -> String {
     nodes.succeed('a', &["status", "--all"]).lines().last().unwrap().to_owned()

@@ -9,8 +9,9 @@ use std::thread;
 use protocol::client::{self, Submit, SubmitError};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::{Cluster, PATIENCE, is_alive, succeed, wait_until};
-use crate::http::{Http, ask};
+use crate::harness::command::{Cluster, is_alive, succeed};
+use crate::harness::plain_http::{Http, ask};
+use crate::harness::wait::{PATIENCE, wait_until};
 
 const COMMAND: &str = "INCR count";
 
@@ -83,7 +84,7 @@ impl Writers<'_> {
         session: Option<&str>,
         applied: &AtomicU64,
     ) -> Result<(), String> {
-        let port = self.cluster.port_base.parse::<u16>().unwrap() + 10 * (node - 1) + 4;
+        let port = self.cluster.port(node, 4);
         let endpoint = format!("127.0.0.1:{port}").parse().unwrap();
         let Ok(node) = client::connect(&endpoint, None, 0, PATIENCE).await else { return Ok(()) };
         while let Some(sequence) = self.next_sequence() {

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use crate::harness::{Cluster, expect_outputs, shell, wait_until};
+use crate::harness::command::{Cluster, expect_outputs, shell};
+use crate::harness::wait::wait_until;
 
 #[test]
 fn commands_take_any_bytes_and_options_anywhere() {

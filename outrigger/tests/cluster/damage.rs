@@ -1,0 +1,123 @@
+//! Damaged data directories: a node that has one must not vote.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use protocol::settings::Program;
+
+use crate::harness::caller::Caller;
+use crate::harness::cluster::{Cluster, QUICK};
+use crate::harness::process::{alone, called, outcome};
+
+/// Block size of the log's checksums, in bytes.
+const BLOCK_BYTES: usize = 512;
+
+/// Flips a bit in the middle of the newest segment's data. Returns its path and the offset of the
+/// block.
+fn damage_log(wal: &Path) -> (PathBuf, usize) {
+    let files = fs::read_dir(wal).unwrap().map(|file| file.unwrap().path());
+    let path = files.filter(|path| path.extension().is_some_and(|e| e == "wal")).max().unwrap();
+    let mut bytes = fs::read(&path).unwrap();
+    let used =
+        bytes.chunks(BLOCK_BYTES).filter(|block| block.iter().any(|byte| *byte != 0)).count();
+    assert!(used > 20, "only {used} blocks are written");
+    let place = used / 2 * BLOCK_BYTES;
+    bytes[place + 100] ^= 1;
+    fs::write(&path, bytes).unwrap();
+    (path, place)
+}
+
+/// A cluster with some log entries, and a follower that joined later.
+async fn cluster_and_victim() -> (Cluster, usize, Caller) {
+    let cluster = Cluster::form(3, QUICK).await;
+    let mut caller = Caller::new(cluster.endpoints(), 0);
+    caller.open_session().await;
+    for number in 0..50 {
+        caller.put("k", &number.to_string()).await;
+    }
+    cluster.all_catch_up().await;
+    let leader = cluster.leader().await;
+    let victim = cluster.numbers().skip(1).find(|node| *node != leader).unwrap();
+    (cluster, victim, caller)
+}
+
+#[tokio::test]
+async fn node_with_damaged_log_rejoins_as_new_node() {
+    let (mut cluster, victim, mut caller) = cluster_and_victim().await;
+    let old_id = cluster.answer(victim).await.id;
+    let data_dir = cluster.node(victim).data_dir();
+    let verify = || outcome(called("raft").args(["log", "verify"]).arg(&data_dir));
+    let (code, output) = verify();
+    assert_eq!(code, Some(0), "{output}");
+    assert!(output.contains("has this log in use"), "{output}");
+    cluster.node(victim).kill(Program::Raft);
+    let (path, place) = damage_log(&data_dir.join("raft/wal"));
+    let (code, output) = verify();
+    assert_eq!(code, Some(11), "{output}");
+    assert!(!output.contains("has this log in use"), "{output}");
+    assert!(output.contains(&format!("{} at byte {place}", path.display())), "{output}");
+    for _ in 0..2 {
+        let (code, output) = outcome(&mut alone(Program::Raft, &data_dir));
+        assert_eq!(code, Some(11), "{output}");
+        assert!(output.contains(&format!("{} at byte {place}", path.display())), "{output}");
+        assert!(output.contains("empty data directory"), "{output}");
+    }
+    caller.put("k", "while it is away").await;
+
+    // Follows the instructions of the error message.
+    cluster.node(victim).kill_all();
+    fs::remove_dir_all(&data_dir).unwrap();
+    cluster.node(victim).start_all().await;
+    let new = cluster.until(victim, "learns", |status| status.learners.contains(&status.id)).await;
+    assert_ne!(new.id, old_id);
+    let leader = cluster.leader().await;
+    let committed = cluster.answer(leader).await.commit_index;
+    cluster.until(victim, "caught up", |status| status.applied_index >= committed).await;
+    let mut through_it = Caller::new(vec![cluster.endpoint(victim)], 0);
+    assert_eq!(through_it.get("k").await.as_deref(), Some("while it is away"));
+}
+
+/// Found by an operator: a node whose directory was deleted looked healthy, and could acknowledge
+/// commands that no restart would find.
+#[tokio::test]
+async fn node_ends_when_its_directory_is_deleted() {
+    let (mut cluster, victim, _caller) = cluster_and_victim().await;
+    fs::remove_dir_all(cluster.node(victim).data_dir().join("raft")).unwrap();
+    assert_eq!(cluster.node(victim).ended(Program::Raft).await, Some(13));
+    let log = cluster.node(victim).log_text(Program::Raft);
+    assert!(log.contains("If it was deleted, replace the node"), "{log}");
+}
+
+#[tokio::test]
+async fn node_without_log_or_identity_is_refused() {
+    let (mut cluster, victim, mut caller) = cluster_and_victim().await;
+    let data_dir = cluster.node(victim).data_dir();
+    cluster.node(victim).kill_all();
+    let (identity, wal, aside) =
+        (data_dir.join("raft/identity"), data_dir.join("raft/wal"), data_dir.join("aside"));
+
+    fs::rename(&wal, &aside).unwrap();
+    let (code, output) = outcome(&mut alone(Program::Raft, &data_dir));
+    assert_eq!(code, Some(11), "{output}");
+    assert!(output.contains(identity.to_str().unwrap()) && output.contains("log"), "{output}");
+    // The refused start has not created a new directory.
+    fs::rename(&aside, &wal).unwrap();
+
+    for (file, program) in [("raft/identity", Program::Raft), ("member/identity", Program::Member)]
+    {
+        let path = data_dir.join(file);
+        let whole = fs::read(&path).unwrap();
+        let mut damaged = whole.clone();
+        damaged[whole.len() / 2] ^= 1;
+        fs::write(&path, damaged).unwrap();
+        let (code, output) = outcome(&mut alone(program, &data_dir));
+        assert_eq!(code, Some(11), "{file}: {output}");
+        assert!(output.contains(path.to_str().unwrap()), "{file}: {output}");
+        fs::write(&path, whole).unwrap();
+    }
+
+    cluster.node(victim).start_all().await;
+    cluster.all_vote().await;
+    cluster.all_catch_up().await;
+    caller.put("k", "all are back").await;
+}

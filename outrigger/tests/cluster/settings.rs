@@ -1,0 +1,109 @@
+//! Tests with real processes: `--print-config` shows where each value comes from, and the log
+//! filter can change at runtime.
+
+use std::fs;
+
+use protocol::settings::Program;
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::harness::cluster::{Cluster, QUICK};
+use crate::harness::process::{Process, alone, outcome};
+use crate::harness::typed::{ask, succeed};
+use crate::harness::wait::eventually;
+
+#[test]
+fn print_config_shows_values_and_sources() {
+    let root = tempfile::tempdir().unwrap();
+    let file = root.path().join("settings.toml");
+    fs::write(&file, "port_base = 25010\n").unwrap();
+    for program in [Program::Member, Program::Raft] {
+        let print = |file: &std::path::Path| {
+            let mut command = alone(program, &root.path().join("data"));
+            command.env("OUTRIGGER_BIND", "::1").env("OUTRIGGER_READY_FILE", "");
+            let config = format!("--config={}", file.display());
+            command.env_remove("OUTRIGGER_PORT_BASE").args([&config, "--print-config"]);
+            let (code, text) = outcome(&mut command);
+            assert_eq!(code, Some(0), "{program:?}");
+            text
+        };
+        let text = print(&file);
+        for (key, value, source) in [
+            ("port_base", "25010", &*format!("file {:?}, line 1", file.display().to_string())),
+            ("bind", "\"::1\"", "environment OUTRIGGER_BIND"),
+            ("log", "\"info,tarpc=off\"", "environment RUST_LOG"),
+            ("data_dir", "", "flag --data-dir"),
+            ("log_format", "\"text\"", "default"),
+        ] {
+            let line = text.lines().find(|line| line.starts_with(&format!("{key} = ")));
+            let line = line.unwrap_or_else(|| panic!("{program:?} {key}: {text}"));
+            assert!(line.contains(value) && line.ends_with(&format!("# {source}")), "{line}");
+        }
+        let again = root.path().join("again.toml");
+        fs::write(&again, &text).unwrap();
+        let values = |text: &str| {
+            let settings = text.lines().filter(|line| !line.starts_with('#'));
+            let value = |line: &str| line.split(" # ").next().unwrap().trim_end().to_owned();
+            settings.map(value).collect::<Vec<_>>()
+        };
+        assert_eq!(values(&print(&again)), values(&text), "{program:?}");
+    }
+    assert!(!root.path().join("data").exists());
+}
+
+#[tokio::test]
+async fn sighup_reloads_log_filter_from_configuration() {
+    for program in Program::ALL {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(name);
+        fs::write(path("toml"), "log = \"info\"\nlog_format = \"json\"\n").unwrap();
+        let mut command = alone(program, &path("data"));
+        command.env_remove("RUST_LOG").arg("--config").arg(path("toml"));
+        command.arg("--ready-file").arg(path("ready"));
+        let mut process = Process::spawn(&mut command, &path("log"));
+        eventually("ready file", async || path("ready").exists().then_some(())).await;
+        for (file, words) in [
+            ("log = \"inof\"", &["log filter not changed", "is not a level", "line 1"][..]),
+            ("log = \"info", &["log filter not changed", "TOML"]),
+            ("log = \"info,tarpc=error\"", &["log filter set", "tarpc=error", "line 1"]),
+            ("log = \"debug\"\ndata_dir = \"x\"", &["need a restart", "log_format"]),
+        ] {
+            fs::write(path("toml"), file).unwrap();
+            let old_bytes = fs::read_to_string(path("log")).unwrap().len();
+            process.signal(Signal::HUP);
+            eventually(&format!("{program:?}: {words:?}"), async || {
+                let output = fs::read_to_string(path("log")).unwrap();
+                let news = &output[old_bytes..];
+                words.iter().all(|word| news.contains(word)).then_some(())
+            })
+            .await;
+        }
+        assert!(process.runs());
+        drop(process);
+        for line in fs::read_to_string(path("log")).unwrap().lines() {
+            let value: Value = serde_json::from_str(line).unwrap_or_else(|error| {
+                panic!("{program:?} {error}: {line}");
+            });
+            assert!(value["level"].is_string(), "{line}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn client_shows_and_changes_log_filter() {
+    let mut cluster = Cluster::form(1, QUICK).await;
+    let through = cluster.endpoints();
+    let now = || succeed(&through, &["log-filter"]);
+    let first = now();
+    assert_eq!(first, "n0 logs info,tarpc=off");
+    let refused = ask(&through, &["--output=json", "log-filter", "inof"]);
+    assert_eq!((refused.code, &refused.json()["error"]), (Some(1), &"refused".into()));
+    assert!(refused.out.contains("is not a level"), "{}", refused.out);
+    assert_eq!(now(), first);
+    let told = ask(&through, &["--output=json", "log-filter", "debug"]).json();
+    assert_eq!(told, serde_json::json!({ "node": "n0", "filter": "debug" }));
+    assert_eq!(now(), "n0 logs debug");
+    assert!(cluster.node(0).log_text(Program::Raft).contains("log filter set by a client"));
+    cluster.node(0).signal(Program::Raft, Signal::HUP);
+    eventually("the filter of the settings", async || (now() == first).then_some(())).await;
+}

@@ -1,0 +1,110 @@
+//! Runs the command `outrigger`, and clusters of `outrigger dev`.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use super::node::{Node, reserve_ports};
+
+/// A cluster, which ends with the test.
+pub(crate) struct Cluster {
+    pub(crate) directory: TempDir,
+    pub(crate) port_base: String,
+    _reservation: TcpListener,
+}
+
+impl Cluster {
+    pub(crate) fn new() -> Self {
+        let (base, reservation) = reserve_ports();
+        let directory = tempfile::tempdir().unwrap();
+        Self { directory, port_base: base.to_string(), _reservation: reservation }
+    }
+
+    pub(crate) fn data(&self) -> String {
+        self.directory.path().join("data").to_str().unwrap().to_owned()
+    }
+
+    pub(crate) fn start(&self, more: &[&str]) -> String {
+        let data = self.data();
+        let dev = ["dev", "--detach", "--data", &data, "--port-base", &self.port_base];
+        succeed(&[&dev, more].concat())
+    }
+
+    /// Starts `outrigger node` in a directory of this cluster, with the ports of node `number`.
+    pub(crate) fn start_node(&self, directory: &str, number: u16, flags: &[&str]) -> Node {
+        let mut node = Node::new(self.directory.path().join(directory), self.port(number, 0));
+        node.launch(flags, &[]);
+        node
+    }
+
+    /// The first node has the number 1.
+    pub(crate) fn port(&self, node: u16, offset: u16) -> u16 {
+        self.port_base.parse::<u16>().unwrap() + 10 * (node - 1) + offset
+    }
+
+    /// Runs a command for the processes of this cluster.
+    pub(crate) fn control(&self, words: &[&str]) -> String {
+        succeed(&[words, &["--data", &self.data()]].concat())
+    }
+
+    /// Runs a command of the client.
+    pub(crate) fn client(&self, words: &[&str]) -> String {
+        let endpoints = [1, 2, 3].map(|node| format!("127.0.0.1:{}", self.port(node, 4))).join(",");
+        succeed(&[&["--endpoints", &endpoints], words].concat())
+    }
+
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        pids(&self.control(&["ps"]))
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        drop(run(&["stop", "--data", &self.data()]));
+    }
+}
+
+pub(crate) fn run(words: &[&str]) -> (bool, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_outrigger")).args(words).output().unwrap();
+    let text = [output.stdout, output.stderr].concat();
+    (output.status.success(), String::from_utf8_lossy(&text).into_owned())
+}
+
+pub(crate) fn succeed(words: &[&str]) -> String {
+    let (succeeded, text) = run(words);
+    assert!(succeeded, "{words:?}: {text}");
+    text
+}
+
+/// Returns the process ids in the output of `ps`.
+pub(crate) fn pids(table: &str) -> Vec<u32> {
+    let words = table.split([' ', ')', '\n']);
+    words.filter_map(|word| word.parse().ok()).collect()
+}
+
+pub(crate) fn is_alive(pid: u32) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    // A zombie has ended.
+    stat.rsplit_once(") ").is_some_and(|(_, state)| !state.starts_with('Z'))
+}
+
+/// Runs a line of bash in a directory, with `outrigger` on the path. Returns all output.
+pub(crate) fn shell(directory: &Path, line: &str) -> String {
+    let programs = Path::new(env!("CARGO_BIN_EXE_outrigger")).parent().unwrap();
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+    let mut bash = Command::new("bash");
+    bash.env_clear().env("PATH", path).current_dir(directory);
+    let output = bash.args(["-c", &format!("exec 2>&1\n{line}")]).output().unwrap();
+    String::from_utf8_lossy(&output.stdout).trim_end().to_owned()
+}
+
+/// Runs lines of bash, and checks that the output of each contains a text.
+pub(crate) fn expect_outputs(directory: &Path, cases: &[(&str, &str)]) {
+    for (line, expected) in cases {
+        let output = shell(directory, line);
+        assert!(output.contains(expected), "{line}\nexpected: {expected}\nfound: {output}");
+    }
+}

@@ -1,0 +1,59 @@
+//! An HTTP client that never repeats a request.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+
+use super::command::Cluster;
+use super::wait::PATIENCE;
+
+#[derive(Debug)]
+pub(crate) struct Reply {
+    pub(crate) status: u16,
+    pub(crate) headers: BTreeMap<String, String>,
+    pub(crate) body: String,
+}
+
+pub(crate) struct Http(BufReader<TcpStream>);
+
+impl Http {
+    /// The first node has the number 1.
+    pub(crate) fn connect(cluster: &Cluster, node: u16) -> io::Result<Self> {
+        Self::at(cluster.port(node, 3))
+    }
+
+    pub(crate) fn at(port: u16) -> io::Result<Self> {
+        let stream = TcpStream::connect(("127.0.0.1", port))?;
+        stream.set_read_timeout(Some(PATIENCE))?;
+        Ok(Self(BufReader::new(stream)))
+    }
+
+    /// `line`: method and path. Of a stream, returns the first chunk.
+    pub(crate) fn ask(&mut self, line: &str, headers: &[&str], body: &str) -> io::Result<Reply> {
+        let fields: String = headers.iter().flat_map(|field| [field, "\r\n"]).collect();
+        let head = format!("{line} HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n", body.len());
+        self.0.get_mut().write_all(format!("{head}{fields}\r\n{body}").as_bytes())?;
+        let status = self.line()?.split(' ').nth(1).unwrap().parse().unwrap();
+        let mut headers = BTreeMap::new();
+        while let Some((name, value)) = self.line()?.split_once(": ") {
+            headers.insert(name.to_owned(), value.to_owned());
+        }
+        let bytes = if headers.contains_key("transfer-encoding") {
+            usize::from_str_radix(&self.line()?, 16).unwrap()
+        } else {
+            headers.get("content-length").map_or(0, |bytes| bytes.parse().unwrap())
+        };
+        let mut body = vec![0; bytes];
+        self.0.read_exact(&mut body)?;
+        Ok(Reply { status, headers, body: String::from_utf8(body).unwrap() })
+    }
+
+    fn line(&mut self) -> io::Result<String> {
+        self.0.by_ref().lines().next().ok_or(io::ErrorKind::UnexpectedEof)?
+    }
+}
+
+/// Sends one request on a new connection.
+pub(crate) fn ask(cluster: &Cluster, node: u16, line: &str, headers: &[&str], body: &str) -> Reply {
+    Http::connect(cluster, node).unwrap().ask(line, headers, body).unwrap()
+}

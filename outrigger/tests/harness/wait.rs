@@ -1,0 +1,39 @@
+//! Waits for a condition, with a deadline.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::{interval, timeout};
+
+/// Generous limit for any wait on a busy machine.
+pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
+
+/// Interval between two checks of a condition.
+pub(crate) const POLL: Duration = Duration::from_millis(10);
+
+/// Polls until `Some` is returned.
+pub(crate) async fn eventually<T>(what: &str, look: impl AsyncFnMut() -> Option<T>) -> T {
+    let Ok(value) = timeout(PATIENCE, poll(look)).await else {
+        panic!("not within {} s: {what}", PATIENCE.as_secs());
+    };
+    value
+}
+
+/// Like [`eventually`], but blocks the thread.
+#[allow(clippy::disallowed_methods, reason = "it checks a condition, until a deadline")]
+pub(crate) fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !is_so() {
+        assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
+        std::thread::sleep(POLL);
+    }
+}
+
+async fn poll<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
+    let mut ticks = interval(POLL);
+    loop {
+        ticks.tick().await;
+        if let Some(value) = look().await {
+            return value;
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Tests with real processes on loopback.
+//!
+//! A test whose name begins with `slow_` must wait for more than about 15 s.
+#![cfg(test)]
+
+mod harness;
+
+/// Clusters under load: formation, crashes, recovery and invalid input.
+mod cluster {
+    mod bad_input;
+    mod bench;
+    mod command_line;
+    mod crashes;
+    mod damage;
+    mod formation;
+    mod http;
+    mod killed_clients;
+    mod leadership;
+    mod leaving;
+    mod library;
+    mod machine;
+    mod members;
+    mod middle;
+    mod peers;
+    mod privacy;
+    mod refusals;
+    mod security;
+    mod settings;
+    mod snapshots;
+    mod watch;
+}
+
+/// The command `outrigger`, run as a person would.
+mod command {
+    mod check;
+    mod clocks;
+    mod copies;
+    mod dev;
+    mod names;
+    mod panics;
+    mod processes;
+    mod programs;
+    mod releases;
+    mod repair;
+    mod restore;
+    mod settings;
+    mod shortages;
+    mod signs;
+    mod stopping;
+    mod typing;
+}
