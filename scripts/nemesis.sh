@@ -2,7 +2,7 @@
 # Injects faults into a cluster of real processes on this machine, and checks what the clients saw.
 #
 #   nemesis.sh [SECONDS [SEED [FAULT…]]]     one run [60 s, random seed, all possible faults]
-#   nemesis.sh --ci                          three runs of 60 s: processes, EXEC, EMBEDDED
+#   nemesis.sh --ci [SEED]                   four runs: processes, EXEC, EMBEDDED, chosen faults [random seed]
 #   nemesis.sh --list                        list the faults
 #
 # As root, each node gets its own network and one node a small disk. Both are removed at the end.
@@ -36,7 +36,7 @@ build() {
     return
   fi
   local packages=(-p proof --bin nemesis -p replica --example kv_node)
-  [[ -n ${BIN:-} ]] || packages+=(-p member -p raft -p state-machine --bin member --bin raft --bin state-machine)
+  [[ -n ${BIN:-} ]] || packages+=(-p outrigger --bin outrigger)
   cargo build --release --locked "${packages[@]}" || exit 1
   [[ $target == /* ]] || nemesis=$PWD/$nemesis
 }
@@ -78,10 +78,14 @@ trap interrupted INT TERM HUP
 case ${1:-} in
   --ci)
     build
-    run 60 1 || exit
+    seed=${2:-$SRANDOM}
+    echo "To repeat these runs: scripts/nemesis.sh --ci $seed"
+    run 60 "$seed" || exit
     # Without libfaketime, as users run it.
-    NO_CLOCK=1 EXEC=1 run 60 2 || exit
-    EMBEDDED=1 run 60 3
+    NO_CLOCK=1 EXEC=1 run 60 $((seed + 1)) || exit
+    EMBEDDED=1 run 60 $((seed + 2)) || exit
+    # A run reaches about half of the faults. Each of these must have an effect, whatever the seed.
+    NO_CLOCK=1 EXEC=1 run 30 $((seed + 3)) kill-node kill-member pause-program failing-sync
     ;;
   --list)
     build

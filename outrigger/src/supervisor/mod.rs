@@ -367,8 +367,10 @@ impl Node {
             let program = process.program;
             self.settings.remove_pid_file(program);
             let node = &self.settings.name;
-            if !process.is_wanted {
+            if !process.is_wanted && exit.code() == 0 {
                 info!("{node}: {program} stopped");
+            } else if !process.is_wanted {
+                warn!("{node}: {program}: {exit}");
             } else if program == Program::Raft
                 && exit.code() == 0
                 && self.settings.dir.join("raft/left").exists()

@@ -2,7 +2,6 @@
 
 mod faults;
 mod healing;
-mod judging;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,18 +9,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use protocol::settings::Program;
 use protocol::wire::Endpoint;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::Instant;
 
-use super::Counts;
 use super::clock;
 use super::engine::{Container, Logs, containers};
 use super::exits::needs_operator;
-use super::failing::{self, FailingSyncs};
+use super::failing;
 use super::fault::{Fault, Kind, Need};
 use super::network::Network;
-use super::node::Program;
+use super::report::Counts;
 use super::site::{Record, Site};
 use super::small_disk::fill;
 use super::tools::{has, run};
@@ -44,7 +43,6 @@ pub struct Containers {
     nodes: Vec<Container>,
     logs: Logs,
     stopped: Vec<Pid>,
-    failing: Option<FailingSyncs>,
     /// Number of workers before scaling up.
     workers_before: Option<usize>,
     checked_at: Instant,
@@ -71,7 +69,6 @@ impl Containers {
             nodes: Vec::new(),
             logs: Logs::default(),
             stopped: Vec::new(),
-            failing: None,
             workers_before: None,
             checked_at: Instant::now(),
             restarts: BTreeMap::new(),
@@ -100,6 +97,8 @@ impl Containers {
             }
         }
         self.record.exclude(Need::Program, "the state machine is built in");
+        // The introducer is the first container.
+        self.record.small = self.small_disk.as_ref().map(|_| 0);
         if self.small_disk.is_none() {
             self.record.exclude(Need::SmallDisk, "needs a small disk as a volume");
         }
@@ -220,9 +219,6 @@ impl Site for Containers {
     }
 
     async fn heal(&mut self) -> anyhow::Result<()> {
-        if let Some(failing) = self.failing.take() {
-            failing.stop().await?;
-        }
         for pid in std::mem::take(&mut self.stopped) {
             // The process may have been killed with its container.
             let _gone = kill_process(pid, Signal::CONT);

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use protocol::settings::Program;
 use rustix::process::Pid;
 
-use super::exits::KILLED;
-use super::node::Program;
 use super::tools::{output, run, run_words};
 
 /// Output format: state, process id, restarts, address and service.
@@ -93,36 +92,5 @@ impl Logs {
         let newest = fresh.iter().map(|(time, _)| *time).max().unwrap_or(&last).to_owned();
         self.read.insert(id.to_owned(), newest);
         Ok(fresh.into_iter().map(|(_, line)| line.to_owned()).collect())
-    }
-}
-
-/// Parses the supervisor's log line about an exit: "… worker-1: raft: exit code 13: …".
-pub(super) fn end_in(line: &str) -> Option<(Program, i32)> {
-    let (_, output) = line.split_once("outrigger::supervisor: ")?;
-    let mut parts = output.split(": ").skip(1);
-    let name = parts.next()?;
-    let program = Program::ALL.into_iter().find(|program| program.name() == name)?;
-    let how = parts.next()?;
-    if how.starts_with("killed by SIGKILL") {
-        return Some((program, KILLED));
-    }
-    Some((program, how.strip_prefix("exit code ")?.parse().ok()?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn exits_are_parsed_from_supervisor_log() {
-        let say = |text| format!("2026-03-01T10:00:00.000Z ERROR outrigger::supervisor: {text}");
-        for (text, expected) in [
-            ("a: state-machine: exit code 13: a write failed", Some((Program::StateMachine, 13))),
-            ("a: raft: killed by SIGKILL. It restarts in 100 ms", Some((Program::Raft, KILLED))),
-            ("a: raft stopped", None),
-        ] {
-            assert_eq!(end_in(&say(text)), expected, "{text}");
-        }
-        assert_eq!(end_in("2026-03-01T10:00:00.000Z  INFO raft: role changed"), None);
     }
 }

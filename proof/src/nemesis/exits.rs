@@ -1,9 +1,9 @@
-//! Decides whether a fault explains an unexpected exit of a process.
+//! Finds exits and errors in the log of a node, and decides whether a fault explains them.
 
+use protocol::settings::Program;
 use raft::fatal::FatalError;
 
 use super::fault::{Fault, Kind, Need};
-use super::node::Program;
 
 /// Unexpected failure.
 const FAILED: i32 = 1;
@@ -16,12 +16,12 @@ const DISK_FULL: i32 = 14;
 /// Exit code that a shell reports after SIGKILL.
 pub(super) const KILLED: i32 = 128 + 9;
 
-/// Exit of a process that the test did not stop.
+/// Exit of a process, except for a normal stop.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct UnexpectedExit {
     pub(super) node: usize,
     pub(super) program: Program,
-    /// Exit code; `None` after a signal.
+    /// Exit code; `None` after a signal other than SIGKILL.
     pub(super) code: Option<i32>,
     /// Whether the node is on the small disk.
     pub(super) on_small_disk: bool,
@@ -43,11 +43,32 @@ pub(super) fn is_expected(end: UnexpectedExit, fault: Option<&Fault>) -> bool {
     }
 }
 
-/// Whether `raft` failed during shutdown because its last sync took too long. `said` is its recent
-/// log output. This can happen on a busy disk, and no data is lost.
-pub(super) fn was_cut_short(program: Program, code: Option<i32>, output: &str) -> bool {
-    let is_failed_raft = program == Program::Raft && code == Some(WRITE_FAILED);
-    is_failed_raft && output.contains(&FatalError::TooSlow.to_string())
+/// Whether the line says that `raft` ends because its last sync took too long during shutdown. This
+/// can happen on a busy disk, and no data is lost.
+pub(super) fn was_cut_short(line: &str) -> bool {
+    line.contains(&FatalError::TooSlow.to_string())
+}
+
+/// Whether the line reports a panic, a process that ignored SIGTERM, or a refused data directory.
+pub(super) fn is_bad(line: &str) -> bool {
+    let signs = ["panicked at", "did not stop in time: killed", "starts over as a new node. Its"];
+    signs.into_iter().any(|text| line.contains(text))
+}
+
+/// Parses the supervisor's log line about an exit: "… worker-1: raft: exit code 13: …".
+pub(super) fn end_in(line: &str) -> Option<(Program, Option<i32>)> {
+    let (_, output) = line.split_once("outrigger::supervisor: ")?;
+    let mut parts = output.split(": ").skip(1);
+    let name = parts.next()?;
+    let program = Program::ALL.into_iter().find(|program| program.name() == name)?;
+    let code = match parts.next()?.split('.').next()? {
+        // It was stopped while it started.
+        "killed by SIGTERM" => return None,
+        "killed by SIGKILL" => Some(KILLED),
+        "stopped" => Some(0),
+        how => how.strip_prefix("exit code ").and_then(|code| code.parse().ok()),
+    };
+    Some((program, code))
 }
 
 /// Whether a supervisor may give up on a process after this fault. This is allowed only if the disk
@@ -94,12 +115,18 @@ mod tests {
     }
 
     #[test]
-    fn slow_last_sync_during_shutdown_is_allowed() {
-        let output = "ERROR raft: the log failed: the process did not stop in time after a signal";
-        assert!(was_cut_short(Program::Raft, Some(13), output));
-        assert!(!was_cut_short(Program::Raft, Some(13), "ERROR raft: no space left on device"));
-        assert!(!was_cut_short(Program::Raft, Some(1), output));
-        assert!(!was_cut_short(Program::StateMachine, Some(13), output));
+    fn exits_are_parsed_from_supervisor_log() {
+        let say = |text| format!("2026-03-01T10:00:00.000Z ERROR outrigger::supervisor: {text}");
+        for (text, program, code) in [
+            ("a: state-machine: exit code 13: a write failed", Program::StateMachine, Some(13)),
+            ("a: raft: killed by SIGKILL. It restarts in 100 ms", Program::Raft, Some(KILLED)),
+            ("a: raft: killed by SIGSEGV. It restarts in 100 ms", Program::Raft, None),
+            ("a: member: stopped. It restarts in 100 ms", Program::Member, Some(0)),
+        ] {
+            assert_eq!(end_in(&say(text)), Some((program, code)), "{text}");
+        }
+        assert_eq!(end_in(&say("a: raft stopped")), None);
+        assert_eq!(end_in("2026-03-01T10:00:00.000Z  INFO raft: role changed"), None);
     }
 
     #[test]

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use clap::ValueEnum;
+use protocol::settings::Program;
 use rand::RngExt as _;
 use rand::rngs::ChaCha12Rng;
 use rand::seq::SliceRandom as _;
-
-use super::node::Program;
 
 /// Kind of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -138,9 +137,11 @@ impl Fault {
         }
     }
 
-    /// Whether the fault kills this program, and only this program.
+    /// Whether the fault kills this program.
     pub(super) fn kills(&self, program: Program) -> bool {
-        let kinds = [Kind::KillRaft, Kind::KillRafts, Kind::KillMachine, Kind::KillMember];
+        use Kind::{KillAll, KillMachine, KillMember, KillNode, KillRaft, KillRafts, Wipe};
+
+        let kinds = [KillRaft, KillRafts, KillMachine, KillMember, KillNode, KillAll, Wipe];
         kinds.contains(&self.kind) && self.programs().contains(&program)
     }
 

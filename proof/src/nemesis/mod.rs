@@ -13,7 +13,7 @@
 //! | `failing`, `small_disk`, `clock` | failing syncs, a full disk, clock jumps |
 //! | `workload` | clients and their histories |
 //! | `monitor` | polls the status of all nodes |
-//! | `report` | results, and whether enough happened |
+//! | `report` | settings and results of a run, and whether enough happened |
 //! | `tools` | runs external programs |
 
 mod clock;
@@ -33,7 +33,6 @@ mod small_disk;
 mod tools;
 mod workload;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,7 +47,7 @@ pub use fault::Kind;
 pub use node::NodeKind;
 pub use places::{in_namespaces, obstacle_to_networks};
 pub use processes::Processes;
-pub use report::Report;
+pub use report::{Plan, Report};
 pub use site::Site;
 
 use crate::history::{History, Limit, check, check_appends};
@@ -59,19 +58,6 @@ use workload::Workload;
 /// Maximum time after a fault until the cluster is healthy again. Allows for a busy machine.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Settings of a run.
-#[derive(Debug, Clone)]
-pub struct Plan {
-    /// Time with faults.
-    pub length: Duration,
-    /// Seed of the faults and of the clients' operations.
-    pub seed: u64,
-    /// Kinds of faults; empty means all that are possible here.
-    pub kinds: Vec<Kind>,
-    /// Number of clients. Each runs one operation at a time.
-    pub clients: u64,
-}
 
 /// Runs faults on a cluster that is already up.
 ///
@@ -152,7 +138,7 @@ impl<S: Site> Nemesis<'_, S> {
 
     /// Injects a fault, heals it, and restarts processes that ended as a result.
     async fn inject(&mut self, fault: &Fault, rng: &mut ChaCha12Rng) -> anyhow::Result<()> {
-        self.site.begin(fault).await.with_context(|| format!("cannot inject: {fault}"))?;
+        self.site.begin(fault).await.with_context(|| format!("during {fault}"))?;
         sleep(Duration::from_millis(rng.random_range(1500..4000))).await;
         self.site.heal().await.with_context(|| format!("cannot end: {fault}"))
     }
@@ -190,6 +176,3 @@ async fn wait_until_healthy<S: Site>(site: &mut S, monitor: &Arc<Monitor>) -> an
         sleep(POLL_INTERVAL).await;
     }
 }
-
-/// Number of occurrences by event.
-type Counts = BTreeMap<String, u64>;

@@ -9,7 +9,7 @@ use protocol::wire::Endpoint;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
-use super::Counts;
+use super::report::Counts;
 
 const PERIOD: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_millis(400);

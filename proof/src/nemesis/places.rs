@@ -13,8 +13,8 @@ use super::tools::{has, run};
 
 /// Ports reserved for each node. It uses six.
 const PORTS: u16 = 10;
-/// Below the range of ephemeral ports.
-const FIRST_PORTS: std::ops::Range<u16> = 10_000..30_000;
+/// Below the ports of the cluster tests, and the range of ephemeral ports.
+const FIRST_PORTS: std::ops::Range<u16> = 10_000..20_000;
 /// Tries the setup of a run. If a step fails, all nodes use loopback.
 const TRIAL: &str = "mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /dev/shm && ip link set lo up && \
                      ip link add name bridge type bridge && ip netns add n && \

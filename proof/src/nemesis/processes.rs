@@ -1,31 +1,34 @@
 //! Runs nodes as local processes. As root, each node gets its own network namespace if possible.
 //! Otherwise all nodes use loopback.
 
-mod faults;
-
 use std::fs;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::time::{Duration, SystemTime};
 
+use protocol::settings::Program;
 use protocol::wire::Endpoint;
 use rustix::process::Signal;
 use serde_json::json;
+use tokio::time::{Instant, sleep};
 
-use super::Counts;
 use super::clock;
-use super::exits::{UnexpectedExit, WRITE_FAILED, is_expected};
-use super::failing::{self, FailingSyncs};
+use super::exits::{KILLED, needs_operator};
+use super::failing;
 use super::fault::{Fault, Kind, Need};
 use super::network::Network;
-use super::node::{Node, NodeKind, PEERS_FILE, Place, Program};
+use super::node::{Node, NodeKind, PEERS_FILE, Place};
 use super::places::{make_bridge, make_network, places};
+use super::report::Counts;
 use super::site::{Record, Site};
 use super::small_disk::fill;
 use super::tools::run;
 
 const HTTP_PORT: u16 = 3;
 const RAFT_PORT: u16 = 4;
-const INTRODUCER_PORT: u16 = 1;
+/// Pause between the nodes of a rolling restart.
+const RESTART_PAUSE: Duration = Duration::from_millis(500);
 /// Size of the small disk: a few segments of the log.
 const SMALL_DISK: &str = "160m";
 
@@ -33,9 +36,6 @@ const SMALL_DISK: &str = "160m";
 pub struct Processes {
     nodes: Vec<Node>,
     networks: Vec<Network>,
-    /// Index of the node on the small disk.
-    small: Option<usize>,
-    failing: Option<FailingSyncs>,
     record: Record,
 }
 
@@ -57,13 +57,7 @@ impl Processes {
         node_kind: &NodeKind,
     ) -> anyhow::Result<Self> {
         anyhow::ensure!((2..=20).contains(&nodes), "choose 2 to 20 nodes");
-        let mut site = Self {
-            nodes: Vec::new(),
-            networks: Vec::new(),
-            small: None,
-            failing: None,
-            record: Record::default(),
-        };
+        let mut site = Self { nodes: Vec::new(), networks: Vec::new(), record: Record::default() };
         if no_networks.is_none() {
             make_bridge().await?;
         }
@@ -76,10 +70,8 @@ impl Processes {
             site.record.exclude(Need::Processes, "a node is one process");
             write_peers(root, &places)?;
         }
-        let seeds: Vec<_> = places
-            .iter()
-            .map(|place| format!("{}:{}", place.address, place.port_base + INTRODUCER_PORT))
-            .collect();
+        let seeds: Vec<_> =
+            places.iter().map(|place| format!("{}:{}", place.address, place.port_base)).collect();
         for (number, mut place) in places.into_iter().enumerate() {
             let others = seeds.iter().enumerate().filter(|(other, _)| *other != number);
             place.seeds = others.map(|(_, seed)| seed.clone()).collect();
@@ -121,7 +113,7 @@ impl Processes {
         let last = self.nodes.len() - 1;
         let data = self.nodes[last].data();
         match run(&format!("mount -t tmpfs -o size={SMALL_DISK} tmpfs {}", data.display())).await {
-            Ok(_) => self.small = Some(last),
+            Ok(_) => self.record.small = Some(last),
             Err(why) => {
                 drop(self.record.obstacles.insert(Need::SmallDisk, format!("{why:#}")));
             }
@@ -129,27 +121,106 @@ impl Processes {
     }
 
     fn filler(&self) -> Option<PathBuf> {
-        Some(self.nodes[self.small?].data().join("filler"))
+        Some(self.nodes[self.record.small?].data().join("filler"))
     }
 
-    fn start_missing(&mut self, node: usize) -> anyhow::Result<()> {
-        for (program, status) in self.nodes[node].start_missing()? {
-            self.check_exit(node, program, status);
+    /// Checks the new lines in the log of a node, and returns them.
+    fn read_log(&mut self, node: usize) -> anyhow::Result<String> {
+        let lines = self.nodes[node].new_lines()?;
+        lines.lines().for_each(|line| self.record.check_line(node, line));
+        Ok(lines)
+    }
+
+    /// Does what a service manager and an operator do: starts a node that has ended, and restarts
+    /// one whose supervisor gave up on a process.
+    async fn revive(&mut self, node: usize) -> anyhow::Result<()> {
+        if self.read_log(node)?.contains("It is not restarted") {
+            self.stop(node).await?;
+        }
+        if let Some(status) = self.nodes[node].start()? {
+            self.check_end(node, status)?;
         }
         Ok(())
     }
 
-    /// Checks the exit of a process that the test did not stop.
-    fn check_exit(&mut self, node: usize, program: Program, status: ExitStatus) {
-        let name = program.name();
-        let (code, on_small_disk) = (status.code(), self.small == Some(node));
-        let end = UnexpectedExit { node, program, code, on_small_disk };
-        if is_expected(end, self.record.fault.as_ref()) {
-            self.record.count(&format!("{name} ended because of the fault: {status}"));
-            self.record.has_effect |= code == Some(WRITE_FAILED);
-        } else {
-            self.record.errors.push(format!("{name} of node {node} ended: {status}"));
+    async fn stop(&mut self, node: usize) -> anyhow::Result<()> {
+        let status = self.nodes[node].end(Signal::TERM).await?;
+        if !status.success() {
+            return self.check_end(node, status);
         }
+        self.record.count("nodes stopped normally");
+        self.read_log(node).map(drop)
+    }
+
+    /// Checks the end of a node that was no normal stop.
+    fn check_end(&mut self, node: usize, status: ExitStatus) -> anyhow::Result<()> {
+        self.read_log(node)?;
+        if self.nodes[node].is_embedded() {
+            let killed = (status.signal() == Some(Signal::KILL.as_raw())).then_some(KILLED);
+            self.record.check_exit(node, Program::Raft, status.code().or(killed));
+        } else if !needs_operator(self.record.fault.as_ref()) {
+            self.record.errors.push(format!("node {node} ended: {status}"));
+        }
+        Ok(())
+    }
+
+    /// Signals all processes first, then waits for whole nodes.
+    async fn kill(&mut self, nodes: &[usize], fault: &Fault) -> anyhow::Result<()> {
+        for &node in nodes {
+            // In about half of the faults, the process stays down until the fault ends.
+            if fault.other.is_multiple_of(2) {
+                self.nodes[node].signal_supervisor(Signal::STOP);
+            }
+            for &program in fault.programs() {
+                if self.nodes[node].signal(&[program], Signal::KILL) {
+                    self.record.count(&format!("kill -9 of {program}"));
+                    self.record.has_effect = true;
+                }
+            }
+        }
+        for &node in nodes.iter().filter(|_| fault.programs() == Program::ALL) {
+            self.nodes[node].end(Signal::KILL).await?;
+        }
+        Ok(())
+    }
+
+    async fn rolling_restart(&mut self) -> anyhow::Result<()> {
+        for node in 0..self.nodes.len() {
+            self.stop(node).await?;
+            self.revive(node).await?;
+            sleep(RESTART_PAUSE).await;
+        }
+        self.record.has_effect = true;
+        Ok(())
+    }
+
+    async fn wipe(&mut self, fault: &Fault) -> anyhow::Result<()> {
+        self.kill(&[fault.node], fault).await?;
+        for entry in fs::read_dir(self.nodes[fault.node].data())? {
+            let path = entry?.path();
+            if path.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
+        }
+        self.record.count("wiped disks");
+        Ok(())
+    }
+
+    async fn cut(&self, fault: &Fault) -> anyhow::Result<()> {
+        for (deaf, other) in fault.deaf_pairs(self.nodes.len()) {
+            self.networks[deaf].ignore(&self.nodes[other].place.address).await?;
+        }
+        Ok(())
+    }
+
+    async fn jump_clock(&mut self, fault: &Fault) -> anyhow::Result<()> {
+        clock::jump(&self.nodes[fault.node].clock(), fault.other.is_multiple_of(2))?;
+        self.nodes[fault.node].signal(&[Program::Raft], Signal::HUP);
+        let deadline = Instant::now() + clock::EVIDENCE_LIMIT;
+        while !self.record.has_effect && Instant::now() < deadline {
+            sleep(clock::POLL_INTERVAL).await;
+            let is_far_off = |line: &str| clock::is_far_off(line, SystemTime::now());
+            self.record.has_effect = self.read_log(fault.node)?.lines().any(is_far_off);
+        }
+        Ok(())
     }
 }
 
@@ -190,13 +261,16 @@ impl Site for Processes {
         self.record.fault = Some(fault.clone());
         self.record.has_effect = false;
         match fault.kind {
-            Kind::Wipe => self.wipe(fault.node).await,
+            Kind::Wipe => self.wipe(fault).await,
             Kind::KillNode | Kind::KillRaft | Kind::KillMachine | Kind::KillMember => {
-                self.kill(fault.node, fault.programs()).await
+                self.kill(&[fault.node], fault).await
             }
-            Kind::KillRafts | Kind::KillAll => self.kill_everywhere(fault.programs()).await,
+            Kind::KillRafts | Kind::KillAll => {
+                self.kill(&(0..self.nodes.len()).collect::<Vec<_>>(), fault).await
+            }
             Kind::PauseNode | Kind::PauseRaft | Kind::PauseMachine => {
-                self.pause(fault);
+                self.record.has_effect =
+                    self.nodes[fault.node].signal(fault.programs(), Signal::STOP);
                 Ok(())
             }
             Kind::KillProgram => {
@@ -219,29 +293,33 @@ impl Site for Processes {
                 }
                 Ok(())
             }
-            Kind::FailingSync => self.fail_syncs(fault.node).await,
+            Kind::FailingSync => match self.nodes[fault.node].pid(Program::Raft) {
+                Some(pid) => failing::fail_syncs(pid).await,
+                None => Ok(()),
+            },
             Kind::ClockJump => self.jump_clock(fault).await,
             Kind::Scale => anyhow::bail!("not possible here"),
         }
     }
 
     async fn heal(&mut self) -> anyhow::Result<()> {
-        if let Some(failing) = self.failing.take() {
-            failing.stop().await?;
-        }
         self.record.heal_networks(&self.networks).await?;
         if let Some(filler) = self.filler().filter(|filler| filler.exists()) {
             fs::remove_file(filler)?;
         }
         for node in &self.nodes {
-            node.signal_each(&Program::ALL, Signal::CONT);
+            node.signal_supervisor(Signal::CONT);
+            node.signal(&Program::ALL, Signal::CONT);
             clock::reset(&node.clock())?;
         }
         self.restart_ended().await
     }
 
     async fn restart_ended(&mut self) -> anyhow::Result<()> {
-        (0..self.nodes.len()).try_for_each(|node| self.start_missing(node))
+        for node in 0..self.nodes.len() {
+            self.revive(node).await?;
+        }
+        Ok(())
     }
 
     async fn finish_fault(&mut self) -> anyhow::Result<bool> {
@@ -251,20 +329,9 @@ impl Site for Processes {
     }
 
     async fn results(&mut self) -> (Counts, Vec<String>) {
-        let mut counts = self.record.counts.clone();
-        let mut errors = self.record.errors.clone();
-        for node in &self.nodes {
-            for program in Program::ALL {
-                let log = fs::read_to_string(node.log(program)).unwrap_or_default();
-                let of = |text: &str| log.matches(text).count() as u64;
-                *counts.entry("snapshot installs".to_owned()).or_default() +=
-                    of("received a snapshot");
-                *counts.entry("snapshots taken".to_owned()).or_default() += of("took a snapshot");
-                if let Some(panic) = log.lines().find(|line| line.contains("panicked at")) {
-                    errors.push(format!("{} of {}: {panic}", program.name(), node.place.name));
-                }
-            }
+        if let Err(why) = (0..self.nodes.len()).try_for_each(|node| self.read_log(node).map(drop)) {
+            self.record.errors.push(format!("the logs cannot be read: {why:#}"));
         }
-        (counts, errors)
+        (self.record.counts.clone(), self.record.errors.clone())
     }
 }

@@ -1,11 +1,10 @@
-//! Results of a run. A run fails if something is wrong, or if it did too little to be valid.
+//! Settings and results of a run. A run fails if something is wrong, or if it did too little.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use super::fault::{Fault, Kind};
-use super::{Counts, Plan};
 use crate::history::{History, Tally, Verdict, Violation};
 
 /// Minimum numbers for a run with all kinds of faults. The run continues until it reaches them, up
@@ -17,6 +16,22 @@ const LEADER_CHANGES: u64 = 5;
 const KILLS: u64 = 3;
 const MOST_UNKNOWN_PERCENT: usize = 20;
 const LEAST_KINDS: usize = 4;
+
+/// Number of occurrences by event.
+pub(super) type Counts = BTreeMap<String, u64>;
+
+/// Settings of a run.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    /// Time with faults.
+    pub length: Duration,
+    /// Seed of the faults and of the clients' operations.
+    pub seed: u64,
+    /// Kinds of faults; empty means all that are possible here.
+    pub kinds: Vec<Kind>,
+    /// Number of clients. Each runs one operation at a time.
+    pub clients: u64,
+}
 
 /// Results of a run.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
-use super::Plan;
+use super::report::Plan;
 use crate::history::kv::submit;
 use crate::history::{Answer, Call, History, Key, Operation, Outcome};
 

@@ -3,13 +3,13 @@
 use std::fs;
 use std::time::{Duration, SystemTime};
 
+use protocol::settings::Program;
 use rustix::process::{Signal, kill_process};
 use tokio::time::{Instant, sleep};
 
 use super::super::clock;
-use super::super::failing::FailingSyncs;
+use super::super::failing;
 use super::super::fault::Fault;
-use super::super::node::Program;
 use super::super::tools::run;
 use super::Containers;
 
@@ -88,13 +88,10 @@ impl Containers {
         Ok(())
     }
 
-    pub(super) async fn fail_syncs(&mut self, node: usize) -> anyhow::Result<()> {
+    pub(super) async fn fail_syncs(&self, node: usize) -> anyhow::Result<()> {
         let pids = self.nodes[node].pids(&[Program::Raft]).await;
         let Some((_, pid)) = pids.first() else { return Ok(()) };
-        let mut failing = FailingSyncs::of(*pid).await?;
-        failing.wait().await;
-        self.failing = Some(failing);
-        Ok(())
+        failing::fail_syncs(*pid).await
     }
 
     pub(super) async fn jump_clock(&mut self, fault: &Fault, node: usize) -> anyhow::Result<()> {
@@ -110,7 +107,7 @@ impl Containers {
             // Lines from before the jump were read earlier.
             for line in self.logs.fresh(&container.id).await? {
                 self.record.has_effect |= clock::is_far_off(&line, SystemTime::now());
-                self.check_line(node, &container, &line);
+                self.record.check_line(node, &line);
             }
         }
         Ok(())

@@ -1,20 +1,37 @@
-//! Restores containers after a fault.
+//! Finds out what has ended in the containers, and restores them after a fault.
 
 use std::time::Duration;
 
+use protocol::settings::Program;
 use tokio::time::{Instant, sleep};
 
-use super::super::engine::inspect;
+use super::super::engine::{Container, inspect};
 use super::super::exits::needs_operator;
-use super::super::node::Program;
 use super::Containers;
-use super::judging::name_of;
 
 /// Twice the supervisor's longest restart delay, because the machine may be busy.
 const RESTART: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Containers {
+    /// Reads new log lines, and checks which processes have ended.
+    pub(super) async fn read_logs(&mut self) -> anyhow::Result<()> {
+        for (node, container) in self.nodes.clone().into_iter().enumerate() {
+            for line in self.logs.fresh(&container.id).await? {
+                self.record.check_line(node, &line);
+            }
+            let known = self.restarts.insert(container.id.clone(), container.restarts);
+            // After a failed write, the node ends, and the engine starts it again.
+            let is_expected = needs_operator(self.record.fault.as_ref());
+            if container.restarts > known.unwrap_or_default() && !is_expected {
+                self.record
+                    .errors
+                    .push(format!("container {} ended by itself", name_of(&container)));
+            }
+        }
+        Ok(())
+    }
+
     /// Starts the container if it does not run, and reconnects it to the network.
     pub(super) async fn revive(&mut self, node: usize) -> anyhow::Result<()> {
         let container = self.nodes[node].clone();
@@ -67,4 +84,8 @@ impl Containers {
             sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+fn name_of(container: &Container) -> String {
+    format!("{} {}", container.service, container.id.get(..12).unwrap_or_default())
 }
