@@ -16,7 +16,8 @@ pub struct Retired {
 }
 
 impl Retired {
-    pub(super) fn key(&self) -> String {
+    /// Returns the key in a file.
+    pub fn key(&self) -> String {
         self.flag.replace('-', "_")
     }
 

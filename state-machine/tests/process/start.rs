@@ -1,10 +1,8 @@
 //! Start, refused starts and stop of the process.
 
 use std::fs;
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 
-use protocol::wire::Endpoint;
 use tempfile::TempDir;
 
 use crate::support::{Daemon, Raft, command, done, refusal};
@@ -12,15 +10,11 @@ use crate::support::{Daemon, Raft, command, done, refusal};
 #[tokio::test]
 async fn ready_file_contains_addresses() {
     let data_dir = TempDir::new().unwrap();
-    let daemon =
-        Daemon::start(&data_dir, &["--machine", "register", "--listen", "127.0.0.1:0"]).await;
+    let daemon = Daemon::start(&data_dir, &["--machine", "register"]).await;
     assert_eq!(daemon.ready.machine, "register");
     assert_ne!(daemon.ready.pid, 0);
-    let tcp = Endpoint::Tcp(daemon.ready.tcp.unwrap().to_string());
-    for endpoint in [tcp, daemon.unix()] {
-        let (_, info) = Raft::attach(&endpoint, 1).await;
-        assert_eq!(info.name, "register");
-    }
+    let (_, info) = Raft::attach(&daemon.unix(), 1).await;
+    assert_eq!(info.name, "register");
 }
 
 #[tokio::test]
@@ -53,16 +47,6 @@ async fn a_second_process_on_the_directory_is_refused() {
     let (code, log) = refusal(command(data_dir.path(), &[]));
     assert_eq!(code, Some(4), "{log}");
     assert!(log.contains("another state-machine uses this data directory"), "{log}");
-}
-
-#[test]
-fn port_in_use_is_reported() {
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = taken.local_addr().unwrap().to_string();
-    let data_dir = TempDir::new().unwrap();
-    let (code, log) = refusal(command(data_dir.path(), &["--listen", &address]));
-    assert_eq!(code, Some(3), "{log}");
-    assert!(log.contains(&format!("cannot listen on {address}")), "{log}");
 }
 
 #[test]
