@@ -11,7 +11,9 @@ use raft_client::{Client, Options};
 use tokio::runtime::Runtime;
 
 use crate::commands::{self, ClusterArgs, CommandError, print, runtime};
-use crate::control::{Description, NodeDescription, Request, RunningSupervisor, pause};
+use crate::control::{
+    Description, NodeDescription, ProcessState, Request, RunningSupervisor, pause,
+};
 use crate::logs;
 use crate::readiness::{self, CatchUp, PROGRAM_ENDED, PROGRAM_FAILS_AFTER, SHOWN_LINES};
 
@@ -188,6 +190,11 @@ fn wait_until_ready(
     let mut catch_up = CatchUp::new();
     loop {
         found.ask(&Request::Describe)?;
+        let own = &found.description.nodes[node - 1];
+        if let Some(failed) = own.processes.iter().find(|one| one.state == ProcessState::Failed) {
+            let log = logs::tail(&own.log_file(failed.program), 3);
+            return Ok(Some(format!("{}: {}\n{log}", failed.program, failed.last_exit)));
+        }
         let problems = runtime.block_on(readiness::problems(&found.description, wanted));
         let Some(readiness::Problem { reason, .. }) =
             problems.into_iter().find(|problem| problem.node == Some(node))

@@ -100,10 +100,16 @@ async fn client_shows_and_changes_log_filter() {
     assert_eq!((refused.code, &refused.json()["error"]), (Some(1), &"refused".into()));
     assert!(refused.out.contains("is not a level"), "{}", refused.out);
     assert_eq!(now(), first);
+    assert!(!cluster.node(0).log_text(Program::Raft).contains(" DEBUG "));
     let told = ask(&through, &["--output=json", "log-filter", "debug"]).json();
     assert_eq!(told, serde_json::json!({ "node": "n0", "filter": "debug" }));
     assert_eq!(now(), "n0 logs debug");
     assert!(cluster.node(0).log_text(Program::Raft).contains("log filter set by a client"));
+    eventually("a line of the new level", async || {
+        succeed(&through, &["snapshot"]);
+        cluster.node(0).log_text(Program::Raft).contains(" DEBUG ").then_some(())
+    })
+    .await;
     cluster.node(0).signal(Program::Raft, Signal::HUP);
     eventually("the filter of the settings", async || (now() == first).then_some(())).await;
 }

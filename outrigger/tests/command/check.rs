@@ -6,7 +6,7 @@ use std::process::Command;
 
 use super::processes::{WRAPPER, script};
 use super::programs::{PROGRAM, edit};
-use crate::harness::command::Cluster;
+use crate::harness::command::{Cluster, is_installed};
 
 const NUMBERS: &str = "5\n7\n-3\n";
 const WORDS: &str = "pear\napple\nfig\nplum\n";
@@ -32,14 +32,6 @@ fn check_with(commands: &[u8], arguments: &[&str]) -> (bool, String) {
         .unwrap();
     let text = [output.stdout, output.stderr].concat();
     (output.status.success(), String::from_utf8(text).unwrap())
-}
-
-pub(crate) fn is_installed(program: &str) -> bool {
-    let is_installed = Command::new(program).arg("--version").output().is_ok();
-    if !is_installed {
-        eprintln!("{program} is not installed: not tested");
-    }
-    is_installed
 }
 
 /// Checks that each bug is found by the expected trial.
@@ -96,19 +88,9 @@ fn bugs_in_perl_are_found() {
     find_bugs("perl", "bugs.pl", WORDS, &bugs);
 }
 
-#[test]
-fn correct_programs_pass() {
-    let transfers = "deposit ann 9\ntransfer ann bob 4\ntransfer bob ann 7\nnonsense\n";
-    let statements = "CREATE TABLE t (a, b)\nINSERT INTO t VALUES (random(), datetime('now'))\n\
-                      SELECT * FROM t\n";
-    let cases = [
-        ("python3", "examples/python/counter.py", NUMBERS),
-        ("python3", "examples/python/bank.py", transfers),
-        ("python3", "examples/python/sqlite.py", statements),
-        ("node", "examples/node/counter.js", NUMBERS),
-    ];
-    for (language, file, commands) in cases {
-        if is_installed(language) {
+fn assert_pass(language: &str, programs: &[(&str, &str)]) {
+    if is_installed(language) {
+        for (file, commands) in programs {
             let (passed, text) = check(commands, &[language, file]);
             assert!(passed, "{file}: {text}");
         }
@@ -116,7 +98,24 @@ fn correct_programs_pass() {
 }
 
 #[test]
+fn correct_programs_pass() {
+    let transfers = "deposit ann 9\ntransfer ann bob 4\ntransfer bob ann 7\nnonsense\n";
+    let statements = "CREATE TABLE t (a, b)\nINSERT INTO t VALUES (random(), datetime('now'))\n\
+                      SELECT * FROM t\n";
+    let cases = [
+        ("examples/python/counter.py", NUMBERS),
+        ("examples/python/bank.py", transfers),
+        ("examples/python/sqlite.py", statements),
+    ];
+    assert_pass("python3", &cases);
+    assert_pass("node", &[("examples/node/counter.js", NUMBERS)]);
+}
+
+#[test]
 fn command_that_breaks_the_program_is_named() {
+    if !is_installed("python3") {
+        return;
+    }
     let (passed, text) = check("5\nfive\n", &["python3", "outrigger/tests/bugs/bugs.py", "clock"]);
     assert!(!passed && text.contains("fails at the command \"five\""), "{text}");
 }

@@ -6,6 +6,7 @@ use std::time::UNIX_EPOCH;
 
 use serde_json::Value;
 
+use crate::harness::command::{skip, succeed};
 use crate::harness::nodes::Nodes;
 use crate::harness::wait::wait_until;
 
@@ -14,7 +15,7 @@ fn fake_clock(nodes: &Nodes) -> Option<[(&'static str, PathBuf); 4]> {
     let directories = fs::read_dir("/usr/lib").unwrap().flatten();
     let mut places = directories.map(|found| found.path().join("faketime/libfaketimeMT.so.1"));
     let Some(library) = places.find(|place| place.exists()) else {
-        eprintln!("skipped: libfaketime is not installed");
+        skip("libfaketime is not installed");
         return None;
     };
     set_clock(nodes, "+0");
@@ -73,7 +74,7 @@ fn time_that_is_a_year_ahead_comes_back_also_from_a_backup() {
     assert_eq!(error_hours(&nodes, 'a'), 365 * 24, "the only voter is its own majority");
     let (data, backup) = (nodes.path('a'), nodes.path("backup"));
     let backup = backup.to_str().unwrap();
-    crate::harness::command::succeed(&["save", backup, "--data", data.to_str().unwrap()]);
+    succeed(&["save", backup, "--data", data.to_str().unwrap()]);
     set_clock(&nodes, "+0");
     nodes.start('b', &["--load", backup]);
     for name in ['a', 'b'] {

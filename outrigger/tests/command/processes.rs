@@ -1,7 +1,9 @@
-//! Wrappers, orphans, and programs that cannot run.
+//! Wrappers, orphans, programs that cannot run, and the messages to systemd.
 
 use std::fs::{self, File};
 use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,8 +11,9 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::programs::{PROGRAM, cluster_that_sold, edit};
-use crate::harness::command::{Cluster, is_alive, run};
-use crate::harness::wait::wait_until;
+use crate::harness::command::{Cluster, is_alive, run, skip};
+use crate::harness::nodes::Nodes;
+use crate::harness::wait::{PATIENCE, wait_until};
 
 const OUTRIGGER: &str = env!("CARGO_BIN_EXE_outrigger");
 /// Runs a state machine in Rust, without `exec`.
@@ -154,7 +157,7 @@ fn pid_file_that_cannot_be_written_is_removed() {
 #[test]
 fn name_of_a_new_data_directory_is_synced() {
     if !Command::new("strace").arg("true").output().is_ok_and(|run| run.status.success()) {
-        return eprintln!("strace does not work: not tested");
+        return skip("strace is not installed, or may not trace");
     }
     let cluster = Cluster::new();
     // The node ends at once, because its port is in use.
@@ -167,4 +170,30 @@ fn name_of_a_new_data_directory_is_synced() {
     let calls = String::from_utf8_lossy(&output.stderr);
     let parent = cluster.directory.path().canonicalize().unwrap();
     assert!(calls.contains(&format!("<{}>", parent.display())), "{calls}");
+}
+
+/// Without `READY=1`, `systemctl start` hangs. It must come without a leader, too.
+#[test]
+fn systemd_is_told_when_the_node_is_ready_and_when_it_stops() {
+    let mut nodes = Nodes::three();
+    "abc".chars().for_each(|name| nodes.stop(name));
+    let path = nodes.path("notify").display().to_string();
+    for (variable, address) in [
+        (path.clone(), SocketAddr::from_pathname(&path)),
+        (format!("@{path}"), SocketAddr::from_abstract_name(&path)),
+    ] {
+        let systemd = UnixDatagram::bind_addr(&address.unwrap()).unwrap();
+        systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+        let next = || {
+            let mut message = [0; 200];
+            let bytes = systemd.recv(&mut message).unwrap();
+            String::from_utf8_lossy(&message[..bytes]).into_owned()
+        };
+        nodes.start_with('a', &[], &[("NOTIFY_SOCKET", variable.into())]);
+        assert_eq!(next(), "STATUS=starting");
+        assert!(next().starts_with("READY=1\n"));
+        assert_eq!(nodes.status('a')["name"], "a", "it answers at once");
+        nodes.stop('a');
+        assert_eq!(next(), "STOPPING=1");
+    }
 }

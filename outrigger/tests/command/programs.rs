@@ -88,6 +88,28 @@ fn upgrade_restarts_nothing_if_the_state_cannot_be_saved() {
 }
 
 #[test]
+fn upgrade_stops_at_the_first_node_that_does_not_come_back() {
+    let cluster = cluster_that_sold(2, "3", "");
+    let fails_with = |reason: &str, seats: &str| {
+        let before = cluster.pids();
+        let (succeeded, text) = run(&["upgrade", "--data", &cluster.data()]);
+        assert!(!succeeded && text.contains("the others were not restarted"), "{text}");
+        assert!(text.contains(reason), "{text}");
+        let kept = cluster.pids().into_iter().filter(|pid| before.contains(pid));
+        assert_eq!(kept.count(), 7, "the supervisor and two nodes");
+        assert_eq!(cluster.client(&["submit", "sell"]).trim(), seats);
+    };
+    edit(&cluster, "echo 'SyntaxError' >&2; exit 1");
+    fails_with("SyntaxError", "3");
+    edit(&cluster, "");
+    assert_eq!(cluster.control(&["upgrade"]).matches("was restarted, and works").count(), 3);
+    for node in 1..=3 {
+        fs::write(format!("{}/node{node}/raft/identity", cluster.data()), "damaged").unwrap();
+    }
+    fails_with("raft: exit code 11", "4");
+}
+
+#[test]
 fn failed_snapshot_is_shown_and_repeated_until_it_succeeds() {
     let settings = r#"file=$1; can_save() { [ ! -s "$file" ]; }; before_command() { sleep 0.5; }"#;
     let cluster = cluster_that_sold(10, "1", settings);

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::releases::pairs_at;
-use crate::harness::command::{Cluster, succeed};
+use crate::harness::command::{Cluster, is_installed, succeed};
 
 const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/counter.py");
 const ONE_NODE: [&str; 3] =
@@ -96,6 +96,9 @@ fn store_that_is_older_than_the_snapshot_is_rebuilt() {
 
 #[test]
 fn program_with_a_damaged_attachment_is_rebuilt() {
+    if !is_installed("python3") {
+        return;
+    }
     let cluster = Cluster::new();
     cluster.start(&["--nodes", "1", "--", "python3", COUNTER]);
     cluster.client(&["submit", "5"]);

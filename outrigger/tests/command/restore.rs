@@ -4,8 +4,7 @@ use std::fs;
 
 use raft_client::{Client, Options};
 
-use super::check::is_installed;
-use crate::harness::command::{Cluster, run, succeed};
+use crate::harness::command::{Cluster, is_installed, run, succeed};
 use crate::harness::plain_http::{Reply, ask};
 use crate::harness::wait::wait_until;
 

@@ -1,6 +1,7 @@
 //! Runs the command `outrigger`, and clusters of `outrigger dev`.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::Write;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
@@ -77,6 +78,26 @@ pub(crate) fn succeed(words: &[&str]) -> String {
     let (succeeded, text) = run(words);
     assert!(succeeded, "{words:?}: {text}");
     text
+}
+
+/// Records that this test cannot run here. Fails unless somebody collects such tests.
+pub(crate) fn skip(reason: &str) {
+    let Some(list) = std::env::var_os("SKIPPED_TESTS").filter(|list| !list.is_empty()) else {
+        panic!("{reason}. To skip such tests, name a file for their list: SKIPPED_TESTS=FILE");
+    };
+    let line = format!("{}: {reason}\n", std::thread::current().name().unwrap());
+    let mut list = File::options().create(true).append(true).open(list).unwrap();
+    list.write_all(line.as_bytes()).unwrap();
+}
+
+/// Calls [`skip`] if the program is missing.
+pub(crate) fn is_installed(program: &str) -> bool {
+    let version = Command::new(program).arg("--version").output();
+    let is_installed = version.is_ok_and(|version| version.status.success());
+    if !is_installed {
+        skip(&format!("{program} is not installed"));
+    }
+    is_installed
 }
 
 /// Returns the process ids in the output of `ps`.
