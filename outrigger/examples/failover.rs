@@ -61,7 +61,7 @@ async fn main() {
             disks.push(SmallDisk::mount(&mut cluster, node).await);
         }
     }
-    let load = Load::start(&cluster, "failover");
+    let load = Load::start(&cluster, "failover").without_pauses();
     println!(
         "{nodes} nodes, {CLIENTS} clients\n\
          stall: longest time from a write's first attempt to its acknowledgement"

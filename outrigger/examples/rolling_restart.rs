@@ -54,7 +54,7 @@ async fn main() {
         "{nodes} nodes, {CLIENTS} clients; each node's three processes stop by SIGTERM and restart\n\
          stall: longest write from the stop of a node until the node has caught up"
     );
-    let load = Load::start_with("rolling", |number| client(&cluster, number));
+    let load = Load::start_with("rolling", |number| client(&cluster, number)).without_pauses();
     let stop = Arc::<AtomicBool>::default();
     let up: Vec<_> = cluster.numbers().map(|_| Arc::<RwLock<()>>::default()).collect();
     let mut plain_clients = JoinSet::new();

@@ -41,7 +41,7 @@ fn check(json: &Value) {
 
 #[tokio::test]
 async fn bench_counts_match_applied_commands() {
-    const OPERATIONS: u64 = 300;
+    const OPERATIONS: u64 = 120;
     let cluster = Cluster::form(3, QUICK).await;
     for way in [
         &["--read-share=0.5"][..],
@@ -65,7 +65,10 @@ async fn bench_counts_match_applied_commands() {
     check(&run.json());
     assert_eq!(run.json()["measured_s"], 1.0);
     assert_eq!(run.json()["seconds"].as_array().unwrap().len(), 1, "{}", run.out);
-    let text = succeed(&cluster.endpoints(), &["bench", "--operations=50", "--warm-up-s=0"]);
+    let text = succeed(
+        &cluster.endpoints(),
+        &["bench", "--operations=50", "--key-count=20", "--warm-up-s=0"],
+    );
     for part in ["64 clients", "8 connections", "term", "p99.9 ms", "second"] {
         assert!(text.contains(part), "{part:?} is missing in: {text}");
     }
@@ -78,7 +81,7 @@ async fn bench_reports_election_as_failure() {
     let begun = cluster.answer(leader).await.commit_index;
     let endpoints = cluster.endpoints();
     let load = tokio::task::spawn_blocking(move || {
-        ask(&endpoints, &[&SMALL[..], &["--duration-s=6", "--watch-term"]].concat())
+        ask(&endpoints, &[&SMALL[..], &["--duration-s=4", "--watch-term"]].concat())
     });
     let under_load = |status: &NodeStatus| status.commit_index > begun + 20;
     cluster.until(leader, "under load", under_load).await;

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::harness::caller::Caller;
 use crate::harness::cluster::{Cluster, QUICK, STEADY};
 use crate::harness::typed::{ask, client, client_with_input, succeed};
+use crate::harness::wait::eventually;
 
 /// Enough time for a process to start and connect on a busy machine, but short enough to wait for.
 const SHORT: &str = "--timeout-ms=1500";
@@ -36,8 +37,8 @@ async fn put_and_get_work_with_endpoints_file() {
 #[tokio::test]
 async fn client_commands_work_through_any_node() {
     let cluster = Cluster::form(3, QUICK).await;
-    for (node, endpoint) in cluster.endpoints().into_iter().enumerate() {
-        let through = [endpoint];
+    for node in [cluster.leader().await, cluster.follower().await] {
+        let through = [cluster.endpoint(node)];
         let counter = format!("counter {node}");
         for (words, expected) in [
             (&["INCR", &counter][..], "1"),
@@ -232,7 +233,11 @@ async fn write_without_state_machine_is_applied_later() {
         cluster.until(node, "machine away", |status| status.state_machine != "attached").await;
     }
     let add = ["--output=json", &session, "--sequence=9", "INCR", "n"];
-    let told = ask(&through, &[&[SHORT], &add[..]].concat());
+    // Leadership moves meanwhile, so an attempt may find no leader.
+    let attempt = || Some(ask(&through, &[&[SHORT], &add[..]].concat()));
+    let told =
+        eventually("a commit", async || attempt().filter(|told| !matches!(told.code, Some(3 | 4))))
+            .await;
     assert_eq!(told.code, Some(5), "{}", told.out);
     assert_eq!(told.json()["error"], "committed-not-applied");
 

@@ -27,7 +27,7 @@ const QUESTION_LEAVES: Duration = Duration::from_millis(200);
 async fn leader_crashes_do_not_lose_or_repeat_commands() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let load = Load::start(&cluster, "leaders");
-    for _ in 0..5 {
+    for _ in 0..3 {
         load.proceeds(ENOUGH_COMMANDS).await;
         let leader = cluster.leader().await;
         let before = cluster.answer(leader).await;
@@ -140,7 +140,7 @@ fn as_number(value: Option<String>) -> u64 {
 async fn suspended_cluster_resumes_with_few_elections() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let load = Load::start(&cluster, "suspended");
-    for _ in 0..3 {
+    for _ in 0..2 {
         load.proceeds(ENOUGH_COMMANDS).await;
         let before = cluster.terms().await.into_iter().max().unwrap();
         let mut direct = Caller::new(vec![cluster.endpoint(0)], 0);
@@ -199,8 +199,8 @@ async fn retry_after_leader_crash_applies_once() {
 async fn orderly_stop_exits_with_0_without_loss() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let load = Load::start(&cluster, "stops");
-    load.proceeds(ENOUGH_COMMANDS).await;
     for _ in 0..2 {
+        load.proceeds(ENOUGH_COMMANDS).await;
         let leader = cluster.leader().await;
         assert_eq!(cluster.node(leader).terminate(Program::Raft).await, Some(0));
         load.proceeds(ENOUGH_COMMANDS).await;

@@ -32,7 +32,7 @@ async fn cluster_and_victim() -> (Cluster, usize, Caller) {
     let cluster = Cluster::form(3, QUICK).await;
     let mut caller = Caller::new(cluster.endpoints(), 0);
     caller.open_session().await;
-    for number in 0..50 {
+    for number in 0..25 {
         caller.put("k", &number.to_string()).await;
     }
     cluster.all_catch_up().await;

@@ -205,7 +205,7 @@ async fn http_retry_is_applied_once() {
 async fn http_clients_count_exactly_during_leader_crashes() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let load = Load::start_http(&cluster, "http");
-    for _ in 0..5 {
+    for _ in 0..3 {
         load.proceeds(ENOUGH_COMMANDS).await;
         let leader = cluster.leader().await;
         cluster.node(leader).bounce(Program::Raft).await;

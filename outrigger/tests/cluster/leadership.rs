@@ -112,8 +112,8 @@ async fn next_leader_answers_forwarded_commands() {
 async fn rolling_restart_under_load_loses_no_commands() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let load = Load::start(&cluster, "rolling");
-    load.proceeds(ENOUGH_COMMANDS).await;
     for node in cluster.numbers() {
+        load.proceeds(ENOUGH_COMMANDS).await;
         cluster.node(node).terminate_all().await;
         load.proceeds(ENOUGH_COMMANDS).await;
         cluster.node(node).start_all().await;

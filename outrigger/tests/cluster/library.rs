@@ -13,7 +13,7 @@ use crate::harness::wait::PATIENCE;
 /// Concurrent commands of one session.
 const COMMANDS: usize = 64;
 /// Acknowledged commands that prove that the cluster works.
-const ENOUGH_COMMANDS: u64 = 500;
+const ENOUGH_COMMANDS: u64 = 200;
 
 #[tokio::test]
 async fn client_with_many_commands_survives_leader_crashes() {

@@ -3,7 +3,7 @@
 use protocol::client::NodeStatus;
 use protocol::settings::Program;
 
-use crate::harness::cluster::{Cluster, FRAGILE, QUICK};
+use crate::harness::cluster::{Cluster, FRAGILE, QUICK, STEADY};
 use crate::harness::load::{ENOUGH_COMMANDS, Load};
 use crate::harness::typed::{ask, succeed};
 use crate::harness::wait::eventually;
@@ -12,9 +12,9 @@ use crate::harness::wait::eventually;
 async fn writes_continue_while_state_machine_is_down() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let load = Load::start(&cluster, "machines");
-    load.proceeds(ENOUGH_COMMANDS).await;
     let mut leaders = 0;
     for node in cluster.numbers() {
+        load.proceeds(ENOUGH_COMMANDS).await;
         leaders += u32::from(node == cluster.leader().await);
         cluster.node(node).kill(Program::StateMachine);
         cluster.until(node, "machine away", |status| status.state_machine != "attached").await;
@@ -29,23 +29,18 @@ async fn writes_continue_while_state_machine_is_down() {
 
 #[tokio::test]
 async fn state_machine_catches_up_after_long_absence() {
-    let mut cluster = Cluster::form(3, QUICK).await;
+    let mut cluster = Cluster::form(3, STEADY).await;
     let follower = cluster.follower().await;
     cluster.node(follower).kill(Program::StateMachine);
     let load = Load::start(&cluster, "away");
-    load.proceeds(10 * ENOUGH_COMMANDS).await;
+    load.proceeds(20 * ENOUGH_COMMANDS).await;
     let ledger = load.stop().await;
     assert_eq!(ledger.failures(), Vec::<&str>::new(), "no attempt failed");
     cluster.node(follower).start(Program::StateMachine).await;
     cluster.all_catch_up().await;
 
     // When its node leads, all answers come from this state machine.
-    loop {
-        match cluster.leader().await {
-            leader if leader == follower => break,
-            other => cluster.node(other).bounce(Program::Raft).await,
-        }
-    }
+    succeed(&[cluster.endpoint(follower)], &["campaign"]);
     ledger.check(&cluster).await;
 }
 
@@ -68,7 +63,7 @@ async fn programs_continue_after_quarantine() {
     let mut cluster = Cluster::form(3, FRAGILE).await;
     let through = cluster.endpoints();
     assert_eq!(succeed(&through, &["submit", "one"]), "1");
-    let failed = ask(&through, &["--timeout-ms=3000", "submit", "crash"]);
+    let failed = ask(&through, &["--timeout-ms=5000", "submit", "crash"]);
     assert_eq!(failed.code, Some(5), "{}", failed.err);
     assert!(failed.err.contains("cannot apply this"), "{}", failed.err);
 

@@ -11,9 +11,9 @@ use crate::harness::wait::{PATIENCE, eventually};
 async fn member_crashes_do_not_affect_raft() {
     let mut cluster = Cluster::form(3, STEADY).await;
     let load = Load::start(&cluster, "members");
-    load.proceeds(ENOUGH_COMMANDS).await;
     let terms = cluster.terms().await;
     for node in cluster.numbers() {
+        load.proceeds(ENOUGH_COMMANDS).await;
         cluster.node(node).kill(Program::Member);
         cluster.until(node, "member away", |status| status.member != "connected").await;
         load.proceeds(ENOUGH_COMMANDS).await;

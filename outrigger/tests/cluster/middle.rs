@@ -9,12 +9,10 @@ use protocol::settings::Program;
 use super::killed_clients::{RetryingClient, SingleAttemptClient};
 use super::snapshots::{fill, is_compacted, take_snapshot};
 use crate::harness::cluster::{CRAWLING, Cluster, ORDERED_SNAPSHOTS, QUICK};
-use crate::harness::load::{CLIENTS, Load};
+use crate::harness::load::{CLIENTS, ENOUGH_COMMANDS, Load};
 use crate::harness::typed::{ask, succeed};
 use crate::harness::wait::eventually;
 
-/// Commands that prove that the cluster works.
-const ENOUGH_COMMANDS: u64 = 100;
 /// Large values that take about four seconds to transfer with [`CRAWLING`], enough for one
 /// interruption.
 const VALUES: usize = 16;
@@ -38,7 +36,7 @@ enum Victim {
 
 impl Scene {
     async fn begin(cluster: Cluster, name: &'static str) -> Self {
-        let mut load = Load::start(&cluster, name);
+        let mut load = Load::start(&cluster, name).without_pauses();
         for client in CLIENTS..CLIENTS + KILLED_CLIENTS {
             load.add(client, RetryingClient::new(&cluster, client).await);
         }

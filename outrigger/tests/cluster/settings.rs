@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::harness::cluster::{Cluster, QUICK};
 use crate::harness::process::{Process, alone, outcome};
 use crate::harness::typed::{ask, succeed};
-use crate::harness::wait::eventually;
+use crate::harness::wait::{PATIENCE, eventually};
 
 #[test]
 fn print_config_shows_values_and_sources() {
@@ -106,7 +106,8 @@ async fn client_shows_and_changes_log_filter() {
     assert_eq!(now(), "n0 logs debug");
     assert!(cluster.node(0).log_text(Program::Raft).contains("log filter set by a client"));
     eventually("a line of the new level", async || {
-        succeed(&through, &["snapshot"]);
+        // The node notes a connection that ends before its hello.
+        drop(through[0].connect(None, PATIENCE).await);
         cluster.node(0).log_text(Program::Raft).contains(" DEBUG ").then_some(())
     })
     .await;

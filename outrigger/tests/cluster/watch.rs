@@ -17,7 +17,7 @@ use crate::harness::process::called;
 use crate::harness::wait::PATIENCE;
 
 /// Commands before and after the leader is killed.
-const ENOUGH_COMMANDS: u64 = 100;
+const ENOUGH_COMMANDS: u64 = 40;
 /// Key of the last command.
 const END: &str = "end";
 

@@ -2,11 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use super::processes::{WRAPPER, script};
 use super::programs::{PROGRAM, edit};
-use crate::harness::command::{Cluster, is_installed};
+use crate::harness::command::{Cluster, is_installed, outrigger};
 
 const NUMBERS: &str = "5\n7\n-3\n";
 const WORDS: &str = "pear\napple\nfig\nplum\n";
@@ -21,7 +20,7 @@ fn check_with(commands: &[u8], arguments: &[&str]) -> (bool, String) {
     let file = directory.path().join("commands");
     fs::write(&file, commands).unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_outrigger"))
+    let output = outrigger()
         .current_dir(root)
         .args(["check", "--write"])
         .arg(directory.path().join("shortest"))

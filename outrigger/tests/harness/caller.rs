@@ -19,8 +19,9 @@ use super::wait::PATIENCE;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause after a failed attempt, to avoid flooding a cluster without a leader.
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
+/// Pause after a failed attempt, to avoid flooding a cluster without a leader. It is part of the
+/// stalls that the examples measure.
+const RETRY_PAUSE: Duration = Duration::from_millis(if cfg!(test) { 100 } else { 10 });
 /// One in this many answered commands is sent again.
 const FORGETFULNESS: u64 = 5;
 

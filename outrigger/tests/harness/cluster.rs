@@ -20,11 +20,15 @@ use super::wait::eventually;
 const MOST_VOTERS: usize = 5;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Small files and short waiting times.
+/// Small files and short waiting times. With the slower ticks, an idle node needs half of the CPU.
 pub(crate) const SMALL: &str = "segment_mib = 16
-    promote_after_ms = 300
-    probe_interval_ms = 200
-    probe_timeout_ms = 90
+    promote_after_ms = 0
+    tick_ms = 30
+    heartbeat_ms = 150
+    election_timeout_min_ms = 600
+    election_timeout_max_ms = 1050
+    probe_interval_ms = 400
+    probe_timeout_ms = 190
     rejoin_interval_ms = 1000";
 /// No election just because the machine is busy.
 pub(crate) const PATIENT: &str = "election_timeout_min_ms = 3000\nelection_timeout_max_ms = 4000";

@@ -5,9 +5,11 @@ use std::io::Write;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 
 use tempfile::TempDir;
 
+use super::cluster::SMALL;
 use super::node::{Node, reserve_ports};
 
 /// A cluster, which ends with the test.
@@ -37,6 +39,7 @@ impl Cluster {
     /// Starts `outrigger node` in a directory of this cluster, with the ports of node `number`.
     pub(crate) fn start_node(&self, directory: &str, number: u16, flags: &[&str]) -> Node {
         let mut node = Node::new(self.directory.path().join(directory), self.port(number, 0));
+        node.set(SMALL);
         node.launch(flags, &[]);
         node
     }
@@ -68,8 +71,26 @@ impl Drop for Cluster {
     }
 }
 
+/// The programs that it starts find Python itself. A wrapper such as pyenv starts much more slowly.
+pub(crate) fn outrigger() -> Command {
+    static PATH: LazyLock<String> = LazyLock::new(|| {
+        let ask = "import os, sys; print(os.path.dirname(sys.executable), end=':')";
+        let python = Command::new("python3").args(["-c", ask]).output().map(|told| told.stdout);
+        String::from_utf8(python.unwrap_or_default()).unwrap() + &std::env::var("PATH").unwrap()
+    });
+    let mut command = Command::new(env!("CARGO_BIN_EXE_outrigger"));
+    command.env("PATH", &*PATH);
+    command
+}
+
 pub(crate) fn run(words: &[&str]) -> (bool, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_outrigger")).args(words).output().unwrap();
+    let mut command = outrigger();
+    if words[0] == "dev" {
+        let settings = SMALL.lines().filter_map(|line| line.trim().split_once(" = "));
+        command
+            .envs(settings.map(|(key, value)| (format!("outrigger_{key}").to_uppercase(), value)));
+    }
+    let output = command.args(words).output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     (output.status.success(), String::from_utf8_lossy(&text).into_owned())
 }

@@ -16,8 +16,9 @@ use super::load::LoadClient;
 use super::wait::PATIENCE;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(12);
-/// Pause after a failed attempt, to avoid flooding a cluster without a leader.
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
+/// Pause after a failed attempt, to avoid flooding a cluster without a leader. It is part of the
+/// stalls that the examples measure.
+const RETRY_PAUSE: Duration = Duration::from_millis(if cfg!(test) { 100 } else { 10 });
 
 #[derive(Debug)]
 pub(crate) struct Reply {

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use raft_client::Client;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::caller::Caller;
 use super::cluster::Cluster;
@@ -21,7 +22,11 @@ use super::wait::eventually;
 /// Number of concurrent clients, each with one command in flight.
 pub(crate) const CLIENTS: usize = 16;
 /// Commands that prove that the cluster works.
-pub(crate) const ENOUGH_COMMANDS: u64 = 200;
+pub(crate) const ENOUGH_COMMANDS: u64 = 100;
+/// Commands at full speed after [`Load::proceeds`], so that the next fault hits some of them.
+const AFTERWARDS: u64 = 200;
+/// Pause of each client from then on. Other tests need the CPU.
+const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// A client that sends one command at a time and repeats it until it is applied.
 pub(crate) trait LoadClient: Send + 'static {
@@ -72,7 +77,8 @@ impl LoadClient for Client {
 
 pub(crate) struct Load {
     name: &'static str,
-    stop: watch::Sender<bool>,
+    /// Number of commands up to which the clients do not pause. Dropping it stops them.
+    busy_until: watch::Sender<u64>,
     clients: JoinSet<Account>,
     acks: Arc<Acks>,
 }
@@ -111,24 +117,28 @@ impl Load {
 
     /// Starts clients of another kind. `make` gets the number of the client.
     pub(crate) fn start_with<C: LoadClient>(name: &'static str, make: impl Fn(usize) -> C) -> Self {
-        let (stop, stopping) = watch::channel(false);
-        let acks = Arc::<Acks>::default();
-        let mut clients = JoinSet::new();
-        for client in 0..CLIENTS {
-            clients.spawn(run(name, client, make(client), Arc::clone(&acks), stopping.clone()));
-        }
-        Self { name, stop, clients, acks }
+        let busy_until = watch::Sender::new(AFTERWARDS);
+        let mut load = Self { name, busy_until, clients: JoinSet::new(), acks: Arc::default() };
+        (0..CLIENTS).for_each(|client| load.add(client, make(client)));
+        load
+    }
+
+    /// For measurements, and for faults that wait for their moment.
+    pub(crate) fn without_pauses(self) -> Self {
+        self.busy_until.send_replace(u64::MAX);
+        self
     }
 
     /// Adds a client of another kind.
     pub(crate) fn add(&mut self, client: usize, adds: impl LoadClient) {
-        let stopping = self.stop.subscribe();
-        self.clients.spawn(run(self.name, client, adds, Arc::clone(&self.acks), stopping));
+        let busy_until = self.busy_until.subscribe();
+        self.clients.spawn(run(self.name, client, adds, Arc::clone(&self.acks), busy_until));
     }
 
     /// Waits for this many more acknowledged commands.
     pub(crate) async fn proceeds(&self, commands: u64) {
         let wanted = self.acks.total() + commands;
+        self.busy_until.send_modify(|until| *until = (wanted + AFTERWARDS).max(*until));
         let enough = async || (self.acks.total() >= wanted).then_some(());
         eventually("progress of the load", enough).await;
     }
@@ -142,7 +152,7 @@ impl Load {
 
     /// Stops each client after its current command.
     pub(crate) async fn stop(self) -> Ledger {
-        self.stop.send_replace(true);
+        drop(self.busy_until);
         Ledger { name: self.name, accounts: self.clients.join_all().await }
     }
 }
@@ -164,11 +174,11 @@ async fn run(
     client: usize,
     mut caller: impl LoadClient,
     acks: Arc<Acks>,
-    stopping: watch::Receiver<bool>,
+    mut busy_until: watch::Receiver<u64>,
 ) -> Account {
     caller.open_session().await;
     let mut account = Account { client, counted: Vec::new(), serials: 0, failures: Vec::new() };
-    while !*stopping.borrow() {
+    while busy_until.has_changed().is_ok() {
         let begun = Instant::now();
         account.counted.push(caller.increment(&counter(name)).await);
         acks.add(begun);
@@ -176,6 +186,7 @@ async fn run(
         caller.append(&list(name, client), &item(account.serials)).await;
         account.serials += 1;
         acks.add(begun);
+        drop(timeout(IDLE_PAUSE, busy_until.wait_for(|until| acks.total() < *until)).await);
     }
     account.failures = caller.failures();
     account

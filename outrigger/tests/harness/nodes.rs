@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::cluster::SMALL;
 use super::command::run;
 use super::node::{Node, reserve_ports};
 use super::plain_http::Http;
@@ -66,7 +67,8 @@ impl Nodes {
 
     pub(crate) fn start_with(&mut self, name: char, flags: &[&str], variables: &[(&str, PathBuf)]) {
         let mut node = Node::new(self.path(name), self.port_base(name));
-        node.set("segment_mib = 16\npromote_after_ms = 0\ndead_after_ms = 600000");
+        node.set(SMALL);
+        node.set("dead_after_ms = 600000");
         node.launch(flags, variables);
         assert!(self.running.insert(name, node).is_none());
     }

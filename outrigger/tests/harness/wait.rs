@@ -2,13 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-use tokio::time::{interval, timeout};
+use tokio::time::{sleep, timeout};
 
 /// Generous limit for any wait on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
 
-/// Interval between two checks of a condition.
-pub(crate) const POLL: Duration = Duration::from_millis(10);
+/// Returns the pause after a check. Costly checks leave most of the time to the nodes.
+fn pause(check_began: Instant) -> Duration {
+    (check_began.elapsed() * 5).clamp(Duration::from_millis(10), Duration::from_millis(200))
+}
 
 /// Polls until `Some` is returned.
 pub(crate) async fn eventually<T>(what: &str, look: impl AsyncFnMut() -> Option<T>) -> T {
@@ -22,18 +24,20 @@ pub(crate) async fn eventually<T>(what: &str, look: impl AsyncFnMut() -> Option<
 #[allow(clippy::disallowed_methods, reason = "it checks a condition, until a deadline")]
 pub(crate) fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
+    let mut began = Instant::now();
     while !is_so() {
         assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
-        std::thread::sleep(POLL);
+        std::thread::sleep(pause(began));
+        began = Instant::now();
     }
 }
 
 async fn poll<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let mut ticks = interval(POLL);
     loop {
-        ticks.tick().await;
+        let began = Instant::now();
         if let Some(value) = look().await {
             return value;
         }
+        sleep(pause(began)).await;
     }
 }
