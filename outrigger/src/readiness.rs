@@ -265,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slow_command_does_not_make_a_node_broken() {
+    fn long_command_does_not_make_a_node_broken() {
         let status = NodeStatus {
             leader: Some(protocol::client::LeaderHint { node: 1, address: "h:1".to_owned() }),
             state_machine: "busy with entry 7 for 4 s".to_owned(),

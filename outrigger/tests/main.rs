@@ -1,6 +1,6 @@
 //! Tests with real processes on loopback.
 //!
-//! A test whose name begins with `slow_` must wait for more than about 15 s.
+//! A test whose name begins with `slow_` waits for about 15 s or more, or computes for 10 s.
 #![cfg(test)]
 
 mod harness;

@@ -214,7 +214,7 @@ fn send_datagrams(cluster: &mut Cluster, victim: usize) {
 }
 
 #[tokio::test]
-async fn slow_client_does_not_delay_others() {
+async fn stalled_client_does_not_delay_others() {
     const YEARS: Duration = Duration::from_hours(1_000_000);
     const STATUS: u8 = 3;
     let cluster = Cluster::form(1, QUICK).await;

@@ -100,7 +100,7 @@ async fn crashes_of_any_process_apply_commands_once() {
 }
 
 #[tokio::test]
-async fn crashes_during_snapshot_lose_no_commands() {
+async fn slow_crashes_during_snapshot_lose_no_commands() {
     let cluster = Cluster::form(3, CRAWLING).await;
     fill(&cluster, VALUES).await;
     let mut scene = Scene::begin(cluster, "taking").await;
@@ -134,7 +134,7 @@ async fn crashes_during_snapshot_lose_no_commands() {
 }
 
 #[tokio::test]
-async fn crashes_during_install_or_restore_lose_nothing() {
+async fn slow_crashes_during_install_or_restore_lose_nothing() {
     let mut cluster = Cluster::form(3, ORDERED_SNAPSHOTS).await;
     let receiver = cluster.follower().await;
     cluster.node(receiver).kill(Program::Raft);

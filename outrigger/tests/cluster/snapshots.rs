@@ -103,7 +103,7 @@ async fn log_command_starts_after_compacted_entries() {
 }
 
 #[tokio::test]
-async fn snapshot_transfer_resumes_after_five_interruptions() {
+async fn slow_snapshot_transfer_resumes_after_five_interruptions() {
     const CUTS: u64 = 5;
     // Maximum amount that is sent again: the largest chunk in flight, and the received part of a
     // frame.

@@ -50,7 +50,7 @@ fn find_bugs(language: &str, file: &str, commands: &str, bugs: &[(&str, &str)]) 
 }
 
 #[test]
-fn clocks_and_random_numbers_are_found() {
+fn slow_clocks_and_random_numbers_are_found() {
     let bugs = [
         ("clock", "another time, time zone"),
         ("time-zone", "another time, time zone"),
@@ -61,7 +61,7 @@ fn clocks_and_random_numbers_are_found() {
 }
 
 #[test]
-fn wrong_states_are_found() {
+fn slow_wrong_states_are_found() {
     let bugs = [
         ("partial-snapshot", "continues from a snapshot"),
         ("double-apply", "started again"),
@@ -71,7 +71,7 @@ fn wrong_states_are_found() {
 }
 
 #[test]
-fn bugs_in_javascript_are_found() {
+fn slow_bugs_in_javascript_are_found() {
     let bugs = [
         ("lost-variable", "continues from a snapshot"),
         ("merged-restore", "replaces a later state"),
@@ -97,7 +97,7 @@ fn assert_pass(language: &str, programs: &[(&str, &str)]) {
 }
 
 #[test]
-fn correct_programs_pass() {
+fn slow_correct_programs_pass() {
     let transfers = "deposit ann 9\ntransfer ann bob 4\ntransfer bob ann 7\nnonsense\n";
     let statements = "CREATE TABLE t (a, b)\nINSERT INTO t VALUES (random(), datetime('now'))\n\
                       SELECT * FROM t\n";

@@ -50,7 +50,7 @@ fn upgrade_does_not_apply_a_new_rule_to_old_commands() {
 }
 
 #[test]
-fn upgrade_saves_the_state_of_a_program_that_is_still_starting() {
+fn slow_upgrade_saves_the_state_of_a_program_that_is_still_starting() {
     let cluster = cluster_that_sold(3, "1", "");
     edit(&cluster, "echo loading >&2; sleep 18");
     cluster.control(&["kill", "1"]);
@@ -122,7 +122,7 @@ fn failed_snapshot_is_shown_and_repeated_until_it_succeeds() {
 }
 
 #[test]
-fn dev_waits_for_a_slow_program_and_shows_how_far_it_is() {
+fn slow_dev_waits_for_a_slow_program_and_shows_how_far_it_is() {
     let cluster = cluster_that_sold(40, "1", "");
     cluster.control(&["stop"]);
     edit(&cluster, "before_command() { sleep 0.25; }");
@@ -135,7 +135,7 @@ fn dev_waits_for_a_slow_program_and_shows_how_far_it_is() {
 }
 
 #[test]
-fn dev_reports_a_restore_that_hangs() {
+fn slow_dev_reports_a_restore_that_hangs() {
     let cluster = cluster_that_sold(1, "1", "");
     succeed(&["--data", &cluster.data(), "snapshot"]);
     cluster.control(&["stop"]);
@@ -175,7 +175,7 @@ fn healthy_start_does_not_log_a_broken_state_machine() {
 }
 
 #[test]
-fn slow_snapshot_is_shown() {
+fn long_snapshot_is_shown() {
     let settings = r#"file=$1; can_save() { while [ -s "$file" ]; do sleep 0.1; done; }"#;
     let cluster = cluster_that_sold(1, "1", settings);
     let data = cluster.data();
@@ -188,7 +188,7 @@ fn slow_snapshot_is_shown() {
 }
 
 #[test]
-fn dev_waits_until_the_entry_that_breaks_a_slow_program_is_found() {
+fn dev_waits_until_the_entry_that_breaks_the_program_is_found() {
     let cluster = cluster_that_sold(1, "1", "");
     cluster.control(&["stop"]);
     edit(&cluster, "sleep 1.5; before_command() { exit 1; }");

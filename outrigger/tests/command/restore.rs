@@ -191,7 +191,7 @@ fn program_keeps_indexes_and_random_numbers_across_restores() {
 }
 
 #[test]
-fn durable_program_keeps_random_numbers_across_restores() {
+fn slow_durable_program_keeps_random_numbers_across_restores() {
     let (create, insert) = ("CREATE TABLE t (a)", "INSERT INTO t VALUES (random())");
     let program = format!("{EXAMPLES}/sqlite.py");
     state_survives_three_restores(&program, create, insert, "SELECT a FROM t");

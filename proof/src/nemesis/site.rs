@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_last_sync_during_shutdown_is_allowed() {
+    fn late_last_sync_during_shutdown_is_allowed() {
         let slow = "the log failed: the process did not stop in time after a signal";
         assert_eq!(errors(&[slow, "a: raft: exit code 13"]), 0);
         assert_eq!(errors(&["no space left on device", "a: raft: exit code 13"]), 1);
