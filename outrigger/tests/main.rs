@@ -36,6 +36,7 @@ mod command {
     mod clocks;
     mod copies;
     mod dev;
+    mod levels;
     mod names;
     mod panics;
     mod processes;

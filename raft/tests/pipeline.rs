@@ -3,6 +3,7 @@
 mod commits;
 mod condition;
 mod entries;
+mod levels;
 mod machine;
 mod quarantine;
 mod snapshots;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use protocol::client::health::{self as contract, Health};
+use protocol::level::LevelStatus;
 use protocol::machine::failure::BUSY;
 use tokio::time::timeout;
 
@@ -53,7 +54,7 @@ pub(crate) async fn probe(
     }
     let left = options.timeout.saturating_sub(began.elapsed());
     let health = timeout(left, ask(options, &options.endpoints, &status)).await;
-    health.ok().flatten().ok_or(UNKNOWN)?.failure.map_or(Ok(()), Err)
+    health.ok().flatten().ok_or(UNKNOWN)?.0.failure.map_or(Ok(()), Err)
 }
 
 /// Gets an answer also from a node that accepts no more clients.
@@ -63,16 +64,18 @@ async fn status_for_health_checks(options: &Options) -> Option<NodeStatus> {
     node.client.node_status(tarpc::context::current()).await.ok()
 }
 
-/// Returns the health of the node that has this status, and one of these endpoints.
+/// Returns health and level of the node that has this status, and one of these endpoints.
 pub(crate) async fn ask(
     options: &Options,
     endpoints: &[Endpoint],
     status: &NodeStatus,
-) -> Option<Health> {
+) -> Option<(Health, Option<LevelStatus>)> {
     let ask = async |endpoint| {
-        let node = contract::connect(endpoint, options.credentials.as_ref(), LIMIT).await.ok()?;
-        let health = node.client.health(tarpc::context::current()).await.ok();
-        health.filter(|_| format!("{:016x}", node.theirs.node) == status.id)
+        let node =
+            contract::connect_monitor(endpoint, options.credentials.as_ref(), LIMIT).await.ok()?;
+        let health = node.client.health(tarpc::context::current()).await.ok()?;
+        let level = node.client.level(tarpc::context::current()).await.ok();
+        (format!("{:016x}", node.theirs.node) == status.id).then_some((health, level))
     };
     let answers: FuturesUnordered<_> = endpoints.iter().map(ask).collect();
     timeout(LIMIT, answers.filter_map(std::future::ready).next()).await.ok()?

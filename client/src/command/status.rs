@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use futures_util::future::join_all;
 use protocol::client::health::Health;
+use protocol::level::LevelStatus;
 use protocol::machine::failure::BUSY;
 use serde_json::{Value, json};
 
@@ -16,12 +17,14 @@ use crate::{Client, Endpoint, MemberStatus, NodeStatus, Options};
 struct Told {
     status: NodeStatus,
     health: Option<Health>,
+    level: Option<LevelStatus>,
 }
 
 impl Told {
     fn to_json(&self) -> Value {
         let mut status = self.status.to_json();
         status["health"] = json!(self.health);
+        status["level"] = json!(self.level);
         status
     }
 
@@ -40,7 +43,8 @@ impl Told {
 
 pub(super) async fn of_one(client: &Client, options: &Options) -> Result<Report, CliError> {
     let status = client.status().await?;
-    let told = Told { health: health::ask(options, &options.endpoints, &status).await, status };
+    let (health, level) = health::ask(options, &options.endpoints, &status).await.unzip();
+    let told = Told { status, health, level: level.flatten() };
     Ok(Report::new(lines_of(&told, &members(client).await), told.to_json()))
 }
 
@@ -53,11 +57,13 @@ pub(super) async fn of_all(client: &Client, options: &Options) -> Result<Report,
         return Err(CliError::NoNodeAnswers { reasons: reasons.collect::<Vec<_>>().join("; ") });
     }
     let asking = statuses.into_iter().map(|(endpoint, status)| async move {
-        let health = match &status {
-            Ok(status) => health::ask(options, std::slice::from_ref(&endpoint), status).await,
-            Err(_) => None,
+        let (health, level) = match &status {
+            Ok(status) => {
+                health::ask(options, std::slice::from_ref(&endpoint), status).await.unzip()
+            }
+            Err(_) => (None, None),
         };
-        (endpoint, status.map(|status| Told { status, health }))
+        (endpoint, status.map(|status| Told { status, health, level: level.flatten() }))
     });
     let all = join_all(asking).await;
     let is_complete = all.iter().all(|(_, told)| told.is_ok());
@@ -129,6 +135,10 @@ fn lines_of(told: &Told, members: &[MemberStatus]) -> String {
     rows.push(row(["member", &status.member]));
     rows.push(row(["fsync", fsync]));
     rows.push(row(["version", &status.version]));
+    if let Some(LevelStatus { cluster, known }) = told.level {
+        let known = known.map(|known| format!(" (this node knows {known})")).unwrap_or_default();
+        rows.push(row(["level", &format!("{cluster}{known}")]));
+    }
     let writes = match (&told.health, told.failure()) {
         (None, _) => UNKNOWN.to_owned(),
         (_, Some(failure)) => format!("FAIL: {failure}"),
@@ -195,7 +205,7 @@ fn summary(answers: &[&Told]) -> String {
         let NodeStatus { role, term, .. } = &told.status;
         (role != "refused", term, role == "leader", told.is_ready())
     });
-    let Some(Told { status, health }) = best_informed else { return String::new() };
+    let Some(Told { status, health, .. }) = best_informed else { return String::new() };
     let Some(health) = health else { return format!("{}: {UNKNOWN}", status.name) };
     match (&health.failure, &status.leader) {
         (Some(failure), _) => format!("WRITES FAIL: {failure}"),
@@ -238,7 +248,7 @@ mod tests {
     fn slow_state_machine_is_not_shown_as_failing() {
         let busy = "busy with entries 1000001 to 1000009 for 4 s";
         let status = NodeStatus { state_machine: busy.to_owned(), ..NodeStatus::default() };
-        let told = ("h:1".parse().unwrap(), Ok(Told { status, health: None }));
+        let told = ("h:1".parse().unwrap(), Ok(Told { status, health: None, level: None }));
         let text = table_of_statuses(&[told], &[]);
         assert!(text.contains(busy) && !text.contains("fails"), "{text}");
     }

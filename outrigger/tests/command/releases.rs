@@ -100,6 +100,7 @@ fn check_dev(nodes: u16, kind: &str) {
         let first_etag = etag(&cluster);
         check_pairs(&cluster, nodes, &fixture.with_extension("jsonl"), &["key", "value", "index"]);
         check_conditional_write(&cluster, &first_etag);
+        super::levels::wait_for_level(&cluster, nodes);
 
         // The old snapshots and logs give the same state as the old stores.
         let pairs = pairs_at(&cluster, nodes);
@@ -162,7 +163,7 @@ fn conditional_write_is_not_committed_before_the_conversion() {
     check_pairs(&cluster, 1, &Path::new(RELEASES).join("9e7614db/1-log.jsonl"), &["value"]);
 }
 
-fn start_node(cluster: &Cluster, node: u16, more: &[&str]) -> Node {
+pub(crate) fn start_node(cluster: &Cluster, node: u16, more: &[&str]) -> Node {
     let data = cluster.data();
     // On its own machine, a node has its own copy. The first release had no key.
     drop(fs::copy(format!("{data}/cluster.key"), format!("{data}/node{node}/cluster.key")));

@@ -198,7 +198,12 @@ impl World {
             Ok(info) => {
                 let applied = LogId::new(Term(info.applied_term), Index(info.applied_index));
                 let attachment = ticket.1;
-                let event = MachineEvent::Attached { attachment, applied, name: info.name };
+                let event = MachineEvent::Attached {
+                    attachment,
+                    applied,
+                    name: info.name,
+                    version: info.version,
+                };
                 LinkEvent::Event(attachment, event)
             }
             Err(AttachError::NotRunning { reason, poison }) => {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::NodeStatus;
+use crate::level::LevelStatus;
 use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io, Service};
 
 /// RPC service of `raft` for health checks.
@@ -15,6 +16,18 @@ pub trait HealthService {
     async fn health() -> Health;
     /// Returns the status of this node, also when clients use all of their connections.
     async fn node_status() -> NodeStatus;
+}
+
+/// [`HealthService`] with more calls, on the same wire. A node of an earlier release answers the
+/// first two calls, and ends the connection at any other.
+#[tarpc::service]
+pub trait MonitorService {
+    /// See [`HealthService::health`].
+    async fn health() -> Health;
+    /// See [`HealthService::node_status`].
+    async fn node_status() -> NodeStatus;
+    /// Returns the cluster's level, and the highest one that this node knows.
+    async fn level() -> LevelStatus;
 }
 
 /// Health of a node, as the node itself sees it.
@@ -41,6 +54,19 @@ pub async fn connect(
 ) -> Result<Connection<HealthServiceClient>, ConnectError> {
     let hello = Hello::new(Service::Health, 0, 0, 0);
     wire::connect(endpoint, credentials, hello, limit, HealthServiceClient::new).await
+}
+
+/// Like [`connect`], for [`MonitorService`].
+///
+/// # Errors
+/// The node cannot be reached or rejects the connection.
+pub async fn connect_monitor(
+    endpoint: &Endpoint,
+    credentials: Option<&Credentials>,
+    limit: Duration,
+) -> Result<Connection<MonitorServiceClient>, ConnectError> {
+    let hello = Hello::new(Service::Health, 0, 0, 0);
+    wire::connect(endpoint, credentials, hello, limit, MonitorServiceClient::new).await
 }
 
 /// Serves one connection after the hellos.

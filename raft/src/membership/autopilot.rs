@@ -152,6 +152,13 @@ impl Autopilot {
         }
     }
 
+    /// Whether the leader no longer waits for this member. `now` is in ticks.
+    pub(crate) fn is_dead(&self, node: NodeId, now: u64) -> bool {
+        let since = self.unreachable_since.get(&node);
+        self.refused.contains(&node)
+            || since.is_some_and(|since| now - since >= self.policy.dead_after_ticks)
+    }
+
     /// Whether this node has asked to leave.
     pub fn is_leaving(&self, node: NodeId) -> bool {
         self.leave_requests.contains_key(&node)

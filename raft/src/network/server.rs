@@ -235,7 +235,8 @@ impl Server {
             }
             None if theirs.service == Service::Health => {
                 close_if_unread(&io, WRITE_TIMEOUT_MS);
-                drop(health::serve(io, ClientServer::new(self.shared.clone())).await);
+                let service = health::MonitorService::serve(ClientServer::new(self.shared.clone()));
+                drop(wire::serve_connection(io, service).await);
             }
             None => self.serve_client(io, role, WRITE_TIMEOUT_MS).await,
         }

@@ -10,6 +10,7 @@ mod condition;
 mod events;
 mod greetings;
 mod leadership;
+mod level;
 mod log_reads;
 mod snapshots;
 
@@ -17,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use protocol::client::{QueryError, SubmitError};
+use protocol::level::Level;
 use tokio::sync::oneshot;
 
 pub use self::events::{EntriesActions, EntriesEvent, FetchFor, Submission};
@@ -33,7 +35,7 @@ use super::pending::{Pending, Waiting};
 use super::{HOUSEKEEPING_TICKS, StageError, Tickets};
 use crate::consensus::{
     Entry, Envelope, Event, Index, Input, MachineState, NodeId, Output, Proposal, ProposalError,
-    ProposalId, Raft, ReadId, RoleName, SnapshotMeta, Status, Token,
+    ProposalId, Raft, ReadId, RoleName, SnapshotMeta, Status, Term, Token,
 };
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
@@ -74,6 +76,8 @@ pub struct DigestEntries {
     /// Session table of a received snapshot, while the core handles that snapshot.
     received: Option<Box<SessionTable>>,
     clock: Clock,
+    /// The last raise of the level that this node has proposed.
+    raised: Option<(ProposalId, Term, Level)>,
     pace: Pace,
     starts: Starts,
     /// Tick since which this node is refused, and has a peer to ask for the majority.
@@ -111,6 +115,7 @@ impl DigestEntries {
             taken: None,
             received: None,
             clock: Clock::new(id, membership),
+            raised: None,
             pace: Pace::default(),
             starts: Starts::default(),
             refused_at: None,
@@ -215,7 +220,7 @@ impl DigestEntries {
         actions: &mut EntriesActions,
     ) {
         match event {
-            EntriesEvent::Tick => self.tick(actions),
+            EntriesEvent::Tick => self.tick(proposals, actions),
             // A refused node neither votes nor acknowledges, and it gets no votes.
             EntriesEvent::PeerRequest { .. } | EntriesEvent::PeerMessage(_)
                 if self.is_refused() => {}
@@ -291,7 +296,7 @@ impl DigestEntries {
         }
     }
 
-    fn tick(&mut self, actions: &mut EntriesActions) {
+    fn tick(&mut self, proposals: &mut Vec<Proposal>, actions: &mut EntriesActions) {
         self.now += 1;
         // A refused node only needs time to forget its leader.
         if !self.is_refused() || self.raft().leader().is_some() {
@@ -305,6 +310,7 @@ impl DigestEntries {
             self.expire();
             if !self.is_refused() {
                 self.run_autopilot(actions);
+                proposals.extend(self.raise_level(&status));
             }
         }
     }
@@ -428,6 +434,7 @@ impl DigestEntries {
             }
         }
         for (id, refusal) in output.refused {
+            self.raised.take_if(|(raise, ..)| *raise == id);
             if let Some(waiting) = self.proposed.remove(&id) {
                 waiting.answer(Err(stage_error(refusal, SubmitError::Busy)));
             }

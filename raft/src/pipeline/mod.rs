@@ -23,6 +23,7 @@ pub mod digest_commits;
 pub mod digest_entries;
 pub mod entries;
 pub mod leadership_transfer;
+mod levels;
 pub mod local_snapshots;
 pub mod machine_link;
 mod outbox;

@@ -30,6 +30,7 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
     let (mut writes, mut clocks) = (Alarm::new(REPEAT_ERROR), Alarm::new(REPEAT_WARNING));
     let mut voters = Alarm::new(REPEAT_WARNING);
     let mut set_back_at = server.condition().await.and_then(|first| first.time_set_back_at);
+    let mut logged_halt = None;
     while let Some(Readiness { condition, health, .. }) = server.readiness().await {
         let (node, now) = (&server.shared.node, Instant::now());
         node.is_refused.store(condition.refusal.is_some(), Ordering::Relaxed);
@@ -38,6 +39,17 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
                 start_over::mark(node).map_or_else(Into::into, |()| FatalError::Refused(proof));
             // If the queue is full, the process is already ending.
             return drop(failed.try_send(end));
+        }
+        if condition.halt != logged_halt {
+            logged_halt.clone_from(&condition.halt);
+            if let Some(reason) = &logged_halt {
+                tracing::error!(reason, "this node has stopped applying entries");
+            }
+        }
+        if logged_halt.is_some() {
+            // The other alarms would only repeat it.
+            sleep(INTERVAL).await;
+            continue;
         }
         let reason = health.failure.as_deref().filter(|_| node.cluster().is_some());
         let (missing, working) = (condition.missing.join(", "), condition.working_voters);

@@ -117,7 +117,12 @@ impl World {
         self.unanswered.clear();
         let attachment = self.attachment;
         let applied = LogId::new(Term(1), Index(applied));
-        self.machine(MachineEvent::Attached { attachment, applied, name: "kv".to_owned() });
+        self.machine(MachineEvent::Attached {
+            attachment,
+            applied,
+            name: "kv".to_owned(),
+            version: String::new(),
+        });
     }
 
     /// Accepts the state machine. Returns the index from which it must be fed.

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::pipeline::entries::{membership, settle, stage, submission};
 
-fn greet(peer: u64, greeting: Greeting) -> EntriesEvent {
+pub(crate) fn greet(peer: u64, greeting: Greeting) -> EntriesEvent {
     let heard = Heard { greeting, turn: Turn::Answer(0), connection: CancellationToken::new() };
     EntriesEvent::Greet {
         peer: NodeId(peer),

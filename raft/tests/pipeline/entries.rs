@@ -30,6 +30,10 @@ const NODE: NodeId = NodeId(1);
 
 pub(crate) fn stage(log_cache_bytes: usize) -> DigestEntries {
     let config = Config { log_cache_bytes, ..Config::new(NODE, 1) };
+    stage_of(Raft::new(config, Restored::default()), DigestCommits::new(Index(1), None))
+}
+
+pub(crate) fn stage_of(raft: Raft, commits: DigestCommits) -> DigestEntries {
     let policy = Policy {
         target_voters: 5,
         max_learners: 20,
@@ -40,8 +44,7 @@ pub(crate) fn stage(log_cache_bytes: usize) -> DigestEntries {
         settle_ticks: 30,
         silent_ticks: 30,
     };
-    let raft = Raft::new(config, Restored::default());
-    DigestEntries::new(raft, &[], DigestCommits::new(Index(1), None), Autopilot::new(policy))
+    DigestEntries::new(raft, &[], commits, Autopilot::new(policy))
 }
 
 pub(crate) fn membership(voters: &[NodeId], learners: &[NodeId]) -> Membership {
@@ -135,7 +138,12 @@ pub(crate) fn taken(stage: &mut DigestEntries) -> Vec<u64> {
 
 /// Connects a state machine, and runs the second stage.
 pub(crate) fn attach(stage: &mut DigestEntries, applied: LogId) -> EntriesActions {
-    let attached = MachineEvent::Attached { attachment: 1, applied, name: "kv".to_owned() };
+    let attached = MachineEvent::Attached {
+        attachment: 1,
+        applied,
+        name: "kv".to_owned(),
+        version: String::new(),
+    };
     stage.digest_commits(&mut vec![CommitsEvent::Machine(attached)])
 }
 

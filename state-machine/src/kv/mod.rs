@@ -18,6 +18,7 @@ mod walk;
 
 use std::io::Read;
 use std::ops::Bound;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use protocol::kv::command::Command;
@@ -49,6 +50,11 @@ impl<E: Engine> Kv<E> {
 impl<E: Engine> Machine for Kv<E> {
     fn name(&self) -> &'static str {
         "kv"
+    }
+
+    fn version(&self) -> &'static str {
+        static VERSION: LazyLock<String> = LazyLock::new(protocol::level::store_version);
+        &VERSION
     }
 
     fn applied(&self) -> LogId {

@@ -88,6 +88,7 @@ impl Collector for Scrape {
         let mut page = Page { encoder };
         self.encode_node(&mut page)?;
         self.encode_health(&mut page)?;
+        self.encode_level(&mut page)?;
         self.encode_raft(&mut page)?;
         self.encode_requests(&mut page)?;
         self.encode_log(&mut page)?;
@@ -152,6 +153,27 @@ impl Scrape {
                     ConstGauge::new(seconds).encode(family.encode_family(&labels)?)
                 })
             },
+        )
+    }
+
+    fn encode_level(&self, page: &mut Page<'_>) -> fmt::Result {
+        let condition = &self.readiness.condition;
+        page.gauge("outrigger_level", "Level of the cluster", u64::from(condition.level.cluster))?;
+        let known = u64::from(condition.level.known.unwrap_or_default());
+        page.gauge("outrigger_level_known", "Highest level that this node knows", known)?;
+        let halts = u64::from(condition.halt.is_some());
+        page.gauge(
+            "outrigger_upgrade_needed",
+            "1 if this node is too old to apply the log",
+            halts,
+        )?;
+        let names: BTreeSet<_> =
+            condition.level_waits_for.iter().map(|(name, _)| (name.clone(), 1)).collect();
+        page.gauges(
+            "outrigger_level_waits_for",
+            "1 for a member that holds back the next level",
+            "name",
+            names,
         )
     }
 

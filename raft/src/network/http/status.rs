@@ -17,7 +17,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn status(State(api): State<Api>) -> Result<Json<Value>, Problem> {
     let mut status = own_status(&api).await?.to_json();
-    status["health"] = json!(readiness(&api).await?.health);
+    let Readiness { health, condition, .. } = readiness(&api).await?;
+    status["health"] = json!(health);
+    status["level"] = json!(condition.level);
     Ok(Json(status))
 }
 

@@ -260,6 +260,12 @@ impl PeerService for PeerServer {
         _: Context,
         offer: SnapshotOffer,
     ) -> Result<u64, SnapshotRefusal> {
+        // The leader would otherwise send the whole file again and again.
+        let level = self.local.condition().await.unwrap_or_default().level.cluster;
+        if level > protocol::level::KNOWN {
+            let reason = format!("the node does not know level {level}: upgrade it");
+            return Err(SnapshotRefusal::Storage { reason });
+        }
         let (receiver, from) = (Arc::clone(&self.shared.receiver), self.peer);
         uncancelled(async move { receiver.offer(from, offer).await }).await
     }

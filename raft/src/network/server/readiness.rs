@@ -10,8 +10,9 @@ use std::fmt::Write;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use protocol::client::health::{Health, HealthService};
+use protocol::client::health::{Health, HealthService, MonitorService};
 use protocol::client::{ClientService, NodeStatus};
+use protocol::level::LevelStatus;
 use tarpc::context::{self, Context};
 
 use super::ClientServer;
@@ -63,7 +64,15 @@ impl ClientServer {
             1,
             Check { name: "commit", failure: condition.failure.clone(), is_needed: true },
         );
+        // Also on a follower: a rollout of too old a release must stop at the first node.
+        if condition.halt.is_some() {
+            checks.insert(
+                0,
+                Check { name: "level", failure: condition.halt.clone(), is_needed: true },
+            );
+        }
         let mut warnings = condition.clock_warnings();
+        warnings.extend(condition.level_warning());
         let snapshot = metrics.snapshot_failure.borrow().clone();
         warnings.extend(snapshot.map(|reason| format!("the last snapshot failed: {reason}")));
         if let seconds @ SLOW_SNAPSHOT_S.. = metrics.snapshot_running_s.load(Ordering::Relaxed) {
@@ -92,6 +101,20 @@ impl HealthService for ClientServer {
                 Health { failure: Some("this node is stopping".to_owned()), ..Health::default() }
             }
         }
+    }
+}
+
+impl MonitorService for ClientServer {
+    async fn health(self, context: Context) -> Health {
+        HealthService::health(self, context).await
+    }
+
+    async fn node_status(self, context: Context) -> NodeStatus {
+        self.status(context).await
+    }
+
+    async fn level(self, _: Context) -> LevelStatus {
+        self.condition().await.unwrap_or_default().level
     }
 }
 

@@ -5,7 +5,7 @@ use protocol::client::{Outcome, SubmitError};
 use protocol::machine::entries::{EntryHeader, EntryKind};
 
 use super::super::SubmitOutcome;
-use crate::consensus::{Entry, Index, LogId, Payload, Term};
+use crate::consensus::{Index, LogId, Term};
 use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::session::{CommandId, Sessions, Verdict, checksum, quarantined_outcome};
 
@@ -35,6 +35,8 @@ pub(super) struct Prepared {
     pub(super) id: LogId,
     pub(super) header: EntryHeader,
     pub(super) command: Bytes,
+    /// Replaces the state machine's result.
+    pub(super) refusal: Option<String>,
 }
 
 impl Sessions {
@@ -43,8 +45,7 @@ impl Sessions {
     ///
     /// # Panics
     /// If entries are missing: the table would differ from that of the other nodes.
-    pub(super) fn fold_entry(&mut self, entry: &Entry, command: Option<&Command>) -> CallerAnswer {
-        let index = entry.id.index;
+    pub(super) fn fold_entry(&mut self, index: Index, command: Option<&Command>) -> CallerAnswer {
         let is_new = index > self.last_index();
         if is_new {
             assert_eq!(index, self.last_index().next(), "a committed entry is missing");
@@ -69,11 +70,7 @@ impl Sessions {
                 }
             }
             Some(command) => self.recall(index, command),
-            None if !matches!(entry.payload, Payload::Command(_)) => settled(index),
-            None => {
-                let reason = format!("entry {index} is not a command of this version");
-                refused(SubmitError::Unknown { reason })
-            }
+            None => settled(index),
         }
     }
 
@@ -138,10 +135,10 @@ impl Sessions {
             let sequence = record.map_or(0, |record| record.sequence);
             let (kind, time_ms, session) = (EntryKind::Skip, 0, 0);
             let header = EntryHeader { kind, term, time_ms, session, sequence };
-            return Prepared { id, header, command: Bytes::new() };
+            return Prepared { id, header, command: Bytes::new(), refusal: None };
         };
         let header = EntryHeader { kind: EntryKind::Command, term, time_ms, session, sequence };
-        Prepared { id, header, command: body }
+        Prepared { id, header, command: body, refusal: None }
     }
 }
 

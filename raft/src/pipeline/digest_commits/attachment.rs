@@ -80,12 +80,16 @@ impl DigestCommits {
         self.detach(reason);
     }
 
-    /// Disconnects a state machine of another type than that of the cluster. It would give other
-    /// results.
+    /// Disconnects a state machine of another type than that of the cluster, or on a node that
+    /// is too old for the log. It would give other results.
     pub(super) fn refuse_wrong_machine(&mut self) {
         let (cluster, ours) = (self.sessions.machine(), &self.machine_name);
-        if !matches!(self.machine, Machine::Detached) && !cluster.is_empty() && **cluster != **ours
-        {
+        if matches!(self.machine, Machine::Detached) {
+            return;
+        }
+        if let Some(reason) = self.levels.halt() {
+            self.refuse(&reason);
+        } else if !cluster.is_empty() && **cluster != **ours {
             let reason = format!(
                 "the cluster runs {}, but this node runs {}. Start it with the same program as the \
                  others, or begin a new cluster with an empty directory",

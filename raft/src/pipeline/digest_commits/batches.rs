@@ -18,11 +18,13 @@ const BATCH_BYTES: usize = 1024 * 1024;
 pub const MAX_QUEUED_BYTES: usize = 4 * 1024 * 1024;
 
 /// An entry in flight.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct Sent {
     pub(super) id: LogId,
     /// Where to keep its result; `None` for an entry without a session.
     pub(super) command_id: Option<CommandId>,
+    /// See [`Prepared::refusal`].
+    pub(super) refusal: Option<String>,
 }
 
 /// Entries that the state machine has not applied yet.
@@ -99,7 +101,7 @@ impl Batches {
             let session = public_session_id(entry.header.session);
             blob.push(&EntryHeader { session, ..entry.header }, &entry.command);
             let command_id = CommandId::new(entry.header.session, entry.header.sequence);
-            batch.push(Sent { id: entry.id, command_id });
+            batch.push(Sent { id: entry.id, command_id, refusal: entry.refusal });
         }
         self.given = self.given.max(batch.last().map_or(first, |sent| sent.id.index));
         self.pace.sent(commands, now);

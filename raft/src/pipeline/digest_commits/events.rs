@@ -58,6 +58,8 @@ pub enum MachineEvent {
         applied: LogId,
         /// Its type, for example `kv`.
         name: String,
+        /// Its version. That of the key-value store names a level.
+        version: String,
     },
     /// The state machine is disconnected, hangs or refuses this node. The link reconnects.
     Detached {

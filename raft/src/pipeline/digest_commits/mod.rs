@@ -21,8 +21,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::client::Outcome;
+use protocol::client::{Outcome, SubmitError};
+use protocol::level::{self, Level};
 use protocol::machine::CommandResult;
+use protocol::machine::entries::EntryKind;
 
 pub use self::batches::MAX_QUEUED_BYTES;
 pub use self::events::{
@@ -39,6 +41,7 @@ use self::captures::Captures;
 use self::health::Health;
 use self::stall::Unanswered;
 use super::HOUSEKEEPING_TICKS;
+use super::levels::Levels;
 use super::pending::{NO_RESPONSE, Waiting};
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload};
 use crate::pipeline::command::Command;
@@ -51,6 +54,8 @@ const MACHINE_TIMEOUT_TICKS: u64 = 100;
 #[derive(Debug)]
 pub struct DigestCommits {
     sessions: Sessions,
+    /// The first stage adds what the peers say.
+    pub(super) levels: Levels,
     /// The entry to take next. It goes back for a state machine that lacks older entries.
     next: Index,
     /// The limits for batches and queries in flight also limit these.
@@ -99,6 +104,7 @@ impl DigestCommits {
             None => Sessions::after(first.prev()),
         };
         Self {
+            levels: Levels::new(level::KNOWN, sessions.level()),
             sessions,
             next: first,
             calls: VecDeque::new(),
@@ -131,6 +137,12 @@ impl DigestCommits {
         Self { health: Health::new(ticks), ..self }
     }
 
+    /// Sets the highest level that this `raft` knows, to simulate another release.
+    #[must_use]
+    pub fn with_known_level(self, known: Level) -> Self {
+        Self { levels: Levels::new(known, self.sessions.level()), ..self }
+    }
+
     /// Handles all events in the queue.
     pub fn handle(&mut self, events: &mut Vec<CommitsEvent>) {
         for event in events.drain(..) {
@@ -156,8 +168,20 @@ impl DigestCommits {
             Payload::Command(payload) => Command::decode(payload),
             Payload::Noop | Payload::Membership(_) => None,
         };
+        if !self.levels.admit(entry, command.as_ref()) {
+            if let Some(waiting) = waiting {
+                let (index, reason) = (index.0, self.levels.halt().unwrap_or_default());
+                waiting.answer(Err(SubmitError::CommittedNotApplied {
+                    index,
+                    reason,
+                    is_stuck: false,
+                }
+                .into()));
+            }
+            return;
+        }
         if index > self.sessions.last_index() || waiting.is_some() {
-            let answer = self.sessions.fold_entry(entry, command.as_ref());
+            let answer = self.sessions.fold_entry(index, command.as_ref());
             if let CallerAnswer::Quarantined(entry) = answer {
                 self.quarantine(entry, index);
             }
@@ -166,7 +190,15 @@ impl DigestCommits {
             }
         }
         if self.is_attached() && index > self.last_given() {
-            self.batches.push(self.sessions.prepare(entry.id, command));
+            let mut prepared = self.sessions.prepare(entry.id, command);
+            if prepared.header.kind == EntryKind::Command
+                && let Some(reason) =
+                    self.levels.refusal(&prepared.command, self.sessions.level_at(index))
+            {
+                // Every store refuses an empty command.
+                (prepared.command, prepared.refusal) = (Bytes::new(), Some(reason));
+            }
+            self.batches.push(prepared);
         }
     }
 
@@ -206,6 +238,7 @@ impl DigestCommits {
     /// some of these entries, it is restored from the snapshot.
     pub fn install(&mut self, last: Index, session_table: SessionTable, callers: Vec<Waiting>) {
         self.sessions.install(session_table);
+        self.levels.note_committed(self.sessions.level());
         for waiting in callers {
             let outcome = self.sessions.outcome_of_replaced(waiting.command_id, waiting.checksum);
             waiting.answer(outcome);
@@ -246,7 +279,8 @@ impl DigestCommits {
         self.has_answered |=
             matches!(event, MachineEvent::Applied { .. } | MachineEvent::Answered { .. });
         match event {
-            MachineEvent::Attached { attachment, applied, name } => {
+            MachineEvent::Attached { attachment, applied, name, version } => {
+                self.levels.note_machine(&name, &version);
                 self.detach("attaching");
                 self.machine_name = name;
                 self.attachment = attachment;
@@ -297,10 +331,11 @@ impl DigestCommits {
             let reason = format!("got {got} results for a batch of {expected} entries");
             return self.refuse(&reason);
         }
-        for (Sent { id, command_id }, result) in batch.into_iter().zip(results) {
+        for (Sent { id, command_id, refusal }, result) in batch.into_iter().zip(results) {
             self.applied = id;
             self.highest_applied = self.highest_applied.max(id.index);
-            let outcome = outcome(result);
+            let outcome =
+                refusal.map_or_else(|| outcome(result), |why| Outcome::Refused(why.into()));
             // A late result of a quarantined command does not count.
             if let Some(command_id) = command_id.filter(|_| !self.sessions.skips(id.index)) {
                 self.sessions.keep_result(command_id, id.index, &outcome);

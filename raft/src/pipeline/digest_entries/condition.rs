@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use protocol::level::{Level, LevelStatus};
+
 use super::{DigestEntries, role_name};
 use crate::consensus::{Index, NodeId, RoleName, Status};
 use crate::membership::starts::Proof;
 use crate::network::peer_contract::Majority;
 use crate::pipeline::clock::TOLERANCE_MS;
+use crate::pipeline::levels::Raise;
 
 /// After this time without progress or answer, a node counts as failed.
 const STALL_MS: u64 = 1_000;
@@ -30,12 +33,28 @@ pub struct Condition {
     pub clocks: Vec<(NodeId, String, i64)>,
     /// The last entry that has set the cluster's time back.
     pub time_set_back_at: Option<Index>,
+    /// The cluster's level, and the highest one that this node knows.
+    pub level: LevelStatus,
+    /// On the leader: the members that hold back the next level, with the level that each reports.
+    pub level_waits_for: Vec<(String, Option<Level>)>,
+    /// Why this node applies nothing until it is upgraded.
+    pub halt: Option<String>,
 }
 
 impl Condition {
     /// Name of the role, for operators and clients.
     pub fn role(&self, status: &Status) -> &'static str {
         if self.refusal.is_some() { "refused" } else { role_name(status) }
+    }
+
+    /// Returns a sentence with the members that hold back the next level.
+    pub fn level_warning(&self) -> Option<String> {
+        let members = self.level_waits_for.iter().map(|(name, known)| match known {
+            Some(known) => format!("{name} (knows {known}: upgrade it)"),
+            None => format!("{name} (reports no level: check that it runs)"),
+        });
+        let members = members.reduce(|all, next| format!("{all}, {next}"))?;
+        Some(format!("the cluster stays at level {} because of {members}", self.level.cluster))
     }
 
     /// Returns a sentence for each wrong clock.
@@ -120,7 +139,7 @@ impl DigestEntries {
         }
     }
 
-    fn answers(&self, peer: NodeId) -> bool {
+    pub(super) fn answers(&self, peer: NodeId) -> bool {
         let answered = self.starts.answered_at_ms(peer);
         answered.is_some_and(|at_ms| self.running_ms() < at_ms + STALL_MS * 3 / 2)
     }
@@ -132,7 +151,15 @@ impl DigestEntries {
         let clocks = self.clock.offsets_ms().map(|(node, ms)| (node, name(&status, node), ms));
         let mut missing: Vec<_> = majority.missing.iter().map(|id| name(&status, *id)).collect();
         missing.sort();
+        let waits = if let Some(Raise::WaitsFor(waits)) = self.next_level(&status) {
+            waits
+        } else {
+            Vec::new()
+        };
         Condition {
+            level: self.commits.levels.status(),
+            level_waits_for: waits.iter().map(|(id, known)| (name(&status, *id), *known)).collect(),
+            halt: self.commits.levels.halt(),
             failure: self.failure(&status, &majority, &missing.join(", ")),
             refusal: self.starts.refusal(),
             may_start_over: self.may_start_over,

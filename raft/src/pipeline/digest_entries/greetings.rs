@@ -58,7 +58,7 @@ impl DigestEntries {
             starts: members.filter_map(|node| Some((*node, self.starts.of(*node)?))).collect(),
             clock_ms: self.clock.wall_ms(),
             majority: self.majority(&status),
-            level: protocol::level::LevelStatus::default(),
+            level: self.commits.levels.status(),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }
@@ -87,6 +87,7 @@ impl DigestEntries {
             return false;
         }
         self.autopilot.note_refused(peer, false);
+        self.commits.levels.note_peer(peer, greeting.level, &status.membership);
         self.starts.note_acknowledged(peer, greeting.acknowledged);
         for (node, start) in greeting.starts {
             if node != status.id && status.membership.contains(node) {

@@ -221,7 +221,13 @@ impl Link {
             );
         }
         self.known.send_replace(KnownMachine::new(&info, &connection.client, boot));
-        self.send(MachineEvent::Attached { attachment, applied, name: info.name }).await?;
+        self.send(MachineEvent::Attached {
+            attachment,
+            applied,
+            name: info.name,
+            version: info.version,
+        })
+        .await?;
         Ok(connection)
     }
 

@@ -327,6 +327,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Kind::Quarantine),
         1 => Just(Kind::Machine),
         1 => Just(Kind::SetTime),
+        1 => Just(Kind::Level),
     ];
     let numbers = (0..24u64, 0..12u64, 0..8u64);
     (kind, numbers, 0..400u64, 1..60u64, 0..9usize).prop_map(
@@ -335,10 +336,11 @@ fn step() -> impl Strategy<Value = Step> {
             command.kind = kind;
             match kind {
                 Kind::OpenSession => command.body = Command::ttl_body(ttl_ms),
-                Kind::RenewSession | Kind::CloseSession | Kind::SetTime | Kind::Level => {
+                Kind::RenewSession | Kind::CloseSession | Kind::SetTime => {
                     command.body = Bytes::new();
                 }
                 Kind::Quarantine => command.body = Command::quarantine_body(Index(ttl_ms)),
+                Kind::Level => command.body = Command::level_body((ttl_ms % 4) as Level),
                 Kind::Machine => command.body = Bytes::from(format!("m{ttl_ms}")),
                 Kind::Apply => command.body = Bytes::from((ttl_ms / 40).to_string()),
             }

@@ -1,0 +1,103 @@
+//! Levels with real processes: the raise, and directories that a later release has written.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use protocol::level::KNOWN;
+use raft::consensus::{Entry, LogId, Payload, Persist};
+use raft::pipeline::command::{Command, Kind};
+use raft::snapshots::storage::{self, Store};
+use raft::wal::{Options, RealDisk, Wal};
+
+use super::releases::start_node;
+use crate::harness::command::{Cluster, expect_outputs, run, succeed};
+use crate::harness::plain_http::ask;
+use crate::harness::wait::wait_until;
+
+pub(crate) fn wait_for_level(cluster: &Cluster, node: u16) {
+    let line = format!("\noutrigger_level {KNOWN}\n");
+    wait_until("the level is raised", || {
+        ask(cluster, node, "GET /metrics", &[], "").body.contains(&line)
+    });
+}
+
+fn one_node() -> Cluster {
+    let cluster = Cluster::new();
+    cluster.start(&["--nodes", "1"]);
+    wait_for_level(&cluster, 1);
+    cluster.client(&["put", "a", "1"]);
+    cluster
+}
+
+#[test]
+fn level_is_shown_saved_and_loaded() {
+    let (first, second) = (one_node(), Cluster::new());
+    let inspected = format!("level       {KNOWN}\n");
+    expect_outputs(
+        first.directory.path(),
+        &[
+            ("outrigger --data data status", &format!("{KNOWN} (this node knows {KNOWN})")),
+            ("outrigger raft log dump data/node1 | grep level", &format!("bytes: {KNOWN}")),
+            (
+                "outrigger save backup --data data; outrigger raft snapshot inspect backup",
+                &inspected,
+            ),
+        ],
+    );
+    second.start(&["--nodes", "1", "--load", &format!("{}/../backup", first.data())]);
+    let inspect = "outrigger raft snapshot inspect data/node1/raft/snapshots/*.snapshot";
+    expect_outputs(second.directory.path(), &[(inspect, &inspected)]);
+}
+
+#[test]
+fn node_stops_at_a_later_level_and_says_so() {
+    let cluster = one_node();
+    cluster.control(&["stop"]);
+    let log = Path::new(&cluster.data()).join("node1/raft/wal");
+    let (mut wal, _) = Wal::open(Arc::new(RealDisk), &log, Options::default()).unwrap();
+    let known = wal.last().index.0;
+    for (kind, body) in
+        [(Kind::Level, Command::level_body(KNOWN + 1)), (Kind::Apply, "PUT a 2".into())]
+    {
+        let command = Command { kind, time_ms: 0, session: 0, sequence: 0, acked_below: 0, body };
+        let id = LogId::new(wal.last().term, wal.last().index.next());
+        let append = vec![Entry { id, payload: Payload::Command(command.encode()) }];
+        wal.append(&[Persist { append, ..Persist::default() }]).unwrap();
+    }
+    drop(wal);
+
+    let node = start_node(&cluster, 1, &[]);
+    let directory = node.data_dir().display().to_string();
+    let reason = format!("this raft knows only level {KNOWN}. Upgrade Outrigger on this node");
+    wait_until("status says why", || run(&["--data", &directory, "status"]).1.contains(&reason));
+    let get = |route| ask(&cluster, 1, &format!("GET {route}"), &[], "");
+    let ready = get("/readyz");
+    assert!(ready.status == 503 && ready.body.contains(&reason), "{ready:?}");
+    assert!(get("/metrics").body.contains("\noutrigger_upgrade_needed 1\n"));
+    assert_eq!(get("/v1/kv/a?timeout_ms=300").status, 504);
+    let status: serde_json::Value = serde_json::from_str(&get("/v1/status").body).unwrap();
+    assert!(status["applied_index"].as_u64().unwrap() <= known, "{status}");
+    assert_eq!(status["level"]["cluster"], KNOWN + 1);
+    wait_until("one error says why", || {
+        let logs = node.output();
+        logs.lines().filter(|line| line.contains("ERROR") && line.contains(&reason)).count() == 1
+    });
+}
+
+#[test]
+fn snapshot_in_a_later_format_ends_the_start_and_is_kept() {
+    let cluster = one_node();
+    succeed(&["--data", &cluster.data(), "snapshot"]);
+    cluster.control(&["stop"]);
+    let snapshots = Path::new(&cluster.data()).join("node1/raft/snapshots");
+    let file = fs::read_dir(&snapshots).unwrap().next().unwrap().unwrap().path();
+    let old = storage::inspect(&RealDisk, &file).unwrap();
+    fs::remove_file(&file).unwrap();
+    let (store, _) = Store::open(Arc::new(RealDisk), &snapshots, None, 1).unwrap();
+    store.take(&old.stored.meta, old.cluster, &[99, 0]).unwrap().finish().unwrap();
+
+    let (started, text) = run(&["dev", "--detach", "--data", &cluster.data()]);
+    assert!(!started && text.contains("format 99") && text.contains("Use a newer raft"), "{text}");
+    assert!(file.exists());
+}

@@ -1,0 +1,225 @@
+//! Nodes that know different levels.
+
+use bytes::Bytes;
+use protocol::client::{Outcome, SubmitError};
+use protocol::level::{KNOWN, Level};
+use protocol::machine::CommandResult;
+use raft::consensus::{
+    Config, Envelope, Index, LogId, Message, NodeId, Payload, Raft, Restored, Term,
+};
+use raft::pipeline::StageError::Final;
+use raft::pipeline::command::{Command, Kind};
+use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
+use raft::pipeline::digest_entries::{Condition, DigestEntries, EntriesEvent};
+use raft::pipeline::session::Sessions;
+use tokio::sync::oneshot;
+
+use crate::pipeline::commits::{World, command, entry, entry_of};
+use crate::pipeline::condition::greet;
+use crate::pipeline::entries::{membership, settle, stage_of, submission};
+
+fn store(level: Level, applied: LogId) -> MachineEvent {
+    let (name, version) = ("kv".to_owned(), format!("9.0.0+level.{level}"));
+    MachineEvent::Attached { attachment: 0, applied, name, version }
+}
+
+struct Node {
+    stage: DigestEntries,
+    inbox: Vec<EntriesEvent>,
+    from_store: Vec<CommitsEvent>,
+    applied: LogId,
+    commands: Vec<Bytes>,
+}
+
+impl Node {
+    /// Takes the levels that its `raft` and its store know.
+    fn new(id: NodeId, known: (Level, Level), log: Restored, applied: LogId) -> Self {
+        let commits = DigestCommits::new(Index(1), None).with_known_level(known.0);
+        let stage = stage_of(Raft::new(Config::new(id, id.0), log), commits).with_tick_ms(10);
+        let from_store = vec![CommitsEvent::Machine(store(known.1, applied))];
+        Self { stage, inbox: Vec::new(), from_store, applied, commands: Vec::new() }
+    }
+
+    /// Restarts the node with its data, and with programs that know level 2.
+    fn upgrade(&mut self) {
+        let (raft, status) = (self.stage.raft(), self.stage.raft().status());
+        let tail = raft.cached_entries(Index(1), status.last.index, usize::MAX);
+        let mut terms: Vec<_> = tail.iter().map(|entry| (entry.id.index, entry.id.term)).collect();
+        terms.dedup_by_key(|(_, term)| *term);
+        let memberships = vec![(status.membership_index, status.membership)];
+        let (hard_state, last) = (raft.hard_state(), status.last);
+        let log = Restored { hard_state, terms, last, memberships, tail, ..Restored::default() };
+        *self = Self {
+            commands: self.commands.clone(),
+            ..Self::new(status.id, (2, 2), log, self.applied)
+        };
+    }
+
+    fn tick(&mut self) -> Vec<Envelope> {
+        self.inbox.push(EntriesEvent::Tick);
+        let mut sent = settle(&mut self.stage, std::mem::take(&mut self.inbox)).send;
+        sent.extend(self.stage.digest_commits(&mut self.from_store).send);
+        while let Some(call) = self.stage.next_call() {
+            let MachineTask::Apply { first, entries } = call.task else { continue };
+            assert_eq!(first, self.applied.index.next());
+            let mut results = Vec::new();
+            for entry in entries.decode().unwrap() {
+                self.applied = LogId::new(Term(entry.header.term), self.applied.index.next());
+                self.commands.extend(Some(entry.command).filter(|command| !command.is_empty()));
+                results.push(CommandResult::Skipped);
+            }
+            self.from_store.push(CommitsEvent::Machine(MachineEvent::Applied { results }));
+        }
+        sent
+    }
+
+    fn ask<T>(&mut self, event: impl FnOnce(oneshot::Sender<T>) -> EntriesEvent) -> T {
+        let (reply, mut answer) = oneshot::channel();
+        settle(&mut self.stage, vec![event(reply)]);
+        answer.try_recv().unwrap()
+    }
+
+    fn condition(&mut self) -> Condition {
+        self.ask(EntriesEvent::Condition)
+    }
+}
+
+/// Runs the nodes, which have the ids from 1 on. Other members are silent.
+fn run(nodes: &mut [Node], ticks: usize) {
+    let count = nodes.len();
+    for from in (0..count).cycle().take(ticks * count) {
+        let sent = nodes[from].tick();
+        for to in (0..count).filter(|to| *to != from) {
+            let peer = NodeId(to as u64 + 1);
+            let greeted = nodes[from].ask(|reply| EntriesEvent::Greet { peer, heard: None, reply });
+            nodes[to].inbox.push(greet(from as u64 + 1, greeted.greeting));
+            for question in sent.iter().filter(|message| message.to == peer).cloned() {
+                if question.body == Message::TimeoutNow {
+                    nodes[to].inbox.push(EntriesEvent::PeerMessage(question));
+                } else {
+                    let answer =
+                        nodes[to].ask(|reply| EntriesEvent::PeerRequest { question, reply });
+                    nodes[from].inbox.push(EntriesEvent::PeerMessage(answer));
+                }
+            }
+        }
+    }
+}
+
+/// Nodes 1 and 2 know level 2. Node 1 leads.
+fn cluster(third: (Level, Level)) -> [Node; 3] {
+    let mut nodes = [(1, (2, 2)), (2, (2, 2)), (3, third)]
+        .map(|(id, known)| Node::new(NodeId(id), known, Restored::default(), LogId::default()));
+    nodes[0].inbox.push(EntriesEvent::Bootstrap(membership(&[1, 2, 3].map(NodeId), &[])));
+    run(&mut nodes, 200);
+    nodes
+}
+
+fn levels(nodes: &mut [Node; 3]) -> [Level; 3] {
+    nodes.each_mut().map(|node| node.condition().level.cluster)
+}
+
+#[test]
+fn level_rises_once_when_the_last_program_is_upgraded() {
+    for third in [(1, 2), (2, 1)] {
+        let mut nodes = cluster(third);
+        assert_eq!(levels(&mut nodes), [1; 3]);
+        let warning = nodes[0].condition().level_warning().unwrap();
+        assert!(
+            warning.ends_with("1 because of 0000000000000003 (knows 1: upgrade it)"),
+            "{warning}"
+        );
+
+        nodes[2].upgrade();
+        run(&mut nodes, 50);
+        assert_eq!((levels(&mut nodes), nodes[0].condition().level_warning()), ([2; 3], None));
+        nodes.iter_mut().for_each(Node::upgrade);
+        run(&mut nodes, 300);
+        assert_eq!(nodes[0].applied.index, Index(5), "the membership, two no-ops, two raises");
+    }
+}
+
+#[test]
+fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade() {
+    for (third, program) in [((1, 2), "raft"), ((2, 1), "state-machine")] {
+        let mut nodes = cluster(third);
+        run(&mut nodes[..2], 2_900);
+        assert_eq!(levels(&mut nodes), [1; 3], "it does not count as dead yet");
+        run(&mut nodes[..2], 200);
+        assert_eq!(levels(&mut nodes), [2, 2, 1]);
+
+        nodes[0].inbox.push(submission("PUT a 1".into()).0);
+        run(&mut nodes, 200);
+        let halt = nodes[2].condition().halt.unwrap();
+        assert!(
+            halt.contains(&format!("level 2, but this {program} knows only level 1")),
+            "{halt}"
+        );
+        assert_eq!(nodes.each_ref().map(|node| node.commands.len()), [1, 1, 0]);
+
+        let (target, (reply, mut transfer)) = (Some(NodeId(3)), oneshot::channel());
+        nodes[0].inbox.push(EntriesEvent::TransferLeadership { target, timeout_ticks: 50, reply });
+        run(&mut nodes, 50);
+        assert!(transfer.try_recv().unwrap().is_ok());
+        assert!(matches!(nodes[2].stage.raft().leader(), Some(NodeId(1 | 2))));
+
+        nodes[2].upgrade();
+        run(&mut nodes, 50);
+        assert_eq!(nodes[2].condition().halt, None);
+        assert_eq!(nodes[2].commands, ["PUT a 1"]);
+    }
+}
+
+#[test]
+fn nothing_is_applied_after_an_unknown_level_or_an_unreadable_entry() {
+    for (unknown, cause) in [
+        (entry_of(2, Kind::Level, (0, 0), Command::level_body(KNOWN + 1)), "raft knows only"),
+        (entry(2, Payload::Command(vec![200; 40].into())), "cannot read entry 2"),
+        (entry_of(2, Kind::SetTime, (0, 0), "a new field"), "cannot read entry 2"),
+    ] {
+        let mut world = World::attached();
+        world.commit_one(command(1, 0, 0));
+        world.commit(vec![(unknown, None)]);
+        let answer = world.commit_one(command(3, 0, 0)).try_recv().unwrap();
+        assert!(matches!(answer, Err(Final(SubmitError::CommittedNotApplied { index: 3, .. }))));
+        world.attach(1);
+        assert!(world.stage.status().machine.contains(cause), "{cause}");
+        assert_eq!((world.applied_indexes(), world.stage.attaching()), (vec![1], None));
+    }
+}
+
+#[test]
+fn snapshot_of_an_unknown_level_is_not_restored() {
+    let (kind, body) = (Kind::Level, Command::level_body(KNOWN + 1));
+    let mut sessions = Sessions::default();
+    sessions.fold(
+        Index(5),
+        &Command { kind, time_ms: 0, session: 0, sequence: 0, acked_below: 0, body },
+    );
+    let mut started = World::with_table(Some(sessions.session_table()));
+    started.attach(0);
+    let mut running = World::attached();
+    running.run(|stage| stage.install(Index(5), sessions.session_table(), Vec::new()));
+    for world in [started, running] {
+        assert!(world.stage.status().machine.contains("raft knows only"));
+        assert_eq!(world.stage.attaching(), None);
+    }
+}
+
+#[test]
+fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
+    let mut world = World::new();
+    world.stage = DigestCommits::new(Index(1), None).with_known_level(2);
+    let apply = |index, line| entry_of(index, Kind::Apply, (0, 0), line);
+    let raise = entry_of(3, Kind::Level, (0, 0), Command::level_body(2));
+    let log = [apply(1, "PUT a 1"), apply(2, "NEW a"), raise, apply(4, "NEW a")];
+    for _ in ["first run", "replay"] {
+        world.machine(store(2, LogId::default()));
+        world.start_feed();
+        let mut answers = log.clone().map(|entry| world.commit_one(entry));
+        world.answer_all();
+        assert!(matches!(answers[1].try_recv(), Ok(Ok((_, Outcome::Refused(_))))));
+        let given: Vec<_> = world.applied.drain(..).map(|(_, command)| command).collect();
+        assert_eq!(given, ["PUT a 1", "", "NEW a"]);
+    }
+}
