@@ -7,9 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use protocol::client::{
-    ClientServiceClient, LogFilter, MAX_COMMAND_BYTES, MemberStatus, NodeStatus, OpenSession,
-    Outcome, Query, SESSION_WINDOW, SessionChange, SessionOpened, Submit, Submitted, Watch,
-    WatchResponse,
+    ClientServiceClient, CommandId, LogFilter, MAX_COMMAND_BYTES, MemberStatus, NodeStatus,
+    OpenSession, Outcome, Query, SESSION_WINDOW, SessionChange, SessionOpened, Submit, Submitted,
+    Watch, WatchResponse,
 };
 use protocol::wire::Endpoint;
 use tarpc::client::RpcError;
@@ -18,10 +18,10 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Error, Refusal, Tried};
 use crate::options::Options;
-use crate::renewal::{self, Renewal};
+use crate::renewal;
 use crate::retry::{AttemptMode, Retrier};
 use crate::retry_rules::FailedRequest;
-use crate::session::{CommandId, Session, Sessions};
+use crate::session::{Session, Sessions};
 
 /// A handle to a cluster, cheap to clone. Clones share their connections and one session. Any
 /// number of requests can run at the same time.
@@ -250,8 +250,7 @@ impl Client {
         let sent = Instant::now();
         let SessionOpened { session: id, ttl_ms } = self.open_session(deadline).await?;
         session.mark_used(sent);
-        let ttl = Duration::from_millis(ttl_ms);
-        session.set_renewal(Renewal::begin(session, &self.retrier, id, ttl));
+        renewal::begin(session, &self.retrier, id, Duration::from_millis(ttl_ms));
         Ok(id)
     }
 

@@ -4,10 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use protocol::client::CommandId;
 use protocol::client::operation::OperationError;
 use protocol::wire::Endpoint;
-
-use crate::session::CommandId;
 
 /// Why a request has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

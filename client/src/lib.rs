@@ -25,10 +25,10 @@
 //! | `operation`, `quarantine` | leadership transfer, removal of nodes, snapshots, skipped entries |
 //! | `session` | sessions and sequence numbers |
 //! | `renewal` | keeps idle sessions from expiring |
-//! | `retry` | attempts and pauses of a request |
+//! | `retry` | attempts and pauses of a request; learns the addresses of other nodes |
 //! | `retry_rules` | whether a failed command may have been applied, and where to retry (no I/O) |
 //! | `endpoint_selector`, `backoff` | where and when to retry (no I/O) |
-//! | `connections`, `discovery` | shared connections, and addresses of other nodes |
+//! | `connections` | shared connections |
 //! | `endpoints` | finds the list of nodes |
 //! | [`mod@bench`] | load generator |
 //! | [`command`] | the command `raft-client` |
@@ -38,7 +38,6 @@ pub mod bench;
 mod client;
 pub mod command;
 mod connections;
-mod discovery;
 mod endpoint_selector;
 mod endpoints;
 mod error;
@@ -59,12 +58,11 @@ pub use options::{
 };
 pub use protocol::client::operation::OperationError;
 pub use protocol::client::{
-    CommittedEntry, EntryKind, LeaderHint, LogFilter, MAX_COMMAND_BYTES, MemberStatus, NodeStatus,
-    SESSION_WINDOW, WatchResponse,
+    CommandId, CommittedEntry, EntryKind, LeaderHint, LogFilter, MAX_COMMAND_BYTES, MemberStatus,
+    NodeStatus, SESSION_WINDOW, WatchResponse,
 };
 pub use protocol::keys::{ClusterKeys, KeyFile};
 pub use protocol::kv::command::CasResult;
 pub use protocol::kv::list::{DEFAULT_LIST_PAIRS, KeyValue, List, MAX_LIST_PAIRS, Range};
 pub use protocol::token::{Role, Token};
 pub use protocol::wire::{Credentials, Endpoint, EndpointError};
-pub use session::CommandId;

@@ -4,7 +4,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use protocol::client::{ChangeSession, ClientServiceClient, SessionChange};
-use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
@@ -18,33 +17,12 @@ const IDLE_DIVISOR: u32 = 3;
 /// Pause after a failed renewal: 1/12 of the TTL.
 const PAUSE_DIVISOR: u32 = 12;
 
-/// A task that renews a session. Dropping it stops the task.
-#[derive(Debug)]
-pub(crate) struct Renewal(AbortHandle);
-
-impl Drop for Renewal {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
-impl Renewal {
-    /// Renews a session whenever it is idle, until it expires or is dropped.
-    pub(crate) fn begin(
-        session: &Arc<Session>,
-        retrier: &Arc<Retrier>,
-        id: u64,
-        ttl: Duration,
-    ) -> Self {
-        let task = RenewalTask {
-            // Weak references: the renewal must not keep the session alive.
-            session: Arc::downgrade(session),
-            retrier: Arc::downgrade(retrier),
-            id,
-            ttl,
-        };
-        Self(tokio::spawn(task.run()).abort_handle())
-    }
+/// Renews a session whenever it is idle, until it expires or is dropped.
+pub(crate) fn begin(session: &Arc<Session>, retrier: &Arc<Retrier>, id: u64, ttl: Duration) {
+    // Weak references: the renewal must not keep the session alive.
+    let task =
+        RenewalTask { session: Arc::downgrade(session), retrier: Arc::downgrade(retrier), id, ttl };
+    session.spawn_renewal(task.run());
 }
 
 struct RenewalTask {
@@ -120,7 +98,7 @@ mod tests {
         let retrier = Arc::new(Retrier::new(Options::new(vec![endpoint])));
         let session = Arc::<Session>::default();
         session.mark_used(Instant::now().checked_sub(TTL).unwrap());
-        session.set_renewal(Renewal::begin(&session, &retrier, 7, TTL));
+        begin(&session, &retrier, 7, TTL);
         let (_connection, _) = timeout(PATIENCE, silent.accept()).await.unwrap().unwrap();
         assert!(Arc::strong_count(&retrier) > 1, "the renewal is running");
         drop(session);

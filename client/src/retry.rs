@@ -19,7 +19,6 @@ use tracing::{debug, warn};
 
 use crate::backoff::Backoff;
 use crate::connections::Connections;
-use crate::discovery;
 use crate::endpoint_selector::EndpointSelector;
 use crate::error::Refusal;
 use crate::options::Options;
@@ -29,6 +28,8 @@ use crate::session::lock;
 /// Maximum duration of an attempt, as a multiple of [`Options::hedging_delay`]. It limits the
 /// number of open attempts.
 const LONGEST_ATTEMPT: u32 = 10;
+/// Time limit to learn the addresses of other nodes. It can be long, because no request waits.
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether attempts of a request may overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,7 +147,7 @@ impl Retrier {
             Err(failure) => return (endpoint, Err(failure)),
         };
         if connection.fresh && self.options.discover {
-            tokio::spawn(discovery::discover(Arc::clone(self), connection.client.clone()));
+            tokio::spawn(Arc::clone(self).discover(connection.client.clone()));
         }
         let mut context = tarpc::context::current();
         context.deadline = until.into_std();
@@ -167,6 +168,24 @@ impl Retrier {
             }
         };
         (endpoint, outcome)
+    }
+
+    /// Asks a node for the addresses of the leader and of the other members. They can be outdated:
+    /// the client skips addresses that do not answer.
+    async fn discover(self: Arc<Self>, client: ClientServiceClient) {
+        let mut context = tarpc::context::current();
+        context.deadline = (Instant::now() + DISCOVERY_TIMEOUT).into_std();
+        let (status, members) = tokio::join!(client.status(context), client.members(context));
+        let mut selector = self.selector();
+        for member in members.iter().flatten().filter(|member| member.configured != "none") {
+            if let Ok(endpoint) = member.raft_address.parse() {
+                selector.add(&endpoint);
+            }
+        }
+        let leader = status.ok().and_then(|status| status.leader?.address.parse().ok());
+        if let Some(leader) = leader {
+            selector.set_leader(&leader);
+        }
     }
 }
 

@@ -6,13 +6,12 @@ use std::io;
 use std::time::Duration;
 
 use protocol::client::operation::OperationError;
-use protocol::client::{LeaderHint, QueryError, SubmitError, WatchError};
+use protocol::client::{CommandId, LeaderHint, QueryError, SubmitError, WatchError};
 use protocol::wire::ConnectError;
 use protocol::wire::{Endpoint, HelloError, HelloRefusal};
 use tarpc::client::RpcError;
 
 use crate::error::{Error, Refusal, Tried};
-use crate::session::CommandId;
 
 /// Outcome of a command after one or more attempts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -6,18 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use protocol::client::SESSION_WINDOW;
 use tokio::sync::{Notify, OnceCell};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
-
-use crate::renewal::Renewal;
-
-/// Identifies a command. The cluster applies it once, however often it is sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CommandId {
-    /// Session id, assigned by the cluster; never zero.
-    pub session: u64,
-    /// Sequence number within the session, from 1.
-    pub sequence: u64,
-}
 
 /// The current session of a client. It is opened by the first write, and replaced after it expired.
 #[derive(Debug, Default)]
@@ -34,7 +24,7 @@ pub(crate) struct Session {
     freed: Notify,
     /// When the last successful command or renewal was sent. The cluster counts it as a use.
     used: Mutex<Option<Instant>>,
-    renewal: Mutex<Option<Renewal>>,
+    renewal: Mutex<JoinSet<()>>,
 }
 
 /// The sequence number of a command in progress. Must not be dropped while the command may be sent
@@ -89,8 +79,8 @@ impl Session {
     }
 
     /// Starts to renew the session. The renewal stops when the session is dropped.
-    pub(crate) fn set_renewal(&self, renewal: Renewal) {
-        *lock(&self.renewal) = Some(renewal);
+    pub(crate) fn spawn_renewal(&self, renewal: impl Future<Output = ()> + Send + 'static) {
+        lock(&self.renewal).spawn(renewal);
     }
 
     fn window(&self) -> MutexGuard<'_, Window> {

@@ -2,6 +2,9 @@
 //!
 //! A body is one [`Envelope`] and as many [`Update`]s as fit, each encoded with postcard. So every
 //! message can carry updates (SWIM §4.1). A long view is split into several datagrams.
+//!
+//! No update begins with a zero byte. A later release can put one after the updates, and then its
+//! own data, which this release ignores. A datagram with an unknown [`Message`] is dropped.
 
 use protocol::member::State;
 use serde::{Deserialize, Serialize};
@@ -143,7 +146,7 @@ pub fn decode_body(bytes: &[u8]) -> Result<(Envelope, Vec<Update>), MalformedBod
     let (envelope, mut rest): (Envelope, _) = take(bytes)?;
     check_ids([Some(envelope.from), envelope.to])?;
     let mut updates = Vec::new();
-    while !rest.is_empty() {
+    while rest.first().is_some_and(|byte| *byte != 0) {
         let (update, after) = take::<Update>(rest)?;
         update.check()?;
         updates.push(update);
@@ -257,6 +260,13 @@ mod tests {
         assert_eq!(updates, vec![suspect(None); pushed]);
     }
 
+    #[test]
+    fn data_of_a_later_release_is_ignored() {
+        let mut body = BodyWriter::new(envelope(Message::Gossip), MAX_DATAGRAM_BYTES);
+        assert!(body.push(&suspect(None)) && body.push_encoded(b"\0later"));
+        assert_eq!(decode_body(&body.finish()).unwrap().1, [suspect(None)]);
+    }
+
     fn alive(incarnation: u64, of: u64) -> Update {
         Update {
             id: MemberId(1),
@@ -281,7 +291,6 @@ mod tests {
             (alive(3, 4), Err(MalformedBody::Incarnation)),
             (Update { profile: None, ..alive(3, 3) }, Err(MalformedBody::Incomplete)),
             (Update { accuser: None, ..suspect(None) }, Err(MalformedBody::Incomplete)),
-            (Update { id: MemberId(0), ..alive(3, 3) }, Err(MalformedBody::ZeroId)),
             (Update { accuser: Some(MemberId(0)), ..suspect(None) }, Err(MalformedBody::ZeroId)),
             (alive(Incarnation::MAX.0, Incarnation::MAX.0), Ok(())),
             (alive(Incarnation::MAX.0 + 1, 1), Err(MalformedBody::Incarnation)),

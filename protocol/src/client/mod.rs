@@ -3,6 +3,7 @@
 //! Each error says whether the command may have been applied: *not applied*, or *unknown*. After
 //! *unknown*, retry with the same session and sequence number: the command is applied at most once.
 
+pub mod batch;
 pub mod health;
 pub mod introduction;
 pub mod operation;
@@ -117,6 +118,22 @@ pub struct ChangeSession {
     /// Whether a follower forwards the request to the leader. If not, it answers
     /// [`SubmitError::NotLeader`].
     pub forward: bool,
+}
+
+/// Identifies a command. The cluster applies it once, however often it is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CommandId {
+    /// Session id, assigned by the cluster; never zero.
+    pub session: u64,
+    /// Sequence number within the session, from 1.
+    pub sequence: u64,
+}
+
+impl CommandId {
+    /// Returns `None` for a command without a session.
+    pub fn new(session: u64, sequence: u64) -> Option<Self> {
+        (session != 0).then_some(Self { session, sequence })
+    }
 }
 
 /// Submits a command.

@@ -1,5 +1,6 @@
 //! Encodes messages with postcard, in frames of bounded size.
 
+use std::fmt::Display;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -9,12 +10,12 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use futures_util::future::poll_immediate;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use tarpc::server::{BaseChannel, Channel, Serve};
 use tarpc::tokio_serde::{Deserializer, Serializer};
 use tarpc::tokio_util::codec::{LengthDelimitedCodec, length_delimited};
-use tarpc::{ClientMessage, Response};
+use tarpc::{ClientMessage, RequestName, Response, ServerError};
 
 use super::io::Io;
 
@@ -35,17 +36,44 @@ pub struct Codec;
 #[error("malformed message: {0}")]
 pub struct MalformedMessage(String);
 
-fn malformed(what: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, MalformedMessage(what))
+pub(crate) fn malformed(what: impl Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, MalformedMessage(what.to_string()))
 }
 
+/// Ignores bytes after the message: they are fields of a newer release.
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     // tarpc adds the peer's deadline to the clock while decoding, and panics if that overflows.
-    match catch_unwind(AssertUnwindSafe(|| postcard::take_from_bytes(bytes))) {
-        Ok(Ok((message, []))) => Ok(message),
-        Ok(Ok((_, rest))) => Err(malformed(format!("{} extra bytes", rest.len()))),
-        Ok(Err(error)) => Err(malformed(error.to_string())),
-        Err(_panic) => Err(malformed("deadline out of range".to_owned())),
+    match catch_unwind(AssertUnwindSafe(|| postcard::from_bytes(bytes))) {
+        Ok(decoded) => decoded.map_err(malformed),
+        Err(_panic) => Err(malformed("deadline out of range")),
+    }
+}
+
+/// Decodes a field at the very end of a message, or returns the default if an older release has not
+/// sent it. For `#[serde(deserialize_with = "or_default")]`.
+///
+/// # Errors
+/// None; serde requires the type.
+pub fn or_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+where
+    D: serde::Deserializer<'de>,
+    T: Deserialize<'de> + Default,
+{
+    Ok(T::deserialize(deserializer).unwrap_or_default())
+}
+
+/// A call, or `None` if this release cannot decode it.
+struct IfKnown<T>(Option<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for IfKnown<T> {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self(T::deserialize(deserializer).ok()))
+    }
+}
+
+impl<T: RequestName> RequestName for IfKnown<T> {
+    fn name(&self) -> &str {
+        self.0.as_ref().map_or("unknown", T::name)
     }
 }
 
@@ -72,7 +100,7 @@ impl<T: DeserializeOwned> Deserializer<ClientMessage<T>> for Codec {
 
     fn deserialize(self: Pin<&mut Self>, bytes: &BytesMut) -> io::Result<ClientMessage<T>> {
         if has_overflowing_deadline(bytes) {
-            return Err(malformed("deadline out of range".to_owned()));
+            return Err(malformed("deadline out of range"));
         }
         let mut message = decode(bytes)?;
         if let ClientMessage::Request(request) = &mut message {
@@ -103,7 +131,7 @@ where
     tarpc::serde_transport::new(framing().new_framed(io), Codec)
 }
 
-fn framing() -> length_delimited::Builder {
+pub(crate) fn framing() -> length_delimited::Builder {
     let mut builder = LengthDelimitedCodec::builder();
     builder.max_frame_length(MAX_FRAME_BYTES);
     builder
@@ -151,11 +179,20 @@ fn closes(kind: io::ErrorKind) -> bool {
 /// A malformed or oversized frame, or an I/O error. An orderly close is no error.
 pub async fn serve_connection<Req, Resp, S>(io: Io, serve: S) -> io::Result<()>
 where
-    Req: DeserializeOwned + tarpc::RequestName,
+    Req: DeserializeOwned + RequestName,
     Resp: Serialize,
     S: Serve<Req = Req, Resp = Resp> + Clone,
 {
-    let transport: Transport<ClientMessage<Req>, Response<Resp>> =
+    let serve = tarpc::server::serve(move |context, IfKnown(request)| async move {
+        let Some(request) = request else {
+            let detail =
+                "unknown or malformed call, not executed; the caller may be a newer release";
+            // The only kind that arrives unchanged: tarpc writes it signed, and reads it unsigned.
+            return Err(ServerError::new(io::ErrorKind::NotFound, detail.to_owned()));
+        };
+        serve.serve(context, request).await
+    });
+    let transport: Transport<ClientMessage<IfKnown<Req>>, Response<Resp>> =
         tarpc::serde_transport::new(framing().new_framed(io), Codec);
     let channel = BaseChannel::with_defaults(transport);
     let mut requests =
@@ -181,6 +218,7 @@ where
 
 #[cfg(test)]
 mod tests {
+    use futures_util::SinkExt;
     use tarpc::ChannelError;
 
     use super::*;
@@ -212,14 +250,46 @@ mod tests {
     }
 
     #[test]
-    fn truncated_or_extended_message_is_rejected() {
+    fn truncated_message_is_rejected() {
         let whole = request_due_in(10);
         for length in 0..whole.len() {
             assert!(decode_request(&BytesMut::from(&whole[..length])).is_err(), "cut at {length}");
         }
-        let mut longer = whole.clone();
-        longer.extend_from_slice(&[0]);
-        assert!(decode_request(&longer).unwrap_err().to_string().contains("1 extra bytes"));
+    }
+
+    #[tokio::test]
+    async fn older_server_works_with_newer_calls_and_fields() {
+        #[derive(Deserialize)]
+        enum Older {
+            Greet(u8),
+        }
+        impl RequestName for Older {
+            fn name(&self) -> &'static str {
+                "greet"
+            }
+        }
+        #[derive(Serialize)]
+        enum Newer {
+            Greet(Greeting),
+            Wave,
+        }
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        struct Greeting(u8, #[serde(deserialize_with = "or_default")] u64);
+
+        let (ours, theirs) = tokio::net::UnixStream::pair().unwrap();
+        let echo = tarpc::server::serve(|_, Older::Greet(number)| async move { Ok(number) });
+        tokio::spawn(serve_connection(Io::Unix(theirs), echo));
+        let mut client = client_transport(Io::Unix(ours));
+        for (id, message, expected) in [
+            (1, Newer::Wave, Err(io::ErrorKind::NotFound)),
+            (2, Newer::Greet(Greeting(7, 9)), Ok(Greeting(7, 0))),
+        ] {
+            let request = tarpc::Request { context: tarpc::context::current(), id, message };
+            client.send(ClientMessage::Request(request)).await.unwrap();
+            let answer: Response<Greeting> = client.next().await.unwrap().unwrap();
+            assert_eq!(answer.message.map_err(|error| error.kind), expected);
+        }
+        assert_eq!(decode::<Greeting>(&[7, 9]).unwrap(), Greeting(7, 9));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use tarpc::{ClientMessage, Response};
 use tokio::task::JoinHandle;
 
 use super::codec::{Transport, client_transport};
-use super::{Credentials, Endpoint, Hello, HelloError, HelloRefusal};
+use super::{Credentials, Endpoint, Hello, HelloError, HelloRefusal, Io};
 
 /// A connection to a server. It does not reconnect: after it closes, every call fails.
 #[derive(Debug)]
@@ -74,6 +74,20 @@ where
     Resp: DeserializeOwned,
     D: Future<Output = Result<(), E>> + Send + 'static,
 {
+    let (io, theirs) = open(endpoint, credentials, hello, limit).await?;
+    let NewClient { client, dispatch } = new_client(Config::default(), client_transport(io));
+    // The error can be dropped: each waiting call also gets it.
+    let closed = tokio::spawn(async move { drop(dispatch.await) });
+    Ok(Connection { client, theirs, closed })
+}
+
+/// Connects and exchanges hellos. Returns the connection, and the server's hello.
+pub(crate) async fn open(
+    endpoint: &Endpoint,
+    credentials: Option<&Credentials>,
+    hello: Hello,
+    limit: Duration,
+) -> Result<(Io, Hello), ConnectError> {
     let connected = endpoint.connect(credentials, limit).await;
     let mut io =
         connected.map_err(|source| ConnectError::Io { endpoint: endpoint.clone(), source })?;
@@ -88,8 +102,5 @@ where
     }
     let theirs =
         answered.map_err(|source| ConnectError::Hello { endpoint: endpoint.clone(), source })?;
-    let NewClient { client, dispatch } = new_client(Config::default(), client_transport(io));
-    // The error can be dropped: each waiting call also gets it.
-    let closed = tokio::spawn(async move { drop(dispatch.await) });
-    Ok(Connection { client, theirs, closed })
+    Ok((io, theirs))
 }

@@ -37,10 +37,12 @@ impl Service {
     /// Returns the lowest and highest protocol version that this build supports for the service.
     pub fn versions(self) -> (u8, u8) {
         match self {
-            // Version 4 of `member`: `join` has no seeds. Of peers: they greet each other.
-            Self::Member | Self::Peer => (4, 4),
+            // Version 5: the first that later releases must still speak.
+            Self::Peer => (5, 5),
+            // Version 4: `join` has no seeds.
+            Self::Member => (4, 4),
             // Version 2: clients learn the type of the state machine, and their queries can wait
-            // for a change.
+            // for a change. Those who speak `client::batch` name its version in their hello.
             Self::Client => (2, 2),
             // A state machine's `attach` compares `machine::CONTRACT_VERSION` instead.
             Self::StateMachine | Self::Health => (1, 1),
@@ -110,6 +112,15 @@ pub enum HelloRefusal {
 }
 
 impl HelloRefusal {
+    fn explain(self, theirs: &Hello) -> String {
+        if self != Self::Version {
+            return self.to_string();
+        }
+        let (lowest, highest) = theirs.versions;
+        let older = if lowest > theirs.service.versions().1 { "this program" } else { "the peer" };
+        format!("{self}: the peer speaks versions {lowest} to {highest}; upgrade {older}")
+    }
+
     fn from_byte(byte: u8) -> Option<Self> {
         let all = [
             Self::Version,
@@ -140,7 +151,7 @@ pub enum HelloError {
     #[error("damaged hello")]
     Damaged,
     /// This side rejected the peer.
-    #[error("connection rejected: {refusal} (peer: cluster {:032x}, node {:016x}, boot {})", theirs.cluster, theirs.node, theirs.boot)]
+    #[error("connection rejected: {} (peer: cluster {:032x}, node {:016x}, boot {})", refusal.explain(theirs), theirs.cluster, theirs.node, theirs.boot)]
     Refused {
         /// The reason.
         refusal: HelloRefusal,
@@ -148,7 +159,7 @@ pub enum HelloError {
         theirs: Hello,
     },
     /// The peer rejected this side.
-    #[error("connection rejected by the peer: {refusal} (peer: cluster {:032x}, node {:016x})", theirs.cluster, theirs.node)]
+    #[error("connection rejected by the peer: {} (peer: cluster {:032x}, node {:016x})", refusal.explain(theirs), theirs.cluster, theirs.node)]
     RefusedByPeer {
         /// The reason.
         refusal: HelloRefusal,
@@ -173,6 +184,12 @@ impl Hello {
     #[must_use]
     pub fn expecting(self, node: u64) -> Self {
         Self { expected: node, ..self }
+    }
+
+    /// Returns the version that a connection uses: the highest one that both sides support.
+    pub fn common_version(&self, theirs: &Self) -> Option<u8> {
+        let highest = self.versions.1.min(theirs.versions.1);
+        (highest >= self.versions.0.max(theirs.versions.0)).then_some(highest)
     }
 
     fn encode(&self, refusal: Option<HelloRefusal>) -> [u8; Self::BYTES] {
@@ -216,7 +233,7 @@ impl Hello {
             self.cluster != 0 && theirs.cluster != 0 && self.cluster != theirs.cluster;
         if theirs.service != self.service {
             Some(HelloRefusal::Service)
-        } else if theirs.versions.0 > self.versions.1 || theirs.versions.1 < self.versions.0 {
+        } else if self.common_version(theirs).is_none() {
             Some(HelloRefusal::Version)
         } else if clusters_differ {
             Some(HelloRefusal::ForeignCluster)
@@ -277,9 +294,10 @@ impl Hello {
     ) -> Result<Self, HelloError> {
         let reading = timeout(HELLO_TIMEOUT, Self::read(io)).await;
         let (theirs, _) = reading.unwrap_or(Err(HelloError::Timeout))?;
-        let service =
-            if services.contains(&theirs.service) { theirs.service } else { self.service };
-        let ours = Self { service, versions: service.versions(), ..self };
+        let service = theirs.service;
+        let is_other = service != self.service && services.contains(&service);
+        let ours =
+            if is_other { Self { service, versions: service.versions(), ..self } } else { self };
         let refusal = ours.mismatch(&theirs).or_else(|| authorize(&theirs).err());
         let writing = timeout(HELLO_TIMEOUT, io.write_all(&ours.encode(refusal))).await;
         writing.map_err(|_elapsed| HelloError::Timeout)??;
@@ -347,6 +365,24 @@ mod tests {
             assert!(
                 matches!(seen_by_server, Err(HelloError::Refused { refusal, .. }) if refusal == expected)
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn releases_use_their_highest_common_version_or_name_the_older_one() {
+        let (ours, (_, highest)) = (hello(7, 1), Service::Peer.versions());
+        for (versions, expected) in [
+            ((highest, highest + 1), Ok(highest)),
+            ((4, 4), Err("versions 4 to 4; upgrade the peer")),
+            ((highest + 1, highest + 2), Err("upgrade this program")),
+        ] {
+            let other = Hello { versions, ..hello(7, 2) };
+            for seen in [meet(ours, other).await.0, meet(other, ours).await.1] {
+                match expected {
+                    Ok(version) => assert_eq!(ours.common_version(&seen.unwrap()), Some(version)),
+                    Err(words) => assert!(seen.unwrap_err().to_string().contains(words)),
+                }
+            }
         }
     }
 

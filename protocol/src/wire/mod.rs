@@ -9,6 +9,19 @@
 //!
 //! The peer is not trusted. Frames and decoded sizes are bounded, deadlines are cut to
 //! [`MAX_DEADLINE`], and malformed bytes cannot cause a panic.
+//!
+//! # How a contract grows
+//!
+//! A release must work with the next one. `proof/tests/messages/recorded.txt` holds what it sends.
+//!
+//! - **A new call or variant** goes at the end of its list, and raises the highest of
+//!   [`Service::versions`]. Send it only if [`Hello::common_version`] has it. A server that gets a
+//!   call that it does not know answers [`NotFound`](std::io::ErrorKind::NotFound), executes nothing,
+//!   and keeps the connection.
+//! - **A new field** that the receiver may ignore goes at the very end of a message, with
+//!   [`or_default`]. Any other field needs a new call or variant. So do all fields for clients and
+//!   state machines: their released programs reject extra bytes.
+//! - The lowest version rises only when the previous release has a higher one, too.
 
 mod codec;
 mod connection;
@@ -21,8 +34,10 @@ mod tls;
 
 pub use codec::{
     Codec, MAX_DEADLINE, MAX_FRAME_BYTES, MAX_REQUESTS_PER_CONNECTION, MalformedMessage, Transport,
-    client_transport, closed_by_peer, serve_connection,
+    client_transport, closed_by_peer, or_default, serve_connection,
 };
+pub(crate) use codec::{framing, malformed};
+pub(crate) use connection::open;
 pub use connection::{ConnectError, Connection, ServeError, connect};
 pub use endpoint::{Endpoint, EndpointError, Listener};
 pub use hello::{HELLO_TIMEOUT, Hello, HelloError, HelloRefusal, Service};

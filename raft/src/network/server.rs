@@ -14,7 +14,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use protocol::client::health;
+use protocol::client::{batch, health};
 use protocol::keys::KeyFile;
 use protocol::token::Role;
 use protocol::warning_throttle::WarningThrottle;
@@ -169,7 +169,8 @@ impl Server {
         let role = role.or_else(|| self.shared.role_without_credentials(&io));
         let mut admitted = None;
         let mut slot = None;
-        let ours = self.shared.node.hello(Service::Client);
+        let mut ours = self.shared.node.hello(Service::Client);
+        ours.versions.1 = batch::VERSION;
         let check = |theirs: &Hello| {
             let needed = if theirs.service == Service::Peer { Role::Join } else { Role::Read };
             if role.is_none_or(|role| role < needed) {
@@ -238,17 +239,21 @@ impl Server {
                 let service = health::MonitorService::serve(ClientServer::new(self.shared.clone()));
                 drop(wire::serve_connection(io, service).await);
             }
-            None => self.serve_client(io, role, WRITE_TIMEOUT_MS).await,
+            None => self.serve_client(io, theirs, role, WRITE_TIMEOUT_MS).await,
         }
     }
 
     /// Serves a client until it closes the connection, or reads nothing for `write_timeout_ms`.
-    async fn serve_client(&self, io: Io, role: Role, write_timeout_ms: u32) {
+    async fn serve_client(&self, io: Io, theirs: &Hello, role: Role, write_timeout_ms: u32) {
         close_if_unread(&io, write_timeout_ms);
         let address = tcp_address(&io);
         let client = address.clone().unwrap_or_else(|| "this machine".to_owned());
         let server = ClientServer::of_connection(self.shared.clone()).for_client(role, client);
-        let end = wire::serve_connection(io, UntilStopping(server)).await;
+        let end = if theirs.versions.1 >= batch::VERSION {
+            batch::serve(io, UntilStopping(server)).await
+        } else {
+            wire::serve_connection(io, UntilStopping(server)).await
+        };
         if !wire::closed_by_peer(&end)
             && let Err(error) = end
         {

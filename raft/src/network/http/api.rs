@@ -14,7 +14,7 @@ use serde::Deserialize;
 use tarpc::context::Context;
 
 use super::body;
-use super::headers::{self, CommandId};
+use super::headers::{self, SessionHeaders};
 use super::problem::{Problem, query_problem, refused_by_machine, submit_problem};
 use crate::deadline;
 use crate::network::server::{ClientServer, Shared};
@@ -31,7 +31,7 @@ pub(super) struct Api {
 /// Options that all requests of clients have in common.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestOptions {
-    command_id: CommandId,
+    command_id: SessionHeaders,
     forward: bool,
     for_kv: bool,
     after_index: u64,
@@ -175,7 +175,7 @@ impl Api {
         options: RequestOptions,
         command: Bytes,
     ) -> Result<Applied, Problem> {
-        let CommandId { session, sequence, acked_below } = options.command_id;
+        let SessionHeaders { session, sequence, acked_below } = options.command_id;
         let RequestOptions { forward, for_kv, .. } = options;
         let request = Submit { session, sequence, acked_below, command, forward, for_kv };
         let submitted = self.one_request().submit(options.context(), request).await;

@@ -20,23 +20,23 @@ pub(super) const RESULT: HeaderName = HeaderName::from_static("outrigger-result"
 /// Response: URL of the leader.
 pub(super) const LEADER: HeaderName = HeaderName::from_static("outrigger-leader");
 
-/// Identifies a command. All zero without a session.
+/// The place of a command in its session. All zero without a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct CommandId {
+pub(super) struct SessionHeaders {
     pub(super) session: u64,
     pub(super) sequence: u64,
     pub(super) acked_below: u64,
 }
 
 /// Reads the session and the sequence number of a command.
-pub(super) fn command_id(headers: &HeaderMap) -> Result<CommandId, Problem> {
+pub(super) fn command_id(headers: &HeaderMap) -> Result<SessionHeaders, Problem> {
     let session = single_value(headers, &SESSION)?.map(named_session).transpose()?;
     let sequence =
         single_value(headers, &SEQUENCE)?.map(|text| number(&SEQUENCE, text)).transpose()?;
     let acked_below = single_value(headers, &ACKED_BELOW)?.map(|text| number(&ACKED_BELOW, text));
     let acked_below = acked_below.transpose()?;
     match (session, sequence, acked_below) {
-        (None, None, None) => Ok(CommandId::default()),
+        (None, None, None) => Ok(SessionHeaders::default()),
         (Some(session), Some(sequence), acked_below) => {
             if acked_below.is_some_and(|acked_below| acked_below > sequence) {
                 return Err(invalid(
@@ -45,7 +45,11 @@ pub(super) fn command_id(headers: &HeaderMap) -> Result<CommandId, Problem> {
                 ));
             }
             let oldest_kept = sequence.saturating_sub(SESSION_WINDOW - 1).max(1);
-            Ok(CommandId { session, sequence, acked_below: acked_below.unwrap_or(oldest_kept) })
+            Ok(SessionHeaders {
+                session,
+                sequence,
+                acked_below: acked_below.unwrap_or(oldest_kept),
+            })
         }
         (None, _, _) => Err(invalid(&SESSION, "missing; get a session with POST /v1/sessions")),
         (Some(_), None, _) => {
@@ -120,9 +124,9 @@ mod tests {
 
     #[test]
     fn session_and_sequence_headers_are_parsed() {
-        let named = |sequence, acked_below| CommandId { session: 0x2a, sequence, acked_below };
+        let named = |sequence, acked_below| SessionHeaders { session: 0x2a, sequence, acked_below };
         for (fields, expected) in [
-            (&[][..], CommandId::default()),
+            (&[][..], SessionHeaders::default()),
             (&[(SESSION, ID), (SEQUENCE, "7")], named(7, 1)),
             (&[(SESSION, ID), (SEQUENCE, "1024")], named(1024, 1)),
             (&[(SESSION, ID), (SEQUENCE, "1025")], named(1025, 2)),

@@ -173,9 +173,10 @@ async fn client_that_stops_reading_is_disconnected() {
     };
     let (_not_stopping, committed) = watch::channel(Index(0));
     let server = Server::new(Shared { committed, ..shared }, 1);
+    let hello = Hello::new(Service::Client, 0, 0, 0);
     let serving = async {
         tokio::select! {
-            () = server.serve_client(io.unwrap(), Role::Write, 1) => {}
+            () = server.serve_client(io.unwrap(), &hello, Role::Write, 1) => {}
             () = answer => {}
         }
     };
@@ -209,6 +210,19 @@ async fn refusal_of_a_token_names_expiry_and_clocks() {
     for words in ["the token expired", "`outrigger token write`", "check the clock"] {
         assert!(refused.to_string().contains(words), "{refused}");
     }
+}
+
+#[tokio::test]
+async fn connections_end_when_their_token_expires() {
+    let (_dir, shared, _events) = Shared::for_tests();
+    let token = Token::new(&shared.node.keys(), Role::Read, Duration::from_secs(3), &[]);
+    let credentials = Some(&Credentials::from_token(&token));
+    let single = client::connect(&serve(&shared).await, credentials, 0, TIMEOUT).await.unwrap();
+    let (_calls, mut replies, _) =
+        batch::connect(&serve(&shared).await, credentials, 0, TIMEOUT).await.unwrap();
+    timeout(TIMEOUT, single.closed).await.expect("the node closes it").unwrap();
+    assert_eq!(token.time_left(), Duration::ZERO, "not earlier");
+    assert!(timeout(TIMEOUT, replies.receive()).await.expect("the node closes it").is_err());
 }
 
 /// Returns a request that waits for the first stage, which does not answer in these tests.

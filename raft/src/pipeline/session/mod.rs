@@ -28,6 +28,7 @@ mod window;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub use protocol::client::CommandId;
 use protocol::client::{Outcome, SubmitError};
 use protocol::level::Level;
 use ring::digest;
@@ -118,22 +119,6 @@ pub enum Verdict {
     LevelRaised,
     /// Not applied, for this reason.
     Refused(SubmitError),
-}
-
-/// Identifies a command. Each command is applied once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CommandId {
-    /// Session id, never zero.
-    pub session: u64,
-    /// Number within the session.
-    pub sequence: u64,
-}
-
-impl CommandId {
-    /// None for a command without a session.
-    pub fn new(session: u64, sequence: u64) -> Option<Self> {
-        (session != 0).then_some(Self { session, sequence })
-    }
 }
 
 /// The session table. Limited by [`MAX_SESSIONS`], [`MAX_REMEMBERED_COMMANDS`] and
