@@ -1,14 +1,11 @@
 //! Messages between clients, `raft`, `member` and the state machine.
 
 use bytes::Bytes;
-use protocol::client::operation::{Operate, Operation};
-use protocol::client::{
-    Answer, ChangeSession, ClientServiceRequest, ClientServiceResponse, CommittedEntry, EntryKind,
-    LeaderHint, OpenSession, Outcome, Query, SessionChange, SessionOpened, Submit, SubmitError,
-    Submitted, Watch, WatchError, WatchResponse,
-};
-use protocol::machine::{Applied, CommandResult, StateMachineServiceResponse};
-use protocol::member::{MemberServiceRequest, MemberServiceResponse, Tags};
+use protocol::client::{ClientServiceRequest, ClientServiceResponse, OpenSession, Query, Submit};
+use protocol::hex::from_hex;
+use protocol::machine::StateMachineServiceResponse;
+use protocol::member::{MemberServiceRequest, MemberServiceResponse};
+use serde::de::DeserializeOwned;
 use tarpc::ClientMessage;
 
 use super::frames::{answer, answer_frame, request, request_frame};
@@ -42,64 +39,42 @@ pub(super) fn basic_client_requests() -> Vec<ClientServiceRequest> {
     ]
 }
 
+/// Returns the recorded messages whose names begin with `prefix`: one of each kind.
+pub(super) fn recorded<T: DeserializeOwned>(prefix: &str) -> impl Iterator<Item = T> {
+    include_str!("../../tests/messages/recorded.txt").lines().filter_map(move |line| {
+        let hex = line.strip_prefix(prefix)?.split(' ').nth(1)?;
+        Some(postcard::from_bytes(&from_hex(hex).unwrap()).unwrap())
+    })
+}
+
 pub(super) fn client_request_seeds() -> Vec<Vec<u8>> {
-    let operation = Operation::Transfer { node: 3 };
-    let change = ChangeSession { session: 7, change: SessionChange::Close, forward: true };
-    let mut requests = basic_client_requests();
-    requests.extend([
-        ClientServiceRequest::Operate { request: Operate { operation, forward: true } },
-        ClientServiceRequest::LogFilter { filter: Some("info".to_owned()) },
-        ClientServiceRequest::ChangeSession { request: change },
-        ClientServiceRequest::Watch { request: Watch { from: 3 } },
-    ]);
-    requests.iter().map(|request| request_frame(1, request)).collect()
+    recorded("client-request/")
+        .map(|message| request_frame::<ClientServiceRequest>(1, &message))
+        .collect()
 }
 
 pub(super) fn client_answer_seeds() -> Vec<Vec<u8>> {
-    let done = || Outcome::Done(Bytes::from_static(b"42"));
-    let hint = Some(LeaderHint { node: 3, address: "host:6004".to_owned() });
-    let entry = CommittedEntry {
-        index: 9,
-        term: 2,
-        kind: EntryKind::Command,
-        time_ms: 1_000,
-        session: 7,
-        sequence: 1,
-        command: Bytes::from_static(b"PUT a b"),
-    };
-    let answers = [
-        ClientServiceResponse::OpenSession(Ok(SessionOpened { session: 7, ttl_ms: 9 })),
-        ClientServiceResponse::Submit(Ok(Submitted { index: 9, outcome: done() })),
-        ClientServiceResponse::Submit(Err(SubmitError::NotLeader { hint })),
-        ClientServiceResponse::Query(Ok(Answer { read_index: 9, outcome: done() })),
-        ClientServiceResponse::Members(Vec::new()),
-        ClientServiceResponse::LogFilter(Err("what".to_owned())),
-        ClientServiceResponse::ChangeSession(Ok(())),
-        ClientServiceResponse::Watch(Ok(WatchResponse { entries: vec![entry], next: 10 })),
-        ClientServiceResponse::Watch(Err(WatchError::Compacted { first: 3 })),
-    ];
-    answers.iter().map(|answer| answer_frame(1, answer)).collect()
+    recorded("client-answer/")
+        .map(|message| answer_frame::<ClientServiceResponse>(1, &message))
+        .collect()
 }
 
 pub(super) fn machine_answer_seeds() -> Vec<Vec<u8>> {
-    let results = vec![
-        CommandResult::Done(Bytes::from_static(b"1")),
-        CommandResult::Refused(Bytes::from_static(b"no")),
-        CommandResult::Skipped,
-    ];
-    let applied = Applied { first_index: 4, results, durable_index: 2, wants_snapshot: true };
-    let query = CommandResult::Done(Bytes::from_static(b"value"));
-    let answers = [
-        StateMachineServiceResponse::Apply(Ok(applied)),
-        StateMachineServiceResponse::Query(Ok(query)),
-        StateMachineServiceResponse::Notify(Ok(())),
-    ];
-    answers.iter().map(|answer| answer_frame(1, answer)).collect()
+    recorded("machine-answer/")
+        .map(|message| answer_frame::<StateMachineServiceResponse>(1, &message))
+        .collect()
+}
+
+pub(super) fn member_request_seeds() -> Vec<Vec<u8>> {
+    recorded("member-request/")
+        .map(|message| request_frame::<MemberServiceRequest>(1, &message))
+        .collect()
 }
 
 pub(super) fn member_answer_seeds() -> Vec<Vec<u8>> {
-    let answers = [MemberServiceResponse::Join(()), MemberServiceResponse::Leave(())];
-    answers.iter().map(|answer| answer_frame(1, answer)).collect()
+    recorded("member-answer/")
+        .map(|message| answer_frame::<MemberServiceResponse>(1, &message))
+        .collect()
 }
 
 /// Decodes a frame. Checks tags as the server does.
@@ -126,22 +101,4 @@ fn check(request: &MemberServiceRequest) {
         | MemberServiceRequest::Watch { .. }
         | MemberServiceRequest::Leave {} => {}
     }
-}
-
-pub(super) fn member_request_seeds() -> Vec<Vec<u8>> {
-    let tags = Tags {
-        cluster: Some(1),
-        node: Some(2),
-        raft_address: "host:6004".to_owned(),
-        http_address: "host:6003".to_owned(),
-        role: "voter".to_owned(),
-        version: "0.1.0".to_owned(),
-    };
-    let requests = [
-        MemberServiceRequest::Watch { since: 9 },
-        MemberServiceRequest::Join {},
-        MemberServiceRequest::Leave {},
-        MemberServiceRequest::SetTags { tags },
-    ];
-    requests.iter().map(|message| request_frame(1, message)).collect()
 }

@@ -2,20 +2,19 @@
 //! step.
 
 use bytes::Bytes;
-use protocol::client::SessionChange;
-use protocol::client::operation::Operation;
 use raft::consensus::{
     AppendOutcome, AppendRequest, AppendResponse, Entry, Envelope, Index, Input, LogId, Message,
     NodeId, Payload, Proposal, ProposalId, SnapshotMeta, SnapshotResponse, Term, Token,
     VoteRequest, VoteResponse,
 };
 use raft::network::peer_contract::{
-    AppendEntries, AppendReply, Ballot, BallotReply, Forward, InstallReply, InstallSnapshot,
-    PeerServiceRequest, PeerServiceResponse, SnapshotOffer, SnapshotPiece,
+    AppendEntries, AppendReply, Ballot, BallotReply, InstallReply, InstallSnapshot,
+    PeerServiceRequest, PeerServiceResponse,
 };
 use raft::pipeline::entries;
 use tarpc::ClientMessage;
 
+use super::contracts::recorded;
 use super::frames::{answer, answer_frame, framed, frames, request, request_frame};
 use crate::support::membership;
 use crate::support::victim::{ME, Victim};
@@ -190,23 +189,6 @@ pub(super) fn request_seeds() -> Vec<Vec<u8>> {
     let command = Payload::Command(Bytes::from_static(b"\x01command of a client"));
     let change = Payload::Membership(Box::new(membership(&[1, 2, 3, 4], &[5])));
     let ballot = Ballot { term: Term(5), request: VoteRequest { last: id(1, 1), transfer: false } };
-    let (bytes, remaining_ms) = (Bytes::from_static(b"PUT a b"), 500);
-    let batch = vec![
-        Forward::Submit {
-            session: 1,
-            sequence: 2,
-            acked_below: 1,
-            command: bytes.clone(),
-            remaining_ms,
-        },
-        Forward::OpenSession { nonce: 7, remaining_ms, ttl_ms: 9000 },
-        Forward::Query { query: bytes.clone(), remaining_ms },
-        Forward::Operate { operation: Operation::Snapshot { node: 0 }, remaining_ms },
-        Forward::Leave,
-        Forward::ChangeSession { session: 1, change: SessionChange::Renew, remaining_ms },
-    ];
-    let offer = SnapshotOffer { term: Term(5), id: 7, meta: meta(9), bytes: 1000 };
-    let piece = SnapshotPiece { term: Term(5), id: 7, offset: 0, bytes };
     let install = InstallSnapshot { term: Term(5), meta: meta(9) };
     let requests = [
         append_entries(id(1, 1), &[Payload::Noop, command.clone(), change.clone()], 2),
@@ -215,12 +197,12 @@ pub(super) fn request_seeds() -> Vec<Vec<u8>> {
         PeerServiceRequest::PreVote { request: ballot },
         PeerServiceRequest::RequestVote { request: ballot },
         PeerServiceRequest::TimeoutNow { term: Term(5) },
-        PeerServiceRequest::Forward { batch },
-        PeerServiceRequest::ForwardRest { ticket: 4 },
-        PeerServiceRequest::OfferSnapshot { offer },
-        PeerServiceRequest::WriteSnapshot { piece },
         PeerServiceRequest::InstallSnapshot { request: install },
     ];
+    // The recorded append contains no valid entries.
+    let others = recorded("peer-request/")
+        .filter(|request| !matches!(request, PeerServiceRequest::AppendEntries { .. }));
+    let requests: Vec<_> = requests.into_iter().chain(others).collect();
     conversations(&requests, request_frame)
 }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::client::{Answer, ClientServiceRequest, Outcome};
+use protocol::client::{Answer, ClientServiceRequest, Outcome, batch};
 use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::wire::{Hello, Listener, Service};
 use raft::consensus::{
@@ -286,8 +286,14 @@ pub(super) fn raft_port_seeds() -> Vec<Vec<u8>> {
     let frames: Vec<_> =
         (1..).zip(&requests).map(|(id, request)| request_frame(id, request)).collect();
     let forward = request_frame(1, &PeerServiceRequest::ForwardRest { ticket: 3 });
+    let call = |request| batch::Call::Client { id: 1, timeout_ms: 500, request };
+    let calls =
+        requests.into_iter().flat_map(|request| postcard::to_stdvec(&call(request)).unwrap());
+    let mut with_batches = hello(Service::Client);
+    with_batches[6] = batch::VERSION;
     vec![
         hello(Service::Client),
+        [with_batches, framed(&[calls.collect()])].concat(),
         [hello(Service::Client), framed(&frames)].concat(),
         [hello(Service::Peer), framed(&[forward])].concat(),
     ]

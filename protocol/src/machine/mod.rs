@@ -594,18 +594,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batch_is_encoded_as_one_byte_string() {
-        let request = Apply {
-            boot: 1,
-            first_index: 2,
-            entries: EntryBlob::from_bytes(Bytes::from_static(b"abc")),
-        };
-        assert_eq!(postcard::to_stdvec(&request).unwrap(), [1, 2, 3, b'a', b'b', b'c']);
-        let back: Apply = postcard::from_bytes(&[1, 2, 3, b'a', b'b', b'c']).unwrap();
-        assert_eq!(back, request);
-    }
-
-    #[test]
     fn attach_error_names_both_nodes() {
         let error = AttachError::ForeignNode { ours: 0xa1, theirs: 0xb2 };
         assert_eq!(

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use protocol::client::operation::{OperationError, OperationOutcome};
-use protocol::client::{Answer, Outcome, QueryError, SubmitError};
+use protocol::client::{Answer, LeaderHint, Outcome, QueryError, SubmitError, Submitted};
 use tokio::sync::oneshot;
 
 use crate::deadline;
@@ -20,15 +20,59 @@ const BATCH_BYTES: usize = 1024 * 1024;
 /// Maximum size of the results in one answer, so that the answer fits into a frame.
 const MAX_ANSWER_BYTES: usize = 6 * 1024 * 1024;
 
-/// Outcome of a forwarded command.
-pub type SubmitResult = Result<(u64, Outcome), SubmitError>;
-/// Outcome of a forwarded read.
-pub type QueryResult = Result<Answer, QueryError>;
-
 /// Outcome of a forwarded operation.
 pub type OperateResult = Result<OperationOutcome, OperationError>;
 /// The leader's answer to a node that asks to leave.
 pub type LeaveResult = Result<LeaveAnswer, OperationError>;
+
+/// The answer of the other node, or why there is none.
+pub type Forwarded = Result<ForwardResponse, Failure>;
+
+/// What can happen to any request on its way. Each error type of clients has a variant for it.
+#[derive(Clone, Debug)]
+pub enum Failure {
+    /// The request has reached no leader. Nothing was changed.
+    NotLeader(Option<LeaderHint>),
+    /// Why the answer is missing. The request may have been executed.
+    Lost(String),
+}
+
+impl Failure {
+    pub(super) fn lost(reason: &str) -> Self {
+        Self::Lost(reason.to_owned())
+    }
+
+    pub(super) fn invalid_answer() -> Self {
+        Self::lost("the other node sent an invalid answer")
+    }
+}
+
+impl From<Failure> for SubmitError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::NotLeader(hint) => Self::NotLeader { hint },
+            Failure::Lost(reason) => Self::Unknown { reason },
+        }
+    }
+}
+
+impl From<Failure> for QueryError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::NotLeader(hint) => Self::NotLeader { hint },
+            Failure::Lost(reason) => Self::Unavailable { reason },
+        }
+    }
+}
+
+impl From<Failure> for OperationError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::NotLeader(hint) => Self::NotLeader { hint },
+            Failure::Lost(reason) => Self::Unknown { reason },
+        }
+    }
+}
 
 /// A request to forward, and the caller that waits for the answer.
 #[derive(Debug)]
@@ -36,81 +80,34 @@ pub struct ForwardItem {
     request: Forward,
     /// Deadline of the answer.
     due: Instant,
-    caller: Caller,
-}
-
-#[derive(Debug)]
-enum Caller {
-    Submit(oneshot::Sender<SubmitResult>),
-    Query(oneshot::Sender<QueryResult>),
-    Operate(oneshot::Sender<OperateResult>),
-    Leave(oneshot::Sender<LeaveResult>),
+    caller: oneshot::Sender<Forwarded>,
 }
 
 impl ForwardItem {
-    /// Creates an item for a command or a request about a session.
-    pub fn submit(request: Forward, due: Instant) -> (Self, oneshot::Receiver<SubmitResult>) {
-        Self::new(request, due, Caller::Submit)
-    }
-
-    /// Creates an item for a read.
-    pub fn query(request: Forward, due: Instant) -> (Self, oneshot::Receiver<QueryResult>) {
-        Self::new(request, due, Caller::Query)
-    }
-
-    /// Creates an item for an operation.
-    pub fn operate(request: Forward, due: Instant) -> (Self, oneshot::Receiver<OperateResult>) {
-        Self::new(request, due, Caller::Operate)
-    }
-
-    /// Creates an item that asks to leave the cluster.
-    pub fn leave(due: Instant) -> (Self, oneshot::Receiver<LeaveResult>) {
-        Self::new(Forward::Leave, due, Caller::Leave)
-    }
-
-    fn new<T>(
-        request: Forward,
-        due: Instant,
-        caller: impl FnOnce(oneshot::Sender<T>) -> Caller,
-    ) -> (Self, oneshot::Receiver<T>) {
-        let (sender, answer) = oneshot::channel();
-        (Self { request, due, caller: caller(sender) }, answer)
+    /// Returns the item, and its future answer.
+    pub fn new(request: Forward, due: Instant) -> (Self, impl Future<Output = Forwarded>) {
+        let (caller, answer) = oneshot::channel();
+        let ended = |_gone| Failure::lost("the connection to the other node ended");
+        (Self { request, due, caller }, async move { answer.await.map_err(ended)? })
     }
 
     /// Returns whether the caller no longer waits.
     pub fn is_abandoned(&self) -> bool {
-        match &self.caller {
-            Caller::Submit(caller) => caller.is_closed(),
-            Caller::Query(caller) => caller.is_closed(),
-            Caller::Operate(caller) => caller.is_closed(),
-            Caller::Leave(caller) => caller.is_closed(),
-        }
+        self.caller.is_closed()
     }
 
-    /// Answers a command as the other node would.
-    #[cfg(test)]
-    pub(crate) fn answer_for_tests(self, result: SubmitResult) {
-        self.caller.answer(Ok(ForwardResponse::Submit(result)));
-    }
-
-    /// Answers a read as the other node would.
-    #[cfg(test)]
-    pub(crate) fn answer_query_for_tests(self, result: QueryResult) {
-        self.caller.answer(Ok(ForwardResponse::Query(result)));
-    }
-
-    /// Tells the caller that the request was not sent.
-    pub fn refuse(self) {
-        self.caller.answer(Err(Failure::NotSent));
+    /// Answers the caller without sending the request.
+    pub fn answer(self, answer: Forwarded) {
+        drop(self.caller.send(answer));
     }
 
     fn weight_bytes(&self) -> usize {
         match &self.request {
-            Forward::Submit { command, .. } => command.len(),
-            Forward::Query { query, .. } => query.len(),
+            Forward::Submit(request) => request.command.len(),
+            Forward::Query(request) => request.query.len(),
             Forward::OpenSession { .. }
-            | Forward::ChangeSession { .. }
-            | Forward::Operate { .. }
+            | Forward::ChangeSession(_)
+            | Forward::Operate(_)
             | Forward::Leave => 0,
         }
     }
@@ -133,84 +130,24 @@ pub fn batches(items: impl IntoIterator<Item = ForwardItem>) -> Vec<Vec<ForwardI
 
 /// Removes results that do not fit into one answer. For a command, the client then learns only that
 /// it was applied. A read fails with `Busy`.
-pub fn bound_answer(outcomes: &mut [ForwardResponse]) {
-    let mut total_bytes = 0;
-    for outcome in outcomes {
-        let bytes = result_bytes(outcome);
-        if total_bytes + bytes <= MAX_ANSWER_BYTES {
-            total_bytes += bytes;
-            continue;
-        }
-        match outcome {
-            ForwardResponse::Submit(Ok((_, outcome))) => *outcome = Outcome::AlreadyApplied,
-            ForwardResponse::Query(answer) => *answer = Err(QueryError::Busy),
-            ForwardResponse::Submit(Err(_))
-            | ForwardResponse::Operate(_)
-            | ForwardResponse::Leave(_) => {}
-        }
-    }
-}
-
-fn result_bytes(outcome: &ForwardResponse) -> usize {
-    let outcome = match outcome {
-        ForwardResponse::Submit(Ok((_, outcome))) => outcome,
-        ForwardResponse::Query(Ok(answer)) => &answer.outcome,
-        ForwardResponse::Submit(Err(_))
-        | ForwardResponse::Query(Err(_))
-        | ForwardResponse::Operate(_)
-        | ForwardResponse::Leave(_) => return 0,
+pub fn bound_answer<'a>(responses: impl IntoIterator<Item = &'a mut ForwardResponse>) {
+    let mut room_bytes = MAX_ANSWER_BYTES;
+    let mut fits = |outcome: &Outcome| {
+        let (Outcome::Done(result) | Outcome::Refused(result)) = outcome else { return true };
+        let Some(left_bytes) = room_bytes.checked_sub(result.len()) else { return false };
+        room_bytes = left_bytes;
+        true
     };
-    match outcome {
-        Outcome::Done(bytes) | Outcome::Refused(bytes) => bytes.len(),
-        Outcome::AlreadyApplied => 0,
-    }
-}
-
-/// Why a request has no answer.
-#[derive(Clone, Debug)]
-enum Failure {
-    NotSent,
-    Lost(String),
-}
-
-const INVALID_ANSWER: &str = "the other node sent an invalid answer";
-
-impl Caller {
-    fn answer(self, outcome: Result<ForwardResponse, Failure>) {
-        match (self, outcome) {
-            (Self::Submit(caller), Ok(ForwardResponse::Submit(result))) => {
-                drop(caller.send(result));
-            }
-            (Self::Query(caller), Ok(ForwardResponse::Query(result))) => drop(caller.send(result)),
-            (Self::Operate(caller), Ok(ForwardResponse::Operate(result))) => {
-                drop(caller.send(result));
-            }
-            (Self::Leave(caller), Ok(ForwardResponse::Leave(result))) => drop(caller.send(result)),
-            (caller, Ok(_)) => caller.fail(Failure::Lost(INVALID_ANSWER.to_owned())),
-            (caller, Err(failure)) => caller.fail(failure),
+    for response in responses {
+        if let ForwardResponse::Submit(Ok(Submitted { outcome, .. })) = response
+            && !fits(outcome)
+        {
+            *outcome = Outcome::AlreadyApplied;
+        } else if let ForwardResponse::Query(Ok(Answer { outcome, .. })) = response
+            && !fits(outcome)
+        {
+            *response = ForwardResponse::Query(Err(QueryError::Busy));
         }
-    }
-
-    fn fail(self, failure: Failure) {
-        match self {
-            Self::Submit(caller) => drop(caller.send(Err(match failure {
-                Failure::NotSent => SubmitError::NotLeader { hint: None },
-                Failure::Lost(reason) => SubmitError::Unknown { reason },
-            }))),
-            Self::Query(caller) => drop(caller.send(Err(match failure {
-                Failure::NotSent => QueryError::NotLeader { hint: None },
-                Failure::Lost(reason) => QueryError::Unavailable { reason },
-            }))),
-            Self::Operate(caller) => drop(caller.send(Err(operation_error(failure)))),
-            Self::Leave(caller) => drop(caller.send(Err(operation_error(failure)))),
-        }
-    }
-}
-
-fn operation_error(failure: Failure) -> OperationError {
-    match failure {
-        Failure::NotSent => OperationError::NotLeader { hint: None },
-        Failure::Lost(reason) => OperationError::Unknown { reason },
     }
 }
 
@@ -218,71 +155,55 @@ fn operation_error(failure: Failure) -> OperationError {
 pub async fn send_batch(client: PeerServiceClient, batch: Vec<ForwardItem>) {
     let now = Instant::now();
     let timeout = batch.iter().map(|item| item.due.saturating_duration_since(now)).max();
-    let (requests, callers): (Vec<_>, Vec<_>) =
-        batch.into_iter().map(|item| (item.request, item.caller)).unzip();
+    let split = |ForwardItem { request, due, caller }| {
+        let remaining_ms = due.saturating_duration_since(now).as_millis();
+        ((request, u32::try_from(remaining_ms).unwrap_or(u32::MAX)), Some(caller))
+    };
+    let (requests, mut callers): (Vec<_>, Vec<_>) = batch.into_iter().map(split).unzip();
     // Slightly longer than the leader waits, so that the leader's own time-out error arrives.
     let context = deadline(timeout.unwrap_or_default() + Duration::from_secs(1));
-    let mut callers = Unanswered(callers.into_iter().map(Some).collect());
     let mut answers = client.forward(context, requests).await;
     let failure = loop {
-        match answers {
-            Ok(some) => match callers.deliver(some) {
-                Ok(Some(rest)) => answers = client.forward_rest(context, rest).await,
-                Ok(None) => break INVALID_ANSWER.to_owned(),
-                Err(reason) => break reason,
-            },
-            Err(error) => break format!("connection to the other node failed: {error}"),
-        }
-    };
-    for caller in callers.0.into_iter().flatten() {
-        caller.fail(Failure::Lost(failure.clone()));
-    }
-}
-
-/// Callers that wait for an answer, by position in the batch.
-struct Unanswered(Vec<Option<Caller>>);
-
-impl Unanswered {
-    /// Gives answers to their callers. Returns the ticket for the other answers, if there is one.
-    fn deliver(&mut self, answers: Answers) -> Result<Option<u64>, String> {
-        let Answers { places, outcomes, rest } = answers;
-        // Without this check, empty answers would be requested again forever.
-        if places.is_empty() || places.len() != outcomes.len() {
-            return Err(INVALID_ANSWER.to_owned());
-        }
-        for (place, outcome) in places.into_iter().zip(outcomes) {
-            let caller = usize::try_from(place).ok().and_then(|place| self.0.get_mut(place));
-            if let Some(caller) = caller.and_then(Option::take) {
-                caller.answer(Ok(outcome));
+        let Answers { outcomes, rest } = match answers {
+            Ok(answers) => answers,
+            Err(error) => {
+                break Failure::Lost(format!("connection to the other node failed: {error}"));
+            }
+        };
+        // Empty answers would be requested again forever.
+        let rest = rest.filter(|_| !outcomes.is_empty());
+        for (place, outcome) in outcomes {
+            if let Some(caller) = callers.get_mut(place).and_then(Option::take) {
+                drop(caller.send(Ok(outcome)));
             }
         }
-        Ok(rest)
+        let Some(ticket) = rest else { break Failure::invalid_answer() };
+        answers = client.forward_rest(context, ticket).await;
+    };
+    for caller in callers.into_iter().flatten() {
+        drop(caller.send(Err(failure.clone())));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use protocol::client::MAX_COMMAND_BYTES;
+    use protocol::client::{MAX_COMMAND_BYTES, Submit};
     use protocol::wire::MAX_FRAME_BYTES;
 
     use super::*;
 
     fn command(sequence: u64, bytes: usize) -> ForwardItem {
         let command = Bytes::from(vec![7; bytes]);
-        let (session, acked_below, remaining_ms) = (0, 0, 1);
-        let request = Forward::Submit { session, sequence, acked_below, command, remaining_ms };
-        ForwardItem::submit(request, Instant::now()).0
+        let request =
+            Submit { session: 0, sequence, acked_below: 0, command, forward: true, for_kv: false };
+        ForwardItem::new(Forward::Submit(request), Instant::now()).0
     }
 
     fn sequences(batch: &[ForwardItem]) -> Vec<u64> {
-        let sequence = |item: &ForwardItem| match item.request {
-            Forward::Submit { sequence, .. } => sequence,
-            Forward::OpenSession { .. }
-            | Forward::ChangeSession { .. }
-            | Forward::Query { .. }
-            | Forward::Operate { .. }
-            | Forward::Leave => panic!("not a command"),
+        let sequence = |item: &ForwardItem| {
+            let Forward::Submit(request) = &item.request else { panic!("not a command") };
+            request.sequence
         };
         batch.iter().map(sequence).collect()
     }
@@ -313,7 +234,7 @@ mod tests {
         let outcome = || Outcome::Done(Bytes::from(vec![7; MAX_ANSWER_BYTES / 2]));
         let read = || ForwardResponse::Query(Ok(Answer { read_index: 1, outcome: outcome() }));
         let refused = ForwardResponse::Submit(Err(SubmitError::Busy));
-        let applied = |index, outcome| ForwardResponse::Submit(Ok((index, outcome)));
+        let applied = |index, outcome| ForwardResponse::Submit(Ok(Submitted { index, outcome }));
         let mut outcomes = [
             applied(1, outcome()),
             read(),

@@ -16,8 +16,9 @@ use tokio::time::{sleep, timeout};
 use crate::consensus::{NodeId, RoleName, Status};
 use crate::deadline;
 use crate::membership::node::Node;
-use crate::network::forward::{ForwardItem, LeaveResult};
+use crate::network::forward::{Failure, ForwardItem, LeaveResult};
 use crate::network::peer_contract::LeaveAnswer;
+use crate::network::peer_contract::{Forward, ForwardResponse};
 use crate::network::peers::Routes;
 use crate::pipeline::digest_entries::EntriesEvent;
 
@@ -215,13 +216,13 @@ impl Leaver {
         let routes = Arc::clone(&self.routes.borrow());
         let any = || routes.values().cycle().nth(turn);
         let route = status.leader.and_then(|leader| routes.get(&leader)).or_else(any);
-        let (item, answer) = ForwardItem::leave(Instant::now() + ANSWER_TIMEOUT);
+        let (item, answer) = ForwardItem::new(Forward::Leave, Instant::now() + ANSWER_TIMEOUT);
         if route.is_none_or(|route| route.forwards.try_send(item).is_err()) {
             return Err(OperationError::NotLeader { hint: None });
         }
         match timeout(ANSWER_TIMEOUT, answer).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(_gone)) => Err(unknown("the connection ended")),
+            Ok(Ok(ForwardResponse::Leave(answer))) => answer,
+            Ok(other) => Err(other.err().unwrap_or_else(Failure::invalid_answer).into()),
             Err(_elapsed) => Err(unknown("no answer in time")),
         }
     }

@@ -1,12 +1,12 @@
 //! RPC interface between `raft` processes. The hello of the connection contains the caller's node
-//! id and boot counter.
+//! id and boot counter. Before a change, read "How a contract grows" in [`protocol::wire`].
 
 use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::client::operation::{Operation, OperationError, OperationOutcome};
-use protocol::client::{Answer, Outcome, QueryError, SessionChange, SubmitError};
+use protocol::client::{Answer, ChangeSession, Query, QueryError, Submit, SubmitError, Submitted};
 use protocol::level::LevelStatus;
 use protocol::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io};
 use serde::{Deserialize, Serialize};
@@ -31,8 +31,9 @@ pub trait PeerService {
     async fn timeout_now(term: Term) -> ();
     /// Forwards client requests, usually to the leader. The reply comes as soon as one request has
     /// an answer, and contains all answers so far. So a slow request does not delay the answers to
-    /// the others. `forward_rest` gets the remaining answers.
-    async fn forward(batch: Vec<Forward>) -> Answers;
+    /// the others. `forward_rest` gets the remaining answers. Each request comes with the time
+    /// that is left to answer it, in milliseconds.
+    async fn forward(batch: Vec<(Forward, u32)>) -> Answers;
     /// Gets more answers to a forwarded batch.
     async fn forward_rest(ticket: u64) -> Answers;
     /// Offers a snapshot to a node whose log ends before the leader's log begins. Returns how many
@@ -204,66 +205,34 @@ pub struct Ballot {
 /// Answer to `pre_vote` and `request_vote`.
 pub type BallotReply = Reply<VoteResponse>;
 
-/// A forwarded request.
+/// A forwarded request. The receiver does not forward it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Forward {
     /// A command.
-    Submit {
-        /// Zero = no session.
-        session: u64,
-        /// Number within the session.
-        sequence: u64,
-        /// The client has the answers to all lower numbers.
-        acked_below: u64,
-        /// Bytes for the state machine.
-        command: Bytes,
-        /// Time left to answer, in milliseconds.
-        remaining_ms: u32,
-    },
+    Submit(Submit),
     /// Opens a session.
     OpenSession {
         /// Random number from which the session gets its id.
         nonce: u64,
-        /// Time left to answer, in milliseconds.
-        remaining_ms: u32,
         /// The session expires after this time without use, in milliseconds; zero = the default.
         ttl_ms: u64,
     },
-    /// A linearizable read.
-    Query {
-        /// Bytes for the state machine.
-        query: Bytes,
-        /// Time left to answer, in milliseconds.
-        remaining_ms: u32,
-    },
+    /// Renews or closes a session.
+    ChangeSession(ChangeSession),
+    /// A linearizable read. The sender has already waited for `after_index`.
+    Query(Query),
     /// An operation of an operator.
-    Operate {
-        /// The operation, with the node that it concerns.
-        operation: Operation,
-        /// Time left to answer, in milliseconds.
-        remaining_ms: u32,
-    },
+    Operate(Operation),
     /// The sender asks to leave the cluster. The answer comes at once. The sender repeats the
     /// request until it has left.
     Leave,
-    /// Renews or closes a session.
-    ChangeSession {
-        /// Number of the session.
-        session: u64,
-        /// Whether to renew or to close it.
-        change: SessionChange,
-        /// Time left to answer, in milliseconds.
-        remaining_ms: u32,
-    },
 }
 
 /// Answers to some requests of a forwarded batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answers {
-    /// Positions of the answered requests in the batch, from zero.
-    pub places: Vec<u32>,
-    /// Their answers, in the same order.
-    pub outcomes: Vec<ForwardResponse>,
+    /// The answers, each with the position of its request in the batch, from zero.
+    pub outcomes: Vec<(usize, ForwardResponse)>,
     /// Ticket for `forward_rest`. `None` if all requests are answered, or if the other answers are
     /// lost.
     pub rest: Option<u64>,
@@ -272,8 +241,8 @@ pub struct Answers {
 /// Answer to a [`Forward`] of the same kind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ForwardResponse {
-    /// To a command, or to a request about a session. Contains the log index.
-    Submit(Result<(u64, Outcome), SubmitError>),
+    /// To a command, or to a request about a session.
+    Submit(Result<Submitted, SubmitError>),
     /// To a read.
     Query(Result<Answer, QueryError>),
     /// To an operation.

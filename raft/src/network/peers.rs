@@ -24,7 +24,7 @@ use crate::consensus::{AppendRequest, Envelope, Membership, Message, NodeId, Ter
 use crate::counters::Metrics;
 use crate::deadline;
 use crate::membership::node::Node;
-use crate::network::forward::{self, ForwardItem};
+use crate::network::forward::{self, Failure, ForwardItem};
 use crate::network::greeter::Greeter;
 use crate::network::peer_contract::{self as contract, AppendEntries, Ballot, PeerServiceClient};
 use crate::pipeline::digest_entries::EntriesEvent;
@@ -309,7 +309,7 @@ impl Task {
                 end = &mut until => return Some(end),
                 Ok(()) = self.addresses.changed() => return None,
                 Some(_lost) = self.outgoing.recv() => {}
-                Some(item) = self.forwarding.recv() => item.refuse(),
+                Some(item) = self.forwarding.recv() => item.answer(Err(Failure::NotLeader(None))),
             }
         }
     }
@@ -454,7 +454,9 @@ mod tests {
     use super::*;
     use crate::consensus::{LogId, NodeInfo, Token, VoteRequest, VoteResponse};
     use crate::membership::identity::DataDir;
-    use crate::network::peer_contract::{BallotReply, PeerServiceRequest, PeerServiceResponse};
+    use crate::network::peer_contract::{
+        BallotReply, Forward, PeerServiceRequest, PeerServiceResponse,
+    };
     use crate::pipeline::digest_entries::Greeted;
 
     /// Accepts one connection. Answers votes, but no forwarded request.
@@ -497,7 +499,8 @@ mod tests {
         let forwards = peers.routes().borrow()[&to].forwards.clone();
         let mut callers = Vec::new();
         for term in (1..=1_100).map(Term) {
-            let (item, caller) = ForwardItem::leave(Instant::now() + Duration::from_mins(1));
+            let (item, caller) =
+                ForwardItem::new(Forward::Leave, Instant::now() + Duration::from_mins(1));
             forwards.send(item).await.unwrap();
             callers.push(caller);
             let body = Message::Vote(VoteRequest { last: LogId::default(), transfer: false });

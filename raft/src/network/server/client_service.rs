@@ -88,7 +88,7 @@ impl ClientService for ClientServer {
         let nonce = rand::random_range(1..=u64::MAX);
         let ttl_ms = granted_ttl_ms(request.ttl_ms);
         let request = OpenSession { ttl_ms, ..request };
-        let index = self.open_session_until(self.due(context), nonce, request).await?;
+        let index = self.open_session_until(self.due(context), nonce, request).await?.index;
         Ok(SessionOpened { session: session_id(nonce, Index(index)), ttl_ms })
     }
 

@@ -9,10 +9,9 @@ use tokio::sync::oneshot;
 use tokio::time::timeout_at;
 
 use super::client_service::ClientServer;
-use super::requests::remaining_ms;
 use crate::consensus::{Index, NodeId};
-use crate::network::forward::{ForwardItem, LeaveResult, OperateResult};
-use crate::network::peer_contract::Forward;
+use crate::network::forward::{Failure, ForwardItem, LeaveResult, OperateResult};
+use crate::network::peer_contract::{Forward, ForwardResponse};
 use crate::pipeline::StageError;
 use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::digest_entries::EntriesEvent;
@@ -182,14 +181,13 @@ impl ClientServer {
         due: Instant,
         operation: Operation,
     ) -> OperateResult {
-        let request = Forward::Operate { operation, remaining_ms: remaining_ms(due) };
-        let (item, answer) = ForwardItem::operate(request, due);
+        let (item, answer) = ForwardItem::new(Forward::Operate(operation), due);
         if !self.forward_to(Some(node), item) {
             return Err(self.not_leader(Some(node)));
         }
         match timeout_at(due.into(), answer).await {
-            Ok(Ok(outcome)) => outcome,
-            Ok(Err(_gone)) => Err(unknown("the connection to that node ended")),
+            Ok(Ok(ForwardResponse::Operate(outcome))) => outcome,
+            Ok(other) => Err(other.err().unwrap_or_else(Failure::invalid_answer).into()),
             Err(_elapsed) => Err(unknown("the node did not answer in time")),
         }
     }

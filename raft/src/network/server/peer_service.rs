@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::poll_immediate;
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt};
 use protocol::client::operation::Operate;
-use protocol::client::{self, ChangeSession, OpenSession, Submit};
+use protocol::client::{ChangeSession, OpenSession, Query, Submit};
 use tarpc::context::Context;
 use tokio::sync::oneshot;
 
@@ -40,7 +40,7 @@ pub(super) struct PeerServer {
 }
 
 /// The future answers of a batch, each with the position of its request.
-type Unanswered = BoxStream<'static, (u32, ForwardResponse)>;
+type Unanswered = BoxStream<'static, (usize, ForwardResponse)>;
 
 /// Partly answered batches. They are dropped with their connection.
 #[derive(Default)]
@@ -86,45 +86,32 @@ impl PeerServer {
         BallotReply { term: answer.term, response }
     }
 
-    async fn forward_one(&self, request: Forward) -> ForwardResponse {
-        let due = |remaining_ms: u32| {
-            let remaining = Duration::from_millis(remaining_ms.into());
-            Instant::now() + remaining.min(self.shared.request_timeout)
-        };
+    async fn forward_one(&self, request: Forward, remaining_ms: u32) -> ForwardResponse {
+        let (now, remaining) = (Instant::now(), Duration::from_millis(remaining_ms.into()));
+        let due = now + remaining.min(self.shared.request_timeout);
+        // The sender has checked the type of the state machine.
+        let (forward, for_kv) = (false, false);
         match request {
-            Forward::Submit { session, sequence, acked_below, command, remaining_ms } => {
-                let request = Submit {
-                    session,
-                    sequence,
-                    acked_below,
-                    command,
-                    forward: false,
-                    for_kv: false,
-                };
-                let submitted = self.local.submit_until(due(remaining_ms), request).await;
-                ForwardResponse::Submit(submitted.map(|done| (done.index, done.outcome)))
+            Forward::Submit(request) => {
+                let request = Submit { forward, for_kv, ..request };
+                ForwardResponse::Submit(self.local.submit_until(due, request).await)
             }
-            Forward::OpenSession { nonce, remaining_ms, ttl_ms } => {
-                let request = OpenSession { forward: false, ttl_ms };
-                let due = due(remaining_ms);
-                let opened = self.local.open_session_until(due, nonce, request).await;
-                ForwardResponse::Submit(opened.map(|index| (index, empty_result())))
+            Forward::OpenSession { nonce, ttl_ms } => {
+                let request = OpenSession { forward, ttl_ms };
+                ForwardResponse::Submit(self.local.open_session_until(due, nonce, request).await)
             }
-            Forward::ChangeSession { session, change, remaining_ms } => {
-                let request = ChangeSession { session, change, forward: false };
-                let changed = self.local.change_session_until(due(remaining_ms), request).await;
-                ForwardResponse::Submit(changed.map(|index| (index, empty_result())))
+            Forward::ChangeSession(request) => {
+                let request = ChangeSession { forward, ..request };
+                ForwardResponse::Submit(self.local.change_session_until(due, request).await)
             }
-            Forward::Query { query, remaining_ms } => {
-                let request =
-                    client::Query { query, after_index: 0, forward: false, for_kv: false };
-                ForwardResponse::Query(self.local.query_until(due(remaining_ms), request).await)
+            Forward::Query(request) => {
+                let request = Query { forward, for_kv, ..request };
+                ForwardResponse::Query(self.local.query_until(due, request).await)
             }
-            Forward::Operate { operation, remaining_ms } => {
-                let request = Operate { operation, forward: false };
+            Forward::Operate(operation) => {
+                let request = Operate { operation, forward };
                 // An operation can take longer than the request timeout.
-                let due = Instant::now() + Duration::from_millis(remaining_ms.into());
-                ForwardResponse::Operate(self.local.operate_until(due, request).await)
+                ForwardResponse::Operate(self.local.operate_until(now + remaining, request).await)
             }
             Forward::Leave => ForwardResponse::Leave(self.local.may_leave(self.peer).await),
         }
@@ -134,8 +121,7 @@ impl PeerServer {
     async fn answer(&self, mut unanswered: Unanswered) -> Answers {
         let mut answers = Answers::default();
         let mut next = unanswered.next().await;
-        while let Some((place, outcome)) = next {
-            answers.places.push(place);
+        while let Some(outcome) = next {
             answers.outcomes.push(outcome);
             next = match poll_immediate(unanswered.next()).await {
                 Some(next) => next,
@@ -151,7 +137,7 @@ impl PeerServer {
                 },
             };
         }
-        forward::bound_answer(&mut answers.outcomes);
+        forward::bound_answer(answers.outcomes.iter_mut().map(|(_, response)| response));
         answers
     }
 
@@ -174,10 +160,6 @@ async fn uncancelled(
 ) -> Result<u64, SnapshotRefusal> {
     let written = tokio::spawn(write).await;
     written.unwrap_or_else(|panic| Err(SnapshotRefusal::Storage { reason: panic.to_string() }))
-}
-
-fn empty_result() -> client::Outcome {
-    client::Outcome::Done(bytes::Bytes::new())
 }
 
 impl PeerService for PeerServer {
@@ -226,7 +208,7 @@ impl PeerService for PeerServer {
         drop(self.shared.inbox.send(EntriesEvent::PeerMessage(message)).await);
     }
 
-    async fn forward(self, _: Context, batch: Vec<Forward>) -> Answers {
+    async fn forward(self, _: Context, batch: Vec<(Forward, u32)>) -> Answers {
         if batch.len() > forward::BATCH_ITEMS {
             tracing::warn!(peer = %self.shared.node.named(self.peer), requests = batch.len(), "forwarded batch dropped: too long");
             return Answers::default();
@@ -236,9 +218,9 @@ impl PeerService for PeerServer {
         let server = Self { parked: Arc::default(), ..self.clone() };
         let unanswered: FuturesUnordered<_> = (0..)
             .zip(batch)
-            .map(|(place, request)| {
+            .map(|(place, (request, remaining_ms))| {
                 let server = server.clone();
-                async move { (place, server.forward_one(request).await) }
+                async move { (place, server.forward_one(request, remaining_ms).await) }
             })
             .collect();
         self.answer(unanswered.boxed()).await

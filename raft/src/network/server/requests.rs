@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use protocol::client::{
-    Answer, ChangeSession, LeaderHint, MAX_COMMAND_BYTES, OpenSession, Outcome, Query, QueryError,
+    Answer, ChangeSession, LeaderHint, MAX_COMMAND_BYTES, OpenSession, Query, QueryError,
     SessionChange, Submit, SubmitError, Submitted,
 };
 use tokio::sync::mpsc::error::TrySendError;
@@ -16,8 +16,8 @@ use tokio::time::{sleep, sleep_until, timeout_at};
 use super::client_service::ClientServer;
 use crate::consensus::NodeId;
 use crate::in_ticks;
-use crate::network::forward::ForwardItem;
-use crate::network::peer_contract::Forward;
+use crate::network::forward::{Failure, ForwardItem, Forwarded};
+use crate::network::peer_contract::{Forward, ForwardResponse};
 use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::digest_entries::{EntriesEvent, MAX_WAITING_CALLERS, Submission};
 use crate::pipeline::machine_link::record;
@@ -29,13 +29,13 @@ const LEADER_ANSWER_MARGIN: Duration = Duration::from_millis(100);
 const TRANSFER_PAUSE: Duration = Duration::from_millis(10);
 
 impl ClientServer {
-    /// Opens a session. Returns the log index of the entry, which determines the session id.
+    /// Opens a session. The log index of the entry determines the session id.
     pub(super) async fn open_session_until(
         &self,
         due: Instant,
         nonce: u64,
         request: OpenSession,
-    ) -> Result<u64, SubmitError> {
+    ) -> Result<Submitted, SubmitError> {
         if self.is_busy() {
             return Err(SubmitError::Busy);
         }
@@ -50,17 +50,16 @@ impl ClientServer {
             forward: request.forward,
             for_kv: false,
         };
-        let forward = |remaining_ms| Forward::OpenSession { nonce, remaining_ms, ttl_ms };
-        let (index, _) = self.submit_or_forward(due, Kind::OpenSession, &opening, forward).await?;
-        Ok(index)
+        let forward = || Forward::OpenSession { nonce, ttl_ms };
+        self.submit_or_forward(due, Kind::OpenSession, &opening, forward).await
     }
 
-    /// Renews or closes a session. Returns the log index of the change.
+    /// Renews or closes a session.
     pub(super) async fn change_session_until(
         &self,
         due: Instant,
         request: ChangeSession,
-    ) -> Result<u64, SubmitError> {
+    ) -> Result<Submitted, SubmitError> {
         let ChangeSession { session, change, forward } = request;
         let kind = match change {
             SessionChange::Renew => Kind::RenewSession,
@@ -68,9 +67,7 @@ impl ClientServer {
         };
         let (sequence, acked_below, command) = (0, 0, Bytes::new());
         let changing = Submit { session, sequence, acked_below, command, forward, for_kv: false };
-        let forward = |remaining_ms| Forward::ChangeSession { session, change, remaining_ms };
-        let (index, _) = self.submit_or_forward(due, kind, &changing, forward).await?;
-        Ok(index)
+        self.submit_or_forward(due, kind, &changing, || Forward::ChangeSession(request)).await
     }
 
     pub(super) async fn submit_until(
@@ -81,15 +78,8 @@ impl ClientServer {
         check_size(&request.command)
             .map_err(|(bytes, limit)| SubmitError::TooLarge { bytes, limit })?;
         self.check_type(request.for_kv).map_err(|reason| SubmitError::Refused { reason })?;
-        let forward = |remaining_ms| Forward::Submit {
-            session: request.session,
-            sequence: request.sequence,
-            acked_below: request.acked_below,
-            command: request.command.clone(),
-            remaining_ms,
-        };
-        let (index, outcome) = self.submit_or_forward(due, Kind::Apply, &request, forward).await?;
-        Ok(Submitted { index, outcome })
+        let forward = || Forward::Submit(request.clone());
+        self.submit_or_forward(due, Kind::Apply, &request, forward).await
     }
 
     pub(super) async fn query_until(
@@ -115,28 +105,17 @@ impl ClientServer {
                 Err(StageError::NotReady) => return Err(QueryError::Busy),
                 Err(StageError::Final(error)) => return Err(error),
             };
-            let hint = self.hint(leader);
             if !request.forward {
-                return Err(QueryError::NotLeader { hint });
+                return Err(QueryError::NotLeader { hint: self.hint(leader) });
             }
-            let forwarded =
-                Forward::Query { query: request.query.clone(), remaining_ms: remaining_ms(due) };
-            let (item, answer) = ForwardItem::query(forwarded, due);
-            let refused = if self.forward_to(leader, item) {
-                match self.answer_of_leader(leader, grace, due, answer).await {
-                    // A read changes nothing, so it can be repeated.
-                    Err(NoAnswer::LeaderChanged) => continue,
-                    Err(NoAnswer::Failed(reason)) => {
-                        return Err(QueryError::Unavailable { reason: reason.to_owned() });
-                    }
-                    Ok(Err(QueryError::NotLeader { hint: other })) => other.or(hint),
-                    Ok(answer) => return answer.and_then(|answer| self.hold(answer)),
-                }
-            } else {
-                hint
-            };
-            if !search.finds_other_than(leader).await {
-                return Err(QueryError::NotLeader { hint: refused });
+            match self
+                .ask_leader(&mut search, leader, grace, Forward::Query(request.clone()))
+                .await?
+            {
+                Attempt::Answered(ForwardResponse::Query(answer)) => return self.hold(answer?),
+                Attempt::Answered(_) => return Err(Failure::invalid_answer().into()),
+                // A read changes nothing, so it can be repeated.
+                Attempt::Refused | Attempt::Unanswered => {}
             }
         }
     }
@@ -218,8 +197,8 @@ impl ClientServer {
         due: Instant,
         kind: Kind,
         request: &Submit,
-        forward: impl Fn(u32) -> Forward,
-    ) -> Result<(u64, Outcome), SubmitError> {
+        forward: impl Fn() -> Forward,
+    ) -> Result<Submitted, SubmitError> {
         let _waits = self.shared.metrics.requests_waiting.issue();
         if self.is_busy() {
             return Err(SubmitError::Busy);
@@ -228,61 +207,70 @@ impl ClientServer {
         let mut earlier_attempt_open = false;
         let is_repeatable = is_repeatable(request);
         let grace = if is_repeatable { Duration::ZERO } else { self.shared.election_timeout };
-        loop {
+        let error = loop {
             let leader = match self.submit_locally(due, kind, request.clone()).await {
-                Ok((index, outcome)) => return Ok((index.0, outcome)),
+                Ok((index, outcome)) => return Ok(Submitted { index: index.0, outcome }),
                 Err(StageError::NotLeader { leader }) => leader,
                 Err(StageError::NotReady) if search.pause().await => continue,
-                Err(StageError::NotReady) => {
-                    return Err(with_earlier_attempt(earlier_attempt_open, SubmitError::Busy));
-                }
-                Err(StageError::Final(error)) => {
-                    return Err(with_earlier_attempt(earlier_attempt_open, error));
-                }
+                Err(StageError::NotReady) => break SubmitError::Busy,
+                Err(StageError::Final(error)) => break error,
             };
-            let hint = self.hint(leader);
             if !request.forward {
-                return Err(SubmitError::NotLeader { hint });
+                break SubmitError::NotLeader { hint: self.hint(leader) };
             }
-            let (item, answer) = ForwardItem::submit(forward(remaining_ms(due)), due);
-            let refused = if self.forward_to(leader, item) {
-                match self.answer_of_leader(leader, grace, due, answer).await {
-                    Err(NoAnswer::LeaderChanged) if is_repeatable => {
-                        earlier_attempt_open = true;
-                        continue;
-                    }
-                    Err(NoAnswer::LeaderChanged) => {
-                        return Err(unknown("the leader changed before it answered"));
-                    }
-                    Err(NoAnswer::Failed(reason)) => return Err(unknown(reason)),
-                    Ok(Err(SubmitError::NotLeader { hint: other })) => other.or(hint),
-                    Ok(Err(error)) => {
-                        return Err(with_earlier_attempt(earlier_attempt_open, error));
-                    }
-                    Ok(Ok(done)) => return Ok(done),
-                }
-            } else {
-                hint
-            };
-            if !search.finds_other_than(leader).await {
-                return Err(with_earlier_attempt(
-                    earlier_attempt_open,
-                    SubmitError::NotLeader { hint: refused },
-                ));
+            match self.ask_leader(&mut search, leader, grace, forward()).await {
+                Ok(Attempt::Answered(ForwardResponse::Submit(Ok(done)))) => return Ok(done),
+                Ok(Attempt::Answered(ForwardResponse::Submit(Err(error)))) => break error,
+                Ok(Attempt::Answered(_)) => break Failure::invalid_answer().into(),
+                Ok(Attempt::Refused) => {}
+                Ok(Attempt::Unanswered) if is_repeatable => earlier_attempt_open = true,
+                Ok(Attempt::Unanswered) => break unknown("the leader changed before it answered"),
+                Err(failure) => break failure.into(),
             }
-        }
+        };
+        Err(with_earlier_attempt(earlier_attempt_open, error))
     }
 
-    /// Waits for the answer of a leader, which may be frozen or unreachable. Stops waiting when
-    /// another leader has been known for `grace`, or shortly after `due`. The leader itself reports
+    /// Forwards a request. If it reaches no leader, waits until another one is known.
+    async fn ask_leader(
+        &self,
+        search: &mut LeaderSearch,
+        leader: Option<NodeId>,
+        grace: Duration,
+        request: Forward,
+    ) -> Result<Attempt, Failure> {
+        let (item, answer) = ForwardItem::new(request, search.due);
+        let hint = if self.forward_to(leader, item) {
+            match self.answer_of_leader(leader, grace, search.due, answer).await {
+                None => return Ok(Attempt::Unanswered),
+                Some(
+                    Err(Failure::NotLeader(hint))
+                    | Ok(
+                        ForwardResponse::Submit(Err(SubmitError::NotLeader { hint }))
+                        | ForwardResponse::Query(Err(QueryError::NotLeader { hint })),
+                    ),
+                ) => hint,
+                Some(answer) => return answer.map(Attempt::Answered),
+            }
+        } else {
+            None
+        };
+        if search.finds_other_than(leader).await {
+            return Ok(Attempt::Refused);
+        }
+        Err(Failure::NotLeader(hint.or_else(|| self.hint(leader))))
+    }
+
+    /// Waits for the answer of a leader, which may be frozen or unreachable. Returns `None` when
+    /// another leader has been known for `grace`. Fails shortly after `due`: the leader itself reports
     /// a timeout at `due`.
-    async fn answer_of_leader<T>(
+    async fn answer_of_leader(
         &self,
         leader: Option<NodeId>,
         grace: Duration,
         due: Instant,
-        answer: oneshot::Receiver<T>,
-    ) -> Result<T, NoAnswer> {
+        answer: impl Future<Output = Forwarded>,
+    ) -> Option<Forwarded> {
         let mut known = self.shared.leader.clone();
         let leader_changed = async {
             let another = known.wait_for(|known| known.is_some() && *known != leader);
@@ -294,12 +282,10 @@ impl ClientServer {
         };
         tokio::select! {
             biased;
-            answer = answer => {
-                answer.map_err(|_gone| NoAnswer::Failed("the connection to the leader ended"))
-            }
-            true = leader_changed => Err(NoAnswer::LeaderChanged),
+            answer = answer => Some(answer),
+            true = leader_changed => None,
             () = sleep_until((due + LEADER_ANSWER_MARGIN).into()) => {
-                Err(NoAnswer::Failed("the leader did not answer in time"))
+                Some(Err(Failure::lost("the leader did not answer in time")))
             }
         }
     }
@@ -353,12 +339,13 @@ impl ClientServer {
     }
 }
 
-/// Why a forwarded request has no answer.
-enum NoAnswer {
-    /// Another leader is known now.
-    LeaderChanged,
-    /// The reason, for the client.
-    Failed(&'static str),
+/// What became of a forwarded request.
+enum Attempt {
+    Answered(ForwardResponse),
+    /// It was not executed, and another leader is known now.
+    Refused,
+    /// It may have been executed, and another leader is known now.
+    Unanswered,
 }
 
 /// Waits for a leader as long as an election may take, so that requests do not fail during an
@@ -421,11 +408,6 @@ fn with_earlier_attempt(earlier_attempt_open: bool, error: SubmitError) -> Submi
 
 fn unknown(reason: &str) -> SubmitError {
     SubmitError::Unknown { reason: reason.to_owned() }
-}
-
-pub(super) fn remaining_ms(due: Instant) -> u32 {
-    let remaining = due.saturating_duration_since(Instant::now()).as_millis();
-    u32::try_from(remaining).unwrap_or(u32::MAX)
 }
 
 fn check_size(bytes: &Bytes) -> Result<(), (u64, u64)> {

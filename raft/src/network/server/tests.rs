@@ -226,14 +226,18 @@ async fn connections_end_when_their_token_expires() {
 }
 
 /// Returns a request that waits for the first stage, which does not answer in these tests.
-fn slow() -> Forward {
-    Forward::OpenSession { nonce: 7, remaining_ms: u32::MAX, ttl_ms: 0 }
+fn slow() -> (Forward, u32) {
+    (Forward::OpenSession { nonce: 7, ttl_ms: 0 }, u32::MAX)
 }
 
-/// Returns a command that is refused at once, because it is too large.
-fn quick() -> Forward {
-    let command = Bytes::from(vec![7; client::MAX_COMMAND_BYTES + 1]);
-    Forward::Submit { session: 0, sequence: 0, acked_below: 0, command, remaining_ms: 1_000 }
+fn read(bytes: usize) -> (Forward, u32) {
+    let query = vec![7; bytes].into();
+    (Forward::Query(client::Query { query, after_index: 0, forward: true, for_kv: false }), 1_000)
+}
+
+/// Returns a request that is refused at once, because it is too large.
+fn quick() -> (Forward, u32) {
+    read(client::MAX_COMMAND_BYTES + 1)
 }
 
 /// Returns the command that a handler has sent to the first stage.
@@ -258,8 +262,7 @@ async fn forwarded_request_respects_the_request_timeout() {
 async fn reads_forwarded_by_a_peer_have_a_limited_backlog() {
     let (_dir, shared, mut events) = Shared::for_tests();
     let peer = PeerServer::new(shared, NodeId(PEER));
-    let read = Forward::Query { query: Bytes::new(), remaining_ms: 1_000 };
-    let mut answer = pin!(peer.forward(tarpc::context::current(), vec![read]));
+    let mut answer = pin!(peer.forward(tarpc::context::current(), vec![read(0)]));
     assert!(poll_immediate(&mut answer).await.is_none());
     let EntriesEvent::Query { backlog, .. } = events.try_recv().unwrap() else {
         panic!("not a read")
@@ -274,11 +277,11 @@ async fn slow_request_does_not_delay_its_batch() {
     let peer = PeerServer::new(shared, NodeId(PEER));
     let context = tarpc::context::current();
     let first = peer.clone().forward(context, vec![slow(), quick(), quick()]).await;
-    assert_eq!((first.places, first.outcomes.len()), (vec![1, 2], 2));
+    assert!(matches!(first.outcomes[..], [(1, _), (2, _)]), "{first:?}");
     let Some(rest) = first.rest else { panic!("one has no answer yet") };
     drop(submission(&mut events).reply);
     let last = peer.clone().forward_rest(context, rest).await;
-    assert_eq!((last.places, last.rest), (vec![0], None));
+    assert!(matches!((&last.outcomes[..], last.rest), ([(0, _)], None)), "{last:?}");
     let again = peer.forward_rest(context, rest).await;
     assert_eq!(again, Answers::default(), "a ticket is valid once");
 }
@@ -287,7 +290,7 @@ async fn slow_request_does_not_delay_its_batch() {
 async fn too_long_batch_is_not_executed() {
     let (_dir, shared, mut events) = Shared::for_tests();
     let peer = PeerServer::new(shared, NodeId(PEER));
-    let batch = vec![Forward::Leave; forward::BATCH_ITEMS + 1];
+    let batch = vec![(Forward::Leave, 1_000); forward::BATCH_ITEMS + 1];
     let answer = pin!(peer.forward(tarpc::context::current(), batch));
     assert_eq!(poll_immediate(answer).await, Some(Answers::default()));
     assert!(events.try_recv().is_err());

@@ -11,6 +11,7 @@ use tokio::task::JoinHandle;
 
 use super::*;
 use crate::network::forward::ForwardItem;
+use crate::network::peer_contract::ForwardResponse;
 use crate::network::peers::Route;
 use crate::network::server::MAX_SESSION_OPENINGS;
 use crate::pipeline::StageError;
@@ -113,7 +114,7 @@ async fn snapshot_is_refused_while_no_leader_is_known() {
 async fn session_command_is_resent_to_the_new_leader() {
     let mut follower = Follower::new(TIMEOUT);
     let outcome = follower.submit_and_change_leader(5).await;
-    follower.new.recv().await.unwrap().answer_for_tests(Ok((9, Outcome::AlreadyApplied)));
+    follower.new.recv().await.unwrap().answer(Ok(applied_at(9)));
     assert_eq!(outcome.await.unwrap().unwrap().index, 9);
 }
 
@@ -132,7 +133,7 @@ async fn former_leader_answers_after_leadership_transfer() {
     let mut follower = Follower::new(TIMEOUT);
     let outcome = follower.submit_and_change_leader(0).await;
     tokio::task::yield_now().await;
-    follower.frozen.take().unwrap().answer_for_tests(Ok((9, Outcome::AlreadyApplied)));
+    follower.frozen.take().unwrap().answer(Ok(applied_at(9)));
     assert_eq!(outcome.await.unwrap().unwrap().index, 9);
     assert!(follower.new.try_recv().is_err(), "it is not sent twice");
 }
@@ -142,7 +143,12 @@ async fn refusal_by_new_leader_leaves_outcome_unknown() {
     for refusal in [SubmitError::Busy, SubmitError::SessionExpired { session: 5 }] {
         let mut follower = Follower::new(Duration::ZERO);
         let outcome = follower.submit_and_change_leader(5).await;
-        follower.new.recv().await.unwrap().answer_for_tests(Err(refusal.clone()));
+        follower
+            .new
+            .recv()
+            .await
+            .unwrap()
+            .answer(Ok(ForwardResponse::Submit(Err(refusal.clone()))));
         let outcome = outcome.await.unwrap();
         assert!(matches!(outcome, Err(SubmitError::Unknown { .. })), "{refusal}: {outcome:?}");
     }
@@ -153,9 +159,9 @@ async fn refused_command_waits_for_the_new_leader() {
     let mut follower = Follower::new(TIMEOUT);
     let outcome = follower.submit(0);
     let refused = Err(SubmitError::NotLeader { hint: None });
-    follower.old.recv().await.unwrap().answer_for_tests(refused);
+    follower.old.recv().await.unwrap().answer(Ok(ForwardResponse::Submit(refused)));
     follower.leader.send_replace(Some(NEW));
-    follower.new.recv().await.unwrap().answer_for_tests(Ok((3, Outcome::AlreadyApplied)));
+    follower.new.recv().await.unwrap().answer(Ok(applied_at(3)));
     assert_eq!(outcome.await.unwrap().unwrap().index, 3);
 }
 
@@ -167,7 +173,7 @@ async fn full_backlog_refuses_further_reads() {
     follower.server = ClientServer::of_connection(follower.server.shared.clone());
     let answer = |item: ForwardItem| {
         let outcome = Outcome::Done(vec![7; 1024 * 1024].into());
-        item.answer_query_for_tests(Ok(Answer { read_index: 1, outcome }));
+        item.answer(Ok(ForwardResponse::Query(Ok(Answer { read_index: 1, outcome }))));
     };
     let early = follower.query(0);
     let early_item = follower.old.recv().await.unwrap();
@@ -195,7 +201,7 @@ async fn read_that_broke_the_former_leaders_machine_is_not_asked_at_the_next_lea
     follower.leader.send_replace(Some(NEW));
     tokio::task::yield_now().await;
     let failed = QueryError::Unavailable { reason: "the machine failed".to_owned() };
-    given.answer_query_for_tests(Err(failed.clone()));
+    given.answer(Ok(ForwardResponse::Query(Err(failed.clone()))));
     assert_eq!(asked.await.unwrap(), Err(failed));
     assert!(follower.new.try_recv().is_err(), "no other machine gets it");
 }
@@ -209,6 +215,10 @@ async fn read_is_resent_to_the_new_leader_if_the_old_one_is_silent() {
     follower.new.recv().await.unwrap();
     assert!(frozen.is_abandoned(), "the old request is dropped");
     asked.abort();
+}
+
+fn applied_at(index: u64) -> ForwardResponse {
+    ForwardResponse::Submit(Ok(Submitted { index, outcome: Outcome::AlreadyApplied }))
 }
 
 fn answer_at(read_index: u64) -> Answer {
@@ -226,7 +236,7 @@ async fn blocking_query_waits_for_a_new_entry_across_a_leader_change() {
     tokio::task::yield_now().await;
     assert!(follower.new.try_recv().is_err(), "nothing has changed");
     follower.committed.send_replace(Index(6));
-    follower.new.recv().await.unwrap().answer_query_for_tests(Ok(answer_at(6)));
+    follower.new.recv().await.unwrap().answer(Ok(ForwardResponse::Query(Ok(answer_at(6)))));
     assert_eq!(asked.await.unwrap(), Ok(answer_at(6)));
     assert!(follower.old.try_recv().is_err());
 }
@@ -247,7 +257,7 @@ async fn waiting_requests_end_when_the_node_stops() {
     let watched = tokio::spawn(watched);
     tokio::task::yield_now().await;
     follower.committed = watch::Sender::default();
-    follower.old.recv().await.unwrap().answer_query_for_tests(Ok(answer_at(5)));
+    follower.old.recv().await.unwrap().answer(Ok(ForwardResponse::Query(Ok(answer_at(5)))));
     assert_eq!(asked.await.unwrap(), Ok(answer_at(5)));
     assert!(matches!(watched.await.unwrap(), Err(WatchError::Unavailable { .. })));
 }
@@ -289,7 +299,7 @@ async fn concurrent_session_openings_are_limited() {
     open(99);
     tokio::task::yield_now().await;
     assert!(follower.old.try_recv().is_err(), "the last one waits");
-    openings.pop().unwrap().answer_for_tests(Ok((9, Outcome::AlreadyApplied)));
+    openings.pop().unwrap().answer(Ok(applied_at(9)));
     follower.old.recv().await.unwrap();
 }
 
