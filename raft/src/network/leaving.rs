@@ -17,8 +17,7 @@ use crate::consensus::{NodeId, RoleName, Status};
 use crate::deadline;
 use crate::membership::node::Node;
 use crate::network::forward::{Failure, ForwardItem, LeaveResult};
-use crate::network::peer_contract::LeaveAnswer;
-use crate::network::peer_contract::{Forward, ForwardResponse};
+use crate::network::peer_contract::{Forward, ForwardResponse, LeaveAnswer};
 use crate::network::peers::Routes;
 use crate::pipeline::digest_entries::EntriesEvent;
 

@@ -7,6 +7,7 @@ mod operations;
 mod peer_service;
 mod readiness;
 mod requests;
+mod shared;
 mod stopping;
 mod waiting;
 
@@ -15,107 +16,27 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use protocol::client::{batch, health};
-use protocol::keys::KeyFile;
 use protocol::token::Role;
 use protocol::warning_throttle::WarningThrottle;
-use protocol::wire::net::TcpStream;
 use protocol::wire::{self, HELLO_TIMEOUT, Hello, HelloError, HelloRefusal, Io, Listener, Service};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 
-use crate::consensus::{Index, NodeId};
-use crate::counters::Metrics;
-use crate::membership::node::Node;
-use crate::network::client_access::{ClientAccess, ClientAuth};
+use crate::consensus::NodeId;
 use crate::network::connection_limits::{
     ConnectionLimits, SilentConnections, WRITE_TIMEOUT_MS, close_if_unread, for_health_checks,
 };
-use crate::network::gossip_link::GossipView;
 use crate::network::inbound::{Admitted, GRACE, Inbound};
-use crate::network::leaving::Leaving;
 use crate::network::peer_contract as contract;
-use crate::network::peer_search::Introductions;
-use crate::network::peers::Routes;
-use crate::network::snapshot_transfer::Receiver;
-use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::EntriesEvent;
-use crate::pipeline::machine_link::KnownMachine;
-use crate::snapshots::capture;
 pub(crate) use client_service::ClientServer;
 use peer_service::PeerServer;
 pub(crate) use readiness::Readiness;
+pub use shared::{MAX_SESSION_OPENINGS, Shared};
 use stopping::UntilStopping;
-
-/// Maximum number of sessions that clients open at the same time. Further requests for sessions
-/// wait, so that they leave room for commands.
-pub const MAX_SESSION_OPENINGS: usize = 16;
 
 /// How long encrypted connections stay open after a cluster key was removed.
 const KEY_REMOVAL_GRACE: Duration = Duration::from_secs(1);
-
-/// State that all handlers share.
-#[derive(Clone, Debug)]
-pub struct Shared {
-    /// Identity of this node.
-    pub node: Arc<Node>,
-    /// Events for the first stage.
-    pub inbox: mpsc::Sender<EntriesEvent>,
-    /// Routes to the peers.
-    pub routes: watch::Receiver<Routes>,
-    /// Status of the second stage.
-    pub commits: watch::Receiver<CommitsStatus>,
-    /// The state machine of this node, once it has been connected.
-    pub machine: watch::Receiver<KnownMachine>,
-    /// Cluster members, as gossip knows them.
-    pub gossip_view: watch::Receiver<GossipView>,
-    /// The leader that this node knows.
-    pub leader: watch::Receiver<Option<NodeId>>,
-    /// Last committed entry that this node knows. Closed when the process starts to stop.
-    pub committed: watch::Receiver<Index>,
-    /// Answers to nodes that look for their peers.
-    pub introductions: Introductions,
-    /// Requests of operators to remove this node from the cluster.
-    pub leaving: Arc<Leaving>,
-    /// Requests for snapshots of this node.
-    pub snapshot_requests: mpsc::Sender<capture::SnapshotRequest>,
-    /// Receives snapshots from leaders.
-    pub receiver: Arc<Receiver>,
-    /// A permit for each session that is being opened, up to [`MAX_SESSION_OPENINGS`].
-    pub session_openings: Arc<Semaphore>,
-    /// Longest election timeout. A request waits this long for a new leader.
-    pub election_timeout: Duration,
-    /// Length of a tick.
-    pub tick: Duration,
-    /// Longest wait of a request at this node.
-    pub request_timeout: Duration,
-    /// Whether the log is synced.
-    pub fsync: bool,
-    /// Which clients may use this node.
-    pub access: ClientAccess,
-    /// File with the cluster key.
-    pub key_file: KeyFile,
-    /// Counters that the handlers update.
-    pub metrics: Arc<Metrics>,
-}
-
-impl Shared {
-    /// Returns the role of a client without credentials. `None` if it needs credentials.
-    pub(crate) fn role_without_credentials(&self, io: &Io) -> Option<Role> {
-        match io {
-            // Only processes of the same user can connect.
-            Io::Unix(_) => Some(Role::Join),
-            Io::Tls(_) => None,
-            Io::Tcp(stream) => {
-                let needs_none = match self.access.auth {
-                    ClientAuth::Remote => is_from_this_machine(stream),
-                    ClientAuth::All => false,
-                    ClientAuth::None => true,
-                };
-                needs_none.then_some(Role::Write)
-            }
-        }
-    }
-}
 
 /// Accepts connections forever.
 pub async fn run(listener: Listener, shared: Shared, limits: ConnectionLimits) {
@@ -305,12 +226,6 @@ impl Server {
 fn causes(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
-}
-
-fn is_from_this_machine(stream: &TcpStream) -> bool {
-    let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else { return false };
-    let peer = peer.ip().to_canonical();
-    peer.is_loopback() || peer == local.ip().to_canonical()
 }
 
 fn tcp_address(io: &Io) -> Option<String> {

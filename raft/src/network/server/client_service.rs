@@ -19,8 +19,8 @@ use protocol::token::{Denied, Role};
 use tarpc::context::Context;
 use tokio::sync::oneshot;
 
-use super::Shared;
 use super::audit;
+use super::shared::Shared;
 use crate::consensus::{Index, Membership, NodeId, Status};
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::digest_entries::{Condition, EntriesEvent};

@@ -12,8 +12,8 @@ use protocol::client::{ChangeSession, OpenSession, Query, Submit};
 use tarpc::context::Context;
 use tokio::sync::oneshot;
 
-use super::Shared;
 use super::client_service::ClientServer;
+use super::shared::Shared;
 use crate::consensus::{AppendRequest, Envelope, Index, Message, NodeId, Term, Token};
 use crate::network::forward;
 use crate::network::greeter::Greeter;

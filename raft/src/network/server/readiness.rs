@@ -15,7 +15,7 @@ use protocol::client::{ClientService, NodeStatus};
 use protocol::level::LevelStatus;
 use tarpc::context::{self, Context};
 
-use super::ClientServer;
+use super::client_service::ClientServer;
 use crate::pipeline::digest_entries::Condition;
 
 /// A leader is not ready if its state machine is more than this number of committed entries behind:

@@ -11,7 +11,8 @@ use tarpc::ServerError;
 use tarpc::context::Context;
 use tarpc::server::Serve;
 
-use super::{ClientServer, Shared};
+use super::client_service::ClientServer;
+use super::shared::Shared;
 
 impl Shared {
     /// The first stage closes [`Shared::committed`] when the process starts to stop.

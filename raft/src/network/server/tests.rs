@@ -6,13 +6,14 @@ use bytes::Bytes;
 use futures_util::future::poll_immediate;
 use futures_util::{SinkExt, StreamExt};
 use protocol::client::{self, ClientServiceRequest, ClientServiceResponse};
-use protocol::keys::{ClusterKeys, KEY_FILE};
+use protocol::keys::ClusterKeys;
 use protocol::token::Token;
 use protocol::wire::{Credentials, Endpoint};
 use tokio::io::AsyncReadExt;
+use tokio::sync::{mpsc, watch};
 
 use super::*;
-use crate::membership::identity::DataDir;
+use crate::consensus::Index;
 use crate::network::forward;
 use crate::network::peer_contract::{Answers, Forward, PeerService};
 use crate::pipeline::digest_entries::Submission;
@@ -20,48 +21,6 @@ use crate::pipeline::digest_entries::Submission;
 const CLUSTER: u128 = 9;
 const PEER: u64 = 7;
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-impl Shared {
-    /// Returns the state of a node without log, peers and state machine, with its directory and
-    /// the events that its handlers send.
-    pub(crate) fn for_tests() -> (tempfile::TempDir, Self, mpsc::Receiver<EntriesEvent>) {
-        let dir = tempfile::tempdir().unwrap();
-        let data_dir = DataDir::open(dir.path()).unwrap();
-        let (keys, address) = (ClusterKeys::random(), || "127.0.0.1:1".to_owned());
-        let node = Node::new(data_dir, &keys, "test".to_owned(), address(), address());
-        let node = Arc::new(node);
-        let (inbox, events) = mpsc::channel(8);
-        let status = CommitsStatus {
-            applied: Index(3),
-            machine: Arc::from("attached"),
-            cluster_machine: Arc::from("kv"),
-            ..CommitsStatus::default()
-        };
-        let shared = Self {
-            receiver: Receiver::idle(dir.path(), &node),
-            node,
-            inbox,
-            routes: watch::channel(Routes::default()).1,
-            commits: watch::channel(status).1,
-            machine: watch::channel(KnownMachine::default()).1,
-            gossip_view: watch::channel(GossipView::default()).1,
-            leader: watch::channel(None).1,
-            committed: watch::channel(Index(0)).1,
-            introductions: Introductions::default(),
-            leaving: Arc::default(),
-            snapshot_requests: mpsc::channel(1).0,
-            session_openings: Arc::new(Semaphore::new(MAX_SESSION_OPENINGS)),
-            election_timeout: Duration::ZERO,
-            tick: Duration::from_millis(10),
-            request_timeout: TIMEOUT,
-            fsync: true,
-            access: ClientAccess::default(),
-            key_file: KeyFile::new(dir.path().join(KEY_FILE)),
-            metrics: Arc::default(),
-        };
-        (dir, shared, events)
-    }
-}
 
 fn hello(shared: &Shared, boot: u64) -> Hello {
     Hello::new(Service::Peer, CLUSTER, PEER, boot).expecting(shared.node.id.0)
