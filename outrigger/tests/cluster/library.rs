@@ -4,15 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use protocol::settings::Program;
-
-use crate::harness::cluster::{Cluster, QUICK};
-use crate::harness::load::{CLIENTS, Load};
 use protocol::client::batch::{self, Call, Reply};
 use protocol::client::{
     ClientServiceRequest as Request, ClientServiceResponse as Response, MAX_COMMAND_BYTES, Outcome,
     Query, Submit, SubmitError,
 };
+use protocol::settings::Program;
 use raft_client::{Client, Credentials, Endpoint, Options, Role, Token};
 use tokio::time::timeout;
 
