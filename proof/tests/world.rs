@@ -1,27 +1,33 @@
 //! Tests of the simulation: it finds no errors in the product, the same seed always gives the same
 //! run, and it detects planted bugs.
 
+use proof::support::coverage::seed_count;
+use proof::world::coverage::Coverage;
 use proof::world::{Plan, PlantedBug, run};
 
 /// Simulated seconds with faults in each run. The program `simulate` runs longer ones.
 const CHAOS_SECONDS: u64 = 40;
-
-fn seeds() -> u64 {
-    std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(50)
-}
+/// Fewer seeds may not inject every kind of fault.
+const MIN_SEEDS: u64 = 50;
 
 #[test]
 fn simulated_clusters_survive_all_faults() {
-    let mut answered = 0;
-    for seed in 1..=seeds() {
+    let seeds = seed_count(MIN_SEEDS).max(MIN_SEEDS);
+    let (mut answered, mut coverage) = (0, Coverage::default());
+    for seed in 1..=seeds {
         match run(seed, &Plan::of(seed, CHAOS_SECONDS), false) {
-            Ok(report) => answered += report.answered,
+            Ok(report) => {
+                answered += report.answered;
+                coverage.add(&report.coverage);
+            }
             Err(failure) => panic!(
                 "seed {seed}: {failure}\nrepeat it: cargo run -p proof --bin simulate -- --seed {seed} --chaos {CHAOS_SECONDS}"
             ),
         }
     }
-    assert!(answered > 400 * seeds(), "only {answered} operations");
+    assert!(answered > 400 * seeds, "only {answered} operations");
+    let missing = coverage.missing();
+    assert!(missing.is_empty(), "never happened: {missing:?}\n{coverage}");
 }
 
 #[test]

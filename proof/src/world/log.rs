@@ -55,6 +55,10 @@ impl World {
             // also found without them.
             return self.kill_raft(slot);
         }
+        if hits.contains(&Hit::Fault(Fault::Refuse)) && self.rng.random_bool(0.8) {
+            // The process has survived an error of its disk. Only a power cut shows what was lost.
+            return self.cut_power(slot);
+        }
         self.read_log_events(slot);
         self.begin_sync(slot);
     }

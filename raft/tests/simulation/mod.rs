@@ -5,7 +5,7 @@
 //! all faults stop, and the cluster must make progress.
 //!
 //! A failure prints the command that repeats it. `SEED=n` runs one seed, `SEEDS=n` runs the first n
-//! seeds, and `TRACE=1` prints every event (with `-- --nocapture`).
+//! seeds (at least 50), and `TRACE=1` prints every event (with `-- --nocapture`).
 
 mod clients;
 mod course;
@@ -23,14 +23,16 @@ mod world;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use self::world::World;
-use crate::support::coverage::Coverage;
+use crate::support::coverage::{Coverage, seed_count};
 
 const DEFAULT_SEEDS: u64 = 1000;
+/// Fewer seeds may not reach all expected events.
+const MIN_SEEDS: u64 = 50;
 
 pub const INSTALLED_SNAPSHOTS: &str = "installed snapshots";
 
-/// Events that must happen in a hundred seeds, with their minimum number. Fewer seeds are not
-/// checked.
+/// Events that must happen in a hundred seeds, with their minimum number. Fewer seeds need their
+/// share of it.
 const EXPECTED_EVENTS: [(&str, u64); 17] = [
     ("terms with a leader", 300),
     ("committed entries", 4_000),
@@ -51,19 +53,14 @@ const EXPECTED_EVENTS: [(&str, u64); 17] = [
     ("returned voters", 1),
 ];
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().expect("a number"))
-}
-
 #[test]
 fn every_invariant_holds_in_every_run() {
-    let seeds = match number("SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("SEEDS").unwrap_or(DEFAULT_SEEDS),
-    };
-    let count = seeds.end - seeds.start;
+    if let Ok(seed) = std::env::var("SEED") {
+        return println!("{}", World::new(seed.parse().expect("SEED is a number")).run());
+    }
+    let count = seed_count(DEFAULT_SEEDS).max(MIN_SEEDS);
     let mut total = Coverage::default();
-    for seed in seeds {
+    for seed in 0..count {
         let run = catch_unwind(AssertUnwindSafe(|| World::new(seed).run()));
         let coverage = run.unwrap_or_else(|_| {
             panic!("to repeat: SEED={seed} cargo test -p raft --test integration every_invariant")
@@ -72,7 +69,7 @@ fn every_invariant_holds_in_every_run() {
     }
     println!("{count} seeds:\n{total}");
     for (event, minimum) in EXPECTED_EVENTS {
-        total.require(&[event], minimum * (count / 100));
+        total.require(&[event], (minimum * count).div_ceil(100));
     }
 }
 

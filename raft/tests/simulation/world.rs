@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 
 use crate::simulation::INSTALLED_SNAPSHOTS;
 use crate::simulation::clients::Clients;
-use crate::simulation::invariants::{Invariants, Nodes, Step};
+use crate::simulation::invariants::{Invariants, Nodes, Step, check_match_indexes};
 use crate::simulation::leaving::Departures;
 use crate::simulation::nemesis::FaultRates;
 use crate::simulation::network::{Network, NetworkFaults};
@@ -175,6 +175,7 @@ impl World {
         while let Some(envelope) = self.network.receive(self.now) {
             self.deliver(envelope);
         }
+        check_match_indexes(&self.nodes);
         self.run_due_events();
         for id in self.up() {
             self.apply(id);

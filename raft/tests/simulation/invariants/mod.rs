@@ -19,6 +19,8 @@ use crate::support::invariants::{
 use crate::support::log::membership_of;
 use crate::support::node::Node;
 
+pub use committed_entries_are_durable::check_match_indexes;
+
 pub type Nodes = BTreeMap<NodeId, Node>;
 
 /// Number of recent committed entries to check on a new leader. Log matching covers the older ones.
