@@ -3,7 +3,7 @@
 # sources.
 #
 #   mutants.sh [NAME…]           test with these bugs [all; also updates docs/mutants.md]
-#   mutants.sh --ci              test with a few bugs, with seeds that detect them
+#   mutants.sh --ci [SELECTION]  run the named tests of all bugs, and simulators for five [random]
 #   mutants.sh --check           check that proof/mutants.toml matches the sources
 #
 # Environment: SEEDS_MINUTES, time limit for the random simulations of one bug [10]
@@ -12,7 +12,7 @@ cd "${BASH_SOURCE[0]%/*}/.."
 
 mutants=(cargo run --quiet --locked --bin mutants --)
 case ${1:-} in
-  --ci) exec "${mutants[@]}" ci ;;
+  --ci) exec "${mutants[@]}" ci "${@:2}" ;;
   --check) exec "${mutants[@]}" check ;;
   -*) sed -n '5,7s/^#   //p' "$0" >&2 && exit 2 ;;
   *) exec "${mutants[@]}" run --seeds-seconds "$((60 * ${SEEDS_MINUTES:-10}))" "$@" ;;

@@ -12,27 +12,37 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use clap::Parser;
-use proof::mutants::{Catalogue, Layout, Mutant, Pace, Programs, Trial, prepare, write_table};
+use proof::mutants::{
+    Catalogue, Layout, Mutant, Pace, Programs, Report, Trial, prepare, write_table,
+};
+use rand::SeedableRng;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::SliceRandom;
 
 /// Checks that the tests find known bugs.
 #[derive(Debug, Parser)]
 enum Command {
     /// Check that the list of bugs matches the sources
     Check,
-    /// Test a few bugs, with seeds of the simulators that are known to find them
-    Ci,
+    /// Test all bugs with their named tests, and a few of them with random seeds
+    Ci {
+        /// Seed that selects the few bugs [default: random]
+        selection: Option<u64>,
+    },
     /// Test bugs with their named tests and with random seeds
     Run {
         /// Names of the bugs. Without names, tests all bugs and updates docs/mutants.md
         names: Vec<String>,
         /// Time limit of a simulator for one bug, in seconds
-        #[arg(long, default_value_t = 600)]
+        #[arg(long, default_value_t = SEEDS_LIMIT.as_secs())]
         seeds_seconds: u64,
     },
 }
 
-/// Time limit of a simulator for a known seed.
-const SAMPLE_LIMIT: Duration = Duration::from_mins(5);
+/// Default time limit of a simulator for one bug.
+const SEEDS_LIMIT: Duration = Duration::from_mins(10);
+/// Number of bugs that the simulators search for in CI.
+const SELECTED_BUGS: usize = 5;
 
 fn main() -> Result<ExitCode> {
     let layout = Layout::here()?;
@@ -44,7 +54,9 @@ fn main() -> Result<ExitCode> {
             println!("{} bugs match the sources", catalogue.mutants.len());
             return Ok(ExitCode::SUCCESS);
         }
-        Command::Ci => run_samples(&layout, &catalogue)?,
+        Command::Ci { selection } => {
+            ci(&layout, &catalogue, selection.unwrap_or_else(rand::random))?
+        }
         Command::Run { names, seeds_seconds } => {
             run(&layout, &catalogue, &names, Duration::from_secs(seeds_seconds))?
         }
@@ -81,19 +93,31 @@ fn run(
     let programs = build(layout, catalogue, &mutants, Pace::Search)?;
     let trial = Trial { layout, programs: &programs, seeds_limit };
     expect_sound(&trial, &mutants)?;
+    let reports = search(&trial, mutants)?;
+    if names.is_empty() {
+        write_table(&layout.table(), catalogue, &reports)?;
+    }
+    Ok(not_caught(reports).collect())
+}
+
+/// Runs the named tests and random seeds, and prints the results.
+fn search(trial: &Trial<'_>, mutants: Vec<&Mutant>) -> Result<BTreeMap<String, Report>> {
     let reports = in_parallel(mutants, |mutant| {
         let report = trial.of(mutant)?;
         println!("{}: {report}", mutant.name);
         Ok(report)
     })?;
-    if names.is_empty() {
-        write_table(&layout.table(), catalogue, &reports)?;
+    let findings = reports.values().flat_map(|report| &report.seeds);
+    let seeds: BTreeSet<_> =
+        findings.filter_map(|finding| Some((finding.simulator, finding.seed?))).collect();
+    for (simulator, seed) in seeds {
+        trial.expect_sound_seed(simulator, seed)?;
     }
-    Ok(reports
-        .into_iter()
-        .filter(|(_, report)| !report.is_caught())
-        .map(|(name, _)| name)
-        .collect())
+    Ok(reports)
+}
+
+fn not_caught(reports: BTreeMap<String, Report>) -> impl Iterator<Item = String> {
+    reports.into_iter().filter(|(_, report)| !report.is_caught()).map(|(name, _)| name)
 }
 
 /// Checks that every named test passes without a mutant.
@@ -108,29 +132,22 @@ fn expect_sound(trial: &Trial<'_>, mutants: &[&Mutant]) -> Result<()> {
     Ok(())
 }
 
-/// Runs the named tests and the known seeds. Returns the names of the mutants that were not found.
-fn run_samples(layout: &Layout, catalogue: &Catalogue) -> Result<Vec<String>> {
-    let mutants: Vec<&Mutant> =
-        catalogue.mutants.iter().filter(|mutant| mutant.sample.is_some()).collect();
+/// Runs all named tests, and random seeds for a few mutants. Returns the names of the mutants that
+/// were not found.
+fn ci(layout: &Layout, catalogue: &Catalogue, selection: u64) -> Result<Vec<String>> {
+    println!("to repeat this selection of bugs: scripts/mutants.sh --ci {selection}");
+    let mut mutants = catalogue.select(&[])?;
     let programs = build(layout, catalogue, &mutants, Pace::Build)?;
-    let trial = Trial { layout, programs: &programs, seeds_limit: SAMPLE_LIMIT };
-    let found = in_parallel(mutants, |mutant| {
-        let Some(sample) = mutant.sample else { return Ok(true) };
-        trial.expect_sound(&mutant.test)?;
-        let (by_test, by_seed) = (trial.named(mutant)?, trial.sample(mutant, sample)?);
-        let word = |found: bool| if found { "found" } else { "NOT FOUND" };
-        println!(
-            "{}: {} by {}, {} by seed {} of {}",
-            mutant.name,
-            word(by_test),
-            mutant.test,
-            word(by_seed),
-            sample.seed,
-            sample.simulator
-        );
-        Ok(by_test && by_seed)
-    })?;
-    Ok(found.into_iter().filter(|(_, found)| !found).map(|(name, _)| name).collect())
+    let trial = Trial { layout, programs: &programs, seeds_limit: SEEDS_LIMIT };
+    expect_sound(&trial, &mutants)?;
+    mutants.shuffle(&mut Xoshiro256PlusPlus::seed_from_u64(selection));
+    let others = mutants.split_off(SELECTED_BUGS.min(mutants.len()));
+    let reports = search(&trial, mutants)?;
+    let named = in_parallel(others, |mutant| trial.named(mutant))?;
+    let found = named.values().filter(|found| **found).count();
+    println!("{found} of the {} other bugs are found by their tests", named.len());
+    let missed = named.into_iter().filter(|(_, found)| !found).map(|(name, _)| name);
+    Ok(not_caught(reports).chain(missed).collect())
 }
 
 /// Tests the mutants, as many at a time as there are cores. Returns the results by name.

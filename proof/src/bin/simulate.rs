@@ -158,7 +158,7 @@ impl Tally {
         if self.seeds < options.floor_seeds.max(1)
             || hours < options.floor_hours
             || is_long && !missing.is_empty()
-            || self.counted * 4 < self.seeds * 3
+            || options.seed.is_none() && self.counted * 4 < self.seeds * 3
         {
             println!(
                 "NOT ENOUGH: {} seeds, {hours} hours that count, never happened: {missing:?}",

@@ -35,8 +35,6 @@ pub struct Mutant {
     pub test: NamedTest,
     /// Simulators that can find the mutant.
     pub simulators: BTreeSet<Simulator>,
-    /// Seed that finds the mutant. Mutants with such a seed are tested for every change.
-    pub sample: Option<Sample>,
     /// Changes of the code.
     #[serde(rename = "edit")]
     pub edits: Vec<Edit>,
@@ -78,15 +76,6 @@ pub enum Simulator {
     Core,
     /// Clusters of whole nodes: program `simulate` of `proof`.
     World,
-}
-
-/// A seed that finds a mutant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-pub struct Sample {
-    /// Simulator to run.
-    pub simulator: Simulator,
-    /// Seed for the simulator.
-    pub seed: u64,
 }
 
 impl Catalogue {
@@ -266,7 +255,6 @@ mod tests {
                 seen: String::new(),
                 test: NamedTest::try_from("raft lib name".to_owned()).unwrap(),
                 simulators: BTreeSet::new(),
-                sample: None,
                 edits: vec![Edit {
                     file: PathBuf::from("a.rs"),
                     function: "f".to_owned(),
@@ -310,6 +298,5 @@ mod tests {
         catalogue.edited(root).unwrap();
         catalogue.check_tests(root).unwrap();
         assert!(catalogue.mutants.len() >= 30, "only {} mutants", catalogue.mutants.len());
-        assert_eq!(catalogue.mutants.iter().filter(|mutant| mutant.sample.is_some()).count(), 5);
     }
 }

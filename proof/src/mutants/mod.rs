@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-pub use catalogue::{Catalogue, Edit, Mutant, NamedTest, Sample, Simulator};
+pub use catalogue::{Catalogue, Edit, Mutant, NamedTest, Simulator};
 pub use programs::{Pace, Programs};
 pub use table::write_table;
 pub use tree::prepare;

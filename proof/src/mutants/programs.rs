@@ -12,7 +12,7 @@ use super::{Layout, NamedTest, Simulator};
 /// What the build optimizes for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// Short build time, to run a few known seeds.
+    /// Short build time, to run the named tests and a few seeds.
     Build,
     /// Fast programs, to try many random seeds.
     Search,
@@ -52,7 +52,6 @@ impl Programs {
         pace: Pace,
     ) -> Result<Self> {
         let mut targets: BTreeSet<&str> = tests.iter().map(|test| test.target.as_str()).collect();
-        let has_lib = targets.remove("lib");
         if simulators.contains(&Simulator::Core) {
             targets.insert(CORE.1);
         }
@@ -61,12 +60,8 @@ impl Programs {
         if simulators.contains(&Simulator::World) {
             arguments.extend(["--bin", WORLD]);
         }
-        let mut artifacts = cargo(layout, pace, &arguments)?;
-        if has_lib {
-            artifacts.extend(cargo(layout, pace, &["test", "--no-run", "--lib"])?);
-        }
         let mut programs = Self::default();
-        for artifact in artifacts {
+        for artifact in cargo(layout, pace, &arguments)? {
             programs.add(artifact);
         }
         Ok(programs)
@@ -100,7 +95,6 @@ impl Programs {
         let package = artifact.manifest_path.parent().and_then(|directory| directory.file_name());
         let Some(package) = package.and_then(|name| name.to_str()) else { return };
         let name = match target.kind.first().map(String::as_str) {
-            Some("lib") => "lib".to_owned(),
             Some("test") => target.name,
             Some("bin") if target.name == WORLD => {
                 self.world = Some(executable);
@@ -122,7 +116,7 @@ impl Pace {
     fn opt_level(self) -> &'static str {
         match self {
             Self::Build => "0",
-            Self::Search => "2",
+            Self::Search => "1",
         }
     }
 }
@@ -139,7 +133,7 @@ fn packages(layout: &Layout) -> Result<Vec<String>> {
 }
 
 /// Runs cargo in the copied tree. Cargo tells packages of the copy from the originals only by their
-/// build settings. So the copy is built without the debug information for backtraces.
+/// build settings. So the copy is built without debug information, and not incrementally.
 ///
 /// The command selects the whole workspace. Features are then the same as in normal tests, and
 /// cargo reuses the builds of the dependencies.
@@ -153,7 +147,9 @@ fn cargo(layout: &Layout, pace: Pace, arguments: &[&str]) -> Result<Vec<Artifact
         .args(["--workspace", "--locked", "--message-format=json-render-diagnostics"])
         .stderr(Stdio::inherit());
     for package in packages(layout)? {
-        for setting in ["debug=false", &format!("opt-level={}", pace.opt_level())] {
+        for setting in
+            ["debug=false", "incremental=false", &format!("opt-level={}", pace.opt_level())]
+        {
             command.args(["--config", &format!("profile.dev.package.{package}.{setting}")]);
         }
     }

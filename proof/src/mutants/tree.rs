@@ -25,12 +25,7 @@ pub fn prepare(layout: &Layout, catalogue: &Catalogue) -> Result<()> {
             Some(text) => text.clone().into_bytes(),
             None => std::fs::read(layout.root.join(file))?,
         };
-        let content = if is_library_of_mutants(file, catalogue) {
-            [content, b"\nmod mutant;\n".to_vec()].concat()
-        } else {
-            content
-        };
-        write_if_changed(&tree.join(file), &content)?;
+        write_if_changed(&tree.join(file), &[content, appendix(file, catalogue).into()].concat())?;
     }
     let switch = switch(catalogue);
     for package in packages(catalogue) {
@@ -79,8 +74,17 @@ fn packages(catalogue: &Catalogue) -> BTreeSet<&Path> {
     edits.filter_map(|edit| edit.file.iter().next()).map(Path::new).collect()
 }
 
-fn is_library_of_mutants(file: &Path, catalogue: &Catalogue) -> bool {
-    packages(catalogue).iter().any(|package| file == package.join("src/lib.rs"))
+/// Returns the text to append to a file of the copy.
+fn appendix(file: &Path, catalogue: &Catalogue) -> &'static str {
+    let is = |name| packages(catalogue).iter().any(|package| file == package.join(name));
+    if is("src/lib.rs") {
+        "\nmod mutant;\n"
+    } else if is("Cargo.toml") {
+        // `--test lib` then builds these unit tests. `--lib` would build those of all packages.
+        "\n[[test]]\nname = \"lib\"\npath = \"src/lib.rs\"\n"
+    } else {
+        ""
+    }
 }
 
 /// Returns the source of the module that tells whether a mutant is switched on.

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::tree::UNKNOWN_MUTANT;
-use super::{Layout, Mutant, NamedTest, Programs, Sample, Simulator};
+use super::{Layout, Mutant, NamedTest, Programs, Simulator};
 
 /// Exit code of `timeout` when the time limit is reached.
 const TIME_IS_UP: i32 = 124;
@@ -134,28 +134,23 @@ impl Trial<'_> {
         Ok(self.run_test(&mutant.test, Some(&mutant.name), &log)? == End::Failed)
     }
 
-    /// Returns whether a known seed still finds the mutant, and finds nothing without it.
+    /// Checks that a seed passes without a mutant. Otherwise, its failure proves nothing.
     ///
     /// # Errors
-    /// If the simulator cannot be run.
-    pub fn sample(&self, mutant: &Mutant, sample: Sample) -> Result<bool> {
-        let Sample { simulator, seed } = sample;
-        let log = |name: Option<&str>| format!("{}-{simulator}-{seed}", name.unwrap_or("none"));
-        let run = |name: Option<&str>| -> Result<End> {
-            let mut command = self.simulator(simulator)?;
-            match simulator {
-                Simulator::Core => command.env("SEED", seed.to_string()),
-                Simulator::World => command.args(["--seed", &seed.to_string()]),
-            };
-            self.end(command, name, &log(name))
+    /// If it fails.
+    pub fn expect_sound_seed(&self, simulator: Simulator, seed: u64) -> Result<()> {
+        let name = format!("none-{simulator}-{seed}");
+        let mut command = self.simulator(simulator)?;
+        match simulator {
+            Simulator::Core => command.env("SEED", seed.to_string()),
+            Simulator::World => command.args(["--seed", &seed.to_string()]),
         };
-        let mutated = Some(mutant.name.as_str());
-        if run(None)? != End::Passed || run(mutated)? != End::Failed {
-            return Ok(false);
-        }
-        // A simulator also fails if a run covers too little.
-        let said = std::fs::read_to_string(self.log(&log(mutated)))?;
-        Ok(said.lines().any(|line| seed_in(line, simulator) == Some(seed)))
+        ensure!(
+            self.end(command, None, &name)? == End::Passed,
+            "seed {seed} of {simulator} fails without any mutant: see {}",
+            self.log(&name).display()
+        );
+        Ok(())
     }
 
     fn random_seeds(&self, mutant: &Mutant, simulator: Simulator) -> Result<Finding> {
