@@ -9,7 +9,20 @@
 //! | [`decoders`] | all decoders as targets for a fuzzer | `tests/decoders.rs`, `scripts/fuzz.sh` |
 //! | [`kv_program`] | the key-value store as a separate program | `world`, `nemesis` |
 //!
-//! `tests/model` checks every order of events in small clusters.
+//! # Two simulators
+//!
+//! No simulation is both fast and complete. `raft/tests/simulation` runs only consensus cores, with
+//! many faults in a short time. It finds most of their known bugs within a tenth of a second.
+//! [`world`] runs all code without I/O: also log, snapshots, sessions, state machines and gossip.
+//! A seed repeats a run of either exactly. Tasks, RPC and HTTP are tested with real processes. One
+//! checker of histories judges [`world`] and [`nemesis`].
+//!
+//! # Known bugs are edits of a copy
+//!
+//! We trust tests that find bugs which other systems had. `proof/mutants.toml` describes each bug
+//! as an edit. All edits go into one copy of the sources, each behind a switch that is read at run
+//! time. So the product contains no line for them. The cost: if you change code that an edit refers
+//! to, also change the edit. A test names it.
 
 // The unit tests are built without the modules that have none, which takes a third of the time.
 #[cfg(not(test))]
