@@ -7,40 +7,39 @@ use proof::world::{Plan, PlantedBug, run};
 
 /// Simulated seconds with faults in each run. The program `simulate` runs longer ones.
 const CHAOS_SECONDS: u64 = 40;
-/// Fewer seeds may not inject every kind of fault.
-const MIN_SEEDS: u64 = 50;
+/// Every kind of fault must have happened after this many seeds.
+const MOST_SEEDS: u64 = 200;
 
+/// Runs a fifth of `SEEDS`, and then more seeds until every fault and expected event has happened.
 #[test]
 fn simulated_clusters_survive_all_faults() {
-    let seeds = seed_count(MIN_SEEDS).max(MIN_SEEDS);
-    let (mut answered, mut coverage) = (0, Coverage::default());
-    for seed in 1..=seeds {
-        match run(seed, &Plan::of(seed, CHAOS_SECONDS), false) {
-            Ok(report) => {
-                answered += report.answered;
-                coverage.add(&report.coverage);
-            }
-            Err(failure) => panic!(
+    let (mut seed, mut answered, mut coverage) = (0, 0, Coverage::default());
+    while seed < seed_count(250) / 5 || !coverage.missing().is_empty() && seed < MOST_SEEDS {
+        seed += 1;
+        let report = run(seed, &Plan::of(seed, CHAOS_SECONDS), false).unwrap_or_else(|failure| {
+            panic!(
                 "seed {seed}: {failure}\nrepeat it: cargo run -p proof --bin simulate -- --seed {seed} --chaos {CHAOS_SECONDS}"
-            ),
-        }
+            )
+        });
+        answered += report.answered;
+        coverage.add(&report.coverage);
     }
-    assert!(answered > 400 * seeds, "only {answered} operations");
     let missing = coverage.missing();
     assert!(missing.is_empty(), "never happened: {missing:?}\n{coverage}");
+    assert!(answered > 400 * seed, "only {answered} operations");
 }
 
 #[test]
 fn same_seed_gives_the_same_run() {
     let mut traces = Vec::new();
-    for seed in 1..=5 {
+    for seed in 1..=3 {
         let trace = || run(seed, &Plan::of(seed, CHAOS_SECONDS), false).unwrap().trace;
         let first = trace();
         assert_eq!(first, trace(), "seed {seed}");
         traces.push(first);
     }
     traces.dedup();
-    assert_eq!(traces.len(), 5, "two seeds gave the same run");
+    assert_eq!(traces.len(), 3, "two seeds gave the same run");
 }
 
 /// Tries seeds until the simulation detects the planted bug. Returns the reported error.

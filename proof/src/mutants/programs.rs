@@ -41,7 +41,8 @@ struct Target {
 }
 
 impl Programs {
-    /// Builds the programs that contain these tests and simulators.
+    /// Builds the programs that contain these tests and simulators. `pace` applies to the simulator
+    /// of clusters. For the others, optimization takes more time than it saves.
     ///
     /// # Errors
     /// If the build fails.
@@ -57,11 +58,12 @@ impl Programs {
         }
         let mut arguments = vec!["build"];
         arguments.extend(targets.into_iter().flat_map(|target| ["--test", target]));
+        let mut artifacts = cargo(layout, Pace::Build, &arguments)?;
         if simulators.contains(&Simulator::World) {
-            arguments.extend(["--bin", WORLD]);
+            artifacts.extend(cargo(layout, pace, &["build", "--bin", WORLD])?);
         }
         let mut programs = Self::default();
-        for artifact in cargo(layout, pace, &arguments)? {
+        for artifact in artifacts {
             programs.add(artifact);
         }
         Ok(programs)

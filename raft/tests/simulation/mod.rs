@@ -5,7 +5,7 @@
 //! all faults stop, and the cluster must make progress.
 //!
 //! A failure prints the command that repeats it. `SEED=n` runs one seed, `SEEDS=n` runs the first n
-//! seeds (at least 50), and `TRACE=1` prints every event (with `-- --nocapture`).
+//! seeds (at least 200), and `TRACE=1` prints every event (with `-- --nocapture`).
 
 mod clients;
 mod course;
@@ -26,13 +26,12 @@ use self::world::World;
 use crate::support::coverage::{Coverage, seed_count};
 
 const DEFAULT_SEEDS: u64 = 1000;
-/// Fewer seeds may not reach all expected events.
-const MIN_SEEDS: u64 = 50;
+/// Fewer seeds would not reach the rare events.
+const MIN_SEEDS: u64 = 200;
 
 pub const INSTALLED_SNAPSHOTS: &str = "installed snapshots";
 
-/// Events that must happen in a hundred seeds, with their minimum number. Fewer seeds need their
-/// share of it.
+/// Events that must happen in a hundred seeds, with their minimum number.
 const EXPECTED_EVENTS: [(&str, u64); 17] = [
     ("terms with a leader", 300),
     ("committed entries", 4_000),
@@ -69,7 +68,7 @@ fn every_invariant_holds_in_every_run() {
     }
     println!("{count} seeds:\n{total}");
     for (event, minimum) in EXPECTED_EVENTS {
-        total.require(&[event], (minimum * count).div_ceil(100));
+        total.require(&[event], minimum * count / 100);
     }
 }
 

@@ -1,4 +1,4 @@
-//! The 28 tests of MIT 6.5840 lab 3, under their original names. Each runs with twenty seeds and
+//! The 28 tests of MIT 6.5840 lab 3, under their original names. Each runs with several seeds and
 //! the timing of a real cluster, on a reliable and on an unreliable network. Broken connections are
 //! not reported to the nodes.
 
@@ -13,18 +13,20 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use raft::consensus::{Config, Index, Input, LogId, NodeId, RoleName};
 use rand::{Rng, RngExt};
 
+use crate::simulation::DEFAULT_SEEDS;
 use crate::simulation::network::NetworkFaults;
 use crate::simulation::world::World;
+use crate::support::coverage::seed_count;
 use crate::support::quick_config;
 
 /// Ticks in a second.
 const SECOND: u64 = 100;
-const SEEDS: u64 = 20;
 /// Entries between two snapshots of a server.
 const SNAPSHOT_INTERVAL: u64 = 10;
 
+/// Runs one seed for fifty of the random simulation: twenty by default.
 fn over_seeds(run: impl Fn(u64)) {
-    for seed in 0..SEEDS {
+    for seed in 0..seed_count(DEFAULT_SEEDS).div_ceil(50).max(2) {
         let outcome = catch_unwind(AssertUnwindSafe(|| run(seed)));
         assert!(outcome.is_ok(), "failed with seed {seed}");
     }
