@@ -1,11 +1,18 @@
-//! `member` processes that crash under load.
+//! Nodes find each other again: without gossip, at a new address, with a new disk, after silence.
+
+use std::fs;
 
 use protocol::client::{self, MemberStatus};
 use protocol::settings::Program;
+use rustix::process::Signal;
 
-use crate::harness::cluster::{Cluster, STEADY};
+use crate::harness::caller::Caller;
+use crate::harness::cluster::{Cluster, QUICK, STEADY};
 use crate::harness::load::{ENOUGH_COMMANDS, Load};
 use crate::harness::wait::{PATIENCE, eventually};
+
+/// The directories of the processes of a node.
+const DATA: [&str; 3] = ["member", "raft", "machine"];
 
 #[tokio::test]
 async fn member_crashes_do_not_affect_raft() {
@@ -25,6 +32,78 @@ async fn member_crashes_do_not_affect_raft() {
     let ledger = load.stop().await;
     assert_eq!(ledger.failures(), Vec::<&str>::new(), "no attempt failed");
     ledger.check(&cluster).await;
+}
+
+#[tokio::test]
+async fn raft_that_restarts_without_gossip_finds_its_peers() {
+    let mut cluster = Cluster::form(3, QUICK).await;
+    for node in cluster.numbers() {
+        cluster.node(node).kill(Program::Member);
+    }
+    for node in cluster.numbers() {
+        cluster.node(node).bounce(Program::Raft).await;
+    }
+    writes_and_applies(&cluster, 0).await;
+}
+
+#[tokio::test]
+async fn node_with_a_new_address_is_found_again() {
+    let mut cluster = Cluster::form(3, QUICK).await;
+    let id = cluster.answer(2).await.id;
+    cluster.node(2).kill_all();
+    let (old, new) = (cluster.node(2).data_dir(), cluster.root().join("n3"));
+    fs::create_dir(&new).unwrap();
+    for name in DATA {
+        fs::rename(old.join(name), new.join(name)).unwrap();
+    }
+    let moved = cluster.add_node().await;
+    writes_and_applies(&cluster, moved).await;
+    assert_eq!(cluster.answer(moved).await.id, id);
+}
+
+/// The first node has no seeds. It learns of the cluster only because the others call it.
+#[tokio::test]
+async fn first_node_with_a_new_disk_replaces_its_old_id() {
+    let mut cluster = Cluster::form(3, QUICK).await;
+    let old = cluster.answer(0).await;
+    let first = cluster.node(0);
+    first.kill_all();
+    for name in DATA {
+        fs::remove_dir_all(first.data_dir().join(name)).unwrap();
+    }
+    first.set("bootstrap = 'window'\ndiscovery_window_ms = 10000");
+    first.start_all().await;
+    let new = cluster.until(0, "votes", |status| status.voters.contains(&status.id)).await;
+    assert_eq!(new.cluster, old.cluster);
+    assert!(!new.voters.contains(&old.id), "{new:?}");
+}
+
+/// A suspended process keeps its connections open, like a machine that lost its power.
+#[tokio::test]
+async fn slow_silent_connections_to_peer_and_state_machine_are_replaced() {
+    let mut cluster = Cluster::form(3, QUICK).await;
+    let logged = cluster.node(1).log_text(Program::Raft).len();
+    cluster.node(1).signal(Program::StateMachine, Signal::STOP);
+    cluster.node(2).signal(Program::Raft, Signal::STOP);
+    for event in ["disconnected from peer", "its process does not answer"] {
+        let node = cluster.node(1);
+        let is_logged = || node.log_text(Program::Raft)[logged..].contains(event);
+        eventually(event, async || is_logged().then_some(())).await;
+    }
+    cluster.node(1).signal(Program::StateMachine, Signal::CONT);
+    cluster.node(2).signal(Program::Raft, Signal::CONT);
+    for node in [1, 2] {
+        writes_and_applies(&cluster, node).await;
+    }
+}
+
+/// Writes through a node, and waits until its own state machine has the write.
+async fn writes_and_applies(cluster: &Cluster, node: usize) {
+    let mut caller = Caller::new(vec![cluster.endpoint(node)], 0);
+    caller.open_session().await;
+    caller.put("key", "value").await;
+    let committed = cluster.answer(cluster.leader().await).await.commit_index;
+    cluster.until(node, "applies the write", |status| status.applied_index >= committed).await;
 }
 
 async fn all_see_all_alive(cluster: &Cluster) {
