@@ -133,11 +133,14 @@ impl Command {
     pub fn decode(bytes: &Bytes) -> Result<Command, CommandError> {
         let command = match bytes.first() {
             None => return Err(CommandError::Empty),
-            Some(&BINARY_MARK) => decode_binary(bytes)?,
-            Some(_) => line::decode(bytes)?,
+            Some(&BINARY_MARK) => decode_binary(bytes),
+            Some(_) => line::decode(bytes),
         };
-        command.with_fields(check)?;
-        Ok(command)
+        // Checked in place: moving the command takes longer than the check.
+        if let Ok(command) = &command {
+            command.with_fields(check)?;
+        }
+        command
     }
 
     /// Encodes the command: as a line if possible, else in the binary form.
@@ -175,6 +178,8 @@ impl Command {
 }
 
 /// Checks the limits of a command.
+#[inline(always)]
+#[allow(clippy::inline_always, reason = "measured: the loop disappears for each verb")]
 fn check(fields: &[Field<'_>]) -> Result<(), CommandError> {
     let check_key = |key: &Bytes, least_bytes| {
         let fits = (least_bytes..=MAX_KEY_BYTES).contains(&key.len());
@@ -239,32 +244,37 @@ fn decode_binary(bytes: &Bytes) -> Result<Command, CommandError> {
     let (key, mut rest) = rest.split_at_checked(key_bytes).ok_or(Truncated)?;
     let verb = VERBS.iter().find(|verb| verb.number == number).ok_or(UnknownVerb)?;
     let part = |part| bytes.slice_ref(part);
-    let command = verb.command(|slot| {
-        match slot {
-            Slot::Key(slot) => *slot = part(key),
-            Slot::Expected(expected) => match rest.try_get_u32_le().or(Err(Truncated))? {
-                ABSENT_BYTES => *expected = None,
-                size => *expected = Some(part(rest.split_off(..size as usize).ok_or(Truncated)?)),
-            },
-            Slot::Value(value) => *value = part(take(&mut rest)),
-            Slot::By(by) => {
-                *by = i64::from_le_bytes(take(&mut rest).try_into().or(Err(NotANumber))?);
+    let command = verb.command(
+        #[inline(always)]
+        |slot| {
+            match slot {
+                Slot::Key(slot) => *slot = bytes.slice(4..4 + key_bytes),
+                Slot::Expected(expected) => match rest.try_get_u32_le().or(Err(Truncated))? {
+                    ABSENT_BYTES => *expected = None,
+                    size => {
+                        *expected = Some(part(rest.split_off(..size as usize).ok_or(Truncated)?));
+                    }
+                },
+                Slot::Value(value) => *value = bytes.slice(bytes.len() - take(&mut rest).len()..),
+                Slot::By(by) => {
+                    *by = i64::from_le_bytes(take(&mut rest).try_into().or(Err(NotANumber))?);
+                }
+                Slot::Index(index) => *index = rest.try_get_u64_le().ok(),
+                Slot::Range(range) => {
+                    range.keys_only = match rest.try_get_u8().or(Err(Truncated))? {
+                        flags @ (0 | 1) => flags == 1,
+                        _ => return Err(TooMuch { usage: verb.usage }),
+                    };
+                    range.limit = rest.try_get_u32_le().or(Err(Truncated))?;
+                    (range.prefix, range.after) = (part(key), part(take(&mut rest)));
+                }
+                Slot::Operations(_) if !key.is_empty() => return Err(UnknownVerb),
+                Slot::Operations(all) => *all = decode_operations(part(take(&mut rest)))?,
             }
-            Slot::Index(index) => *index = rest.try_get_u64_le().ok(),
-            Slot::Range(range) => {
-                range.keys_only = match rest.try_get_u8().or(Err(Truncated))? {
-                    flags @ (0 | 1) => flags == 1,
-                    _ => return Err(TooMuch { usage: verb.usage }),
-                };
-                range.limit = rest.try_get_u32_le().or(Err(Truncated))?;
-                (range.prefix, range.after) = (part(key), part(take(&mut rest)));
-            }
-            Slot::Operations(_) if !key.is_empty() => return Err(UnknownVerb),
-            Slot::Operations(all) => *all = decode_operations(part(take(&mut rest)))?,
-        }
-        Ok(())
-    })?;
-    if rest.is_empty() { Ok(command) } else { Err(TooMuch { usage: verb.usage }) }
+            Ok(())
+        },
+    );
+    if rest.is_empty() || command.is_err() { command } else { Err(TooMuch { usage: verb.usage }) }
 }
 
 fn decode_operations(mut rest: Bytes) -> Result<Vec<Command>, CommandError> {

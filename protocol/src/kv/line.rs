@@ -59,28 +59,34 @@ pub(super) fn decode(bytes: &Bytes) -> Result<Command, CommandError> {
     let missing = |missing| CommandError::Missing { usage: verb.usage, missing };
     let part = |text: &str| bytes.slice_ref(text.as_bytes());
     let (mut key, mut value_name) = ("", "the value");
-    let command = verb.command(|slot| {
-        match slot {
-            Slot::Range(_) if rest.is_none_or(str::is_empty) => rest = None,
-            Slot::Key(slot) | Slot::Range(Range { prefix: slot, .. }) => {
-                key =
-                    take_word(&mut rest).filter(|key| !key.is_empty()).ok_or(missing("the key"))?;
-                *slot = is_plain(key).then(|| part(key)).ok_or(CommandError::KeyNotPlain)?;
+    let command = verb.command(
+        #[inline(always)]
+        |slot| {
+            match slot {
+                Slot::Range(_) if rest.is_none_or(str::is_empty) => rest = None,
+                Slot::Key(slot) | Slot::Range(Range { prefix: slot, .. }) => {
+                    key = take_word(&mut rest)
+                        .filter(|key| !key.is_empty())
+                        .ok_or(missing("the key"))?;
+                    *slot = is_plain(key).then(|| part(key)).ok_or(CommandError::KeyNotPlain)?;
+                }
+                Slot::Expected(_) if key == ABSENT_WORD => {
+                    return Err(CommandError::AbsentBeforeKey);
+                }
+                Slot::Expected(expected) => {
+                    let word = take_word(&mut rest).ok_or(missing("the expected value"))?;
+                    *expected = (word != ABSENT_WORD).then(|| part(word));
+                    value_name = "the new value";
+                }
+                Slot::Value(value) => *value = part(rest.take().ok_or(missing(value_name))?),
+                Slot::By(by) => {
+                    *by = rest.take().unwrap_or("1").parse().or(Err(CommandError::NotANumber))?;
+                }
+                Slot::Index(_) | Slot::Operations(_) => return Err(CommandError::UnknownVerb),
             }
-            Slot::Expected(_) if key == ABSENT_WORD => return Err(CommandError::AbsentBeforeKey),
-            Slot::Expected(expected) => {
-                let word = take_word(&mut rest).ok_or(missing("the expected value"))?;
-                *expected = (word != ABSENT_WORD).then(|| part(word));
-                value_name = "the new value";
-            }
-            Slot::Value(value) => *value = part(rest.take().ok_or(missing(value_name))?),
-            Slot::By(by) => {
-                *by = rest.take().unwrap_or("1").parse().or(Err(CommandError::NotANumber))?;
-            }
-            Slot::Index(_) | Slot::Operations(_) => return Err(CommandError::UnknownVerb),
-        }
-        Ok(())
-    })?;
+            Ok(())
+        },
+    )?;
     if rest.is_some() { Err(CommandError::TooMuch { usage: verb.usage }) } else { Ok(command) }
 }
 

@@ -29,6 +29,7 @@ macro_rules! commands {
 
         /// All rows, in the order of `--help`.
         pub const VERBS: &[Verb] = &[$(Verb { row: Row::$name, $($column: $cell),* }),*];
+        $(const _: () = assert!(VERBS[Row::$name as usize].level <= crate::level::KNOWN);)*
 
         impl Command {
             /// Returns the row of this command.
@@ -45,10 +46,12 @@ macro_rules! commands {
         }
 
         impl Verb {
-            /// Builds a command. `fill` sets its fields, in order.
+            /// Builds a command. `fill` sets its fields, in order. If `fill` is `#[inline(always)]`,
+            /// this is as fast as code that is written for one verb.
             ///
             /// # Errors
             /// The first error of `fill`.
+            #[inline]
             pub fn command<E>(
                 &self,
                 mut fill: impl FnMut(Slot<'_>) -> Result<(), E>,
@@ -129,8 +132,8 @@ pub struct Verb {
     row: Row,
     /// Number in the binary form.
     pub number: u8,
-    /// Level of the cluster from which the command exists. A new row gets a level that no release
-    /// has yet: until all nodes know it, all refuse the command.
+    /// Level of the cluster from which the command exists. A new row gets a
+    /// [level](crate::level) that no release has yet: until all nodes know it, all refuse it.
     pub level: u16,
     /// Whether it changes nothing, and so can be sent as a query.
     pub is_query: bool,
