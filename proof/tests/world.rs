@@ -10,11 +10,12 @@ const CHAOS_SECONDS: u64 = 40;
 /// Every kind of fault must have happened after this many seeds.
 const MOST_SEEDS: u64 = 200;
 
-/// Runs a fifth of `SEEDS`, and then more seeds until every fault and expected event has happened.
+/// Runs a fifth of `SEEDS`, and then more seeds until every kind of fault has taken effect. Rare
+/// coincidences need the longer runs of `simulate`, which requires them too.
 #[test]
 fn simulated_clusters_survive_all_faults() {
     let (mut seed, mut answered, mut coverage) = (0, 0, Coverage::default());
-    while seed < seed_count(250) / 5 || !coverage.missing().is_empty() && seed < MOST_SEEDS {
+    while seed < seed_count(250) / 5 || !coverage.missing_faults().is_empty() && seed < MOST_SEEDS {
         seed += 1;
         let report = run(seed, &Plan::of(seed, CHAOS_SECONDS), false).unwrap_or_else(|failure| {
             panic!(
@@ -24,7 +25,7 @@ fn simulated_clusters_survive_all_faults() {
         answered += report.answered;
         coverage.add(&report.coverage);
     }
-    let missing = coverage.missing();
+    let missing = coverage.missing_faults();
     assert!(missing.is_empty(), "never happened: {missing:?}\n{coverage}");
     assert!(answered > 400 * seed, "only {answered} operations");
 }

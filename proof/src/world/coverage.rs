@@ -75,8 +75,12 @@ impl Coverage {
     /// Returns the expected counters and fault kinds that are still zero.
     pub fn missing(&self) -> Vec<&'static str> {
         let unseen = EXPECTED.into_iter().filter(|what| !self.seen.contains_key(what));
-        let faults = fault_names().chain(PROGRAM_FAULTS);
-        unseen.chain(faults.filter(|what| !self.faults.contains_key(what))).collect()
+        unseen.chain(self.missing_faults()).collect()
+    }
+
+    /// Returns the kinds of faults that never took effect.
+    pub fn missing_faults(&self) -> Vec<&'static str> {
+        fault_names().chain(PROGRAM_FAULTS).filter(|what| !self.faults.contains_key(what)).collect()
     }
 }
 

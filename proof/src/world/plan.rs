@@ -107,7 +107,7 @@ impl Plan {
             snapshot_floor_bytes: pick([10_000, 40_000, 150_000], rng),
             fetch_bytes: pick([1_000, 10_000, 100_000], rng),
             piece_bytes: pick([200, 2_000, 20_000], rng),
-            fault_every: pick([3 * SECOND, 5 * SECOND, 7 * SECOND], rng),
+            fault_every: pick([1_500 * MS, 2_500 * MS, 5 * SECOND], rng),
             has_programs: rng.random_ratio(1, 4),
             plant: None,
         }

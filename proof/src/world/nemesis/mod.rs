@@ -63,7 +63,7 @@ const FAULTS: [(u32, &str, Inject); 29] = [
     (4, REFUSAL, World::fault_disk_error),
     (2, "full disks", World::fault_full_disk),
     (6, CRASH, World::fault_disk_crash),
-    (4, DAMAGE, World::fault_damage),
+    (12, DAMAGE, World::fault_damage),
     (4, "repeated crashes of raft", World::fault_repeated_crashes),
     (3, MACHINE_REFUSAL, |world| world.fault_machine_disk(MachineFault::Refuse)),
     (2, MACHINE_CRASH, |world| world.fault_machine_disk(MachineFault::Crash)),
