@@ -29,12 +29,14 @@ pub(super) enum Unfinished {
 #[derive(Debug)]
 pub(super) struct Drain {
     began: Instant,
-    last_client: Instant,
+    /// First moment at which no client was seen. On a busy machine, the look before it can be long
+    /// ago.
+    idle_since: Option<Instant>,
 }
 
 impl Drain {
     pub(super) fn new(now: Instant) -> Self {
-        Self { began: now, last_client: now }
+        Self { began: now, idle_since: Some(now) }
     }
 
     pub(super) fn is_over(&mut self, unfinished: Unfinished, now: Instant) -> bool {
@@ -45,9 +47,10 @@ impl Drain {
             Unfinished::Forwarded => now < self.began + FORWARDED_TIMEOUT,
         };
         if waits_for_clients {
-            self.last_client = now;
+            self.idle_since = None;
+            return false;
         }
-        now >= self.last_client + LINGER
+        now >= *self.idle_since.get_or_insert(now) + LINGER
     }
 }
 
@@ -55,16 +58,26 @@ impl Drain {
 mod tests {
     use super::*;
 
+    /// Found on a busy machine: a rolling restart closed connections right after an answer.
+    #[test]
+    fn delayed_process_still_lingers_after_its_last_answer() {
+        let began = Instant::now();
+        let mut drain = Drain::new(began);
+        assert!(!drain.is_over(Unfinished::Clients, began));
+        assert!(!drain.is_over(Unfinished::Nothing, began + 2 * LINGER));
+        assert!(drain.is_over(Unfinished::Nothing, began + 3 * LINGER));
+    }
+
     #[test]
     fn process_ends_after_its_last_answer_or_at_a_limit() {
         for (work, until_ms, end_ms) in [
             (Unfinished::Nothing, 0, 100),
             (Unfinished::Stage, 500, 501),
             (Unfinished::Stage, u64::MAX, 3_000),
-            (Unfinished::Clients, 500, 600),
-            (Unfinished::Clients, u64::MAX, 3_099),
-            (Unfinished::Forwarded, 5_000, 5_100),
-            (Unfinished::Forwarded, u64::MAX, 7_099),
+            (Unfinished::Clients, 500, 601),
+            (Unfinished::Clients, u64::MAX, 3_100),
+            (Unfinished::Forwarded, 5_000, 5_101),
+            (Unfinished::Forwarded, u64::MAX, 7_100),
         ] {
             let began = Instant::now();
             let mut drain = Drain::new(began);
