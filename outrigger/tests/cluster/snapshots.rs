@@ -11,7 +11,9 @@ use raft::snapshots::storage::PIECE_BYTES;
 use serde_json::Value;
 
 use crate::harness::caller::{Caller, number};
-use crate::harness::cluster::{Cluster, LONG_TAIL, NO_TAIL, SLOW_SNAPSHOTS, SNAPPY};
+use crate::harness::cluster::{
+    CRAWLING, Cluster, LONG_TAIL, NO_TAIL, ORDERED_SNAPSHOTS, SLOW_SNAPSHOTS, SNAPPY,
+};
 use crate::harness::http::HttpCaller;
 use crate::harness::load::{ENOUGH_COMMANDS, Load};
 use crate::harness::process::{called, outcome};
@@ -69,7 +71,7 @@ async fn sent(cluster: &Cluster, node: usize) -> u64 {
 async fn new_node_joins_by_snapshot_under_load() {
     let mut cluster = Cluster::form(3, SNAPPY).await;
     let load = Load::start(&cluster, "short");
-    fill(&cluster, 24).await;
+    fill(&cluster, 12).await;
     for node in cluster.numbers() {
         cluster.until(node, "took a snapshot and compacted its log", is_compacted).await;
     }
@@ -84,13 +86,14 @@ async fn new_node_joins_by_snapshot_under_load() {
     let ledger = load.stop().await;
     ledger.check(&cluster).await;
     let mut through_it = Caller::new(vec![cluster.endpoint(joined)], 0);
-    assert_eq!(through_it.get("big/0023").await.map(|value| value.len()), Some(BIG));
+    assert_eq!(through_it.get("big/0011").await.map(|value| value.len()), Some(BIG));
 }
 
 #[tokio::test]
 async fn log_command_starts_after_compacted_entries() {
-    let cluster = Cluster::form(1, SNAPPY).await;
-    fill(&cluster, 24).await;
+    let cluster = Cluster::form(1, ORDERED_SNAPSHOTS).await;
+    fill(&cluster, 2).await;
+    take_snapshot(&cluster, 0);
     cluster.until(0, "compacted its log", is_compacted).await;
     // The log may have no entry since the snapshot.
     succeed(&cluster.endpoints(), &["PUT", "k", "v"]);
@@ -216,9 +219,9 @@ async fn sessions_of_single_commands_are_closed() {
 
 #[tokio::test]
 async fn machine_failure_aborts_only_current_snapshot() {
-    let mut cluster = Cluster::form(3, SLOW_SNAPSHOTS).await;
+    let mut cluster = Cluster::form(3, CRAWLING).await;
     let follower = cluster.follower().await;
-    fill(&cluster, 40).await;
+    fill(&cluster, 16).await;
     let endpoints = cluster.endpoints();
     let name = format!("n{follower}");
     let taking = tokio::task::spawn_blocking({
