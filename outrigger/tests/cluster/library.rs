@@ -113,5 +113,6 @@ async fn each_call_of_a_batch_has_its_own_answer() {
     let answers = in_batch(&cluster.endpoint(0), Role::Read, requests).await;
     assert!(matches!(answers[0], Response::Submit(Err(SubmitError::Denied(_)))), "{answers:?}");
     assert!(matches!(answers[1], Response::Query(Ok(_))), "{answers:?}");
-    assert_eq!(clients[0].incr("n", 0).await.unwrap().result, Some(300));
+    let client = Client::new(Options::new(cluster.endpoints()));
+    assert_eq!(client.incr("n", 0).await.unwrap().result, Some(300));
 }
