@@ -171,7 +171,7 @@ pub(crate) fn start_node(cluster: &Cluster, node: u16, more: &[&str]) -> Node {
 }
 
 #[test]
-fn node_opens_with_the_commands_of_the_readme() {
+fn node_opens_with_the_commands_of_the_manual() {
     for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
         for fixture in fixtures(name) {
             let cluster = unpack(&fixture);
