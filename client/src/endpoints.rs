@@ -179,20 +179,13 @@ mod tests {
         fs::write(&path, "a:1\nnonsense\n").unwrap();
         let line = format!("{}:2: invalid endpoint \"nonsense\"", path.display());
         let missing = directory.path().join("missing");
+        let list = |text: &str| Sources { list: Some(text.to_owned()), ..Sources::default() };
+        let file = |path| Sources { file: Some(path), ..Sources::default() };
         for (sources, part) in [
-            (
-                Sources { list: Some(" , ".to_owned()), ..Sources::default() },
-                "--endpoints: no endp",
-            ),
-            (
-                Sources { list: Some("a:x".to_owned()), ..Sources::default() },
-                "--endpoints: invalid endpoint \"a:x\"",
-            ),
-            (Sources { file: Some(path), ..Sources::default() }, line.as_str()),
-            (
-                Sources { file: Some(missing), ..Sources::default() },
-                "cannot read the endpoints file",
-            ),
+            (list(" , "), "--endpoints: no endp"),
+            (list("a:x"), "--endpoints: invalid endpoint \"a:x\""),
+            (file(path), line.as_str()),
+            (file(missing), "cannot read the endpoints file"),
         ] {
             let text = resolve(&sources);
             assert!(text.contains(part), "{part:?} is missing in: {text}");

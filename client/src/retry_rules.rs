@@ -393,31 +393,19 @@ mod tests {
     #[test]
     fn every_submit_error_has_certainty_and_next_step() {
         use Certainty::{Committed, NotApplied, Unknown};
-        let stop = Next::Stop;
+        use SubmitError::{AlreadyAcknowledged, OutsideWindow, SessionExpired, TooLarge};
+        let stops = |error, refusal| (error, NotApplied, Next::Stop(refusal));
         for (error, certainty, next) in [
             (SubmitError::NotLeader { hint: None }, NotApplied, Next::OtherNode(None)),
             (not_leader("localhost:9"), NotApplied, Next::OtherNode(Some(endpoint(9)))),
             (not_leader("nonsense"), NotApplied, Next::OtherNode(None)),
             (SubmitError::Busy, NotApplied, Next::Pause),
-            (
-                SubmitError::TooLarge { bytes: 3, limit: 2 },
-                NotApplied,
-                stop(Refusal::TooLarge { bytes: 3, limit: 2 }),
-            ),
-            (
-                SubmitError::SessionExpired { session: 4 },
-                NotApplied,
-                stop(Refusal::SessionExpired { session: 4 }),
-            ),
-            (
-                SubmitError::OutsideWindow { sequence: 5 },
-                NotApplied,
-                stop(Refusal::OutsideWindow { sequence: 5 }),
-            ),
-            (
-                SubmitError::AlreadyAcknowledged { sequence: 6 },
-                NotApplied,
-                stop(Refusal::AlreadyAcknowledged { sequence: 6 }),
+            stops(TooLarge { bytes: 3, limit: 2 }, Refusal::TooLarge { bytes: 3, limit: 2 }),
+            stops(SessionExpired { session: 4 }, Refusal::SessionExpired { session: 4 }),
+            stops(OutsideWindow { sequence: 5 }, Refusal::OutsideWindow { sequence: 5 }),
+            stops(
+                AlreadyAcknowledged { sequence: 6 },
+                Refusal::AlreadyAcknowledged { sequence: 6 },
             ),
             (committed(8), Committed { index: 8 }, Next::Pause),
             (SubmitError::Unknown { reason: "lost".to_owned() }, Unknown, Next::OtherNode(None)),

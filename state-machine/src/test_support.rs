@@ -7,7 +7,10 @@ use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
 use protocol::machine::entries::{Entry, EntryBlobBuilder, EntryHeader, EntryKind};
-use protocol::machine::{Apply, Attach, CONTRACT_VERSION, CommandResult};
+use protocol::machine::{
+    Apply, Attach, BeginRestore, CONTRACT_VERSION, CommandResult, FinishRestore, Info,
+    RestoreError, WriteRestore,
+};
 
 use crate::attachment::MemoryAttachment;
 use crate::host::Host;
@@ -46,6 +49,34 @@ pub(crate) fn batch<C: AsRef<[u8]>>(term: u64, first_index: u64, commands: &[C])
         builder.push(&header, &command);
     }
     Apply { boot: 1, first_index, entries: builder.finish() }
+}
+
+pub(crate) fn done(text: &str) -> CommandResult {
+    CommandResult::Done(Bytes::copy_from_slice(text.as_bytes()))
+}
+
+/// The calls of boot 1 that restore a snapshot.
+impl<M: Machine, T> Host<M, T> {
+    /// Writes all pieces. Returns the request that finishes the restore.
+    pub(crate) fn upload(
+        &mut self,
+        at: LogId,
+        pieces: &[Vec<u8>],
+    ) -> Result<FinishRestore, RestoreError> {
+        let begin = BeginRestore { boot: 1, applied_term: at.term, applied_index: at.index };
+        let (restore, mut offset) = (self.begin_restore(&begin).unwrap()?.restore, 0);
+        for piece in pieces {
+            let (bytes, checksum) = (Bytes::from(piece.clone()), crc32c::crc32c(piece));
+            let write = WriteRestore { boot: 1, restore, offset, bytes, checksum };
+            offset = self.write_restore(&write).unwrap()?.offset;
+        }
+        Ok(FinishRestore { boot: 1, restore, snapshot_bytes: offset })
+    }
+
+    pub(crate) fn load(&mut self, at: LogId, pieces: &[Vec<u8>]) -> Result<Info, RestoreError> {
+        let finish = self.upload(at, pieces)?;
+        self.finish_restore(&finish).unwrap()
+    }
 }
 
 #[derive(Default)]

@@ -39,21 +39,22 @@ pub(crate) struct Fake {
     running: JoinHandle<()>,
 }
 
+/// What the node will answer, and what it was asked. When a queue is empty, requests succeed.
 #[derive(Default)]
-struct State {
+pub(crate) struct State {
     steps: VecDeque<Step>,
-    openings: VecDeque<SubmitError>,
-    queries: VecDeque<QueryError>,
-    operations: VecDeque<OperationError>,
-    asked_to_operate: u64,
+    pub(crate) failing_openings: VecDeque<SubmitError>,
+    pub(crate) failing_changes: VecDeque<SubmitError>,
+    pub(crate) failing_queries: VecDeque<QueryError>,
+    pub(crate) failing_operations: VecDeque<OperationError>,
     members: Vec<MemberStatus>,
     leader: Option<LeaderHint>,
-    sessions: u64,
-    connections: u64,
-    asked_for_members: u64,
-    submits: Vec<Submit>,
-    changes: Vec<(u64, SessionChange)>,
-    failing_changes: VecDeque<SubmitError>,
+    pub(crate) sessions: u64,
+    pub(crate) connections: u64,
+    pub(crate) asked_to_operate: u64,
+    pub(crate) asked_for_members: u64,
+    pub(crate) submits: Vec<Submit>,
+    pub(crate) changes: Vec<(u64, SessionChange)>,
 }
 
 #[derive(Clone)]
@@ -67,6 +68,12 @@ impl Fake {
         Self::of_cluster(CLUSTER).await
     }
 
+    pub(crate) async fn with(prepare: impl FnOnce(&mut State)) -> Self {
+        let fake = Self::start().await;
+        prepare(&mut fake.state());
+        fake
+    }
+
     pub(crate) async fn of_cluster(cluster: u128) -> Self {
         let listener = Listener::tcp("127.0.0.1:0").await.unwrap();
         let endpoint = listener.local_address().unwrap().to_string().parse().unwrap();
@@ -75,7 +82,7 @@ impl Fake {
         Self { endpoint, state, running }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap()
     }
 
@@ -83,28 +90,6 @@ impl Fake {
     pub(crate) fn then(self, steps: impl IntoIterator<Item = Step>) -> Self {
         self.state().steps.extend(steps);
         self
-    }
-
-    /// Sets the errors for the next requests to open a session.
-    pub(crate) fn opening(self, errors: impl IntoIterator<Item = SubmitError>) -> Self {
-        self.state().openings.extend(errors);
-        self
-    }
-
-    /// Sets the errors for the next reads.
-    pub(crate) fn reading(self, errors: impl IntoIterator<Item = QueryError>) -> Self {
-        self.state().queries.extend(errors);
-        self
-    }
-
-    /// Sets the errors for the next operator requests.
-    pub(crate) fn operating(self, errors: impl IntoIterator<Item = OperationError>) -> Self {
-        self.state().operations.extend(errors);
-        self
-    }
-
-    pub(crate) fn asked_to_operate(&self) -> u64 {
-        self.state().asked_to_operate
     }
 
     /// Adds a node to the list that this node reports, as the leader if `leader` is set.
@@ -125,35 +110,9 @@ impl Fake {
         self
     }
 
-    pub(crate) fn submits(&self) -> Vec<Submit> {
-        self.state().submits.clone()
-    }
-
-    /// Sets the errors for the next session changes, in order. Later changes succeed.
-    pub(crate) fn changing(self, errors: impl IntoIterator<Item = SubmitError>) -> Self {
-        self.state().failing_changes.extend(errors);
-        self
-    }
-
-    pub(crate) fn changes(&self) -> Vec<(u64, SessionChange)> {
-        self.state().changes.clone()
-    }
-
     /// Session and number of every command received.
     pub(crate) fn command_ids(&self) -> Vec<(u64, u64)> {
         self.state().submits.iter().map(|submit| (submit.session, submit.sequence)).collect()
-    }
-
-    pub(crate) fn connections(&self) -> u64 {
-        self.state().connections
-    }
-
-    pub(crate) fn sessions(&self) -> u64 {
-        self.state().sessions
-    }
-
-    pub(crate) fn asked_for_members(&self) -> u64 {
-        self.state().asked_for_members
     }
 
     /// Stops the node as a crash would. Returns its address, where nothing listens any more.
@@ -197,7 +156,7 @@ impl ClientService for Connection {
         request: OpenSession,
     ) -> Result<SessionOpened, SubmitError> {
         let mut state = self.state.lock().unwrap();
-        if let Some(error) = state.openings.pop_front() {
+        if let Some(error) = state.failing_openings.pop_front() {
             return Err(error);
         }
         state.sessions += 1;
@@ -231,10 +190,8 @@ impl ClientService for Connection {
     }
 
     async fn query(self, _: Context, request: Query) -> Result<Answer, QueryError> {
-        match self.state.lock().unwrap().queries.pop_front() {
-            Some(error) => Err(error),
-            None => Ok(Answer { read_index: 1, outcome: Outcome::Done(request.query) }),
-        }
+        let answer = Answer { read_index: 1, outcome: Outcome::Done(request.query) };
+        self.state.lock().unwrap().failing_queries.pop_front().map_or(Ok(answer), Err)
     }
 
     async fn status(self, _: Context) -> NodeStatus {
@@ -260,12 +217,8 @@ impl ClientService for Connection {
     async fn operate(self, _: Context, _: Operate) -> Result<OperationOutcome, OperationError> {
         let mut state = self.state.lock().unwrap();
         state.asked_to_operate += 1;
-        match state.operations.pop_front() {
-            Some(error) => Err(error),
-            None => {
-                Ok(OperationOutcome::Leads(LeaderHint { node: 9, address: "there:1".to_owned() }))
-            }
-        }
+        let leader = LeaderHint { node: 9, address: "there:1".to_owned() };
+        state.failing_operations.pop_front().map_or(Ok(OperationOutcome::Leads(leader)), Err)
     }
 
     async fn watch(self, _: Context, request: Watch) -> Result<WatchResponse, WatchError> {

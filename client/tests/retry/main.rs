@@ -3,6 +3,7 @@
 
 mod fake;
 
+use std::iter::repeat_n;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use raft_client::{Client, CommandId, Endpoint, Error, MAX_COMMAND_BYTES, Options
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use fake::{CLUSTER, Fake, Step};
+use fake::{CLUSTER, Fake, State, Step};
 
 /// Generous timeout for requests that must succeed.
 const AMPLE: Duration = Duration::from_mins(1);
@@ -46,6 +47,19 @@ fn unknown() -> SubmitError {
     SubmitError::Unknown { reason: "the leader was lost".to_owned() }
 }
 
+/// Submits a command, which must succeed.
+async fn submitted(client: &Client) -> CommandId {
+    client.submit(command()).await.unwrap().command_id
+}
+
+async fn wait_while(condition: impl Fn() -> bool) {
+    let mut looks = tokio::time::interval(Duration::from_millis(5));
+    let began = looks.tick().await;
+    while condition() {
+        assert!(looks.tick().await < began + AMPLE, "not in time");
+    }
+}
+
 /// An address where nothing listens.
 async fn dead() -> Endpoint {
     Fake::start().await.crash().await
@@ -60,10 +74,10 @@ async fn first_command_opens_a_session_and_later_ones_use_it() {
         assert_eq!(receipt.command_id, CommandId { session: 101, sequence });
         assert_eq!(receipt.result.as_deref(), Some(&b"done"[..]));
     }
-    assert_eq!((node.sessions(), node.connections()), (1, 1));
-    let acked: Vec<_> = node.submits().iter().map(|submit| submit.acked_below).collect();
+    assert!(matches!(*node.state(), State { sessions: 1, connections: 1, .. }));
+    let acked: Vec<_> = node.state().submits.iter().map(|submit| submit.acked_below).collect();
     assert_eq!(acked, [1, 2, 3]);
-    assert!(node.submits().iter().all(|submit| submit.forward));
+    assert!(node.state().submits.iter().all(|submit| submit.forward));
 }
 
 #[tokio::test]
@@ -113,7 +127,8 @@ async fn command_keeps_number_after_reconnect() {
     let node = Fake::start().await.then([Step::Break, Step::Say(unknown())]);
     let receipt = client(&[&node]).submit(command()).await.unwrap();
     let command_id = (receipt.command_id.session, receipt.command_id.sequence);
-    assert_eq!((node.command_ids(), node.connections()), (vec![command_id; 3], 2));
+    assert_eq!(node.command_ids(), [command_id; 3]);
+    assert_eq!(node.state().connections, 2);
 }
 
 #[tokio::test]
@@ -144,9 +159,7 @@ async fn waiting_command_stays_pending_during_other_attempts() {
     let options = options(&[&waiting.endpoint, &refusing.endpoint]);
     let client = Client::new(Options { hedging_delay: SHORT, ..options });
     let submit = tokio::spawn(async move { client.submit(command()).await });
-    while refusing.command_ids().len() < 2 {
-        tokio::task::yield_now().await;
-    }
+    wait_while(|| refusing.command_ids().len() < 2).await;
     released.notify_one();
     assert_eq!(submit.await.unwrap().unwrap().index, 1);
     assert_eq!(waiting.command_ids()[0], refusing.command_ids()[0]);
@@ -158,37 +171,31 @@ async fn timeout_reports_known_outcome() {
         let reason = "crashed".to_owned();
         Step::Say(SubmitError::CommittedNotApplied { index: 8, reason, is_stuck })
     };
-    let many = 1000;
-    let refusing = |first: Step, rest: SubmitError| async move {
-        let steps = (0..many).map(move |_| Step::Say(rest.clone()));
-        Fake::start().await.then([first]).then(steps)
+    let fail = async |first: Step, rest: SubmitError| {
+        let node = Fake::start().await.then([first]).then(repeat_n(rest, 1000).map(Step::Say));
+        let error = client_in_a_hurry(&node).submit(command()).await.unwrap_err();
+        (error, node.command_ids().len())
     };
     let nobody = not_leader(None);
 
-    let node = refusing(Step::Say(nobody.clone()), nobody.clone()).await;
-    let error = client_in_a_hurry(&node).submit(command()).await.unwrap_err();
+    let (error, _) = fail(Step::Say(nobody.clone()), nobody.clone()).await;
     assert!(matches!(error, Error::NoLeader { waited, .. } if waited >= SHORT), "{error}");
 
-    let node = refusing(Step::Break, nobody.clone()).await;
-    let error = client_in_a_hurry(&node).submit(command()).await.unwrap_err();
+    let (error, _) = fail(Step::Break, nobody.clone()).await;
     let Error::Unknown { command_id, .. } = error else { panic!("{error}") };
     assert_eq!(command_id, CommandId { session: 101, sequence: 1 });
 
-    let node = refusing(committed(false), unknown()).await;
-    let error = client_in_a_hurry(&node).submit(command()).await.unwrap_err();
+    let (error, _) = fail(committed(false), unknown()).await;
     assert!(matches!(error, Error::CommittedNotApplied { index: 8, .. }), "{error}");
 
-    let node = refusing(committed(true), unknown()).await;
-    let error = client_in_a_hurry(&node).submit(command()).await.unwrap_err();
+    let (error, attempts) = fail(committed(true), unknown()).await;
     assert!(matches!(error, Error::CommittedNotApplied { index: 8, .. }), "{error}");
-    assert_eq!(node.submits().len(), 1, "a repetition does not help");
+    assert_eq!(attempts, 1, "a repetition does not help");
 
-    let node = refusing(Step::Say(SubmitError::Busy), SubmitError::Busy).await;
-    let error = client_in_a_hurry(&node).submit(command()).await.unwrap_err();
+    let (error, _) = fail(Step::Say(SubmitError::Busy), SubmitError::Busy).await;
     assert!(matches!(error, Error::Refused(Refusal::Busy { .. })), "{error}");
 
-    let node = refusing(Step::Hang, nobody).await;
-    let error = client_in_a_hurry(&node).submit(command()).await.unwrap_err();
+    let (error, _) = fail(Step::Hang, nobody).await;
     assert!(matches!(error, Error::Unknown { .. }), "{error}");
 }
 
@@ -199,7 +206,7 @@ async fn unsent_command_is_reported_as_not_applied() {
     let error = client.submit(command()).await.unwrap_err();
     assert!(matches!(&error, Error::NoLeader { tried, .. } if tried.0[0].0 == nobody), "{error}");
 
-    let node = Fake::start().await.opening((0..1000).map(|_| unknown()));
+    let node = Fake::with(|node| node.failing_openings.extend(vec![unknown(); 1000])).await;
     let error = client_in_a_hurry(&node).submit(command()).await.unwrap_err();
     assert!(matches!(error, Error::NoLeader { .. }), "{error}");
     assert_eq!(node.command_ids(), []);
@@ -213,10 +220,7 @@ async fn expired_session_is_replaced_if_command_was_not_applied() {
     let receipt = client.submit(command()).await.unwrap();
     assert_eq!(receipt.command_id, CommandId { session: 102, sequence: 1 });
     assert_eq!(node.command_ids(), [(101, 1), (101, 1), (102, 1)]);
-    assert_eq!(
-        client.submit(command()).await.unwrap().command_id,
-        CommandId { session: 102, sequence: 2 }
-    );
+    assert_eq!(submitted(&client).await, CommandId { session: 102, sequence: 2 });
 }
 
 #[tokio::test]
@@ -225,26 +229,18 @@ async fn session_expired_after_uncertain_attempt_means_unknown() {
     let node = Fake::start().await.then([Step::Say(unknown()), Step::Say(expired)]);
     let error = client(&[&node]).submit(command()).await.unwrap_err();
     assert!(matches!(error, Error::Unknown { .. }), "{error}");
-    assert_eq!(node.sessions(), 1);
+    assert_eq!(node.state().sessions, 1);
 }
 
 #[tokio::test]
 async fn many_commands_share_one_connection_and_one_session() {
     let node = Fake::start().await;
     let client = client(&[&node]);
-    let submits: Vec<_> = (0..100)
-        .map(|_| {
-            let client = client.clone();
-            tokio::spawn(async move { client.submit(command()).await })
-        })
-        .collect();
-    for submit in submits {
-        submit.await.unwrap().unwrap();
-    }
+    futures_util::future::join_all(vec![client; 100].iter().map(submitted)).await;
     let mut sequences: Vec<_> = node.command_ids().iter().map(|(_, sequence)| *sequence).collect();
     sequences.sort_unstable();
     assert_eq!(sequences, (1..=100).collect::<Vec<_>>());
-    assert_eq!((node.sessions(), node.connections()), (1, 1));
+    assert!(matches!(*node.state(), State { sessions: 1, connections: 1, .. }));
 }
 
 #[tokio::test]
@@ -254,19 +250,15 @@ async fn slow_command_never_falls_out_of_window() {
     let client = client(&[&node]);
     let submit = |client: Client| tokio::spawn(async move { client.submit(command()).await });
     let slow = submit(client.clone());
-    while node.command_ids().is_empty() {
-        tokio::task::yield_now().await;
-    }
+    wait_while(|| node.command_ids().is_empty()).await;
     let others: Vec<_> = (0..2 * SESSION_WINDOW).map(|_| submit(client.clone())).collect();
-    while node.command_ids().len() < usize::try_from(SESSION_WINDOW).unwrap() {
-        tokio::task::yield_now().await;
-    }
+    wait_while(|| node.command_ids().len() < usize::try_from(SESSION_WINDOW).unwrap()).await;
     released.notify_one();
     slow.await.unwrap().unwrap();
     for other in others {
         other.await.unwrap().unwrap();
     }
-    for submit in node.submits() {
+    for submit in &node.state().submits {
         assert!(submit.acked_below <= submit.sequence);
         assert!(submit.sequence < submit.acked_below + SESSION_WINDOW);
     }
@@ -277,13 +269,8 @@ async fn foreign_cluster_is_refused_with_both_ids() {
     let foreign = Fake::of_cluster(0xf0).await;
     let pinned = Options { cluster: CLUSTER, ..options(&[&foreign.endpoint]) };
     let error = Client::new(pinned).submit(command()).await.unwrap_err();
-    assert!(
-        matches!(
-            error,
-            Error::Refused(Refusal::ForeignCluster { ours: CLUSTER, theirs: 0xf0, .. })
-        ),
-        "{error}"
-    );
+    let endpoint = foreign.endpoint.clone();
+    assert_eq!(error, Refusal::ForeignCluster { endpoint, ours: CLUSTER, theirs: 0xf0 }.into());
 }
 
 /// The peer may disappear without closing the connection. Then no answer and no error ever arrives.
@@ -294,7 +281,7 @@ async fn unresponsive_connection_is_not_reused() {
     let error = client.submit(command()).await.unwrap_err();
     assert!(matches!(error, Error::Unknown { .. }), "{error}");
     while client.submit(command()).await.is_err() {}
-    assert!(node.connections() > 1, "another one was opened");
+    assert!(node.state().connections > 1, "another one was opened");
 }
 
 #[tokio::test]
@@ -341,22 +328,23 @@ async fn oversized_commands_and_queries_are_not_sent() {
     ] {
         assert!(matches!(error, Error::Refused(_)), "{error}");
     }
-    assert_eq!(node.connections(), 0);
+    assert_eq!(node.state().connections, 0);
 }
 
 #[tokio::test]
 async fn read_error_tells_missing_answer_from_missing_leader() {
     let lost = QueryError::Unavailable { reason: "the leader was lost".to_owned() };
     let nobody = QueryError::NotLeader { hint: None };
-    let node = Fake::start().await.reading([nobody.clone(), QueryError::Busy, lost.clone()]);
+    let errors = [nobody.clone(), QueryError::Busy, lost.clone()];
+    let node = Fake::with(|node| node.failing_queries.extend(errors)).await;
     let answer = client(&[&node]).query(Bytes::from_static(b"q")).await.unwrap();
     assert_eq!((answer.read_index, &answer.result[..]), (1, &b"q"[..]));
 
-    let node = Fake::start().await.reading((0..1000).map(|_| nobody.clone()));
+    let node = Fake::with(|node| node.failing_queries.extend(vec![nobody; 1000])).await;
     let error = client_in_a_hurry(&node).query(command()).await.unwrap_err();
     assert!(matches!(error, Error::NoLeader { .. }), "{error}");
 
-    let node = Fake::start().await.reading((0..1000).map(|_| lost.clone()));
+    let node = Fake::with(|node| node.failing_queries.extend(vec![lost; 1000])).await;
     let error = client_in_a_hurry(&node).query(command()).await.unwrap_err();
     assert!(matches!(error, Error::NoAnswer { .. }), "{error}");
 }
@@ -367,9 +355,7 @@ async fn client_discovers_other_nodes() {
     let named = Fake::start().await.knowing(&other, false);
     let client = Client::new(Options { discover: true, ..options(&[&named.endpoint]) });
     client.submit(command()).await.unwrap();
-    while named.asked_for_members() == 0 {
-        tokio::task::yield_now().await;
-    }
+    wait_while(|| named.state().asked_for_members == 0).await;
     // The client receives the list of members before the answer to a later command.
     client.submit(command()).await.unwrap();
     named.crash().await;
@@ -392,11 +378,9 @@ async fn command_uses_given_session_and_number() {
     let node = Fake::start().await;
     let command_id = CommandId { session: 42, sequence: 5000 };
     let receipt = client(&[&node]).repeating(command_id).submit(command()).await.unwrap();
-    assert_eq!(
-        (receipt.command_id, node.command_ids(), node.sessions()),
-        (command_id, vec![(42, 5000)], 0)
-    );
-    assert_eq!(node.submits()[0].acked_below, 5000 - (SESSION_WINDOW - 1));
+    assert_eq!((receipt.command_id, node.command_ids()), (command_id, vec![(42, 5000)]));
+    assert_eq!(node.state().sessions, 0);
+    assert_eq!(node.state().submits[0].acked_below, 5000 - (SESSION_WINDOW - 1));
 
     let expired = SubmitError::SessionExpired { session: 42 };
     let node = node.then([Step::Say(expired)]);
@@ -412,7 +396,7 @@ async fn nodes_are_told_not_to_forward() {
     let node = Fake::start().await;
     let client = Client::new(Options { forward: false, ..options(&[&node.endpoint]) });
     client.submit(command()).await.unwrap();
-    assert!(!node.submits()[0].forward);
+    assert!(!node.state().submits[0].forward);
 }
 
 #[tokio::test]
@@ -430,10 +414,11 @@ async fn status_of_all_includes_dead_and_discovered_nodes() {
 #[tokio::test]
 async fn uncertain_operator_request_is_not_repeated() {
     let unknown = OperationError::Unknown { reason: "the link ended".to_owned() };
-    let (doubtful, other) = (Fake::start().await.operating([unknown]), Fake::start().await);
+    let doubtful = Fake::with(|node| node.failing_operations.extend([unknown])).await;
+    let other = Fake::start().await;
     let outcome = client(&[&doubtful, &other]).transfer(None).await;
     assert!(matches!(outcome, Err(Error::Undecided { .. })), "{outcome:?}");
-    assert_eq!((doubtful.asked_to_operate(), other.asked_to_operate()), (1, 0));
+    assert_eq!((doubtful.state().asked_to_operate, other.state().asked_to_operate), (1, 0));
 }
 
 #[tokio::test]
@@ -443,7 +428,7 @@ async fn log_filter_is_set_on_one_node_only() {
     let client = Client::new(Options { timeout: SHORT, hedging_delay: SHORT / 10, ..options });
     let outcome = client.log_filter(Some("debug".to_owned())).await;
     assert!(matches!(outcome, Err(Error::Undecided { .. })), "{outcome:?}");
-    assert_eq!((silent.asked_to_operate(), other.asked_to_operate()), (1, 0));
+    assert_eq!((silent.state().asked_to_operate, other.state().asked_to_operate), (1, 0));
 }
 
 /// Regression: `raft-client --timeout-ms 2000 snapshot` retried for ten minutes when no node was
@@ -458,12 +443,13 @@ async fn snapshot_request_respects_timeout() {
 #[tokio::test]
 async fn operator_request_is_redirected_or_refused() {
     let elsewhere = OperationError::NotLeader { hint: None };
-    let (first, second) = (Fake::start().await.operating([elsewhere]), Fake::start().await);
+    let first = Fake::with(|node| node.failing_operations.extend([elsewhere])).await;
+    let second = Fake::start().await;
     assert_eq!(client(&[&first, &second]).transfer(None).await.unwrap().node, 9);
-    assert_eq!((first.asked_to_operate(), second.asked_to_operate()), (1, 1));
+    assert_eq!((first.state().asked_to_operate, second.state().asked_to_operate), (1, 1));
 
     let learner = OperationError::Learner { node: 4 };
-    let refusing = Fake::start().await.operating([learner.clone()]);
+    let refusing = Fake::with(|node| node.failing_operations.extend([learner.clone()])).await;
     let refused = client(&[&refusing, &second]).campaign(4).await;
     assert_eq!(refused, Err(Error::Refused(Refusal::Operation(learner))));
 }
@@ -474,29 +460,20 @@ fn client_with_short_lease(node: &Fake) -> Client {
 }
 
 async fn changes(node: &Fake, at_least: usize) -> Vec<(u64, SessionChange)> {
-    let waiting = async {
-        let mut looks = tokio::time::interval(Duration::from_millis(5));
-        while node.changes().len() < at_least {
-            looks.tick().await;
-        }
-    };
-    timeout(AMPLE, waiting).await.unwrap();
-    node.changes()
+    wait_while(|| node.state().changes.len() < at_least).await;
+    node.state().changes.clone()
 }
 
 #[tokio::test]
 async fn idle_session_is_renewed_after_failures_too() {
     let failures = [SubmitError::Busy, unknown()];
-    let node = Fake::start().await.changing(failures);
+    let node = Fake::with(|node| node.failing_changes.extend(failures)).await;
     let client = client_with_short_lease(&node);
-    let session = client.submit(command()).await.unwrap().command_id.session;
+    let session = submitted(&client).await.session;
     let renewals = changes(&node, 5).await;
     assert!(renewals.iter().all(|change| *change == (session, SessionChange::Renew)));
-    assert_eq!(
-        client.submit(command()).await.unwrap().command_id,
-        CommandId { session, sequence: 2 }
-    );
-    assert_eq!(node.sessions(), 1);
+    assert_eq!(submitted(&client).await, CommandId { session, sequence: 2 });
+    assert_eq!(node.state().sessions, 1);
 }
 
 #[tokio::test]
@@ -505,7 +482,7 @@ async fn session_of_dropped_client_is_not_renewed() {
     let client = client_with_short_lease(&node);
     client.submit(command()).await.unwrap();
     drop(client);
-    let before = node.changes().len();
+    let before = node.state().changes.len();
     // A second client of the same kind shows that there was time for a renewal.
     let other = client_with_short_lease(&node);
     let session = other.submit(command()).await.unwrap().command_id.session;
@@ -520,12 +497,12 @@ async fn session_of_dropped_client_is_not_renewed() {
 #[tokio::test]
 async fn session_that_expired_while_idle_is_replaced_by_the_next_command() {
     let expired = SubmitError::SessionExpired { session: 101 };
-    let node = Fake::start().await.changing([expired.clone()]);
+    let node = Fake::with(|node| node.failing_changes.extend([expired.clone()])).await;
     let client = client_with_short_lease(&node);
-    assert_eq!(client.submit(command()).await.unwrap().command_id.session, 101);
+    assert_eq!(submitted(&client).await.session, 101);
     changes(&node, 1).await;
     let _node = node.then([Step::Say(expired)]);
-    assert_eq!(client.submit(command()).await.unwrap().command_id.session, 102);
+    assert_eq!(submitted(&client).await.session, 102);
 }
 
 #[tokio::test]
@@ -533,11 +510,11 @@ async fn command_after_close_opens_new_session() {
     let node = Fake::start().await;
     let client = client(&[&node]);
     client.close().await.unwrap();
-    assert_eq!(node.changes(), [], "there is no session to close");
+    assert_eq!(node.state().changes, [], "there is no session to close");
     client.submit(command()).await.unwrap();
     client.clone().close().await.unwrap();
-    assert_eq!(node.changes(), [(101, SessionChange::Close)]);
-    assert_eq!(client.submit(command()).await.unwrap().command_id.session, 102);
+    assert_eq!(node.state().changes, [(101, SessionChange::Close)]);
+    assert_eq!(submitted(&client).await.session, 102);
 }
 
 #[tokio::test]
@@ -545,9 +522,9 @@ async fn command_after_a_dropped_one_has_a_new_number() {
     let node = Fake::start().await.then([Step::Hang]);
     let client = client(&[&node]);
     // Drops a request after each number of steps, until one has reached the node.
-    for polls in (1..10_000).take_while(|_| node.submits().is_empty()) {
+    for polls in (1..10_000).take_while(|_| node.state().submits.is_empty()) {
         let mut dropped = std::pin::pin!(client.submit(Bytes::from_static(b"dropped")));
-        for _ in (0..polls).take_while(|_| node.submits().is_empty()) {
+        for _ in (0..polls).take_while(|_| node.state().submits.is_empty()) {
             if futures_util::future::poll_immediate(&mut dropped).await.is_some() {
                 break;
             }
@@ -556,7 +533,7 @@ async fn command_after_a_dropped_one_has_a_new_number() {
     }
     let receipt = client.submit(command()).await.unwrap();
     assert_eq!(receipt.result.as_deref(), Some(&b"done"[..]));
-    let mut submits = node.submits();
+    let mut submits = node.state().submits.clone();
     submits.retain(|submit| submit.sequence >= receipt.command_id.sequence);
     assert_eq!((submits.len(), &submits[0].command), (1, &command()));
     assert_eq!(submits[0].acked_below, receipt.command_id.sequence, "no number stays open");

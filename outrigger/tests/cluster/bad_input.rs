@@ -35,17 +35,15 @@ async fn clients_and_peers_of_other_cluster_are_refused() {
     let cluster = Cluster::form(1, QUICK).await;
     let (own, id) = ids(&cluster, 0).await;
     let endpoint = cluster.endpoint(0);
-    assert!(client::connect(&endpoint, None, own, PATIENCE).await.is_ok());
+    let as_client = |cluster| client::connect(&endpoint, None, cluster, PATIENCE);
+    assert!(as_client(own).await.is_ok());
     let as_peer = |cluster, expected| {
         let hello = Hello::new(Service::Peer, cluster, UNKNOWN_NODE, 1).expecting(expected);
         let endpoint = endpoint.clone();
         async move { contract::connect(&endpoint, &credentials(), hello, PATIENCE).await }
     };
     let refused = [
-        (
-            client::connect(&endpoint, None, FOREIGN, PATIENCE).await.err(),
-            HelloRefusal::ForeignCluster,
-        ),
+        (as_client(FOREIGN).await.err(), HelloRefusal::ForeignCluster),
         (as_peer(FOREIGN, id).await.err(), HelloRefusal::ForeignCluster),
         (as_peer(0, id).await.err(), HelloRefusal::ForeignCluster),
         (as_peer(own, id + 1).await.err(), HelloRefusal::WrongNode),
@@ -57,14 +55,9 @@ async fn clients_and_peers_of_other_cluster_are_refused() {
             text.contains(&endpoint.to_string()) && text.contains(&expected.to_string()),
             "{text}"
         );
-        match error {
-            ConnectError::Hello {
-                source: HelloError::RefusedByPeer { refusal, theirs }, ..
-            } => {
-                assert_eq!((refusal, theirs.cluster), (expected, own));
-            }
-            other @ (ConnectError::Hello { .. } | ConnectError::Io { .. }) => panic!("{other:?}"),
-        }
+        let ConnectError::Hello { source, .. } = error else { panic!("{text}") };
+        let HelloError::RefusedByPeer { refusal, theirs } = source else { panic!("{text}") };
+        assert_eq!((refusal, theirs.cluster), (expected, own));
     }
     cluster.all_vote().await;
 }
@@ -72,8 +65,7 @@ async fn clients_and_peers_of_other_cluster_are_refused() {
 #[tokio::test]
 async fn invalid_commands_are_refused_without_effect() {
     let cluster = Cluster::form(3, STEADY).await;
-    let mut caller = Caller::new(vec![cluster.endpoint(cluster.follower().await)], 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(vec![cluster.endpoint(cluster.follower().await)]).await;
     caller.put("k", "no number").await;
     for (command, reason) in [
         (&b"FROB k v"[..], "unknown verb"),
@@ -165,9 +157,8 @@ async fn nonsense_on_every_port_harms_nobody() {
     let terms = cluster.terms().await;
     let victim = cluster.leader().await;
     let (own, id) = ids(&cluster, victim).await;
-    let socket = |name: &str, cluster: &mut Cluster| {
-        Endpoint::Unix(cluster.node(victim).data_dir().join(name))
-    };
+    let data_dir = cluster.node(victim).data_dir();
+    let socket = |name: &str| Endpoint::Unix(data_dir.join(name));
     let raft = cluster.endpoint(victim);
     let as_client = Hello::new(Service::Client, 0, 0, 0);
     let as_peer = Hello::new(Service::Peer, own, UNKNOWN_NODE, 1).expecting(id);
@@ -176,8 +167,8 @@ async fn nonsense_on_every_port_harms_nobody() {
     for (endpoint, hello) in [
         (&raft, as_client),
         (&raft, as_peer),
-        (&socket("machine.sock", &mut cluster), as_raft),
-        (&socket("member.sock", &mut cluster), to_member),
+        (&socket("machine.sock"), as_raft),
+        (&socket("member.sock"), to_member),
     ] {
         for bytes in nonsense() {
             send(endpoint, None, &bytes).await;
@@ -195,8 +186,7 @@ async fn nonsense_on_every_port_harms_nobody() {
     }
     cluster.all_vote().await;
     assert_eq!(cluster.terms().await, terms, "no election");
-    let mut caller = Caller::new(vec![raft], 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(vec![raft]).await;
     caller.put("k", "still there").await;
     assert_eq!(caller.get("k").await.as_deref(), Some("still there"));
     assert_eq!(caller.failures, Vec::<String>::new());

@@ -7,7 +7,7 @@ use protocol::settings::Program;
 
 use crate::harness::caller::Caller;
 use crate::harness::cluster::{Cluster, QUICK};
-use crate::harness::process::{alone, called, outcome};
+use crate::harness::process::{alone, called, ends_with};
 
 /// Block size of the log's checksums, in bytes.
 const BLOCK_BYTES: usize = 512;
@@ -30,8 +30,7 @@ fn damage_log(wal: &Path) -> (PathBuf, usize) {
 /// A cluster with some log entries, and a follower that joined later.
 async fn cluster_and_victim() -> (Cluster, usize, Caller) {
     let cluster = Cluster::form(3, QUICK).await;
-    let mut caller = Caller::new(cluster.endpoints(), 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(cluster.endpoints()).await;
     for number in 0..25 {
         caller.put("k", &number.to_string()).await;
     }
@@ -46,21 +45,16 @@ async fn node_with_damaged_log_rejoins_as_new_node() {
     let (mut cluster, victim, mut caller) = cluster_and_victim().await;
     let old_id = cluster.answer(victim).await.id;
     let data_dir = cluster.node(victim).data_dir();
-    let verify = || outcome(called("raft").args(["log", "verify"]).arg(&data_dir));
-    let (code, output) = verify();
-    assert_eq!(code, Some(0), "{output}");
-    assert!(output.contains("has this log in use"), "{output}");
+    let mut verify = called("raft");
+    verify.args(["log", "verify"]).arg(&data_dir);
+    ends_with(&mut verify, 0, &["has this log in use"]);
     cluster.node(victim).kill(Program::Raft);
     let (path, place) = damage_log(&data_dir.join("raft/wal"));
-    let (code, output) = verify();
-    assert_eq!(code, Some(11), "{output}");
+    let place = format!("{} at byte {place}", path.display());
+    let output = ends_with(&mut verify, 11, &[&place]);
     assert!(!output.contains("has this log in use"), "{output}");
-    assert!(output.contains(&format!("{} at byte {place}", path.display())), "{output}");
     for _ in 0..2 {
-        let (code, output) = outcome(&mut alone(Program::Raft, &data_dir));
-        assert_eq!(code, Some(11), "{output}");
-        assert!(output.contains(&format!("{} at byte {place}", path.display())), "{output}");
-        assert!(output.contains("empty data directory"), "{output}");
+        ends_with(&mut alone(Program::Raft, &data_dir), 11, &[&place, "empty data directory"]);
     }
     caller.put("k", "while it is away").await;
 
@@ -97,9 +91,7 @@ async fn node_without_log_or_identity_is_refused() {
         (data_dir.join("raft/identity"), data_dir.join("raft/wal"), data_dir.join("aside"));
 
     fs::rename(&wal, &aside).unwrap();
-    let (code, output) = outcome(&mut alone(Program::Raft, &data_dir));
-    assert_eq!(code, Some(11), "{output}");
-    assert!(output.contains(identity.to_str().unwrap()) && output.contains("log"), "{output}");
+    ends_with(&mut alone(Program::Raft, &data_dir), 11, &[identity.to_str().unwrap(), "log"]);
     // The refused start has not created a new directory.
     fs::rename(&aside, &wal).unwrap();
 
@@ -110,9 +102,7 @@ async fn node_without_log_or_identity_is_refused() {
         let mut damaged = whole.clone();
         damaged[whole.len() / 2] ^= 1;
         fs::write(&path, damaged).unwrap();
-        let (code, output) = outcome(&mut alone(program, &data_dir));
-        assert_eq!(code, Some(11), "{file}: {output}");
-        assert!(output.contains(path.to_str().unwrap()), "{file}: {output}");
+        ends_with(&mut alone(program, &data_dir), 11, &[path.to_str().unwrap()]);
         fs::write(&path, whole).unwrap();
     }
 

@@ -2,9 +2,7 @@
 
 use std::process::Command;
 
-use protocol::client::{QueryError, SubmitError};
-
-use crate::harness::caller::{AttemptError, Caller};
+use crate::harness::caller::Caller;
 use crate::harness::cluster::{Cluster, QUICK, SMALL, STEADY};
 use crate::harness::process::{binaries, outcome};
 
@@ -14,25 +12,14 @@ async fn request_without_forwarding_returns_leader_address() {
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
     let mut caller = Caller::new(vec![cluster.endpoint(follower)], 0);
     let expected = cluster.endpoint(leader).to_string();
-    match caller.get_here("k").await {
-        Err(AttemptError::Query(QueryError::NotLeader { hint: Some(hint) })) => {
-            assert_eq!(hint.address, expected);
-        }
-        other => panic!("{other:?}"),
-    }
-    match caller.open_session_here().await {
-        Err(AttemptError::Submit(SubmitError::NotLeader { hint: Some(hint) })) => {
-            assert_eq!(hint.address, expected);
-        }
-        other => panic!("{other:?}"),
-    }
+    assert_eq!(caller.get_here("k").await.unwrap_err().hint(), Some(&*expected));
+    assert_eq!(caller.open_session_here().await.unwrap_err().hint(), Some(&*expected));
 }
 
 #[tokio::test]
 async fn new_nodes_join_as_learners_then_vote() {
     let mut cluster = Cluster::form(3, QUICK).await;
-    let mut caller = Caller::new(cluster.endpoints(), 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(cluster.endpoints()).await;
     caller.put("k", "from before").await;
 
     let fourth = cluster.add_node().await;
@@ -50,8 +37,7 @@ async fn new_nodes_join_as_learners_then_vote() {
     cluster.add_node().await;
     cluster.all_vote().await;
     for node in cluster.numbers() {
-        let mut caller = Caller::new(vec![cluster.endpoint(node)], 0);
-        caller.open_session().await;
+        let mut caller = Caller::with_session(vec![cluster.endpoint(node)]).await;
         caller.put("k", &format!("through {node}")).await;
         assert_eq!(through_fourth.get("k").await, Some(format!("through {node}")));
     }

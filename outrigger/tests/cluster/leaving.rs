@@ -77,8 +77,7 @@ async fn half_of_nodes_leave_at_once_under_load() {
 #[tokio::test]
 async fn cluster_keeps_three_voters_when_all_leave() {
     let mut cluster = Cluster::form(5, LEAVERS).await;
-    let mut caller = Caller::new(cluster.endpoints(), 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(cluster.endpoints()).await;
     caller.put("k", "v").await;
     terminate_together(&mut cluster, &[0, 1, 2, 3, 4]).await;
     let stayed: Vec<usize> = cluster
@@ -113,8 +112,7 @@ async fn leave_command_keeps_minimum_number_of_voters() {
     let refused = ask(&[cluster.endpoint(left[0])], &["leave", "--output=json"]);
     assert_eq!(refused.code, Some(1), "{}", refused.out);
     assert!(refused.out.contains("at least 3 voters must stay"), "{}", refused.out);
-    let mut caller = Caller::new(vec![cluster.endpoint(left[0])], 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(vec![cluster.endpoint(left[0])]).await;
     caller.put("k", "still works").await;
 
     cluster.node(leader).start(Program::Raft).await;

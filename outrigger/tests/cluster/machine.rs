@@ -63,9 +63,7 @@ async fn programs_continue_after_quarantine() {
     let mut cluster = Cluster::form(3, FRAGILE).await;
     let through = cluster.endpoints();
     assert_eq!(succeed(&through, &["submit", "one"]), "1");
-    let failed = ask(&through, &["--timeout-ms=5000", "submit", "crash"]);
-    assert_eq!(failed.code, Some(5), "{}", failed.err);
-    assert!(failed.err.contains("cannot apply this"), "{}", failed.err);
+    ask(&through, &["--timeout-ms=5000", "submit", "crash"]).fails(5, "cannot apply this");
 
     // The status names the entry and the command.
     let advice = "outrigger quarantine ";
@@ -79,16 +77,13 @@ async fn programs_continue_after_quarantine() {
 
     // The command "one" is acknowledged.
     let applied = poison.parse::<u64>().unwrap() - 1;
-    let refused = ask(&through, &["quarantine", &applied.to_string()]);
-    assert_eq!(refused.code, Some(1), "{}", refused.err);
-    assert!(refused.err.contains("has already applied or skipped it"), "{}", refused.err);
+    ask(&through, &["quarantine", &applied.to_string()])
+        .fails(1, "has already applied or skipped it");
     let output = succeed(&through, &["quarantine", &poison]);
     assert!(output.contains(&format!("skip entry {poison}")), "{output}");
     cluster.all_catch_up().await;
     assert_eq!(succeed(&through, &["submit", "two"]), "2");
-    let refused = ask(&through, &["quarantine", &poison]);
-    assert_eq!(refused.code, Some(1), "{}", refused.err);
-    assert!(refused.err.contains("has already applied or skipped it"), "{}", refused.err);
+    ask(&through, &["quarantine", &poison]).fails(1, "has already applied or skipped it");
 
     // After a restart, the log is read again. The program never gets the entry.
     let follower = cluster.follower().await;

@@ -99,8 +99,7 @@ async fn slow_silent_connections_to_peer_and_state_machine_are_replaced() {
 
 /// Writes through a node, and waits until its own state machine has the write.
 async fn writes_and_applies(cluster: &Cluster, node: usize) {
-    let mut caller = Caller::new(vec![cluster.endpoint(node)], 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(vec![cluster.endpoint(node)]).await;
     caller.put("key", "value").await;
     let committed = cluster.answer(cluster.leader().await).await.commit_index;
     cluster.until(node, "applies the write", |status| status.applied_index >= committed).await;

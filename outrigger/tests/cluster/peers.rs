@@ -106,8 +106,7 @@ async fn nodes_with_different_peers_files_refuse_each_other_and_log_why() {
     cluster.node(1).set(&format!("peers = '{}'", right.display()));
     start(&mut cluster, &[1]).await;
     cluster.until(1, "joins", |status| status.cluster.is_some() && status.leader.is_some()).await;
-    let mut caller = Caller::new(cluster.endpoints(), 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(cluster.endpoints()).await;
     caller.put("k", "v").await;
     assert_eq!(caller.get("k").await.as_deref(), Some("v"));
 }

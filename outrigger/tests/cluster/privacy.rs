@@ -1,7 +1,5 @@
 //! Logs must not contain client data.
 
-use std::fmt::Write as _;
-
 use protocol::kv::command::Command;
 use protocol::settings::Program;
 
@@ -53,8 +51,7 @@ async fn client_keys_and_values_are_never_logged() {
 fn assert_silent(whose: &str, log: &str) {
     for mark in MARKS {
         let numbers = format!("{:?}", mark.as_bytes());
-        let mut digits = String::new();
-        mark.bytes().for_each(|byte| write!(digits, "{byte:02x}").unwrap());
+        let digits = protocol::hex::to_hex(mark.as_bytes());
         for printed in [mark, numbers.trim_matches(['[', ']']), digits.as_str()] {
             let line = log.lines().find(|line| line.contains(printed));
             assert_eq!(line, None, "{whose} tells {mark}");
@@ -106,8 +103,7 @@ async fn by_http(cluster: &Cluster) {
 async fn write_until_compacted(cluster: &Cluster, behind: usize) {
     let others = || cluster.numbers().filter(move |node| *node != behind);
     let endpoints = others().map(|node| cluster.endpoint(node)).collect();
-    let mut caller = Caller::new(endpoints, 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(endpoints).await;
     let last = cluster.answer(others().next().unwrap()).await.last_index;
     let big = VALUE.repeat(4096);
     for node in others() {

@@ -2,23 +2,12 @@
 //! the documented code.
 
 use std::fs;
-use std::path::Path;
 
 use protocol::settings::Program;
 
 use crate::harness::cluster::{Cluster, QUICK, SMALL};
 use crate::harness::node::{GOSSIP, INTRODUCER, RAFT};
-use crate::harness::process::{alone, outcome};
-
-/// Starts a program on a directory. Asserts the exit code and the words of the error message.
-fn assert_refused(program: Program, data_dir: &Path, flags: &[&str], code: i32, words: &[&str]) {
-    let (exit_code, output) = outcome(alone(program, data_dir).args(flags));
-    assert_eq!(exit_code, Some(code), "{program:?} {flags:?}: {output}");
-    for word in words {
-        assert!(output.contains(word), "{program:?} {flags:?}: {word:?} is missing: {output}");
-    }
-    assert!(!output.contains("panicked"), "{program:?} {flags:?}: {output}");
-}
+use crate::harness::process::{alone, ends_with};
 
 #[test]
 fn invalid_flags_and_configuration_are_refused() {
@@ -59,7 +48,7 @@ fn invalid_flags_and_configuration_are_refused() {
         (Program::StateMachine, &unknown_dashed_key, &["dashed.toml", "port-base"]),
         (Program::StateMachine, &missing, &["nowhere.toml"]),
     ] {
-        assert_refused(program, &dir, &[flag], 2, words);
+        ends_with(alone(program, &dir).arg(flag), 2, words);
     }
     assert!(!dir.exists(), "nothing is made before the settings are checked");
 }
@@ -71,7 +60,7 @@ fn unusable_directories_are_refused_by_name() {
     let below_a_file = root.path().join("file/data");
     let words = [below_a_file.to_str().unwrap()];
     for program in Program::ALL {
-        assert_refused(program, &below_a_file, &[], 4, &words);
+        ends_with(&mut alone(program, &below_a_file), 4, &words);
     }
     for (program, name) in
         [(Program::Raft, "raft/wal"), (Program::Raft, "raft"), (Program::Member, "member")]
@@ -80,7 +69,7 @@ fn unusable_directories_are_refused_by_name() {
         let taken = dir.join(name);
         fs::create_dir_all(taken.parent().unwrap()).unwrap();
         fs::write(&taken, "").unwrap();
-        assert_refused(program, &dir, &[], 4, &[taken.to_str().unwrap()]);
+        ends_with(&mut alone(program, &dir), 4, &[taken.to_str().unwrap()]);
     }
 }
 
@@ -95,14 +84,14 @@ async fn directories_and_ports_in_use_are_refused() {
         (Program::Raft, RAFT, "--raft-port"),
     ] {
         let words = [in_use.to_str().unwrap(), "another"];
-        assert_refused(program, &in_use, &[], 4, &words);
+        ends_with(&mut alone(program, &in_use), 4, &words);
         let address = cluster.node(0).address(offset);
         let port = format!("{flag}={}", address.rsplit_once(':').unwrap().1);
         let mut flags = vec![port.as_str()];
         if flag == "--introducer-port" {
             flags.push("--introducer");
         }
-        assert_refused(program, &other, &flags, 3, &[&address]);
+        ends_with(alone(program, &other).args(flags), 3, &[&address]);
         assert!(cluster.node(0).runs(program));
     }
     cluster.all_vote().await;

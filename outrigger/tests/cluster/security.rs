@@ -58,12 +58,8 @@ async fn peer_with_other_key_cannot_connect() {
 async fn client_needs_a_token_with_the_right_role() {
     let mut cluster = Cluster::form(1, GUARDED).await;
     let endpoints = cluster.endpoints();
-    let refused = ask(&endpoints, &["--key-file=/nowhere", "PUT", "k", "v"]);
-    assert_eq!(refused.code, Some(1), "{}", refused.err);
-    assert!(refused.err.contains("outrigger token"), "{}", refused.err);
-    let refused = ask(&endpoints, &["--key-file=/nowhere", "snapshot"]);
-    assert_eq!(refused.code, Some(2), "{}", refused.err);
-    assert!(refused.err.contains("/nowhere"), "{}", refused.err);
+    ask(&endpoints, &["--key-file=/nowhere", "PUT", "k", "v"]).fails(1, "outrigger token");
+    ask(&endpoints, &["--key-file=/nowhere", "snapshot"]).fails(2, "/nowhere");
     let token = |role| format!("--token={}", succeed(&endpoints, &["token", role]));
     let (read, write, admin) = (token("read"), token("write"), token("admin"));
     assert_eq!(succeed(&endpoints, &[&write, "PUT", "k", "v"]), "Success! Set \"k\" to: \"v\"");
@@ -71,9 +67,8 @@ async fn client_needs_a_token_with_the_right_role() {
     for (token, words, needed) in
         [(&read, &["PUT", "k", "w"][..], "write"), (&write, &["snapshot"], "admin")]
     {
-        let refused = ask(&endpoints, &[&[token.as_str()], words].concat());
-        assert_eq!(refused.code, Some(1), "{words:?}: {}", refused.err);
-        assert!(refused.err.contains(&format!("needs the role {needed}")), "{}", refused.err);
+        ask(&endpoints, &[&[token.as_str()], words].concat())
+            .fails(1, &format!("needs the role {needed}"));
     }
     assert!(succeed(&endpoints, &[&admin, "snapshot"]).contains("holds a snapshot"));
     let log = cluster.node(0).log_text(Program::Raft);

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::harness::cluster::{Cluster, QUICK};
-use crate::harness::process::{Process, alone, outcome};
+use crate::harness::process::{Process, alone, ends_with};
 use crate::harness::typed::{ask, succeed};
 use crate::harness::wait::{PATIENCE, eventually};
 
@@ -23,9 +23,7 @@ fn print_config_shows_values_and_sources() {
             command.env("OUTRIGGER_BIND", "::1").env("OUTRIGGER_READY_FILE", "");
             let config = format!("--config={}", file.display());
             command.env_remove("OUTRIGGER_PORT_BASE").args([&config, "--print-config"]);
-            let (code, text) = outcome(&mut command);
-            assert_eq!(code, Some(0), "{program:?}");
-            text
+            ends_with(&mut command, 0, &[])
         };
         let text = print(&file);
         for (key, value, source) in [

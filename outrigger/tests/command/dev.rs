@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::command::{Cluster, is_alive, pids, run, succeed};
+use crate::harness::command::{Cluster, fail, is_alive, pids, succeed};
 use crate::harness::wait::wait_until;
 
 #[test]
@@ -40,8 +40,7 @@ fn cluster_survives_the_loss_of_its_leader_and_grows() {
 
 #[test]
 fn commands_work_after_directories_are_deleted() {
-    let cluster = Cluster::new();
-    cluster.start(&[]);
+    let cluster = Cluster::started(&[]);
     cluster.client(&["put", "color", "blue"]);
     // The nodes can create files meanwhile.
     wait_until("the data is deleted", || fs::remove_dir_all(cluster.data()).is_ok());
@@ -56,30 +55,25 @@ fn commands_work_after_directories_are_deleted() {
 
 #[test]
 fn used_ports_are_explained() {
-    let cluster = Cluster::new();
-    cluster.start(&["--nodes", "1"]);
-    let (succeeded, text) = run(&["dev", "--nodes", "1", "--port-base", &cluster.port_base]);
-    assert!(!succeeded);
-    assert!(text.contains(&format!("is in use by the cluster in {}", cluster.data())), "{text}");
+    let cluster = Cluster::started(&["--nodes", "1"]);
+    let reason = format!("is in use by the cluster in {}", cluster.data());
+    let text = fail(&["dev", "--nodes", "1", "--port-base", &cluster.port_base], &reason);
     assert!(text.contains("use other ports: --port-base "), "{text}");
 }
 
 #[test]
 fn upgrade_restarts_all_nodes_and_a_saved_state_begins_a_new_cluster() {
-    let cluster = Cluster::new();
-    cluster.start(&[]);
+    let cluster = Cluster::started(&[]);
     cluster.client(&["put", "color", "blue"]);
     let before = cluster.pids();
     cluster.control(&["upgrade"]);
     let after = cluster.pids();
     assert_eq!(after.iter().filter(|pid| before.contains(pid)).count(), 1, "only the supervisor");
-    let file = cluster.directory.path().join("state");
-    let file = file.to_str().unwrap();
+    let file = &*cluster.path("state");
     cluster.control(&["save", file]);
     cluster.control(&["stop"]);
 
-    let other = Cluster::new();
-    other.start(&["--load", file]);
+    let other = Cluster::started(&["--load", file]);
     assert_eq!(other.client(&["get", "color"]), "blue\n");
     other.control(&["stop"]);
 
@@ -96,25 +90,22 @@ fn upgrade_restarts_all_nodes_and_a_saved_state_begins_a_new_cluster() {
 fn node_without_its_program_does_not_start() {
     let directory = tempfile::tempdir().unwrap();
     let node = directory.path().join("node");
-    let (succeeded, text) = run(&["node", node.to_str().unwrap(), "--", "/nowhere/counter"]);
-    assert!(!succeeded);
-    assert!(text.contains("cannot find the program \"/nowhere/counter\""), "{text}");
+    let reason = "cannot find the program \"/nowhere/counter\"";
+    fail(&["node", node.to_str().unwrap(), "--", "/nowhere/counter"], reason);
 }
 
 #[test]
 fn saved_state_is_loaded_only_once() {
     const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/harness/fragile.sh");
     let (first, second) = (Cluster::new(), Cluster::new());
-    let file = first.directory.path().join("state");
-    let file = file.to_str().unwrap();
+    let file = &*first.path("state");
     first.start(&["--nodes", "1", "--", "sh", PROGRAM]);
     first.client(&["submit", "one"]);
     first.control(&["save", file]);
     let data = second.data();
     let without_program = ["dev", "--detach", "--data", &data, "--port-base", &second.port_base];
-    let (succeeded, text) =
-        run(&[&without_program[..], &["--nodes", "1", "--load", file]].concat());
-    assert!(!succeeded && text.contains("runs an external program"), "{text}");
+    let reason = "runs an external program";
+    fail(&[&without_program[..], &["--nodes", "1", "--load", file]].concat(), reason);
     fs::remove_dir_all(&data).unwrap();
     second.start(&["--nodes", "1", "--load", file, "--", "sh", PROGRAM]);
     succeed(&["upgrade", "--data", &second.data(), "--", "sh", PROGRAM]);

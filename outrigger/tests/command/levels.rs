@@ -23,8 +23,7 @@ pub(crate) fn wait_for_level(cluster: &Cluster, node: u16) {
 }
 
 fn one_node() -> Cluster {
-    let cluster = Cluster::new();
-    cluster.start(&["--nodes", "1"]);
+    let cluster = Cluster::started(&["--nodes", "1"]);
     wait_for_level(&cluster, 1);
     cluster.client(&["put", "a", "1"]);
     cluster

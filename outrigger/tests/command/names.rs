@@ -2,7 +2,6 @@
 
 use crate::harness::command::succeed;
 use crate::harness::nodes::Nodes;
-use crate::harness::plain_http::Http;
 use crate::harness::wait::wait_until;
 
 /// Returns a node as the log shows it.
@@ -20,15 +19,7 @@ fn until_logged(nodes: &Nodes, names: &str, parts: &[&str]) {
 /// Three nodes that hold no election just because the machine is busy.
 fn patient_nodes() -> Nodes {
     let timeouts = "--raft-flags=--election-timeout-min-ms=3000 --election-timeout-max-ms=4000";
-    let mut nodes = Nodes::none();
-    nodes.start('a', &["--bootstrap", "now", timeouts]);
-    nodes.until_voters('a', 1);
-    nodes.token = nodes.succeed('a', &["token", "join"]);
-    let (token, seed) = (nodes.token.clone(), nodes.address('a', 0));
-    "bc".chars()
-        .for_each(|name| nodes.start(name, &["--join-token", &token, "--join", &seed, timeouts]));
-    "abc".chars().for_each(|name| nodes.until_voters(name, 3));
-    nodes
+    Nodes::form("abc", &[timeouts])
 }
 
 #[test]
@@ -83,8 +74,7 @@ fn metrics_have_cluster_disk_and_memory() {
 #[test]
 fn reused_sequence_number_is_named_as_a_bug_of_the_client() {
     let nodes = Nodes::one();
-    let port = nodes.address('a', 3).rsplit(':').next().unwrap().parse().unwrap();
-    let mut http = Http::at(port).unwrap();
+    let mut http = nodes.http('a').unwrap();
     let opened = http.ask("POST /v1/sessions", &[], "").unwrap().body;
     let opened: serde_json::Value = serde_json::from_str(&opened).unwrap();
     let session = opened["session"].as_str().unwrap();

@@ -59,8 +59,7 @@ fn use_cluster(cluster: &Cluster) {
 
 #[tokio::test]
 async fn panic_is_named_with_its_entry_which_can_be_skipped() {
-    let cluster = Cluster::new();
-    cluster.start(&["--nodes", "1", "--state-machine-flags=--machine=register"]);
+    let cluster = Cluster::started(&["--nodes", "1", "--state-machine-flags=--machine=register"]);
     cluster.control(&["stop", "1", "state-machine"]);
     let config = ProcessConfig {
         data_dir: format!("{}/node1", cluster.data()).into(),
@@ -70,14 +69,8 @@ async fn panic_is_named_with_its_entry_which_can_be_skipped() {
     };
     let supervise = async {
         loop {
-            drop(
-                run_machine(
-                    config.clone(),
-                    |_| Ok(InMemory::new(Fragile(Vec::new()))),
-                    std::future::pending(),
-                )
-                .await,
-            );
+            let open = |_: &std::path::Path| Ok(InMemory::new(Fragile(Vec::new())));
+            drop(run_machine(config.clone(), open, std::future::pending()).await);
             tokio::task::yield_now().await;
         }
     };

@@ -3,16 +3,16 @@
 use std::fs;
 use std::path::Path;
 
-use crate::harness::command::{Cluster, run, succeed};
+use crate::harness::command::{Cluster, fail, run, succeed};
 use crate::harness::wait::wait_until;
 
 pub(crate) const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/seats.sh");
 
 /// Changes the program from its next start on. Returns the path of its settings.
 pub(crate) fn edit(cluster: &Cluster, settings: &str) -> String {
-    let path = cluster.directory.path().join("settings");
+    let path = cluster.path("settings");
     fs::write(&path, settings).unwrap();
-    path.to_str().unwrap().to_owned()
+    path
 }
 
 pub(crate) fn cluster_that_sold(seats: usize, nodes: &str, settings: &str) -> Cluster {
@@ -45,8 +45,7 @@ fn upgrade_does_not_apply_a_new_rule_to_old_commands() {
         assert_eq!(sold(&cluster), 5, "{node}");
     }
     cluster.control(&["stop", "1"]);
-    let (succeeded, text) = run(&["upgrade", "--data", &cluster.data()]);
-    assert!(!succeeded && text.contains("node1 does not run"), "{text}");
+    fail(&["upgrade", "--data", &cluster.data()], "node1 does not run");
 }
 
 #[test]
@@ -80,8 +79,7 @@ fn upgrade_restarts_nothing_if_the_state_cannot_be_saved() {
     let cluster = cluster_that_sold(2, "1", "can_save() { false; }");
     edit(&cluster, "");
     let before = cluster.pids();
-    let (succeeded, text) = run(&["upgrade", "--data", &cluster.data()]);
-    assert!(!succeeded && text.contains("out of paper"), "{text}");
+    fail(&["upgrade", "--data", &cluster.data()], "out of paper");
     assert_eq!(cluster.pids(), before);
     cluster.control(&["upgrade", "--no-snapshot"]);
     assert_eq!(sold(&cluster), 2);
@@ -92,8 +90,7 @@ fn upgrade_stops_at_the_first_node_that_does_not_come_back() {
     let cluster = cluster_that_sold(2, "3", "");
     let fails_with = |reason: &str, seats: &str| {
         let before = cluster.pids();
-        let (succeeded, text) = run(&["upgrade", "--data", &cluster.data()]);
-        assert!(!succeeded && text.contains("the others were not restarted"), "{text}");
+        let text = fail(&["upgrade", "--data", &cluster.data()], "the others were not restarted");
         assert!(text.contains(reason), "{text}");
         let kept = cluster.pids().into_iter().filter(|pid| before.contains(pid));
         assert_eq!(kept.count(), 7, "the supervisor and two nodes");
@@ -141,8 +138,7 @@ fn slow_dev_reports_a_restore_that_hangs() {
     cluster.control(&["stop"]);
     edit(&cluster, "before_restore() { cat >/dev/null; }");
     let (data, flags) = (cluster.data(), "--state-machine-flags=--answer-timeout-ms=1000");
-    let (succeeded, text) = run(&["dev", "--detach", "--data", &data, "--wait-s=10", flags]);
-    assert!(!succeeded && text.contains("no answer to restore"), "{text}");
+    fail(&["dev", "--detach", "--data", &data, "--wait-s=10", flags], "no answer to restore");
 }
 
 pub(crate) fn wait_for_status(cluster: &Cluster, text: &str) -> String {
@@ -160,8 +156,7 @@ fn snapshot_and_save_say_why_the_program_ended() {
     let file = format!("{}/saved", cluster.data());
     for verb in [&["snapshot"][..], &["save", &file]] {
         cluster.client(&["submit", "sell"]);
-        let (succeeded, text) = run(&[&["--data", &cluster.data()], verb].concat());
-        assert!(!succeeded && text.contains("TypeError: a set"), "{text}");
+        fail(&[&["--data", &cluster.data()], verb].concat(), "TypeError: a set");
     }
 }
 
@@ -198,8 +193,7 @@ fn dev_waits_until_the_entry_that_breaks_the_program_is_found() {
 
 #[test]
 fn stopped_learners_do_not_block_an_upgrade() {
-    let cluster = Cluster::new();
-    cluster.start(&["--nodes", "1", "--raft-flags=--target-voters=1"]);
+    let cluster = Cluster::started(&["--nodes", "1", "--raft-flags=--target-voters=1"]);
     cluster.control(&["add"]);
     cluster.control(&["add"]);
     let members = || run(&["--data", &cluster.data(), "members"]).1;

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::harness::command::{Cluster, run, succeed};
+use crate::harness::command::{Cluster, fail, run, succeed};
 use crate::harness::node::Node;
 use crate::harness::plain_http::ask;
 use crate::harness::wait::wait_until;
@@ -14,6 +14,7 @@ use crate::harness::wait::wait_until;
 const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
 /// The first digits of all ports in the fixtures.
 const RECORDED_PORTS: &str = "279";
+const ALL_FIELDS: &[&str] = &["key", "value", "index"];
 
 /// Returns this fixture of each release, as a path without an extension.
 fn fixtures(name: &str) -> Vec<PathBuf> {
@@ -98,7 +99,7 @@ fn check_dev(nodes: u16, kind: &str) {
         let machine = |node| Path::new(&cluster.data()).join(format!("node{node}/machine"));
         succeed(&["dev", "--detach", "--data", &cluster.data()]);
         let first_etag = etag(&cluster);
-        check_pairs(&cluster, nodes, &fixture.with_extension("jsonl"), &["key", "value", "index"]);
+        check_pairs(&cluster, nodes, &fixture.with_extension("jsonl"), ALL_FIELDS);
         check_conditional_write(&cluster, &first_etag);
         super::levels::wait_for_level(&cluster, nodes);
 
@@ -140,8 +141,8 @@ fn dev_opens_three_nodes_with_snapshots() {
 fn dev_refuses_a_program_for_an_old_store() {
     for fixture in fixtures("1-log") {
         let cluster = unpack(&fixture);
-        let (started, text) = run(&["dev", "--detach", "--data", &cluster.data(), "--", "cat"]);
-        assert!(!started && text.contains("has the data of the key-value store"), "{text}");
+        let reason = "has the data of the key-value store";
+        fail(&["dev", "--detach", "--data", &cluster.data(), "--", "cat"], reason);
     }
 }
 
@@ -188,19 +189,14 @@ fn node_opens_with_the_commands_of_the_manual() {
             let join = ["--join", &seed, "--join-token", token.lines().next().unwrap()];
             let _others: Vec<_> =
                 (2..=nodes).map(|node| start_node(&cluster, node, &join)).collect();
-            check_pairs(
-                &cluster,
-                nodes,
-                &fixture.with_extension("jsonl"),
-                &["key", "value", "index"],
-            );
+            check_pairs(&cluster, nodes, &fixture.with_extension("jsonl"), ALL_FIELDS);
         }
     }
 }
 
 fn check_load(source: &Path, nodes: u16, expected: &Path) {
-    let cluster = Cluster::new();
-    cluster.start(&["--nodes", &nodes.to_string(), "--load", source.to_str().unwrap()]);
+    let cluster =
+        Cluster::started(&["--nodes", &nodes.to_string(), "--load", source.to_str().unwrap()]);
     let first_etag = etag(&cluster);
     check_pairs(&cluster, nodes, expected, &["key", "value"]);
     check_conditional_write(&cluster, &first_etag);
@@ -211,11 +207,7 @@ fn directory_of_a_release_loads() {
     for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
         for fixture in fixtures(name) {
             let old = unpack(&fixture);
-            check_load(
-                &Path::new(&old.data()).join("node1"),
-                nodes,
-                &fixture.with_extension("jsonl"),
-            );
+            check_load(old.path("data/node1").as_ref(), nodes, &fixture.with_extension("jsonl"));
         }
     }
 }

@@ -49,8 +49,7 @@ fn repairs(cluster: &Cluster) -> usize {
 
 #[test]
 fn single_node_rebuilds_its_damaged_store() {
-    let cluster = Cluster::new();
-    cluster.start(&ONE_NODE);
+    let cluster = Cluster::started(&ONE_NODE);
     let cases: [(&str, Damage); 8] = [
         ("store-1/keyspaces/1/current", flip),
         ("attachment", flip),
@@ -99,8 +98,7 @@ fn program_with_a_damaged_attachment_is_rebuilt() {
     if !is_installed("python3") {
         return;
     }
-    let cluster = Cluster::new();
-    cluster.start(&["--nodes", "1", "--", "python3", COUNTER]);
+    let cluster = Cluster::started(&["--nodes", "1", "--", "python3", COUNTER]);
     cluster.client(&["submit", "5"]);
     cluster.control(&["stop"]);
     flip(&machine(&cluster).join("attachment"));

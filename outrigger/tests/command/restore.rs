@@ -4,7 +4,7 @@ use std::fs;
 
 use raft_client::{Client, Options};
 
-use crate::harness::command::{Cluster, is_installed, run, succeed};
+use crate::harness::command::{Cluster, fail, is_installed, run, succeed};
 use crate::harness::plain_http::{Reply, ask};
 use crate::harness::wait::wait_until;
 
@@ -30,31 +30,21 @@ class Dice(Machine):
 run(Dice())
 "#;
 
-fn path(cluster: &Cluster, name: &str) -> String {
-    cluster.directory.path().join(name).to_str().unwrap().to_owned()
-}
-
 fn write_dice(cluster: &Cluster) -> String {
-    fs::copy(format!("{EXAMPLES}/outrigger.py"), path(cluster, "outrigger.py")).unwrap();
-    fs::write(path(cluster, "dice.py"), DICE).unwrap();
-    path(cluster, "dice.py")
-}
-
-fn started(arguments: &[&str]) -> Cluster {
-    let cluster = Cluster::new();
-    cluster.start(arguments);
-    cluster
+    fs::copy(format!("{EXAMPLES}/outrigger.py"), cluster.path("outrigger.py")).unwrap();
+    fs::write(cluster.path("dice.py"), DICE).unwrap();
+    cluster.path("dice.py")
 }
 
 fn save(cluster: &Cluster) -> String {
-    cluster.control(&["save", &path(cluster, "backup")]);
-    path(cluster, "backup")
+    cluster.control(&["save", &cluster.path("backup")]);
+    cluster.path("backup")
 }
 
 /// Returns the directory of a node.
 fn stop(cluster: &Cluster) -> String {
     cluster.control(&["stop"]);
-    path(cluster, "data/node1")
+    cluster.path("data/node1")
 }
 
 fn get(cluster: &Cluster, route: &str) -> Reply {
@@ -80,13 +70,13 @@ fn lead(cluster: &Cluster, node: &str) {
 
 #[test]
 fn etag_from_before_a_restore_matches_only_the_same_value() {
-    let old = started(&["--nodes", "1"]);
+    let old = Cluster::started(&["--nodes", "1"]);
     let saved = index(&put(&old, None, "saved"));
     let backup = save(&old);
     let mut lost: Vec<_> = (0..8).map(|_| index(&put(&old, None, "lost"))).collect();
     // The second cluster must not use the indexes of the first either.
     for _ in 0..2 {
-        let new = started(&["--nodes", "1", "--load", &backup]);
+        let new = Cluster::started(&["--nodes", "1", "--load", &backup]);
         let written = put(&new, Some(saved), "somebody else");
         assert_eq!(written.status, 204);
         for etag in &lost {
@@ -100,11 +90,11 @@ fn etag_from_before_a_restore_matches_only_the_same_value() {
 /// As in etcd-io/etcd issue 14303: a watcher is ahead of the restored cluster, and hears nothing.
 #[test]
 fn watcher_from_before_a_restore_is_told_to_read_again() {
-    let old = started(&["--nodes", "1"]);
+    let old = Cluster::started(&["--nodes", "1"]);
     put(&old, None, "saved");
     let backup = save(&old);
     let seen = (0..20).map(|_| index(&put(&old, None, "lost"))).max().unwrap();
-    let new = started(&["--nodes", "1", "--load", &backup]);
+    let new = Cluster::started(&["--nodes", "1", "--load", &backup]);
     let watched = ask(&new, 1, "GET /v1/watch", &[&format!("Last-Event-ID: {seen}")], "");
     assert!(watched.body.starts_with("event: compacted"), "{watched:?}");
     assert_eq!(get(&new, &format!("/v1/log?from={seen}")).status, 410);
@@ -119,7 +109,7 @@ fn watcher_from_before_a_restore_is_told_to_read_again() {
 #[tokio::test]
 async fn position_beyond_the_log_gets_an_answer() {
     // A read that waits would outlast the patience of its client.
-    let cluster = started(&["--raft-flags", "--request-timeout-ms 600000"]);
+    let cluster = Cluster::started(&["--raft-flags", "--request-timeout-ms 600000"]);
     let beyond = index(&put(&cluster, None, "value")) + 1_000;
     for node in [1, 2] {
         let get = |route| ask(&cluster, node, &format!("GET {route}={beyond}"), &[], "");
@@ -139,7 +129,7 @@ async fn position_beyond_the_log_gets_an_answer() {
 
 #[test]
 fn loaded_directory_keeps_conditional_writes_and_sessions() {
-    let old = started(&["--nodes", "1"]);
+    let old = Cluster::started(&["--nodes", "1"]);
     save(&old);
     let first = index(&put(&old, None, "first"));
     let second = index(&put(&old, Some(first), "second"));
@@ -148,7 +138,7 @@ fn loaded_directory_keeps_conditional_writes_and_sessions() {
     let id = [&format!("Outrigger-Session: {session}"), "Outrigger-Sequence: 1"];
     let count = |cluster| ask(cluster, 1, "POST /v1/submit", &id, "INCR count").body;
     assert_eq!([count(&old), count(&old)], ["1", "1"]);
-    let new = started(&["--load", &stop(&old)]);
+    let new = Cluster::started(&["--load", &stop(&old)]);
     for node in ["node1", "node3"] {
         lead(&new, node);
         let read = get(&new, "/v1/kv/owner");
@@ -163,7 +153,8 @@ fn state_survives_three_restores(program: &str, first: &str, command: &str, quer
     if !is_installed("python3") {
         return;
     }
-    let start = |flags: &[&str]| started(&[flags, &["--", "python3", "-B", program]].concat());
+    let start =
+        |flags: &[&str]| Cluster::started(&[flags, &["--", "python3", "-B", program]].concat());
     let state = |cluster: &Cluster| cluster.client(&["query", query]);
     let mut old = start(&["--nodes", "1"]);
     old.client(&["submit", first]);
@@ -208,8 +199,7 @@ fn load_says_why_the_program_cannot_save_its_state() {
     old.client(&["submit", "set"]);
     let dev = ["dev", "--detach", "--data", &new.data(), "--port-base", &new.port_base];
     let load = ["--nodes", "1", "--load", &stop(&old), "--", "python3", &dice];
-    let (succeeded, text) = run(&[&dev[..], &load].concat());
-    assert!(!succeeded && text.contains("cannot save the loaded state"), "{text}");
+    fail(&[&dev[..], &load].concat(), "cannot save the loaded state");
     fs::write(&dice, DICE.replace("set()", "'repaired'")).unwrap();
     new.start(&[]);
     assert!(new.client(&["query", "all"]).contains("repaired"));

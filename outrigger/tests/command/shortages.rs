@@ -6,7 +6,6 @@ use protocol::keys::{ClusterKeys, KeyFile};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::harness::nodes::Nodes;
-use crate::harness::plain_http::Http;
 use crate::harness::wait::{PATIENCE, wait_until};
 
 fn limit_open_files(pid: u64, files: u64) {
@@ -15,17 +14,11 @@ fn limit_open_files(pid: u64, files: u64) {
     prlimit(Some(pid), Resource::Nofile, limit).unwrap();
 }
 
-fn http(nodes: &Nodes) -> Http {
-    Http::at(nodes.address('a', 3).rsplit_once(':').unwrap().1.parse().unwrap()).unwrap()
-}
-
 /// Found with `prlimit`: the node ended for good, with "check the disk".
 #[test]
 fn log_without_a_free_descriptor_restarts_and_loses_nothing() {
-    let mut nodes = Nodes::none();
-    nodes.start('a', &["--bootstrap", "now", "--raft-flags=--segment-mib 16"]);
-    nodes.until_voters('a', 1);
-    let mut client = http(&nodes);
+    let nodes = Nodes::form("a", &["--raft-flags=--segment-mib 16"]);
+    let mut client = nodes.http('a').unwrap();
     assert_eq!(client.ask("PUT /v1/kv/kept", &[], "yes").unwrap().status, 204);
     limit_open_files(nodes.status('a')["pid"].as_u64().unwrap(), 3);
     let value = "x".repeat(1_000_000);

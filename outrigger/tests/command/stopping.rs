@@ -143,8 +143,7 @@ fn end_raft(cluster: &Cluster, node: u16, end: impl FnOnce(Pid)) {
 
 #[test]
 fn stopping_a_follower_fails_no_write() {
-    let cluster = Cluster::new();
-    cluster.start(&[]);
+    let cluster = Cluster::started(&[]);
     no_write_fails(&cluster, 2, || drop(cluster.control(&["stop", "2"])));
     cluster.start(&[]);
     let terminate = |pid| kill_process(pid, Signal::TERM).unwrap();
@@ -153,15 +152,13 @@ fn stopping_a_follower_fails_no_write() {
 
 #[test]
 fn rolling_restart_fails_no_write() {
-    let cluster = Cluster::new();
-    cluster.start(&[]);
+    let cluster = Cluster::started(&[]);
     no_write_fails(&cluster, 2, || drop(cluster.control(&["upgrade"])));
 }
 
 #[test]
 fn follower_that_leaves_fails_no_write() {
-    let cluster = Cluster::new();
-    cluster.start(&[]);
+    let cluster = Cluster::started(&[]);
     cluster.start(&["--nodes", "4"]);
     let leave = |_| drop(succeed(&["--data", &cluster.data(), "leave", "node2"]));
     no_write_fails(&cluster, 2, || end_raft(&cluster, 2, leave));

@@ -7,8 +7,7 @@ use crate::harness::wait::wait_until;
 
 #[test]
 fn commands_take_any_bytes_and_options_anywhere() {
-    let cluster = Cluster::new();
-    cluster.start(&["--nodes", "1"]);
+    let cluster = Cluster::started(&["--nodes", "1"]);
     let cases = [
         ("outrigger put k use --help --data data", r#"Set "k" to: "use --help""#),
         ("outrigger get --data=data k", "use --help"),
@@ -99,8 +98,7 @@ fn state_is_saved_through_a_pipe_and_text_mode_is_named() {
 
 #[test]
 fn leave_names_the_second_node_that_stops_voting() {
-    let cluster = Cluster::new();
-    cluster.start(&["--nodes", "5"]);
+    let cluster = Cluster::started(&["--nodes", "5"]);
     let members = || cluster.control(&["members"]);
     wait_until("five voters", || members().matches("voter").count() == 5);
     let text = cluster.control(&["leave", "node1"]);

@@ -39,7 +39,8 @@ pub(crate) enum AttemptError {
 }
 
 impl AttemptError {
-    fn hint(&self) -> Option<&str> {
+    /// Address of the leader, if the node names one.
+    pub(crate) fn hint(&self) -> Option<&str> {
         match self {
             Self::Submit(SubmitError::NotLeader { hint })
             | Self::Query(QueryError::NotLeader { hint }) => {
@@ -84,6 +85,13 @@ impl Caller {
         Self { endpoints, at, connection: None, session: 0, next_sequence: 1, failures: Vec::new() }
     }
 
+    /// Creates a client, and opens its session.
+    pub(crate) async fn with_session(endpoints: Vec<Endpoint>) -> Self {
+        let mut caller = Self::new(endpoints, 0);
+        caller.open_session().await;
+        caller
+    }
+
     /// Opens a session, which makes retries safe.
     pub(crate) async fn open_session(&mut self) {
         let request = OpenSession { forward: true, ttl_ms: 0 };
@@ -122,14 +130,7 @@ impl Caller {
         command: &Command,
     ) -> Submitted {
         let command = command.encode().expect("within the limits");
-        let request = Submit {
-            session: self.session,
-            sequence,
-            acked_below,
-            command,
-            forward: true,
-            for_kv: true,
-        };
+        let request = Submit { session: self.session, sequence, acked_below, ..bare(command) };
         self.until_done(|node| {
             let request = request.clone();
             async move { Ok(node.submit(context(), request).await??) }
@@ -175,15 +176,7 @@ impl Caller {
     /// Submits bytes once, without a session.
     pub(crate) async fn submit_once(&mut self, command: Bytes) -> Result<Submitted, AttemptError> {
         let node = self.node().await?;
-        let request = Submit {
-            session: 0,
-            sequence: 0,
-            acked_below: 0,
-            command,
-            forward: true,
-            for_kv: true,
-        };
-        Ok(node.submit(context(), request).await??)
+        Ok(node.submit(context(), bare(command)).await??)
     }
 
     /// Requests a session once from the current node, without forwarding.
@@ -244,6 +237,11 @@ pub(crate) fn number(outcome: Outcome) -> Option<i64> {
         Outcome::AlreadyApplied => None,
         Outcome::Refused(reason) => panic!("refused: {}", reason.escape_ascii()),
     }
+}
+
+/// Returns a request without a session.
+fn bare(command: Bytes) -> Submit {
+    Submit { session: 0, sequence: 0, acked_below: 0, command, forward: true, for_kv: true }
 }
 
 fn context() -> Context {

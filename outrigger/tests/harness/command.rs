@@ -26,8 +26,19 @@ impl Cluster {
         Self { directory, port_base: base.to_string(), _reservation: reservation }
     }
 
+    pub(crate) fn started(more: &[&str]) -> Self {
+        let cluster = Self::new();
+        cluster.start(more);
+        cluster
+    }
+
+    /// Returns the path of a file that ends with the test.
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.directory.path().join(name).to_str().unwrap().to_owned()
+    }
+
     pub(crate) fn data(&self) -> String {
-        self.directory.path().join("data").to_str().unwrap().to_owned()
+        self.path("data")
     }
 
     pub(crate) fn start(&self, more: &[&str]) -> String {
@@ -98,6 +109,13 @@ pub(crate) fn run(words: &[&str]) -> (bool, String) {
 pub(crate) fn succeed(words: &[&str]) -> String {
     let (succeeded, text) = run(words);
     assert!(succeeded, "{words:?}: {text}");
+    text
+}
+
+/// Runs a command that must fail, and give this reason. Returns all output.
+pub(crate) fn fail(words: &[&str], reason: &str) -> String {
+    let (succeeded, text) = run(words);
+    assert!(!succeeded && text.contains(reason), "{words:?}: {text}");
     text
 }
 

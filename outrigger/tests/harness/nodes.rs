@@ -31,22 +31,24 @@ impl Nodes {
         Self { directory, ports: reserve_ports(), running: BTreeMap::new(), token: String::new() }
     }
 
-    /// Starts a cluster that only has the node `a`.
-    pub(crate) fn one() -> Self {
+    /// Starts a cluster of these voters, all with these flags. The first name is `a`.
+    pub(crate) fn form(names: &str, flags: &[&str]) -> Self {
         let mut nodes = Self::none();
-        nodes.start('a', &["--bootstrap", "now"]);
+        nodes.start('a', &[&["--bootstrap", "now"], flags].concat());
         nodes.until_voters('a', 1);
         nodes.token = nodes.succeed('a', &["token", "join"]);
+        let join = ["--join-token", &nodes.token.clone(), "--join", &nodes.address('a', 0)];
+        names.chars().skip(1).for_each(|name| nodes.start(name, &[&join, flags].concat()));
+        names.chars().for_each(|name| nodes.until_voters(name, names.len()));
         nodes
     }
 
-    /// Starts a cluster of the voters `a`, `b` and `c`.
+    pub(crate) fn one() -> Self {
+        Self::form("a", &[])
+    }
+
     pub(crate) fn three() -> Self {
-        let mut nodes = Self::one();
-        nodes.join('b');
-        nodes.join('c');
-        "abc".chars().for_each(|name| nodes.until_voters(name, 3));
-        nodes
+        Self::form("abc", &[])
     }
 
     pub(crate) fn path(&self, name: impl Into<String>) -> PathBuf {
@@ -110,10 +112,13 @@ impl Nodes {
         text.trim().to_owned()
     }
 
+    pub(crate) fn http(&self, name: char) -> std::io::Result<Http> {
+        Http::at(self.port_base(name) + 3)
+    }
+
     /// Returns the body of the answer to a GET; nothing if the node does not answer.
     pub(crate) fn get(&self, name: char, path: &str) -> String {
-        let reply = Http::at(self.port_base(name) + 3)
-            .and_then(|mut http| http.ask(&format!("GET {path}"), &[], ""));
+        let reply = self.http(name).and_then(|mut http| http.ask(&format!("GET {path}"), &[], ""));
         reply.map(|reply| reply.body).unwrap_or_default()
     }
 

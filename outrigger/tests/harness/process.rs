@@ -68,6 +68,15 @@ pub(crate) fn outcome(command: &mut Command) -> (Option<i32>, String) {
     (code, fs::read_to_string(log).expect("it is text"))
 }
 
+/// Runs a command that must end with this code, and print all these words. Returns all output.
+pub(crate) fn ends_with(command: &mut Command, code: i32, words: &[&str]) -> String {
+    let (exit_code, output) = outcome(command);
+    assert_eq!(exit_code, Some(code), "{command:?}: {output}");
+    assert!(words.iter().all(|word| output.contains(word)), "{command:?}: {words:?}: {output}");
+    assert!(!output.contains("panicked"), "{command:?}: {output}");
+    output
+}
+
 /// File with the cluster key of all test clusters. The clusters differ by their ids.
 pub(crate) fn key_file() -> KeyFile {
     let file = KeyFile::new(binaries().join("test-cluster.key"));

@@ -16,6 +16,12 @@ pub(crate) struct Run {
 }
 
 impl Run {
+    #[track_caller]
+    pub(crate) fn fails(&self, code: i32, reason: &str) {
+        assert_eq!(self.code, Some(code), "{}{}", self.out, self.err);
+        assert!(self.err.contains(reason), "{reason:?} is missing in: {}", self.err);
+    }
+
     pub(crate) fn json(&self) -> Value {
         assert_eq!(self.out.lines().count(), 1, "{}{}", self.out, self.err);
         serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("{error}: {}", self.out))

@@ -429,17 +429,10 @@ mod tests {
         assert!(!text.contains("secret"), "{text}");
         let again = loaded(&text, &[]).unwrap();
         let values = |text: &str| {
-            text.lines()
-                .filter_map(|line| line.split(" #").next())
-                .map(str::trim_end)
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
+            let lines = text.lines().filter_map(|line| line.split(" #").next()).map(str::trim_end);
+            lines.filter(|line| line.contains('=')).collect::<Vec<_>>().join("\n")
         };
-        let printed = again.print().unwrap();
-        assert_eq!(
-            values(&printed).iter().filter(|line| line.contains('=')).collect::<Vec<_>>(),
-            values(&text).iter().filter(|line| line.contains('=')).collect::<Vec<_>>()
-        );
+        assert_eq!(values(&again.print().unwrap()), values(&text));
     }
 
     #[test]

@@ -35,22 +35,6 @@ fn pin(host: &mut TestHost, now: Instant) -> Arc<PinnedSnapshot> {
     host.begin_snapshot(now, &BeginSnapshot { boot: 1 }).unwrap().unwrap().1
 }
 
-fn begin_restore(host: &mut TestHost, applied_index: u64) -> u64 {
-    let applied_term = applied_index.min(1);
-    let request = BeginRestore { boot: 1, applied_term, applied_index };
-    host.begin_restore(&request).unwrap().unwrap().restore
-}
-
-fn write(host: &mut TestHost, restore: u64, piece: &SnapshotChunk) -> u64 {
-    let SnapshotChunk { offset, bytes, checksum, .. } = piece.clone();
-    let request = WriteRestore { boot: 1, restore, offset, bytes, checksum };
-    host.write_restore(&request).unwrap().unwrap().offset
-}
-
-fn finish(host: &mut TestHost, restore: u64, snapshot_bytes: u64) -> Result<Info, RestoreError> {
-    host.finish_restore(&FinishRestore { boot: 1, restore, snapshot_bytes }).unwrap()
-}
-
 #[test]
 fn pinned_state_is_released_when_unreadable() {
     type Event = fn(&mut TestHost, Arc<PinnedSnapshot>, Instant) -> Option<Arc<PinnedSnapshot>>;
@@ -65,15 +49,11 @@ fn pinned_state_is_released_when_unreadable() {
             Some(held)
         }),
         ("store replaced by a restore", |host, held, _| {
-            let pieces = {
-                let (mut source, _) = start();
-                apply(&mut source);
-                apply(&mut source);
-                read_all(&pin(&mut source, Instant::now()))
-            };
-            let restore = begin_restore(host, 2);
-            let end = pieces.iter().map(|piece| write(host, restore, piece)).max();
-            finish(host, restore, end.unwrap()).unwrap();
+            let (mut source, _) = start();
+            apply(&mut source);
+            apply(&mut source);
+            let pieces = read_all(&pin(&mut source, Instant::now()));
+            host.load(source.machine.applied, &pieces).unwrap();
             Some(held)
         }),
         ("idle", |host, held, now| {
@@ -152,22 +132,24 @@ fn second_attach_of_same_boot_keeps_transfers() {
     apply(&mut source);
     let held = pin(&mut source, Instant::now());
     let (mut host, _) = start();
-    let restore = begin_restore(&mut host, 1);
+    let restore = host.upload(source.machine.applied, &[]).unwrap().restore;
     let mut offset = 0;
     for piece in 0.. {
         attach(&mut source, 1);
         attach(&mut host, 1);
         apply(&mut source);
-        let piece =
+        let SnapshotChunk { bytes, checksum, last, .. } =
             read(&mut source, held.id(), offset).unwrap_or_else(|error| panic!("{piece}: {error}"));
-        offset = write(&mut host, restore, &piece);
-        if piece.last {
+        assert!(last || bytes.len() == MAX_CHUNK_BYTES);
+        let write = WriteRestore { boot: 1, restore, offset, bytes, checksum };
+        offset = host.write_restore(&write).unwrap().unwrap().offset;
+        if last {
             break;
         }
-        assert_eq!(piece.bytes.len(), MAX_CHUNK_BYTES);
     }
     assert!(offset > BODY_BYTES as u64);
-    assert_eq!(finish(&mut host, restore, offset).unwrap().applied_index, 1);
+    let finish = FinishRestore { boot: 1, restore, snapshot_bytes: offset };
+    assert_eq!(host.finish_restore(&finish).unwrap().unwrap().applied_index, 1);
 }
 
 #[test]
@@ -205,10 +187,8 @@ fn failed_switch_does_not_delete_the_restored_state() {
     let (mut source, _) = start();
     let pieces = read_all(&pin(&mut source, Instant::now()));
     let (mut host, _) = start();
-    let restore = begin_restore(&mut host, 0);
-    let snapshot_bytes = pieces.iter().map(|piece| write(&mut host, restore, piece)).max().unwrap();
+    let finish = host.upload(source.machine.applied, &pieces).unwrap();
     host.machine.failing = "finishing a restore";
-    let finish = FinishRestore { boot: 1, restore, snapshot_bytes };
     assert!(host.finish_restore(&finish).is_err());
     assert_eq!(host.machine.abandoned, 0);
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use protocol::machine::CommandResult::Skipped;
 use protocol::machine::entries::{BlobError, EntryBlob};
 use protocol::machine::{
     BeginRestore, BeginSnapshot, FinishRestore, MAX_CHUNK_BYTES, Notice, ReadSnapshot,
@@ -14,7 +15,7 @@ use super::*;
 use crate::attachment::MemoryAttachment;
 use crate::machine::LogId;
 use crate::register::Register;
-use crate::test_support::{self, CLUSTER, NODE, attach, attached};
+use crate::test_support::{self, CLUSTER, NODE, attach, attached, done};
 
 type TestHost = Host<Register, &'static str>;
 
@@ -26,13 +27,16 @@ fn attached_host() -> TestHost {
     attached(Register::new())
 }
 
+/// Returns a host that has applied these commands.
+fn host_after(commands: &[&str]) -> TestHost {
+    let mut host = attached_host();
+    host.apply(Instant::now(), &batch(1, commands), "").unwrap();
+    host
+}
+
 /// Returns a batch of term 3. `-` is an entry without a command.
 fn batch(first_index: u64, commands: &[&str]) -> Apply {
     test_support::batch(3, first_index, commands)
-}
-
-fn done(bytes: &'static str) -> CommandResult {
-    CommandResult::Done(Bytes::from_static(bytes.as_bytes()))
 }
 
 type Answer = (&'static str, Result<Applied, ApplyError>);
@@ -55,7 +59,7 @@ fn batch_has_one_result_for_each_entry() {
     let mut host = attached_host();
     let answers = host.apply(Instant::now(), &batch(1, &["a", "-", "", "b"]), "t").unwrap();
     let refused = CommandResult::Refused("an empty command has no value to write".into());
-    let results = [done(""), CommandResult::Skipped, refused, done("a")];
+    let results = [done(""), Skipped, refused, done("a")];
     assert_eq!(answers, [applied("t", 1, &results)]);
     assert_eq!(host.machine().applied(), LogId { term: 3, index: 4 });
 }
@@ -65,14 +69,10 @@ fn applied_entries_are_skipped() {
     let mut host = attached_host();
     let now = Instant::now();
     host.apply(now, &batch(1, &["a", "b"]), "").unwrap();
-    let skipped = CommandResult::Skipped;
     let cases = [
-        (batch(1, &["x", "x"]), applied("t", 1, &[skipped.clone(), skipped.clone()])),
-        (batch(2, &["x", "c"]), applied("t", 2, &[skipped.clone(), done("b")])),
-        (
-            batch(1, &["x", "x", "x", "d"]),
-            applied("t", 1, &[skipped.clone(), skipped.clone(), skipped, done("c")]),
-        ),
+        (batch(1, &["x", "x"]), applied("t", 1, &[Skipped, Skipped])),
+        (batch(2, &["x", "c"]), applied("t", 2, &[Skipped, done("b")])),
+        (batch(1, &["x", "x", "x", "d"]), applied("t", 1, &[Skipped, Skipped, Skipped, done("c")])),
         (batch(5, &[]), applied("t", 5, &[])),
         (batch(1, &[]), applied("t", 1, &[])),
     ];
@@ -129,7 +129,7 @@ fn duplicate_batch_is_applied_once() {
     host.apply(now, &batch(2, &["b"]), "once").unwrap();
     host.apply(now, &batch(2, &["b"]), "again").unwrap();
     let answers = host.apply(now, &batch(1, &["a"]), "first").unwrap();
-    let skipped = applied("again", 2, &[CommandResult::Skipped]);
+    let skipped = applied("again", 2, &[Skipped]);
     assert_eq!(answers[1..], [applied("once", 2, &[done("a")]), skipped]);
 }
 
@@ -148,7 +148,7 @@ fn entries_are_applied_once_and_in_order() {
                 let Ok(answer) = answer else { continue };
                 for (index, result) in (answer.first_index..).zip(answer.results) {
                     if index <= answered {
-                        prop_assert_eq!(result, CommandResult::Skipped, "{} came again", index);
+                        prop_assert_eq!(result, Skipped, "{} came again", index);
                         continue;
                     }
                     prop_assert_eq!(index, answered + 1, "none is left out");
@@ -186,20 +186,15 @@ fn invalid_batches_change_nothing() {
 
 #[test]
 fn only_the_owning_raft_may_attach() {
+    use AttachError::{Contract, Fenced, ForeignCluster, ForeignNode, NoNode};
     let mut host = attached_host();
     host.attach(&attach(4)).unwrap().0.unwrap();
     let cases = [
-        (
-            Attach { contract: 9, ..attach(5) },
-            AttachError::Contract { ours: CONTRACT_VERSION, theirs: 9 },
-        ),
-        (Attach { node: 0, ..attach(5) }, AttachError::NoNode),
-        (
-            Attach { cluster: 1, ..attach(5) },
-            AttachError::ForeignCluster { ours: CLUSTER, theirs: 1 },
-        ),
-        (Attach { node: 1, ..attach(5) }, AttachError::ForeignNode { ours: NODE, theirs: 1 }),
-        (attach(3), AttachError::Fenced { newest: 4, theirs: 3 }),
+        (Attach { contract: 9, ..attach(5) }, Contract { ours: CONTRACT_VERSION, theirs: 9 }),
+        (Attach { node: 0, ..attach(5) }, NoNode),
+        (Attach { cluster: 1, ..attach(5) }, ForeignCluster { ours: CLUSTER, theirs: 1 }),
+        (Attach { node: 1, ..attach(5) }, ForeignNode { ours: NODE, theirs: 1 }),
+        (attach(3), Fenced { newest: 4, theirs: 3 }),
     ];
     for (request, error) in cases {
         assert_eq!(host.attach(&request).unwrap(), (Err(error), vec![]));
@@ -209,8 +204,7 @@ fn only_the_owning_raft_may_attach() {
 
 #[test]
 fn attach_returns_the_applied_index() {
-    let mut host = attached_host();
-    host.apply(Instant::now(), &batch(1, &["a", "b"]), "").unwrap();
+    let mut host = host_after(&["a", "b"]);
     let info = host.attach(&attach(2)).unwrap().0.unwrap();
     assert_eq!((info.name.as_str(), info.contract), ("register", CONTRACT_VERSION));
     assert_eq!((info.applied_term, info.applied_index, info.durable_index), (3, 2, 0));
@@ -227,8 +221,7 @@ fn data_without_an_attachment_is_refused() {
 
 #[test]
 fn discarded_data_is_refused() {
-    let mut host = attached_host();
-    host.apply(Instant::now(), &batch(1, &["a"]), "").unwrap();
+    let mut host = host_after(&["a"]);
     let reason = "it differs".to_owned();
     let ended = host.discard(&Discard { boot: 1, reason }).unwrap_err();
     assert_eq!(ended.to_string(), "it differs");
@@ -290,8 +283,7 @@ fn newer_boot_fences_waiting_batches() {
 
 #[test]
 fn query_beyond_the_applied_index_is_refused() {
-    let mut host = attached_host();
-    host.apply(Instant::now(), &batch(1, &["a"]), "").unwrap();
+    let host = host_after(&["a"]);
     assert_eq!(ask(&host, 1), Ok(done("a")));
     let behind = QueryError::Behind { applied_index: 1, min_applied_index: 2 };
     assert_eq!(ask(&host, 2), Err(behind));
@@ -315,8 +307,7 @@ fn results_over_the_size_limit_are_skipped() {
     results.extend((0..4).map(|_| result(MAX_RESULT_BYTES)));
     results.push(CommandResult::Done(Bytes::new()));
     bound_results(&mut results);
-    let skipped: Vec<bool> =
-        results.iter().map(|result| *result == CommandResult::Skipped).collect();
+    let skipped: Vec<bool> = results.iter().map(|result| *result == Skipped).collect();
     assert_eq!(skipped, [true, false, false, false, true, false]);
 }
 
@@ -335,36 +326,23 @@ pub(super) fn read<M: Machine, T>(
 }
 
 /// Returns all pieces of a snapshot.
-pub(super) fn read_all(snapshot: &PinnedSnapshot) -> Vec<SnapshotChunk> {
-    let mut pieces: Vec<SnapshotChunk> = Vec::new();
-    while !pieces.last().is_some_and(|piece| piece.last) {
-        let offset = pieces.iter().map(|piece| piece.bytes.len() as u64).sum();
-        pieces.push(snapshot.read(offset).unwrap().unwrap());
+pub(super) fn read_all(snapshot: &PinnedSnapshot) -> Vec<Vec<u8>> {
+    let (mut pieces, mut offset) = (Vec::new(), 0);
+    loop {
+        let piece = snapshot.read(offset).unwrap().unwrap();
+        assert_eq!((piece.offset, piece.checksum), (offset, crc32c::crc32c(&piece.bytes)));
+        offset += piece.bytes.len() as u64;
+        pieces.push(piece.bytes.to_vec());
+        if piece.last {
+            return pieces;
+        }
     }
-    pieces
 }
 
 /// Takes a snapshot. Boot 1 must be attached.
-fn snapshot(host: &mut TestHost) -> (SnapshotInfo, Vec<SnapshotChunk>) {
+fn snapshot(host: &mut TestHost) -> (LogId, Vec<Vec<u8>>) {
     let (info, pinned) = begin_snapshot(host);
-    (info, read_all(&pinned))
-}
-
-/// Restores a snapshot. Boot 1 must be attached.
-fn load(
-    host: &mut TestHost,
-    info: &SnapshotInfo,
-    pieces: &[SnapshotChunk],
-) -> Result<Info, RestoreError> {
-    let SnapshotInfo { applied_term, applied_index, .. } = *info;
-    let begin = BeginRestore { boot: 1, applied_term, applied_index };
-    let restore = host.begin_restore(&begin).unwrap()?.restore;
-    for SnapshotChunk { offset, bytes, checksum, .. } in pieces.iter().cloned() {
-        let write = WriteRestore { boot: 1, restore, offset, bytes, checksum };
-        host.write_restore(&write).unwrap()?;
-    }
-    let snapshot_bytes = pieces.iter().map(|piece| piece.bytes.len() as u64).sum();
-    host.finish_restore(&FinishRestore { boot: 1, restore, snapshot_bytes }).unwrap()
+    (LogId { term: info.applied_term, index: info.applied_index }, read_all(&pinned))
 }
 
 /// Restores a state that has `value` at index 1.
@@ -373,8 +351,8 @@ fn restore(host: &mut TestHost, value: &Bytes) -> Result<Info, RestoreError> {
     source.machine.begin_restore().unwrap();
     source.machine.write_restore(value).unwrap();
     source.machine.finish_restore(LogId { term: 3, index: 1 }).unwrap();
-    let (info, pieces) = snapshot(&mut source);
-    load(host, &info, &pieces)
+    let (at, pieces) = snapshot(&mut source);
+    host.load(at, &pieces)
 }
 
 #[test]
@@ -390,13 +368,13 @@ fn restored_snapshot_has_state_and_applied_index() {
 
 #[test]
 fn snapshot_does_not_change_while_entries_are_applied() {
-    let mut host = attached_host();
-    host.apply(Instant::now(), &batch(1, &["old"]), "").unwrap();
+    let mut host = host_after(&["old"]);
     let (info, _held) = begin_snapshot(&mut host);
     host.apply(Instant::now(), &batch(2, &["new"]), "").unwrap();
     let piece = read(&mut host, info.snapshot, 0).unwrap();
     let mut copy = attached_host();
-    assert_eq!(load(&mut copy, &info, &[piece]).unwrap().applied_index, 1);
+    let at = LogId { term: info.applied_term, index: info.applied_index };
+    assert_eq!(copy.load(at, &[piece.bytes.to_vec()]).unwrap().applied_index, 1);
     assert_eq!(ask(&copy, 1), Ok(done("old")));
 }
 
@@ -425,11 +403,11 @@ fn snapshot_pieces_are_read_in_order() {
 fn repeated_restore_piece_is_ignored() {
     let mut source = attached_host();
     restore(&mut source, &Bytes::from(vec![7; MAX_CHUNK_BYTES])).unwrap();
-    let (info, pieces) = snapshot(&mut source);
+    let (at, pieces) = snapshot(&mut source);
     let mut host = attached_host();
-    let begin = BeginRestore { boot: 1, applied_term: 3, applied_index: info.applied_index };
+    let begin = BeginRestore { boot: 1, applied_term: 3, applied_index: at.index };
     let restore = host.begin_restore(&begin).unwrap().unwrap().restore;
-    let SnapshotChunk { bytes, checksum, .. } = pieces[0].clone();
+    let (bytes, checksum) = (Bytes::from(pieces[0].clone()), crc32c::crc32c(&pieces[0]));
     let first = WriteRestore { boot: 1, restore, offset: 0, bytes, checksum };
     let damaged = WriteRestore { checksum: !first.checksum, ..first.clone() };
     let early = WriteRestore { offset: 9, ..first.clone() };
@@ -449,57 +427,37 @@ fn repeated_restore_piece_is_ignored() {
 
 #[test]
 fn invalid_snapshot_keeps_the_old_state() {
-    let mut source = attached_host();
-    source.apply(Instant::now(), &batch(1, &["a", "b", "new"]), "").unwrap();
-    let (info, pieces) = snapshot(&mut source);
-    let mut host = attached_host();
-    host.apply(Instant::now(), &batch(1, &["old"]), "").unwrap();
+    let (at, pieces) = snapshot(&mut host_after(&["a", "b", "new"]));
+    let mut host = host_after(&["old"]);
 
     let mut flipped = pieces[0].clone();
-    let mut bytes = flipped.bytes.to_vec();
-    bytes[40] ^= 1;
-    flipped.checksum = crc32c::crc32c(&bytes);
-    flipped.bytes = bytes.into();
-    let mut half = pieces[0].clone();
-    half.bytes.truncate(40);
-    half.checksum = crc32c::crc32c(&half.bytes);
-    let elsewhere = SnapshotInfo { applied_index: 7, ..info.clone() };
+    flipped[40] ^= 1;
+    let (half, elsewhere) = (pieces[0][..40].to_vec(), LogId { index: 7, ..at });
 
-    for (info, piece) in [(&info, flipped), (&info, half), (&elsewhere, pieces[0].clone())] {
-        let error = load(&mut host, info, &[piece]).unwrap_err();
+    for (at, piece) in [(at, flipped), (at, half), (elsewhere, pieces[0].clone())] {
+        let error = host.load(at, &[piece]).unwrap_err();
         assert!(matches!(error, RestoreError::BadSnapshot { .. }), "{error}");
         assert_eq!(ask(&host, 1), Ok(done("old")));
         assert_eq!(host.machine().applied().index, 1);
     }
-    assert_eq!(load(&mut host, &info, &pieces).unwrap().applied_index, 3);
+    assert_eq!(host.load(at, &pieces).unwrap().applied_index, 3);
     assert_eq!(ask(&host, 3), Ok(done("new")));
 }
 
 #[test]
 fn snapshot_older_than_the_state_is_refused() {
-    let mut source = attached_host();
-    source.apply(Instant::now(), &batch(1, &["a"]), "").unwrap();
-    let (info, pieces) = snapshot(&mut source);
-    let mut host = attached_host();
-    host.apply(Instant::now(), &batch(1, &["a", "b"]), "").unwrap();
+    let (at, pieces) = snapshot(&mut host_after(&["a"]));
+    let mut host = host_after(&["a", "b"]);
     let behind = RestoreError::Behind { snapshot_index: 1, applied_index: 2 };
-    assert_eq!(load(&mut host, &info, &pieces), Err(behind));
+    assert_eq!(host.load(at, &pieces), Err(behind));
 }
 
 #[test]
 fn restore_does_not_revert_newer_entries() {
-    let mut source = attached_host();
-    source.apply(Instant::now(), &batch(1, &["a"]), "").unwrap();
-    let (_, pieces) = snapshot(&mut source);
+    let (at, pieces) = snapshot(&mut host_after(&["a"]));
     let mut host = attached_host();
-    let begin = BeginRestore { boot: 1, applied_term: 3, applied_index: 1 };
-    let restore = host.begin_restore(&begin).unwrap().unwrap().restore;
-    let SnapshotChunk { offset, bytes, checksum, .. } = pieces[0].clone();
-    let snapshot_bytes = bytes.len() as u64;
-    let write = WriteRestore { boot: 1, restore, offset, bytes, checksum };
-    host.write_restore(&write).unwrap().unwrap();
+    let finish = host.upload(at, &pieces).unwrap();
     host.apply(Instant::now(), &batch(1, &["a", "b"]), "").unwrap();
-    let finish = FinishRestore { boot: 1, restore, snapshot_bytes };
     let error = host.finish_restore(&finish).unwrap().unwrap_err();
     assert!(matches!(error, RestoreError::BadSnapshot { .. }), "{error}");
     assert_eq!(ask(&host, 2), Ok(done("b")));

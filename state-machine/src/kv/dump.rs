@@ -179,20 +179,16 @@ mod tests {
         let body = dump(pairs());
         let mut backwards = pairs();
         backwards.reverse();
+        let invalid = "the size of a key or value is not valid";
+        let bad_sizes = |sizes: [u8; 6]| ([&HEADER[..], &sizes].concat(), invalid);
         let cases = [
             (body[..body.len() - 1].to_vec(), "it is truncated"),
             (body[..3].to_vec(), "it is truncated"),
             (vec![0, 0, 3, 0], "it has a newer key-value format"),
             (dump(backwards), "its keys are not in order"),
-            ([&HEADER[..], &[0; 6]].concat(), "the size of a key or value is not valid"),
-            (
-                [&HEADER[..], &[1, 0, 7, 0, 0, 0]].concat(),
-                "the size of a key or value is not valid",
-            ),
-            (
-                [&HEADER[..], &[1, 0, 255, 255, 255, 255]].concat(),
-                "the size of a key or value is not valid",
-            ),
+            bad_sizes([0; 6]),
+            bad_sizes([1, 0, 7, 0, 0, 0]),
+            bad_sizes([1, 0, 255, 255, 255, 255]),
         ];
         for (body, reason) in cases {
             assert!(parse(&body, 5).unwrap_err().starts_with(reason), "{reason}");

@@ -1,7 +1,7 @@
 //! Invalid snapshots are refused with a reason, and the old state stays.
 
+use protocol::machine::RestoreError;
 use protocol::machine::snapshot::SnapshotReader;
-use protocol::machine::{BeginRestore, FinishRestore, Info, RestoreError, Restoring, WriteRestore};
 
 use super::tests::{apply, dump, open};
 use super::*;
@@ -23,17 +23,6 @@ fn pieces(name: &str, body: Vec<u8>) -> Vec<Vec<u8>> {
     pieces
 }
 
-fn restore(host: &mut TestHost, pieces: &[Vec<u8>]) -> Result<Info, RestoreError> {
-    let begin = BeginRestore { boot: 1, applied_term: PLACE.term, applied_index: PLACE.index };
-    let Restoring { restore, mut offset } = host.begin_restore(&begin).unwrap()?;
-    for piece in pieces {
-        let (bytes, checksum) = (Bytes::from(piece.clone()), crc32c::crc32c(piece));
-        let write = WriteRestore { boot: 1, restore, offset, bytes, checksum };
-        offset = host.write_restore(&write).unwrap()?.offset;
-    }
-    host.finish_restore(&FinishRestore { boot: 1, restore, snapshot_bytes: offset }).unwrap()
-}
-
 fn state(host: &TestHost) -> (Vec<u8>, LogId) {
     (dump(host.machine()), host.machine().applied())
 }
@@ -48,30 +37,22 @@ fn damaged_snapshot_streams_are_refused() {
     let whole = pieces("kv", body.clone());
     let last = whole.len() - 1;
 
-    let mut flipped = whole.clone();
-    flipped[last / 2][PIECE_BYTES / 2] ^= 1;
-    let mut lost = whole.clone();
-    lost.remove(last / 2);
-    let mut repeated = whole.clone();
-    repeated.insert(last / 2, whole[last / 2].clone());
-    let mut reordered = whole.clone();
-    reordered.swap(last / 2, last / 2 + 1);
-    let mut longer = whole.clone();
-    longer[last].push(0);
-    let not_ours = pieces("register", body.clone());
-    let not_a_dump = pieces("kv", b"no pairs at all, but a good checksum".to_vec());
-    let half_a_pair = pieces("kv", body[..body.len() - 1].to_vec());
+    let changed = |change: &dyn Fn(&mut Vec<Vec<u8>>)| {
+        let mut all = whole.clone();
+        change(&mut all);
+        all
+    };
     let cases = [
         ("cut short", whole[..last].to_vec()),
         ("empty", Vec::new()),
-        ("flipped", flipped),
-        ("a piece lost", lost),
-        ("a piece repeated", repeated),
-        ("pieces in another order", reordered),
-        ("longer", longer),
-        ("of another machine", not_ours),
-        ("not a dump", not_a_dump),
-        ("half a pair at its end", half_a_pair),
+        ("flipped", changed(&|all| all[last / 2][PIECE_BYTES / 2] ^= 1)),
+        ("a piece lost", changed(&|all| drop(all.remove(last / 2)))),
+        ("a piece repeated", changed(&|all| all.insert(last / 2, whole[last / 2].clone()))),
+        ("pieces in another order", changed(&|all| all.swap(last / 2, last / 2 + 1))),
+        ("longer", changed(&|all| all[last].push(0))),
+        ("of another machine", pieces("register", body.clone())),
+        ("not a dump", pieces("kv", b"no pairs at all, but a good checksum".to_vec())),
+        ("half a pair at its end", pieces("kv", body[..body.len() - 1].to_vec())),
     ];
 
     let directory = tempfile::tempdir().unwrap();
@@ -80,11 +61,11 @@ fn damaged_snapshot_streams_are_refused() {
     host.apply(std::time::Instant::now(), &old, ()).unwrap();
     let before = state(&host);
     for (name, pieces) in cases {
-        let error = restore(&mut host, &pieces).unwrap_err();
+        let error = host.load(PLACE, &pieces).unwrap_err();
         assert!(matches!(error, RestoreError::BadSnapshot { .. }), "{name}: {error}");
         assert_eq!(state(&host), before, "{name}");
         assert!(!directory.path().join("store-2").exists(), "{name}: something is left behind");
     }
-    assert_eq!(restore(&mut host, &whole).unwrap().applied_index, PLACE.index);
+    assert_eq!(host.load(PLACE, &whole).unwrap().applied_index, PLACE.index);
     assert_eq!(state(&host), (body, PLACE));
 }

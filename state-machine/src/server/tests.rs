@@ -7,8 +7,6 @@ use tarpc::context;
 use tokio::time::timeout;
 
 use super::*;
-use crate::attachment::MemoryAttachment;
-use crate::host::Host;
 use crate::test_support::{self, Control, TestMachine, batch};
 use crate::worker::{self, Ended, SyncPolicy};
 
@@ -19,8 +17,7 @@ type TestConnection = Connection<TestMachine>;
 
 fn start() -> (MachineHandle<TestMachine>, Ended, Control) {
     let control = Control::default();
-    let host = Host::new(TestMachine::new(control.clone()), Box::new(MemoryAttachment::default()))
-        .unwrap();
+    let host = test_support::attached(TestMachine::new(control.clone()));
     let (handle, ended) = worker::spawn(host, NEVER).unwrap();
     (handle, ended, control)
 }

@@ -9,7 +9,6 @@ use protocol::machine::{
 };
 use protocol::wire::Io;
 use tarpc::context;
-use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
@@ -17,9 +16,7 @@ use crate::support::{Daemon, PATIENCE, Raft, attach_request, blob, done};
 
 #[tokio::test]
 async fn query_sees_the_batches_sent_before_it() {
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (raft, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (_data_dir, _daemon, raft) = Daemon::fresh(&[]).await;
     for n in 1..=50 {
         let (applied, seen) =
             tokio::join!(biased; raft.try_apply(n, blob(&["INCR n"])), raft.get("n"));
@@ -30,9 +27,7 @@ async fn query_sees_the_batches_sent_before_it() {
 
 #[tokio::test]
 async fn connection_without_attach_is_refused() {
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    Raft::attach(&daemon.unix(), 1).await;
+    let (_data_dir, daemon, _) = Daemon::fresh(&[]).await;
     let other = Raft::connect(&daemon.unix(), 1).await;
     let answer = other.try_apply(1, blob(&["PUT k v"])).await.unwrap();
     assert_eq!(answer, Err(ApplyError::Access(AccessError::NotAttached)));
@@ -43,9 +38,7 @@ async fn connection_without_attach_is_refused() {
 
 #[tokio::test]
 async fn older_boot_is_refused_after_restart_too() {
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (old, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (data_dir, daemon, old) = Daemon::fresh(&[]).await;
     let (new, _) = Raft::attach(&daemon.unix(), 2).await;
     let fenced = AccessError::Fenced { newest: 2 };
     let answer = old.try_apply(1, blob(&["PUT k old"])).await.unwrap();
@@ -60,9 +53,7 @@ async fn older_boot_is_refused_after_restart_too() {
 
 #[tokio::test]
 async fn largest_batch_value_and_answer_are_accepted() {
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (raft, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (_data_dir, _daemon, raft) = Daemon::fresh(&[]).await;
     let value = Bytes::from(vec![0xee; MAX_VALUE_BYTES]);
     let put = Command::Put { key: "k".into(), value: value.clone() }.encode().unwrap();
     let applied = raft.try_apply(1, blob(&[&put, &put])).await.unwrap().unwrap();
@@ -76,9 +67,7 @@ async fn largest_batch_value_and_answer_are_accepted() {
 
 #[tokio::test]
 async fn malformed_input_closes_only_its_connection() {
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (raft, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (_data_dir, daemon, raft) = Daemon::fresh(&[]).await;
     let malformed = EntryBlob::from_bytes(Bytes::from_static(b"nonsense"));
     let answer = raft.try_apply(1, malformed).await.unwrap();
     assert!(matches!(answer, Err(ApplyError::Malformed(_))), "{answer:?}");
@@ -96,22 +85,17 @@ async fn malformed_input_closes_only_its_connection() {
 
 #[tokio::test]
 async fn snapshot_moves_the_state_to_another_process() {
-    let from_dir = TempDir::new().unwrap();
-    let from = Daemon::start(&from_dir, &[]).await;
-    let (source, _) = Raft::attach(&from.unix(), 1).await;
+    let (_from_dir, _from, source) = Daemon::fresh(&[]).await;
     let value = "v".repeat(600 << 10);
     source.apply(1, &["PUT a 1", &format!("PUT big {value}"), "INCR n 3"]).await;
 
-    let to_dir = TempDir::new().unwrap();
-    let to = Daemon::start(&to_dir, &[]).await;
-    let (target, _) = Raft::attach(&to.unix(), 1).await;
+    let (to_dir, to, target) = Daemon::fresh(&[]).await;
     target.apply(1, &["PUT stale 1"]).await;
     let (info, pieces) = source.snapshot().await;
     assert_eq!(target.restore(&info, pieces).await.unwrap().applied_index, 3);
     to.kill();
 
-    let to = Daemon::start(&to_dir, &[]).await;
-    let (target, info) = Raft::attach(&to.unix(), 1).await;
+    let (_to, target, info) = Daemon::attached(&to_dir, &[]).await;
     assert_eq!((info.applied_term, info.applied_index, info.durable_index), (1, 3, 3));
     assert_eq!(target.get("big").await, Some(value));
     assert_eq!(target.get("stale").await, None);
@@ -120,9 +104,7 @@ async fn snapshot_moves_the_state_to_another_process() {
 
 #[tokio::test]
 async fn snapshot_is_released_when_connection_closes() {
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (feed, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (_data_dir, daemon, feed) = Daemon::fresh(&[]).await;
     let (other, _) = Raft::attach(&daemon.unix(), 1).await;
     feed.apply(1, &["PUT k v"]).await;
     let SnapshotInfo { snapshot, .. } = other.begin_snapshot().await;

@@ -86,8 +86,7 @@ async fn data_matches_applied_index_after_kill() {
     let data_dir = TempDir::new().unwrap();
     let mut durable_index = 0;
     for round in 0..KILLS {
-        let daemon = Daemon::start(&data_dir, &["--sync-interval-ms", "5"]).await;
-        let (raft, info) = Raft::attach(&daemon.unix(), 1).await;
+        let (daemon, raft, info) = Daemon::attached(&data_dir, &["--sync-interval-ms", "5"]).await;
         assert!(info.applied_index >= durable_index, "{info:?}, {durable_index}");
         assert!(info.durable_index >= durable_index, "{info:?}, {durable_index}");
         check_state(&raft, info.applied_index).await;
@@ -96,16 +95,13 @@ async fn data_matches_applied_index_after_kill() {
         feed(&raft, again, info.applied_index, 5 + 3 * round, &mut durable_index).await;
         daemon.kill();
     }
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (raft, info) = Raft::attach(&daemon.unix(), 1).await;
+    let (_daemon, raft, info) = Daemon::attached(&data_dir, &[]).await;
     check_state(&raft, info.applied_index).await;
 }
 
 #[tokio::test]
 async fn write_error_exits_with_13_without_loss() {
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    Raft::attach(&daemon.unix(), 1).await;
+    let (data_dir, daemon, _) = Daemon::fresh(&[]).await;
     daemon.kill();
 
     let daemon = Daemon::start_with_small_files(&data_dir, &["--sync-interval-ms", "5"]).await;
@@ -125,35 +121,25 @@ async fn write_error_exits_with_13_without_loss() {
     }
     assert_eq!(daemon.wait().await.code(), Some(13));
 
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (raft, info) = Raft::attach(&daemon.unix(), 1).await;
+    let (_daemon, raft, info) = Daemon::attached(&data_dir, &[]).await;
     assert!(info.applied_index >= durable && durable > 0, "{info:?}, {durable}");
     check_state(&raft, info.applied_index).await;
 }
 
 #[tokio::test]
 async fn failed_restore_keeps_old_state() {
-    let source_dir = TempDir::new().unwrap();
-    let source = Daemon::start(&source_dir, &[]).await;
-    let (raft, _) = Raft::attach(&source.unix(), 1).await;
+    let (_source_dir, _source, raft) = Daemon::fresh(&[]).await;
     // Incompressible data, so that a table of the store exceeds the file size limit.
-    let noise = |key: u32| {
-        (0..1 << 17)
-            .map(|n: u32| {
-                format!("{:08x}", crc32c::crc32c(&[n, key].map(u32::to_le_bytes).concat()))
-            })
-            .collect::<Vec<_>>()
-            .concat()
-    };
+    let word = |n: u32, key| crc32c::crc32c(&[n, key].map(u32::to_le_bytes).concat());
+    let noise =
+        |key: u32| (0..1 << 17).map(|n| format!("{:08x}", word(n, key))).collect::<Vec<_>>();
     for key in 0..2 {
-        let put = format!("PUT key-{key} {}", &noise(key)[..1_000_000]);
+        let put = format!("PUT key-{key} {}", &noise(key).concat()[..1_000_000]);
         raft.apply(u64::from(key) + 1, &[&put]).await;
     }
     let (info, pieces) = raft.snapshot().await;
 
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (raft, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (data_dir, daemon, raft) = Daemon::fresh(&[]).await;
     raft.apply(1, &["PUT k old"]).await;
     assert!(daemon.terminate().await.success());
     let daemon = Daemon::start_with_small_files(&data_dir, &[]).await;
@@ -167,8 +153,7 @@ async fn failed_restore_keeps_old_state() {
     raft.apply(2, &["INCR n"]).await;
     assert!(daemon.terminate().await.success());
 
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (raft, before) = Raft::attach(&daemon.unix(), 1).await;
+    let (_daemon, raft, before) = Daemon::attached(&data_dir, &[]).await;
     assert_eq!(before.applied_index, 2);
     assert_eq!(raft.get("n").await.as_deref(), Some("1"));
     assert_eq!(raft.restore(&info, pieces).await.unwrap().applied_index, 2);

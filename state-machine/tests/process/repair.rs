@@ -16,8 +16,7 @@ const KEYS: u64 = 2_000;
 
 /// Starts a process whose keys are in a table, and not in memory.
 async fn start_with_table(data_dir: &TempDir) -> (Daemon, Raft) {
-    let daemon = Daemon::start(data_dir, &[]).await;
-    let (raft, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (daemon, raft, _) = Daemon::attached(data_dir, &[]).await;
     let puts: Vec<_> = (0..KEYS).map(|key| format!("PUT k{key} {key}")).collect();
     raft.try_apply(1, blob(&puts)).await.unwrap().unwrap();
     let (info, pieces) = raft.snapshot().await;
@@ -84,8 +83,7 @@ async fn damage_that_a_background_thread_finds_is_repaired() {
     for damage in damages {
         let data_dir = TempDir::new().unwrap();
         assert!(start_with_table(&data_dir).await.0.terminate().await.success());
-        let daemon = Daemon::start(&data_dir, &["--sync-entries", "1"]).await;
-        let (raft, _) = Raft::attach(&daemon.unix(), 1).await;
+        let (daemon, raft, _) = Daemon::attached(&data_dir, &["--sync-entries", "1"]).await;
         damage(&data_dir.path().join("machine"));
         let (mut next, deadline) = (KEYS + 1, Instant::now() + PATIENCE);
         while let Ok(Ok(applied)) = raft.try_apply(next, puts.clone()).await {

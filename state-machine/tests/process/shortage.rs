@@ -6,7 +6,7 @@ use std::time::Instant;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tempfile::TempDir;
 
-use crate::support::{Daemon, PATIENCE, Raft, blob, command, refusal};
+use crate::support::{Daemon, PATIENCE, blob, command, refusal};
 
 /// Raises the limit until a start gets as far as its ready file, which cannot be written.
 fn start_with_few_files(data_dir: &TempDir) {
@@ -30,8 +30,7 @@ async fn shortage_at_any_step_of_a_start_keeps_the_data() {
     let data_dir = TempDir::new().unwrap();
     for applied in 0..2 {
         start_with_few_files(&data_dir);
-        let daemon = Daemon::start(&data_dir, &[]).await;
-        let (raft, info) = Raft::attach(&daemon.unix(), 1).await;
+        let (daemon, raft, info) = Daemon::attached(&data_dir, &[]).await;
         assert_eq!(info.applied_index, applied);
         raft.apply(1, &["PUT a 1"]).await;
         assert!(daemon.terminate().await.success());
@@ -40,9 +39,7 @@ async fn shortage_at_any_step_of_a_start_keeps_the_data() {
 
 #[tokio::test]
 async fn shortage_in_a_thread_of_the_store_keeps_the_data() {
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &["--sync-entries", "1"]).await;
-    let (raft, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (data_dir, daemon, raft) = Daemon::fresh(&["--sync-entries", "1"]).await;
     let none = Rlimit { current: Some(3), maximum: Some(3) };
     prlimit(Pid::from_raw(daemon.ready.pid.cast_signed()), Resource::Nofile, none).unwrap();
     let puts = blob(&(0..900).map(|key| format!("PUT k{key} {key:x<1000}")).collect::<Vec<_>>());
@@ -52,7 +49,6 @@ async fn shortage_in_a_thread_of_the_store_keeps_the_data() {
         assert!(Instant::now() < deadline, "the store needs no file");
     }
     assert_eq!(daemon.wait().await.code(), Some(16));
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (raft, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (_daemon, raft, _) = Daemon::attached(&data_dir, &[]).await;
     assert_eq!(raft.get("k7").await, Some(format!("{:x<1000}", 7)));
 }

@@ -7,6 +7,11 @@ use tempfile::TempDir;
 
 use crate::support::{Daemon, Raft, command, done, refusal};
 
+fn assert_refused(command: std::process::Command, expected: i32, message: &str) {
+    let (code, log) = refusal(command);
+    assert!(code == Some(expected) && log.contains(message), "{code:?}: {log}");
+}
+
 #[tokio::test]
 async fn ready_file_contains_addresses() {
     let data_dir = TempDir::new().unwrap();
@@ -28,14 +33,11 @@ async fn only_processes_of_the_same_user_can_connect() {
 
 #[tokio::test]
 async fn sigterm_syncs_and_exits_with_0() {
-    let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &["--sync-interval-ms", "60000"]).await;
-    let (raft, _) = Raft::attach(&daemon.unix(), 1).await;
+    let (data_dir, daemon, raft) = Daemon::fresh(&["--sync-interval-ms", "60000"]).await;
     let applied = raft.apply(1, &["PUT k v"]).await;
     assert_eq!((applied.results, applied.durable_index), (vec![done("")], 0));
     assert_eq!(daemon.terminate().await.code(), Some(0));
-    let daemon = Daemon::start(&data_dir, &[]).await;
-    let (raft, info) = Raft::attach(&daemon.unix(), 1).await;
+    let (_daemon, raft, info) = Daemon::attached(&data_dir, &[]).await;
     assert_eq!((info.applied_index, info.durable_index), (1, 1));
     assert_eq!(raft.get("k").await.as_deref(), Some("v"));
 }
@@ -44,9 +46,8 @@ async fn sigterm_syncs_and_exits_with_0() {
 async fn a_second_process_on_the_directory_is_refused() {
     let data_dir = TempDir::new().unwrap();
     let _first = Daemon::start(&data_dir, &[]).await;
-    let (code, log) = refusal(command(data_dir.path(), &[]));
-    assert_eq!(code, Some(4), "{log}");
-    assert!(log.contains("another state-machine uses this data directory"), "{log}");
+    let second = command(data_dir.path(), &[]);
+    assert_refused(second, 4, "another state-machine uses this data directory");
 }
 
 #[test]
@@ -57,22 +58,14 @@ fn invalid_settings_are_reported() {
     let with_file = command(data_dir.path(), &["--config", file.to_str().unwrap()]);
     let mut with_variable = command(data_dir.path(), &[]);
     with_variable.env("OUTRIGGER_MACHINE_SYNC_INTERVAL_MS", "0");
-    let cases = [
-        (
-            command(data_dir.path(), &["--machine", "zookeeper"]),
-            "machine = \"zookeeper\": must be kv",
-        ),
-        (
-            command(data_dir.path(), &["--sync-entries", "0"]),
-            "must be 1 to 1000000000 (flag --sync-entries)",
-        ),
+    let with_flag = |flag, value| command(data_dir.path(), &[flag, value]);
+    for (command, message) in [
+        (with_flag("--machine", "zookeeper"), "machine = \"zookeeper\": must be kv"),
+        (with_flag("--sync-entries", "0"), "must be 1 to 1000000000 (flag --sync-entries)"),
         (with_variable, "must be 1 to 60000 (environment OUTRIGGER_MACHINE_SYNC_INTERVAL_MS)"),
         (with_file, "line 1: unknown setting \"sync_interval\""),
-    ];
-    for (command, message) in cases {
-        let (code, log) = refusal(command);
-        assert_eq!(code, Some(2), "{log}");
-        assert!(log.contains(message), "{log}");
+    ] {
+        assert_refused(command, 2, message);
     }
     assert!(!data_dir.path().join("machine").exists(), "nothing was touched");
 }
@@ -82,16 +75,12 @@ fn unusable_data_directory_is_reported() {
     let data_dir = TempDir::new().unwrap();
     let in_the_way = data_dir.path().join("file");
     fs::write(&in_the_way, "").unwrap();
-    let (code, log) = refusal(command(&in_the_way, &[]));
-    assert_eq!(code, Some(4), "{log}");
-    assert!(log.contains("cannot use the data directory"), "{log}");
+    assert_refused(command(&in_the_way, &[]), 4, "cannot use the data directory");
 }
 
 #[test]
 fn too_long_socket_path_is_refused() {
     let short = TempDir::new().unwrap();
     let long = TempDir::with_suffix_in("x".repeat(120), short.path()).unwrap();
-    let (code, log) = refusal(command(long.path(), &[]));
-    assert_eq!(code, Some(3), "{log}");
-    assert!(log.contains("choose a shorter --data-dir"), "{log}");
+    assert_refused(command(long.path(), &[]), 3, "choose a shorter --data-dir");
 }

@@ -7,7 +7,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use protocol::kv::command::{Command as KvCommand, decode_value};
+use protocol::kv::command::decode_value;
 use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
 use protocol::machine::{
     self, Applied, Apply, ApplyError, Attach, BeginRestore, BeginSnapshot, CONTRACT_VERSION,
@@ -65,6 +65,20 @@ impl Daemon {
         Daemon::start_command(command(data_dir.path(), arguments), data_dir).await
     }
 
+    /// Like `start`, and attaches with boot 1.
+    pub(crate) async fn attached(data_dir: &TempDir, arguments: &[&str]) -> (Daemon, Raft, Info) {
+        let daemon = Daemon::start(data_dir, arguments).await;
+        let (raft, info) = Raft::attach(&daemon.unix(), 1).await;
+        (daemon, raft, info)
+    }
+
+    /// Like `attached`, in a new directory.
+    pub(crate) async fn fresh(arguments: &[&str]) -> (TempDir, Daemon, Raft) {
+        let data_dir = TempDir::new().unwrap();
+        let (daemon, raft, _) = Daemon::attached(&data_dir, arguments).await;
+        (data_dir, daemon, raft)
+    }
+
     /// Like `start`, but writes beyond the first 512 KiB of a file fail.
     pub(crate) async fn start_with_small_files(data_dir: &TempDir, arguments: &[&str]) -> Daemon {
         let plain = command(data_dir.path(), arguments);
@@ -97,9 +111,8 @@ impl Daemon {
     }
 
     /// Sends SIGKILL and waits for the process to end.
-    pub(crate) fn kill(mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+    pub(crate) fn kill(self) {
+        drop(self);
     }
 
     /// Sends SIGTERM and returns the exit status.
@@ -169,14 +182,11 @@ impl Raft {
     }
 
     pub(crate) async fn get(&self, key: &str) -> Option<String> {
-        let query = KvCommand::Get { key: Bytes::copy_from_slice(key.as_bytes()) }.encode();
-        let request = Query { boot: self.boot, min_applied_index: 0, query: query.unwrap() };
-        match self.client.query(context::current(), request).await.unwrap().unwrap() {
-            CommandResult::Done(answer) => decode_value(&answer)
-                .unwrap()
-                .map(|value| String::from_utf8(value.to_vec()).unwrap()),
-            other @ (CommandResult::Refused(_) | CommandResult::Skipped) => panic!("{other:?}"),
-        }
+        let query = format!("GET {key}").into();
+        let request = Query { boot: self.boot, min_applied_index: 0, query };
+        let result = self.client.query(context::current(), request).await.unwrap().unwrap();
+        let CommandResult::Done(answer) = result else { panic!("{result:?}") };
+        decode_value(&answer).unwrap().map(|value| String::from_utf8(value.to_vec()).unwrap())
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::*;
-use crate::test_support::{attach, attached, batch, entries};
+use crate::test_support::{attach, attached, batch, done, entries};
 
 const OWNER: Attachment = Attachment { cluster: 1, node: 2, boot: 3 };
 
@@ -163,10 +163,6 @@ fn started(hello: Value) -> Fixture {
     fixture
 }
 
-fn done(text: &str) -> CommandResult {
-    CommandResult::Done(Bytes::copy_from_slice(text.as_bytes()))
-}
-
 /// Applies the entries after the applied one, and recovers from an error, as the worker does.
 fn apply(program: &mut Program<Launch>, commands: &[&str]) -> Result<Vec<CommandResult>, String> {
     program.apply(&entries(1, commands)).map_err(|error| {
@@ -250,11 +246,8 @@ fn discarded_state_is_not_used_again() {
         host.apply(Instant::now(), &batch(1, 1, &["1"]), ()).unwrap();
 
         host.discard(&Discard { boot: 1, reason: "it differs".to_owned() }).unwrap().unwrap();
-        let AttachError::NotRunning { reason, .. } =
-            host.attach(&attach(1)).unwrap().0.unwrap_err()
-        else {
-            panic!("the program was stopped")
-        };
+        let error = host.attach(&attach(1)).unwrap().0.unwrap_err();
+        let AttachError::NotRunning { reason, .. } = error else { panic!("{error}") };
         assert!(reason.starts_with("it differs"), "{reason}");
         script.lock().unwrap().elapsed += Duration::from_secs(1);
         let applied = host.attach(&attach(1)).unwrap().0.map(|info| info.applied_index);
@@ -326,10 +319,8 @@ fn commands_are_validated_if_they_may_not_fit_or_the_program_asks() {
     };
     assert_eq!(verdict(&plain, "odd"), ValidationResult::Accepted);
     let long = verdict(&plain, &"x".repeat(1000));
-    assert!(
-        matches!(&long, ValidationResult::Refused(reason) if reason.contains("1024 bytes")),
-        "{long:?}"
-    );
+    let ValidationResult::Refused(reason) = long else { panic!("{long:?}") };
+    assert!(reason.contains("1024 bytes"), "{reason}");
 
     let validating = started(json!({"can": ["validate"]})).program;
     assert_eq!(validating.validate_from_bytes(), 0);

@@ -13,7 +13,7 @@ use super::super::program::{Conversation, Program};
 use super::*;
 use crate::attachment::Attachment;
 use crate::machine::Machine;
-use crate::test_support::entries;
+use crate::test_support::{done, entries};
 
 const LIMIT: Duration = Duration::from_secs(20);
 const OWNER: Attachment = Attachment { cluster: 1, node: 2, boot: 3 };
@@ -50,10 +50,6 @@ fn error_of(answer: &[u8]) -> String {
     let error = program.start(&OWNER).unwrap_err().to_string();
     peer.join().unwrap();
     error
-}
-
-fn done(text: &'static str) -> CommandResult {
-    CommandResult::Done(Bytes::from_static(text.as_bytes()))
 }
 
 #[test]
