@@ -75,14 +75,10 @@ mod tests {
     #[test]
     fn entry_can_be_quarantined_if_no_member_has_applied_it() {
         assert_eq!(refusal(|_| {}), "", "node 4 is not a member");
-        assert!(
-            refusal(|nodes| nodes[2].highest_applied_index = 7)
-                .contains("node3 has already applied or skipped it")
-        );
-        assert!(
-            refusal(|nodes| nodes[1].snapshot_index = 7)
-                .contains("node2 has already applied or skipped it")
-        );
+        let applied = refusal(|nodes| nodes[2].highest_applied_index = 7);
+        assert!(applied.contains("node3 has already applied or skipped it"), "{applied}");
+        let applied = refusal(|nodes| nodes[1].snapshot_index = 7);
+        assert!(applied.contains("node2 has already applied or skipped it"), "{applied}");
         assert!(refusal(|nodes| drop(nodes.remove(1))).contains("node 2 does not answer"));
         assert!(refusal(|nodes| drop(nodes.remove(0))).contains("no leader"));
         let is_good = refusal(|nodes| nodes.iter_mut().for_each(|node| node.poison_index = 8));

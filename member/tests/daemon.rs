@@ -1,10 +1,9 @@
 //! Tests with real `member` processes on loopback: join, crash, restart and invalid input.
 #![cfg(test)]
 
-use std::future::Future;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use protocol::keys::{ClusterKeys, KeyFile};
@@ -23,10 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(30);
 const KEY_FILE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/cluster.key");
 
 /// Polls until `Some` is returned.
-async fn eventually<T, F: Future<Output = Option<T>>>(
-    what: &str,
-    mut poll: impl FnMut() -> F,
-) -> T {
+async fn eventually<T>(what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
         if let Some(value) = poll().await {
@@ -73,7 +69,7 @@ impl Process {
             command.arg("--port-base=0");
         }
         let child = command.stderr(Stdio::null()).spawn().unwrap();
-        let addresses = eventually("ready file", || async {
+        let addresses = eventually("ready file", async || {
             serde_json::from_slice(&std::fs::read(&ready_file).ok()?).ok()
         });
         Self { addresses: addresses.await, child }
@@ -101,19 +97,15 @@ impl Process {
         view.members.into_iter().find(|member| member.id == self.id()).unwrap()
     }
 
-    fn signal(&self, signal: Signal) {
-        let pid = Pid::from_raw(self.child.id().try_into().unwrap()).unwrap();
-        kill_process(pid, signal).unwrap();
+    /// Sends SIGTERM. The process must exit with 0.
+    async fn terminate(&mut self) {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+        let exit = eventually("exit", async || self.child.try_wait().unwrap()).await;
+        assert_eq!(exit.code(), Some(0));
     }
 
-    async fn exit(&mut self) -> ExitStatus {
-        let child = &mut self.child;
-        eventually("exit", || std::future::ready(child.try_wait().unwrap())).await
-    }
-
-    async fn kill(mut self) {
-        self.signal(Signal::KILL);
-        self.exit().await;
+    fn kill(self) {
+        drop(self);
     }
 
     /// Follows the view with `watch` until it satisfies the condition.
@@ -138,7 +130,8 @@ fn state_of(view: &View, id: u64) -> Option<State> {
 }
 
 /// Starts an introducer and two members that join through it, and waits until all know each other.
-async fn three(root: &TempDir) -> (Process, Process, Process) {
+async fn three() -> (TempDir, Process, Process, Process) {
+    let root = tempfile::tempdir().unwrap();
     let introducer = Process::start(&root.path().join("a"), &["--introducer", "--name=a"]).await;
     let seed = introducer.address("introducer").to_string();
     let b = Process::start(&root.path().join("b"), &["--seed", &seed, "--name=b"]).await;
@@ -148,13 +141,12 @@ async fn three(root: &TempDir) -> (Process, Process, Process) {
             process.expect_state(other.id(), State::Alive).await;
         }
     }
-    (introducer, b, c)
+    (root, introducer, b, c)
 }
 
 #[tokio::test]
 async fn members_detect_join_crash_and_return() {
-    let root = tempfile::tempdir().unwrap();
-    let (a, b, c) = three(&root).await;
+    let (root, a, b, c) = three().await;
     let view = a.expect("three", |view| view.members.len() == 3).await;
     assert!(view.members.is_sorted_by_key(|member| member.id));
     let names: std::collections::BTreeSet<_> =
@@ -162,7 +154,7 @@ async fn members_detect_join_crash_and_return() {
     assert_eq!(names, ["a", "b", "c"].into());
 
     let (id, before) = (c.id(), c.own_view().await);
-    c.kill().await;
+    c.kill();
     a.expect_state(id, State::Dead).await;
     b.expect_state(id, State::Dead).await;
 
@@ -180,8 +172,7 @@ async fn members_detect_join_crash_and_return() {
 
 #[tokio::test]
 async fn tags_are_gossiped_and_survive_restart() {
-    let root = tempfile::tempdir().unwrap();
-    let (a, mut b, _c) = three(&root).await;
+    let (root, a, mut b, _c) = three().await;
     let tags = Tags {
         cluster: Some(7),
         node: Some(9),
@@ -199,19 +190,17 @@ async fn tags_are_gossiped_and_survive_restart() {
     let refused = client.set_tags(context::current(), long).await.unwrap();
     assert!(matches!(refused, Err(TagsError::TooLong { limit: 259, .. })), "{refused:?}");
 
-    b.signal(Signal::TERM);
-    assert_eq!(b.exit().await.code(), Some(0));
+    b.terminate().await;
     let b = Process::start(&root.path().join("b"), &[]).await;
     assert_eq!(b.own_view().await.tags, tags);
 }
 
 #[tokio::test]
 async fn introducer_that_lost_its_data_rejoins() {
-    let root = tempfile::tempdir().unwrap();
-    let (a, b, c) = three(&root).await;
+    let (root, a, b, c) = three().await;
     let (gossip, introducer) = (a.address("gossip").port(), a.address("introducer").port());
     let old_id = a.id();
-    a.kill().await;
+    a.kill();
     std::fs::remove_dir_all(root.path().join("a")).unwrap();
     std::fs::create_dir(root.path().join("a")).unwrap();
     let (gossip, introducer) =
@@ -227,8 +216,7 @@ async fn introducer_that_lost_its_data_rejoins() {
 
 #[tokio::test]
 async fn member_that_left_can_rejoin() {
-    let root = tempfile::tempdir().unwrap();
-    let (a, b, mut c) = three(&root).await;
+    let (_root, a, b, mut c) = three().await;
     let client = b.client().await;
     client.leave(context::current()).await.unwrap();
     client.leave(context::current()).await.unwrap();
@@ -238,8 +226,7 @@ async fn member_that_left_can_rejoin() {
     a.expect_state(b.id(), State::Alive).await;
 
     // A member that only stops does not leave.
-    c.signal(Signal::TERM);
-    assert_eq!(c.exit().await.code(), Some(0));
+    c.terminate().await;
     a.expect_state(c.id(), State::Dead).await;
 }
 
@@ -268,18 +255,17 @@ async fn watch_returns_unchanged_view_before_the_deadline() {
 
 #[tokio::test]
 async fn restarted_members_find_each_other_without_seeds() {
-    let root = tempfile::tempdir().unwrap();
-    let (a, b, c) = three(&root).await;
+    let (root, a, b, c) = three().await;
     let remembered = |name: &str| root.path().join(name).join("member/peers");
     let mut ports = Vec::new();
     for (name, process) in [("a", a), ("b", b), ("c", c)] {
-        eventually("remembered", || async {
+        eventually("remembered", async || {
             let text = std::fs::read_to_string(remembered(name)).ok()?;
             (text.lines().count() == 2).then_some(())
         })
         .await;
         ports.push((name, format!("--gossip-port={}", process.address("gossip").port())));
-        process.kill().await;
+        process.kill();
     }
     let mut processes = Vec::new();
     for (name, port) in &ports {
@@ -294,8 +280,7 @@ async fn restarted_members_find_each_other_without_seeds() {
 
 #[tokio::test]
 async fn member_without_the_cluster_key_stays_alone() {
-    let root = tempfile::tempdir().unwrap();
-    let (a, b, c) = three(&root).await;
+    let (root, a, b, c) = three().await;
     let foreign = root.path().join("foreign.key");
     KeyFile::new(&foreign).write(&ClusterKeys::random()).unwrap();
     let (key, seed) = (format!("--key-file={}", foreign.display()), a.address("introducer"));
@@ -313,8 +298,7 @@ async fn member_without_the_cluster_key_stays_alone() {
 
 #[tokio::test]
 async fn nonsense_on_every_port_harms_nobody() {
-    let root = tempfile::tempdir().unwrap();
-    let (a, b, _c) = three(&root).await;
+    let (_root, a, b, _c) = three().await;
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     for length in [0, 1, 24, 100, 1_400, 1_401, 9_000] {
         for byte in [0, 0xff, b'O'] {

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use protocol::machine::entries::{Entry, EntryBlobBuilder, EntryHeader, EntryKind};
+use protocol::machine::entries::Entry;
 use state_machine::attachment::Attachment;
 use state_machine::bindings::process::CommandLine;
 use state_machine::bindings::program::{Launcher, Program};
@@ -49,8 +49,8 @@ fn main() {
 fn measure(name: &str, launcher: impl Launcher, directory: &Path) {
     let mut program = Program::new(launcher, directory, LIMIT).unwrap();
     program.start(&Attachment { cluster: 1, node: 1, boot: 1 }).unwrap();
-    for batch_entries in [1, 16, 256, 4096] {
-        let entries = batch(batch_entries);
+    for batch_entries in [1_u32, 16, 256, 4096] {
+        let entries = vec![Entry::with_command("1"); batch_entries as usize];
         let (mut batches, start) = (0, Instant::now());
         while start.elapsed() < TIME {
             program.apply(&entries).unwrap();
@@ -61,14 +61,4 @@ fn measure(name: &str, launcher: impl Launcher, directory: &Path) {
         let batch_us = seconds * 1e6 / f64::from(batches);
         println!("{name:>14} {batch_entries:>14} {per_second:>12.0} {batch_us:>12.1}");
     }
-}
-
-fn batch(entries: u32) -> Vec<Entry> {
-    let header =
-        EntryHeader { kind: EntryKind::Command, term: 1, time_ms: 0, session: 0, sequence: 0 };
-    let mut builder = EntryBlobBuilder::new();
-    for _ in 0..entries {
-        builder.push(&header, b"1");
-    }
-    builder.finish().decode().unwrap()
 }

@@ -447,18 +447,13 @@ mod tests {
         let path = PathBuf::from("x");
         let doing = "x";
         let full = io::ErrorKind::StorageFull.into();
+        let nested = io::Error::other(fjall::Error::Io(Errno::NOMEM.into()));
         let cases: [(DaemonError, u8); 15] = [
             (DaemonError::ReadyFile { path: path.clone(), source: Errno::NOSPC.into() }, 14),
             (DaemonError::Directory { path: path.clone(), source: Errno::DQUOT.into() }, 14),
             (DaemonError::Listen(Errno::NOSPC.into()), 14),
             (MachineError::storage(doing)(Errno::NFILE).into(), 16),
-            (
-                MachineError::storage(doing)(io::Error::other(fjall::Error::Io(
-                    Errno::NOMEM.into(),
-                )))
-                .into(),
-                16,
-            ),
+            (MachineError::storage(doing)(nested).into(), 16),
             (MachineError::storage("syncing the store")(Errno::NOMEM).into(), 13),
             (DaemonError::Thread("panicked".to_owned()), 1),
             (DaemonError::Listen(source()), 3),

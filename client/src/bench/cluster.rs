@@ -57,12 +57,9 @@ impl Cluster {
         options.endpoints.insert(0, leader.clone());
         for _ in 0..connections.max(1) {
             cluster.connections.push(if bare {
-                let opening = connect(
-                    &leader,
-                    options.credentials.as_ref(),
-                    options.cluster,
-                    options.connect_timeout,
-                );
+                let Options { credentials, connect_timeout, .. } = &options;
+                let opening =
+                    connect(&leader, credentials.as_ref(), options.cluster, *connect_timeout);
                 let opened = opening.await.map_err(|error| Error::NoLeader {
                     waited: options.connect_timeout,
                     tried: Tried(vec![(leader.clone(), error.to_string())]),
@@ -144,12 +141,8 @@ impl Target for ClusterClient {
         let value = match &self.connection {
             Connection::Library(client) => client.get(key).await?.result,
             Connection::Bare(client, timeout) => {
-                let request = Query {
-                    query: encode(&Command::Get { key })?,
-                    after_index: 0,
-                    forward: false,
-                    for_kv: true,
-                };
+                let query = encode(&Command::Get { key })?;
+                let request = Query { query, after_index: 0, forward: false, for_kv: true };
                 let answer = client.query(context(*timeout), request).await;
                 let value = check(answered(answer)?.outcome)?;
                 decode_value(&value).map_err(|error| BenchError::new(Kind::WrongAnswer, &error))?

@@ -83,17 +83,9 @@ impl Latency {
     }
 
     fn line(&self, name: &str, measured: Duration) -> String {
-        let ms = [self.p50_us, self.p90_us, self.p99_us, self.p99_9_us, self.max_us].map(in_ms);
-        format!(
-            "{name:<5} {:>10} {:>10.0} {:>9} {:>9} {:>9} {:>9} {:>9}\n",
-            self.count,
-            rate(self.count, measured),
-            ms[0],
-            ms[1],
-            ms[2],
-            ms[3],
-            ms[4]
-        )
+        let (count, per_s) = (self.count, rate(self.count, measured));
+        let ms = columns_in_ms([self.p50_us, self.p90_us, self.p99_us, self.p99_9_us, self.max_us]);
+        format!("{name:<5} {count:>10} {per_s:>10.0} {ms}\n")
     }
 }
 
@@ -156,15 +148,9 @@ impl Report {
 
 impl Second {
     fn line(&self, number: u32) -> String {
-        format!(
-            "\n{number:>6} {:>10} {:>10} {:>9} {:>9} {:>9} {:>9}",
-            self.puts,
-            self.gets,
-            self.errors,
-            in_ms(self.p50_us),
-            in_ms(self.p99_us),
-            in_ms(self.max_us)
-        )
+        let Self { puts, gets, errors, p50_us, p99_us, max_us } = *self;
+        let ms = columns_in_ms([p50_us, p99_us, max_us]);
+        format!("\n{number:>6} {puts:>10} {gets:>10} {errors:>9} {ms}")
     }
 }
 
@@ -177,6 +163,6 @@ fn tenths(number: f64) -> f64 {
     (number * 10.0).round() / 10.0
 }
 
-fn in_ms(us: u64) -> String {
-    format!("{}.{:03}", us / 1_000, us % 1_000)
+fn columns_in_ms<const N: usize>(times_us: [u64; N]) -> String {
+    times_us.map(|us| format!("{:>5}.{:03}", us / 1_000, us % 1_000)).join(" ")
 }

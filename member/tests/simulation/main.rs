@@ -155,6 +155,10 @@ fn with_large_tags(seed: u64, count: usize) -> World {
     world
 }
 
+fn knows(world: &World, observer: usize, subject: usize) -> bool {
+    world.state_in_view(observer, world.nodes[subject].id).is_some()
+}
+
 /// Whether `observer` knows every member, dead or alive.
 fn knows_all_members(world: &World, observer: usize) -> bool {
     world.nodes.iter().all(|node| world.state_in_view(observer, node.id).is_some())
@@ -277,9 +281,6 @@ fn clusters_on_one_network_never_mix() {
     let everywhere: Vec<_> = world.nodes.iter().map(|node| node.address).collect();
     world.nodes.iter_mut().for_each(|node| node.seeds.clone_from(&everywhere));
     world.start_all();
-    let knows = |world: &World, observer: usize, subject: usize| {
-        world.state_in_view(observer, world.nodes[subject].id).is_some()
-    };
     world.expect_within(30_000, |world| {
         (0..6).all(|node| {
             knows(world, 6, node) && knows(world, node, 6) && knows(world, node, (node + 2) % 6)
@@ -306,23 +307,15 @@ fn clusters_on_one_network_never_mix() {
 fn encrypted_members_converge_during_key_rotation() {
     let (old, new) = (Key::new(&[1; 32]), Key::new(&[2; 32]));
     let mut world = World::new(9, 5);
-    world.use_keys(0, KeyRing::new([old.clone(), new.clone()]));
-    world.use_keys(1, KeyRing::new([new.clone(), old.clone()]));
-    world.use_keys(2, KeyRing::new([old.clone(), new.clone()]));
-    world.use_keys(3, KeyRing::new([Key::new(&[3; 32])]));
+    world.nodes[0].keys = KeyRing::new([old.clone(), new.clone()]);
+    world.nodes[1].keys = KeyRing::new([new.clone(), old.clone()]);
+    world.nodes[2].keys = KeyRing::new([old.clone(), new.clone()]);
+    world.nodes[3].keys = KeyRing::new([Key::new(&[3; 32])]);
     world.start_all();
     world.run(30_000);
-    for (observer, subject, expected) in [
-        (0, 1, true),
-        (1, 2, true),
-        (2, 0, true),
-        (3, 0, false),
-        (0, 3, false),
-        (4, 0, false),
-        (0, 4, false),
-    ] {
-        let known = world.state_in_view(observer, world.nodes[subject].id).is_some();
-        assert_eq!(known, expected, "{observer} of {subject}");
+    assert!(knows(&world, 0, 1) && knows(&world, 1, 2) && knows(&world, 2, 0));
+    for stranger in [3, 4] {
+        assert!(!knows(&world, stranger, 0) && !knows(&world, 0, stranger), "{stranger}");
     }
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct Node {
     pub(crate) seeds: Vec<SocketAddr>,
     pub(crate) tags: Tags,
     pub(crate) sent_bytes: usize,
-    keys: KeyRing,
+    pub(crate) keys: KeyRing,
     paused_until_ms: u64,
     waiting: usize,
     wakeup: u64,
@@ -123,10 +123,6 @@ impl World {
         });
         self.groups.push(0);
         self.nodes.len() - 1
-    }
-
-    pub(crate) fn use_keys(&mut self, node: usize, keys: KeyRing) {
-        self.nodes[node].keys = keys;
     }
 
     pub(crate) fn start_all(&mut self) {

@@ -100,13 +100,8 @@ impl Executable {
         let mut process = Process::start(command, directory).map_err(failed)?;
         let (socket, since) = (Endpoint::Unix(directory.join("machine.sock")), Instant::now());
         let client = loop {
-            match runtime.block_on(contract::connect(
-                &socket,
-                OWNER.cluster,
-                OWNER.node,
-                BOOT,
-                LIMIT,
-            )) {
+            let connecting = contract::connect(&socket, OWNER.cluster, OWNER.node, BOOT, LIMIT);
+            match runtime.block_on(connecting) {
                 Ok(connection) => break connection.client,
                 Err(_) if process.has_ended() || since.elapsed() > LIMIT => {
                     return Err(process.failure(
@@ -222,13 +217,8 @@ impl Machine for Executable {
         let Restoring { restore, mut offset } =
             self.call(self.client.begin_restore(in_time(), begin))?;
         for bytes in self.restoring.chunks(MAX_CHUNK_BYTES).map(Bytes::copy_from_slice) {
-            let write = WriteRestore {
-                boot: BOOT,
-                restore,
-                offset,
-                checksum: crc32c::crc32c(&bytes),
-                bytes,
-            };
+            let checksum = crc32c::crc32c(&bytes);
+            let write = WriteRestore { boot: BOOT, restore, offset, checksum, bytes };
             offset = self.call(self.client.write_restore(in_time(), write))?.offset;
         }
         let finish = FinishRestore { boot: BOOT, restore, snapshot_bytes: offset };

@@ -25,8 +25,7 @@ const BIG: usize = 256 * 1024;
 
 /// Writes this many large values.
 pub(crate) async fn fill(cluster: &Cluster, values: usize) {
-    let mut caller = Caller::new(cluster.endpoints(), 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(cluster.endpoints()).await;
     let value = "v".repeat(BIG);
     for place in 0..values {
         caller.put(&format!("big/{place:04}"), &value).await;
@@ -162,8 +161,7 @@ async fn empty_state_machine_is_restored() {
 #[tokio::test]
 async fn retry_is_recognized_after_snapshot_install() {
     let mut cluster = Cluster::form(3, SNAPPY).await;
-    let mut caller = Caller::new(cluster.endpoints(), 0);
-    caller.open_session().await;
+    let mut caller = Caller::with_session(cluster.endpoints()).await;
     let add = |by| Command::Incr { key: "n".into(), by };
     let first = caller.submit_as(1, 1, &add(5)).await;
     let third = caller.submit_as(3, 1, &add(7)).await;

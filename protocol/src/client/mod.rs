@@ -630,24 +630,16 @@ mod tests {
             sequence: 0,
             ..command(b"")
         };
-        for (entry, expected) in [
-            (
-                command(b"a b"),
-                json!({
-                    "index": 7, "term": 2, "kind": "command", "time_ms": 1_000,
-                    "session": "000000000000002a", "sequence": 3, "command": "a b"
-                }),
-            ),
-            (
-                noop,
-                json!({
-                    "index": 7, "term": 2, "kind": "no-op", "time_ms": null, "session": null,
-                    "sequence": null, "command": null
-                }),
-            ),
-        ] {
-            assert_eq!(entry.to_json(), expected);
-        }
+        let expected = json!({
+            "index": 7, "term": 2, "kind": "command", "time_ms": 1_000,
+            "session": "000000000000002a", "sequence": 3, "command": "a b"
+        });
+        assert_eq!(command(b"a b").to_json(), expected);
+        let expected = json!({
+            "index": 7, "term": 2, "kind": "no-op", "time_ms": null, "session": null,
+            "sequence": null, "command": null
+        });
+        assert_eq!(noop.to_json(), expected);
         assert_eq!(command(b"").to_json()["command"], "");
         assert_eq!(command(b"\xff").to_json()["command"], json!({ "base64": "/w==" }));
     }

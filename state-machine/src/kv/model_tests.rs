@@ -9,7 +9,7 @@ use protocol::kv::command::{TransactionResult, encode_transaction};
 use protocol::kv::list;
 
 use super::execute::refused;
-use super::tests::{dump, entries};
+use super::tests::{dump, entries, restore};
 use super::*;
 
 /// For each key, the index of its last change and its value.
@@ -94,10 +94,6 @@ fn run(model: &mut Model, command: &Command, index: u64) -> CommandResult {
             done(b"")
         }
         Command::Del { key } => done(if model.remove(&key[..]).is_some() { b"1" } else { b"0" }),
-        Command::Get { .. } => match present {
-            None => done(&[0]),
-            Some(value) => done(&[&[1], &value[..]].concat()),
-        },
         Command::Incr { key, by } => {
             let number = present.as_deref().map_or(Some("0"), |value| str::from_utf8(value).ok());
             let Some(number) = number.and_then(|text| text.parse::<i64>().ok()) else {
@@ -107,11 +103,11 @@ fn run(model: &mut Model, command: &Command, index: u64) -> CommandResult {
             model.insert(key.to_vec(), (index, sum.clone().into()));
             done(sum.as_bytes())
         }
-        Command::Cas { key, expected, value } => match present {
-            present if present.as_deref() == expected.as_deref() => {
-                model.insert(key.to_vec(), (index, value.to_vec()));
-                done(&[2])
-            }
+        Command::Cas { key, expected, value } if present.as_deref() == expected.as_deref() => {
+            model.insert(key.to_vec(), (index, value.to_vec()));
+            done(&[2])
+        }
+        Command::Get { .. } | Command::Cas { .. } => match present {
             None => done(&[0]),
             Some(value) => done(&[&[1], &value[..]].concat()),
         },
@@ -133,19 +129,16 @@ fn run(model: &mut Model, command: &Command, index: u64) -> CommandResult {
             let (mut trial, mut answers) = (model.clone(), Vec::new());
             for (position, operation) in operations.iter().enumerate() {
                 let is_condition = matches!(operation, Command::Cas { .. } | Command::Check { .. });
-                let answer = match run(&mut trial, operation, index) {
-                    CommandResult::Done(answer) => answer,
-                    CommandResult::Refused(reason) => {
-                        return done(
-                            &[&[1, u8::try_from(position).unwrap()], &reason[..]].concat(),
-                        );
+                let position = u8::try_from(position).unwrap();
+                let stopped = |kind, text: &[u8]| done(&[&[kind, position], text].concat());
+                match run(&mut trial, operation, index) {
+                    CommandResult::Done(answer) if is_condition && answer[..] != [2] => {
+                        return stopped(0, &answer);
                     }
+                    CommandResult::Done(answer) => answers.push(answer),
+                    CommandResult::Refused(reason) => return stopped(1, &reason),
                     CommandResult::Skipped => unreachable!("every command has a result"),
-                };
-                if is_condition && answer[..] != [2] {
-                    return done(&[&[0, u8::try_from(position).unwrap()], &answer[..]].concat());
                 }
-                answers.push(answer);
             }
             *model = trial;
             CommandResult::Done(encode_transaction(&TransactionResult::Done(answers)))
@@ -188,16 +181,8 @@ struct Checked<E, F> {
 impl<E: Engine, F: Fn(Option<Kv<E>>) -> Kv<E>> Checked<E, F> {
     fn new(open: F, survives: bool) -> Self {
         let machine = Some(open(None));
-        let synced = survives.then(|| (Model::new(), 0));
-        Checked {
-            machine,
-            open,
-            model: Model::new(),
-            index: 0,
-            pinned: Vec::new(),
-            whole: None,
-            synced,
-        }
+        let (model, synced) = (Model::new(), survives.then(Default::default));
+        Checked { machine, open, model, index: 0, pinned: Vec::new(), whole: None, synced }
     }
 
     fn machine(&mut self) -> &mut Kv<E> {
@@ -291,18 +276,14 @@ impl<E: Engine, F: Fn(Option<Kv<E>>) -> Kv<E>> Checked<E, F> {
 
     fn restore(&mut self) {
         let Some((body, model, index)) = self.whole.take() else { return };
-        let machine = self.machine();
-        machine.begin_restore().unwrap();
-        for piece in body.chunks(7) {
-            machine.write_restore(piece).unwrap();
-        }
-        machine.finish_restore(LogId { term: 2, index }).unwrap();
+        restore(self.machine(), &body, index).unwrap();
         (self.model, self.index) = (model, index);
         self.pinned.clear();
         self.is_synced();
     }
 
-    fn end(mut self) -> TestCaseResult {
+    fn follow(mut self, steps: &[Step]) -> TestCaseResult {
+        steps.iter().try_for_each(|step| self.step(step))?;
         while !self.pinned.is_empty() {
             self.read(64)?;
         }
@@ -320,11 +301,7 @@ proptest! {
     #[test]
     fn memory_engine_behaves_like_a_map(steps in steps()) {
         let open = |old: Option<Kv<MemoryEngine>>| old.unwrap_or_else(|| Kv::new(MemoryEngine::new()));
-        let mut checked = Checked::new(open, false);
-        for step in &steps {
-            checked.step(step)?;
-        }
-        checked.end()?;
+        Checked::new(open, false).follow(&steps)?;
     }
 
     #[test]
@@ -334,10 +311,6 @@ proptest! {
             drop(old);
             Kv::new(DiskEngine::open(directory.path()).unwrap())
         };
-        let mut checked = Checked::new(open, true);
-        for step in &steps {
-            checked.step(step)?;
-        }
-        checked.end()?;
+        Checked::new(open, true).follow(&steps)?;
     }
 }

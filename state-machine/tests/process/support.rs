@@ -88,7 +88,7 @@ impl Daemon {
         Daemon::start_command(limited, data_dir).await
     }
 
-    async fn start_command(mut command: Command, data_dir: &TempDir) -> Daemon {
+    pub(crate) async fn start_command(mut command: Command, data_dir: &TempDir) -> Daemon {
         let ready_file = data_dir.path().join("ready.json");
         drop(fs::remove_file(&ready_file));
         // Not a flag: the arguments may end with a program.

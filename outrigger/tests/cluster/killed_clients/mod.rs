@@ -34,7 +34,7 @@ struct ClientProcess(Child);
 impl ClientProcess {
     fn begin(proxy: &Proxy, words: &[&str]) -> Self {
         let mut command = Command::from(called("raft-client"));
-        command.args(["--output=json", "--endpoints", proxy.address()]).args(words);
+        command.args(["--output=json", "--endpoints", &proxy.address]).args(words);
         command.stdout(Stdio::piped()).stderr(Stdio::null());
         Self(command.kill_on_drop(true).spawn().expect("the client starts"))
     }

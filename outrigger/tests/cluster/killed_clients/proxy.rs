@@ -8,7 +8,7 @@ use protocol::wire::Endpoint;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
 
 /// Length of a hello, in either direction.
 const HELLO_BYTES: usize = 52;
@@ -46,15 +46,10 @@ pub(super) enum Certainty {
 
 /// The proxy. It connects to the nodes in turn. Dropping it closes all connections.
 pub(super) struct Proxy {
-    address: String,
+    /// `host:port` for the client.
+    pub(super) address: String,
     kill_point: Arc<Mutex<Option<KillPoint>>>,
-    task: AbortHandle,
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+    _tasks: JoinSet<()>,
 }
 
 impl Proxy {
@@ -62,14 +57,9 @@ impl Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
         let address = listener.local_addr().expect("it is bound").to_string();
         let kill_point = Arc::default();
-        let task = tokio::spawn(forward_connections(listener, nodes, Arc::clone(&kill_point)))
-            .abort_handle();
-        Self { address, kill_point, task }
-    }
-
-    /// `host:port` for the client.
-    pub(super) fn address(&self) -> &str {
-        &self.address
+        let mut tasks = JoinSet::new();
+        tasks.spawn(forward_connections(listener, nodes, Arc::clone(&kill_point)));
+        Self { address, kill_point, _tasks: tasks }
     }
 
     /// For the next client process: forwards `after` requests, then stops at this moment of the
@@ -122,10 +112,8 @@ async fn forward(
     node.read_exact(&mut hello).await?;
     client.write_all(&hello).await?;
     for _ in 0..after {
-        let request = frame(&mut client).await?;
-        node.write_all(&request).await?;
-        let answer = frame(&mut node).await?;
-        client.write_all(&answer).await?;
+        node.write_all(&frame(&mut client).await?).await?;
+        client.write_all(&frame(&mut node).await?).await?;
     }
     let request = frame(&mut client).await?;
     if moment != Moment::Unsent {
