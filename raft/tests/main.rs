@@ -4,6 +4,22 @@
 #![cfg(test)]
 #![allow(unreachable_pub, reason = "a test binary has no public interface")]
 
+/// Asserts that a value matches a pattern, and shows the value if not.
+macro_rules! assert_matches {
+    ($value:expr, $($pattern:tt)+) => {{
+        let value = &$value;
+        assert!(matches!(value, $($pattern)+), "{value:?} is not {}", stringify!($($pattern)+));
+    }};
+}
+
+/// Asserts that a text or an error contains all parts, and shows it if not.
+macro_rules! assert_contains {
+    ($text:expr, $($part:expr),+) => {{
+        let text = $text.to_string();
+        $(assert!(text.contains(&$part[..]), "{:?} is missing in:\n{text}", $part);)+
+    }};
+}
+
 mod architecture;
 mod consensus;
 mod damage;

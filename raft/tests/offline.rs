@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,7 +10,7 @@ use raft::consensus::{
     Entry, HardState, Index, LogId, Membership, NodeId, NodeInfo, Payload, Persist, SnapshotMeta,
     Term,
 };
-use raft::pipeline::command::{self, Kind};
+use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::session::Sessions;
 use raft::snapshots::storage::Store;
 use raft::wal::{Options, RealDisk, Wal};
@@ -28,7 +27,7 @@ fn raft(code: i32, arguments: &[&str]) -> String {
 
 #[track_caller]
 fn raft_in(environment: &[(&str, &str)], code: i32, arguments: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft"));
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft"));
     command.env_clear().envs(environment.iter().copied()).args(arguments);
     let ended = command.output().unwrap();
     let output = String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap();
@@ -65,7 +64,7 @@ fn membership() -> Membership {
 }
 
 fn put(body: &str) -> Payload {
-    let command = command::Command {
+    let command = Command {
         kind: if body.is_empty() { Kind::OpenSession } else { Kind::Apply },
         time_ms: 1_700_000_000_123,
         session: 2,
@@ -134,11 +133,8 @@ impl Node {
     }
 
     fn segments(&self) -> Vec<PathBuf> {
-        let files = fs::read_dir(self.wal_dir()).unwrap().map(|file| file.unwrap().path());
-        let mut files: Vec<_> =
-            files.filter(|path| path.extension().is_some_and(|e| e == "wal")).collect();
-        files.sort();
-        files
+        let files = contents(&self.wal_dir()).into_keys();
+        files.filter(|path| path.extension().is_some_and(|e| e == "wal")).collect()
     }
 }
 
@@ -178,23 +174,9 @@ fn json_dump_has_one_object_per_line() {
     let node = Node::with_everything();
     let lines = json_lines(0, &["log", "dump", text(&node.wal_dir())]);
     let types: Vec<_> = lines.iter().map(|line| line["type"].as_str().unwrap()).collect();
-    assert_eq!(
-        types,
-        [
-            "note",
-            "segment",
-            "hard-state",
-            "entry",
-            "entry",
-            "entry",
-            "entry",
-            "entry",
-            "hard-state",
-            "truncation",
-            "entry",
-            "commit-hint"
-        ]
-    );
+    let expected = "note segment hard-state entry entry entry entry entry hard-state truncation \
+                    entry commit-hint";
+    assert_eq!(types.join(" "), expected);
     assert_eq!(lines[3]["membership"]["voters"][0]["name"], "n1");
     assert_eq!(lines[6]["session"], 2);
     assert_eq!(lines[6]["time_ms"], 1_700_000_000_123_u64);
@@ -230,7 +212,7 @@ fn verify_accepts_valid_log_without_writing() {
     let before = contents(&dir);
     for given in [root.path().to_owned(), root.path().join("raft"), dir.clone()] {
         let output = raft(0, &["log", "verify", text(&given)]);
-        assert!(output.contains(&format!("intact: entries 1 to {entries}@2")), "{output}");
+        assert_contains!(output, format!("intact: entries 1 to {entries}@2"));
         assert!(!output.contains("in use"), "{output}");
         raft(0, &["log", "dump", text(&given)]);
     }
@@ -241,10 +223,7 @@ fn verify_accepts_valid_log_without_writing() {
 fn verify_names_process_that_uses_the_log() {
     let mut node = Node::with_everything();
     let output = raft(0, &["log", "verify", text(&node.data_dir())]);
-    assert!(
-        output.contains(&format!("process {} has this log in use", std::process::id())),
-        "{output}"
-    );
+    assert_contains!(output, format!("process {} has this log in use", std::process::id()));
     node.append(Persist::default(), &[Payload::Noop]);
 }
 
@@ -269,8 +248,7 @@ fn verify_never_reports_running_log_as_damaged() {
         }
     });
     for _ in 0..30 {
-        let output = raft(0, &["log", "verify", text(&dir)]);
-        assert!(output.contains("intact: entries"), "{output}");
+        assert_contains!(raft(0, &["log", "verify", text(&dir)]), "intact: entries");
         raft(0, &["log", "dump", text(&dir)]);
     }
     stop.store(true, Ordering::Relaxed);
@@ -291,11 +269,8 @@ fn dump_reports_damage_and_shows_the_rest() {
     let named = format!("{} at byte ", segments[1].display());
 
     let output = raft(11, &["log", "verify", text(&dir)]);
-    assert!(output.contains("not intact") && output.contains(&named), "{output}");
-    assert!(
-        output.contains("affected: entries above") && output.contains("empty data directory"),
-        "{output}"
-    );
+    assert_contains!(output, "not intact", named);
+    assert_contains!(output, "affected: entries above", "empty data directory");
 
     let lines = json_lines(11, &["log", "dump", text(&dir)]);
     let damage = lines.last().unwrap();
@@ -312,20 +287,16 @@ fn read_errors_are_not_reported_as_damage() {
     let missing = root.path().join("missing");
     for path in [root.path(), &missing] {
         for tool in ["dump", "verify"] {
-            let output = raft(4, &["log", tool, text(path)]);
-            assert!(output.contains(text(path)), "{output}");
+            assert_contains!(raft(4, &["log", tool, text(path)]), text(path));
         }
     }
-    let output = raft(4, &["snapshot", "inspect", text(&missing)]);
-    assert!(output.contains(text(&missing)), "{output}");
+    assert_contains!(raft(4, &["snapshot", "inspect", text(&missing)]), text(&missing));
 }
 
 #[test]
 fn help_lists_tools_and_tools_reject_settings() {
     let help = raft(0, &["--help"]);
-    for shown in ["log ", "snapshot ", "--data-dir", "Exit codes"] {
-        assert!(help.contains(shown), "{shown}: {help}");
-    }
+    assert_contains!(help, "log ", "snapshot ", "--data-dir", "Exit codes");
     for wrong in [
         &["log"][..],
         &["log", "dump"],
@@ -346,22 +317,20 @@ fn help_lists_tools_and_tools_reject_settings() {
     let environment = [("OUTRIGGER_CONFIG", "/nowhere"), ("OUTRIGGER_PORT_BASE", "many")];
     raft_in(&environment, 0, &["log", "verify", text(&node.data_dir())]);
     let output = raft_in(&[("OUTRIGGER_PORT_BASE", "many")], 2, &["--print-config"]);
-    assert!(output.contains("port_base"), "{output}");
+    assert_contains!(output, "port_base");
 }
 
-/// A snapshot file without a valid session table.
-fn snapshot(root: &Path, machine: &[u8]) -> PathBuf {
-    snapshot_with(root, b"session table", machine)
-}
-
-fn snapshot_with(root: &Path, sessions: &[u8], machine: &[u8]) -> PathBuf {
-    let (store, _) = Store::open(Arc::new(RealDisk), root, Some(CLUSTER), 2).unwrap();
+/// A directory with one snapshot, and its file.
+fn snapshot(sessions: &[u8], machine: &[u8]) -> (tempfile::TempDir, PathBuf) {
+    let root = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(Arc::new(RealDisk), root.path(), Some(CLUSTER), 2).unwrap();
     let last = LogId::new(Term(3), Index(0x2a));
     let meta = SnapshotMeta { last, membership: membership(), membership_index: Index(5) };
     let mut taking = store.take(&meta, CLUSTER, sessions).unwrap();
     taking.push(machine).unwrap();
     taking.finish().unwrap();
-    root.join("000000000000002a-0000000000000003.snapshot")
+    let file = root.path().join("000000000000002a-0000000000000003.snapshot");
+    (root, file)
 }
 
 /// Header of a state machine's stream.
@@ -375,21 +344,18 @@ fn machine_stream() -> Vec<u8> {
 
 #[test]
 fn inspect_describes_and_verifies_snapshot() {
-    let root = tempfile::tempdir().unwrap();
-    let file = snapshot(root.path(), &machine_stream());
+    let (root, file) = snapshot(b"session table", &machine_stream());
     let before = contents(root.path());
-    let output = raft(0, &["snapshot", "inspect", text(&file)]);
-    for shown in [
+    assert_contains!(
+        raft(0, &["snapshot", "inspect", text(&file)]),
         "cluster     00000000000000000000000000c0ffee",
         "index 42, term 3",
         "of index 5: voters 0000000000000007 (n1); learners 0000000000000008",
         "sessions    13 bytes",
         "machine     \"kv\" up to 42@3, 47 bytes",
         "4 complete frames",
-        "intact",
-    ] {
-        assert!(output.contains(shown), "{shown:?} is missing:\n{output}");
-    }
+        "intact"
+    );
     let lines = json_lines(0, &["snapshot", "inspect", text(&file)]);
     assert_eq!(lines.len(), 2);
     assert_eq!(lines[0]["machine"]["name"], "kv");
@@ -400,29 +366,22 @@ fn inspect_describes_and_verifies_snapshot() {
 
 #[test]
 fn inspect_counts_sessions() {
-    let root = tempfile::tempdir().unwrap();
     let mut sessions = Sessions::default();
     for index in [7, 40] {
-        let (kind, body) = (Kind::OpenSession, command::Command::ttl_body(60_000));
-        let opening = command::Command {
-            kind,
-            time_ms: 5_000,
-            session: 0,
-            sequence: 0,
-            acked_below: 0,
-            body,
-        };
+        let (kind, body) = (Kind::OpenSession, Command::ttl_body(60_000));
+        let opening =
+            Command { kind, time_ms: 5_000, session: 0, sequence: 0, acked_below: 0, body };
         sessions.fold(Index(index), &opening);
     }
     sessions.advance(Index(45));
     let session_table = sessions.session_table().encode();
-    let file = snapshot_with(root.path(), &session_table, &machine_stream());
+    let (_root, file) = snapshot(&session_table, &machine_stream());
     let output = raft(0, &["snapshot", "inspect", text(&file)]);
     let shown = format!(
         "sessions    2, of entries up to 45, log time 5000 ms since 1970, {} bytes",
         session_table.len()
     );
-    assert!(output.contains(&shown), "{output}");
+    assert_contains!(output, shown);
     let lines = json_lines(0, &["snapshot", "inspect", text(&file)]);
     let values = ["sessions", "sessions_up_to", "log_time_ms"].map(|name| lines[0][name].as_u64());
     assert_eq!(values, [Some(2), Some(45), Some(5_000)]);
@@ -430,16 +389,13 @@ fn inspect_counts_sessions() {
 
 #[test]
 fn inspect_accepts_custom_state_machine_format() {
-    let root = tempfile::tempdir().unwrap();
-    let file = snapshot(root.path(), b"anything");
-    let output = raft(0, &["snapshot", "inspect", text(&file)]);
-    assert!(output.contains("machine     8 bytes"), "{output}");
+    let (_root, file) = snapshot(b"session table", b"anything");
+    assert_contains!(raft(0, &["snapshot", "inspect", text(&file)]), "machine     8 bytes");
 }
 
 #[test]
 fn inspect_reports_offset_of_damage() {
-    let root = tempfile::tempdir().unwrap();
-    let file = snapshot(root.path(), &machine_stream());
+    let (root, file) = snapshot(b"session table", &machine_stream());
     let whole = fs::read(&file).unwrap();
     let head_bytes = 9 + u32::from_le_bytes(whole[..4].try_into().unwrap()) as usize;
     let wrong = |change: &dyn Fn(&mut Vec<u8>)| {
@@ -449,15 +405,11 @@ fn inspect_reports_offset_of_damage() {
         raft(11, &["snapshot", "inspect", text(&file)])
     };
     let output = wrong(&|bytes| bytes[head_bytes + 12] ^= 1);
-    assert!(
-        output.contains(&format!("{} is damaged at byte {head_bytes}:", file.display())),
-        "{output}"
-    );
+    assert_contains!(output, format!("{} is damaged at byte {head_bytes}:", file.display()));
     assert!(output.contains("cluster     "), "intact parts are shown: {output}");
     let output = wrong(&|bytes| bytes.truncate(whole.len() - 1));
-    assert!(output.contains(&format!("at byte {}", whole.len() - 29)), "{output}");
-    let output = wrong(&|bytes| bytes[10] ^= 1);
-    assert!(output.contains("at byte 0"), "{output}");
+    assert_contains!(output, format!("at byte {}", whole.len() - 29));
+    assert_contains!(wrong(&|bytes| bytes[10] ^= 1), "at byte 0");
 
     fs::write(&file, &whole).unwrap();
     let renamed = root.path().join("000000000000002b-0000000000000003.snapshot");

@@ -1,10 +1,11 @@
 //! Messages between clients, `raft`, `member` and the state machine.
 
 use bytes::Bytes;
-use protocol::client::{ClientServiceRequest, ClientServiceResponse, OpenSession, Query, Submit};
+use protocol::client::{ClientServiceRequest, OpenSession, Query, Submit};
 use protocol::hex::from_hex;
 use protocol::machine::StateMachineServiceResponse;
-use protocol::member::{MemberServiceRequest, MemberServiceResponse};
+use protocol::member::MemberServiceRequest;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tarpc::ClientMessage;
 
@@ -47,58 +48,23 @@ pub(super) fn recorded<T: DeserializeOwned>(prefix: &str) -> impl Iterator<Item 
     })
 }
 
-pub(super) fn client_request_seeds() -> Vec<Vec<u8>> {
-    recorded("client-request/")
-        .map(|message| request_frame::<ClientServiceRequest>(1, &message))
-        .collect()
+pub(super) fn requests<T: Serialize + DeserializeOwned>(prefix: &str) -> Vec<Vec<u8>> {
+    recorded(prefix).map(|message| request_frame::<T>(1, &message)).collect()
 }
 
-pub(super) fn client_answer_seeds() -> Vec<Vec<u8>> {
-    recorded("client-answer/")
-        .map(|message| answer_frame::<ClientServiceResponse>(1, &message))
-        .collect()
-}
-
-pub(super) fn machine_answer_seeds() -> Vec<Vec<u8>> {
-    recorded("machine-answer/")
-        .map(|message| answer_frame::<StateMachineServiceResponse>(1, &message))
-        .collect()
-}
-
-pub(super) fn member_request_seeds() -> Vec<Vec<u8>> {
-    recorded("member-request/")
-        .map(|message| request_frame::<MemberServiceRequest>(1, &message))
-        .collect()
-}
-
-pub(super) fn member_answer_seeds() -> Vec<Vec<u8>> {
-    recorded("member-answer/")
-        .map(|message| answer_frame::<MemberServiceResponse>(1, &message))
-        .collect()
+pub(super) fn answers<T: Serialize + DeserializeOwned>(prefix: &str) -> Vec<Vec<u8>> {
+    recorded(prefix).map(|message| answer_frame::<T>(1, &message)).collect()
 }
 
 /// Decodes a frame. Checks tags as the server does.
 pub(super) fn member_requests(frame: &[u8]) -> bool {
-    match request::<MemberServiceRequest>(frame) {
-        Some(ClientMessage::Request(request)) => check(&request.message),
-        Some(_) => {}
-        None => return false,
+    let Some(message) = request::<MemberServiceRequest>(frame) else { return false };
+    if let ClientMessage::Request(request) = message
+        && let MemberServiceRequest::SetTags { tags } = request.message
+        && tags.check().is_ok()
+    {
+        let bytes = postcard::to_stdvec(&tags).unwrap().len();
+        assert!(bytes < 1000, "the tags do not fit into a datagram");
     }
     true
-}
-
-fn check(request: &MemberServiceRequest) {
-    match request {
-        MemberServiceRequest::SetTags { tags } => {
-            if tags.check().is_ok() {
-                assert!(
-                    postcard::to_stdvec(tags).unwrap().len() < 1000,
-                    "the tags do not fit into a datagram"
-                );
-            }
-        }
-        MemberServiceRequest::Join {}
-        | MemberServiceRequest::Watch { .. }
-        | MemberServiceRequest::Leave {} => {}
-    }
 }

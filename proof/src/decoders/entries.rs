@@ -4,7 +4,7 @@ use bytes::Bytes;
 use raft::consensus::{Entry, Index, LogId, Payload, Term};
 use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::entries;
-use raft::pipeline::session::Sessions;
+use raft::pipeline::session::{SessionTable, Sessions};
 
 /// Input: the log position before the entries, then the entries. The session table must answer each
 /// of them.
@@ -36,10 +36,7 @@ fn fold(entries: &[Entry]) {
         sessions.fold(entry.id.index, &command);
     }
     let session_table = sessions.session_table();
-    assert_eq!(
-        raft::pipeline::session::SessionTable::decode(&session_table.encode()).unwrap(),
-        session_table
-    );
+    assert_eq!(SessionTable::decode(&session_table.encode()).unwrap(), session_table);
 }
 
 pub(super) fn batch_seeds() -> Vec<Vec<u8>> {

@@ -54,21 +54,13 @@ pub(super) fn command_seeds() -> Vec<Vec<u8>> {
         b"DEL a",
     ];
     let binary = [
-        Command::Put { key: Bytes::from_static(b"a b"), value: Bytes::from_static(b"\r\n") },
-        Command::Cas {
-            key: Bytes::from_static(b"\0"),
-            expected: None,
-            value: Bytes::from_static(b"--absent\n"),
-        },
-        Command::List(Range {
-            after: Bytes::from_static(b"aa"),
-            limit: 3,
-            ..Range::of_prefix(Bytes::from_static(b"a"))
-        }),
+        Command::Put { key: "a b".into(), value: "\r\n".into() },
+        Command::Cas { key: "\0".into(), expected: None, value: "--absent\n".into() },
+        Command::List(Range { after: "aa".into(), limit: 3, ..Range::of_prefix("a".into()) }),
         Command::Transaction(vec![
-            Command::Check { key: Bytes::from_static(b"a"), index: None },
-            Command::Incr { key: Bytes::from_static(b"a"), by: 1 },
-            Command::Check { key: Bytes::from_static(b"n"), index: Some(0) },
+            Command::Check { key: "a".into(), index: None },
+            Command::Incr { key: "a".into(), by: 1 },
+            Command::Check { key: "n".into(), index: Some(0) },
         ]),
     ];
     let binary = binary.map(|command| command.encode().unwrap().to_vec());
@@ -112,7 +104,7 @@ pub(super) fn answer_seeds() -> Vec<Vec<u8>> {
     let mut machine = Kv::new(MemoryEngine::new());
     let commands: [&[u8]; 6] =
         [b"PUT a 1", b"GET a", b"GETS a", b"GET b", b"CAS a 2 3", b"CAS a 1 3"];
-    let check = |index| Command::Check { key: Bytes::from_static(b"a"), index };
+    let check = |index| Command::Check { key: "a".into(), index };
     let transactions =
         [vec![check(None), check(None)], vec![check(Some(9))]].map(Command::Transaction);
     let mut results: Vec<_> = commands
@@ -122,7 +114,7 @@ pub(super) fn answer_seeds() -> Vec<Vec<u8>> {
     for transaction in transactions {
         results.extend(apply(&mut machine, transaction.encode().unwrap()));
     }
-    results.push(machine.query(&Bytes::from_static(b"LIST")).unwrap());
+    results.push(machine.query(&"LIST".into()).unwrap());
     let answer = |result| match result {
         CommandResult::Done(answer) => Some(answer.to_vec()),
         CommandResult::Refused(_) | CommandResult::Skipped => None,

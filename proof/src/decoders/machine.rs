@@ -7,7 +7,7 @@ use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, Entry
 use protocol::machine::snapshot::SnapshotReader;
 use protocol::machine::{
     Apply, Attach, BeginRestore, BeginSnapshot, CONTRACT_VERSION, FinishRestore, Notice, Notify,
-    Query, ReadSnapshot, StateMachineServiceRequest, Validate, WriteRestore,
+    Query, ReadSnapshot, StateMachineServiceRequest as Request, Validate, WriteRestore,
 };
 use state_machine::attachment::MemoryAttachment;
 use state_machine::host::Host;
@@ -53,31 +53,21 @@ pub(super) fn requests(bytes: &[u8]) -> bool {
     understood
 }
 
-fn call(host: &mut KvHost, id: u64, request: StateMachineServiceRequest) {
+fn call(host: &mut KvHost, id: u64, request: Request) {
     let now = Instant::now();
     match request {
-        StateMachineServiceRequest::Attach { request } => drop(host.attach(&request).unwrap()),
-        StateMachineServiceRequest::Apply { request } => {
-            drop(host.apply(now, &request, id).unwrap());
-        }
-        StateMachineServiceRequest::Query { request } => drop(host.query(&request).unwrap()),
-        StateMachineServiceRequest::BeginSnapshot { request } => begin_snapshot(host, &request),
-        StateMachineServiceRequest::ReadSnapshot { request } => {
-            drop(host.pinned_snapshot(now, &request));
-        }
-        StateMachineServiceRequest::BeginRestore { request } => {
-            drop(host.begin_restore(&request).unwrap());
-        }
-        StateMachineServiceRequest::WriteRestore { request } => {
-            drop(host.write_restore(&request).unwrap());
-        }
-        StateMachineServiceRequest::FinishRestore { request } => {
-            drop(host.finish_restore(&request).unwrap());
-        }
-        StateMachineServiceRequest::Notify { request } => drop(host.notify(&request).unwrap()),
-        StateMachineServiceRequest::Validate { request } => drop(host.validate(&request).unwrap()),
+        Request::Attach { request } => drop(host.attach(&request).unwrap()),
+        Request::Apply { request } => drop(host.apply(now, &request, id).unwrap()),
+        Request::Query { request } => drop(host.query(&request).unwrap()),
+        Request::BeginSnapshot { request } => begin_snapshot(host, &request),
+        Request::ReadSnapshot { request } => drop(host.pinned_snapshot(now, &request)),
+        Request::BeginRestore { request } => drop(host.begin_restore(&request).unwrap()),
+        Request::WriteRestore { request } => drop(host.write_restore(&request).unwrap()),
+        Request::FinishRestore { request } => drop(host.finish_restore(&request).unwrap()),
+        Request::Notify { request } => drop(host.notify(&request).unwrap()),
+        Request::Validate { request } => drop(host.validate(&request).unwrap()),
         // The key-value store cannot start again in this process.
-        StateMachineServiceRequest::Discard { request } => drop(host.discard(&request)),
+        Request::Discard { request } => drop(host.discard(&request)),
     }
 }
 
@@ -167,7 +157,7 @@ pub(super) fn request_seeds() -> Vec<Vec<u8>> {
     let boot = BOOT;
     let apply = |first_index, commands: &[&[u8]]| {
         let request = Apply { boot, first_index, entries: blob(commands) };
-        StateMachineServiceRequest::Apply { request }
+        Request::Apply { request }
     };
     let stream = streams().pop().unwrap();
     let (bytes, snapshot_bytes) = (Bytes::from(stream.clone()), stream.len() as u64);
@@ -178,22 +168,18 @@ pub(super) fn request_seeds() -> Vec<Vec<u8>> {
     let notice = Notice::Leader { term: 3, leader: Some(4), here: true };
     let command = Bytes::from_static(b"INCR a 1");
     let requests = [
-        StateMachineServiceRequest::Attach { request: attach() },
+        Request::Attach { request: attach() },
         apply(1, &[b"PUT a 1", b"", b"INCR a 3", b"APPEND b xy"]),
         apply(7, &[b"CAS a 4 5", b"DEL b"]),
         apply(5, &[b"PUT a b", b"PUT c d"]),
-        StateMachineServiceRequest::Query { request: query },
-        StateMachineServiceRequest::BeginSnapshot { request: BeginSnapshot { boot } },
-        StateMachineServiceRequest::ReadSnapshot {
-            request: ReadSnapshot { boot, snapshot: 1, offset: 0 },
-        },
-        StateMachineServiceRequest::BeginRestore { request: begin },
-        StateMachineServiceRequest::WriteRestore { request: write },
-        StateMachineServiceRequest::FinishRestore {
-            request: FinishRestore { boot, restore: 2, snapshot_bytes },
-        },
-        StateMachineServiceRequest::Notify { request: Notify { boot, notice } },
-        StateMachineServiceRequest::Validate { request: Validate { boot, command } },
+        Request::Query { request: query },
+        Request::BeginSnapshot { request: BeginSnapshot { boot } },
+        Request::ReadSnapshot { request: ReadSnapshot { boot, snapshot: 1, offset: 0 } },
+        Request::BeginRestore { request: begin },
+        Request::WriteRestore { request: write },
+        Request::FinishRestore { request: FinishRestore { boot, restore: 2, snapshot_bytes } },
+        Request::Notify { request: Notify { boot, notice } },
+        Request::Validate { request: Validate { boot, command } },
     ];
     let frames: Vec<_> = requests.iter().map(|message| request_frame(1, message)).collect();
     let alone = frames.iter().map(|frame| framed(std::slice::from_ref(frame)));

@@ -16,7 +16,8 @@ mod wal;
 
 use peak_alloc::PeakAlloc;
 use protocol::client::{ClientServiceRequest, ClientServiceResponse};
-use protocol::member::MemberServiceResponse;
+use protocol::machine::StateMachineServiceResponse;
+use protocol::member::{MemberServiceRequest, MemberServiceResponse};
 
 /// Memory limit of a decoder: a fixed part, plus `factor` bytes for each input byte. A length field
 /// alone must not cause large allocations.
@@ -83,23 +84,33 @@ pub const TARGETS: &[Target] = &[
     target(
         "client_requests",
         frames::is_request::<ClientServiceRequest>,
-        contracts::client_request_seeds,
+        || contracts::requests::<ClientServiceRequest>("client-request/"),
         MESSAGE,
     ),
     target(
         "client_answers",
         frames::is_answer::<ClientServiceResponse>,
-        contracts::client_answer_seeds,
+        || contracts::answers::<ClientServiceResponse>("client-answer/"),
         MESSAGE,
     ),
-    target("machine_answers", contracts::machine_answers, contracts::machine_answer_seeds, MESSAGE),
+    target(
+        "machine_answers",
+        contracts::machine_answers,
+        || contracts::answers::<StateMachineServiceResponse>("machine-answer/"),
+        MESSAGE,
+    ),
     target(
         "member_answers",
         frames::is_answer::<MemberServiceResponse>,
-        contracts::member_answer_seeds,
+        || contracts::answers::<MemberServiceResponse>("member-answer/"),
         MESSAGE,
     ),
-    target("member_requests", contracts::member_requests, contracts::member_request_seeds, MESSAGE),
+    target(
+        "member_requests",
+        contracts::member_requests,
+        || contracts::requests::<MemberServiceRequest>("member-request/"),
+        MESSAGE,
+    ),
     // member
     target("plain_datagrams", datagrams::plain, datagrams::plain_seeds, DATAGRAM),
     target("sealed_datagrams", datagrams::sealed, datagrams::sealed_seeds, DATAGRAM),

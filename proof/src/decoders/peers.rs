@@ -9,7 +9,7 @@ use raft::consensus::{
 };
 use raft::network::peer_contract::{
     AppendEntries, AppendReply, Ballot, BallotReply, InstallReply, InstallSnapshot,
-    PeerServiceRequest, PeerServiceResponse,
+    PeerServiceRequest as Request, PeerServiceResponse as Response,
 };
 use raft::pipeline::entries;
 use tarpc::ClientMessage;
@@ -72,7 +72,7 @@ pub(super) fn requests(bytes: &[u8]) -> bool {
     let Some((role, bytes)) = bytes.split_first() else { return false };
     let (mut victim, mut understood) = (victim(*role), false);
     for frame in frames(bytes) {
-        match request::<PeerServiceRequest>(frame) {
+        match request::<Request>(frame) {
             Some(ClientMessage::Request(request)) => {
                 let id = MessageId(request.id);
                 understood |= request_arrives(&mut victim, id, request.message);
@@ -86,28 +86,24 @@ pub(super) fn requests(bytes: &[u8]) -> bool {
 }
 
 /// Delivers the request as the server does.
-fn request_arrives(victim: &mut Victim, id: MessageId, request: PeerServiceRequest) -> bool {
+fn request_arrives(victim: &mut Victim, id: MessageId, request: Request) -> bool {
     let (term, body) = match request {
-        PeerServiceRequest::AppendEntries { request } => match append(&request) {
+        Request::AppendEntries { request } => match append(&request) {
             Some(append) => (request.term, Message::Append(append)),
             None => return false,
         },
-        PeerServiceRequest::PreVote { request } => {
-            (request.term, Message::PreVote(request.request))
-        }
-        PeerServiceRequest::RequestVote { request } => {
-            (request.term, Message::Vote(request.request))
-        }
-        PeerServiceRequest::TimeoutNow { term } => (term, Message::TimeoutNow),
-        PeerServiceRequest::InstallSnapshot { request } => {
+        Request::PreVote { request } => (request.term, Message::PreVote(request.request)),
+        Request::RequestVote { request } => (request.term, Message::Vote(request.request)),
+        Request::TimeoutNow { term } => (term, Message::TimeoutNow),
+        Request::InstallSnapshot { request } => {
             (request.term, Message::InstallSnapshot(request.meta))
         }
         // Snapshot data has its own target. The core never receives these requests directly.
-        PeerServiceRequest::OfferSnapshot { .. }
-        | PeerServiceRequest::WriteSnapshot { .. }
-        | PeerServiceRequest::Greet { .. }
-        | PeerServiceRequest::Forward { .. }
-        | PeerServiceRequest::ForwardRest { .. } => return true,
+        Request::OfferSnapshot { .. }
+        | Request::WriteSnapshot { .. }
+        | Request::Greet { .. }
+        | Request::Forward { .. }
+        | Request::ForwardRest { .. } => return true,
     };
     arrives(victim, id, term, body);
     true
@@ -131,7 +127,7 @@ pub(super) fn answers(bytes: &[u8]) -> bool {
     let Some((role, bytes)) = bytes.split_first() else { return false };
     let (mut victim, mut understood) = (victim(role.wrapping_add(2)), false);
     for frame in frames(bytes) {
-        let Some((id, answer)) = answer::<PeerServiceResponse>(frame) else { continue };
+        let Some((id, answer)) = answer::<Response>(frame) else { continue };
         let id = MessageId(id);
         answer_arrives(&mut victim, id, &answer);
         id.run_events(&mut victim);
@@ -140,26 +136,18 @@ pub(super) fn answers(bytes: &[u8]) -> bool {
     understood
 }
 
-fn answer_arrives(victim: &mut Victim, id: MessageId, answer: &PeerServiceResponse) {
+fn answer_arrives(victim: &mut Victim, id: MessageId, answer: &Response) {
     let (term, body) = match answer {
-        PeerServiceResponse::AppendEntries(reply) => {
-            (reply.term, Message::AppendResponse(reply.response))
-        }
-        PeerServiceResponse::PreVote(reply) => {
-            (reply.term, Message::PreVoteResponse(reply.response))
-        }
-        PeerServiceResponse::RequestVote(reply) => {
-            (reply.term, Message::VoteResponse(reply.response))
-        }
-        PeerServiceResponse::InstallSnapshot(reply) => {
-            (reply.term, Message::SnapshotResponse(reply.response))
-        }
-        PeerServiceResponse::TimeoutNow(())
-        | PeerServiceResponse::Greet(_)
-        | PeerServiceResponse::Forward(_)
-        | PeerServiceResponse::ForwardRest(_)
-        | PeerServiceResponse::OfferSnapshot(_)
-        | PeerServiceResponse::WriteSnapshot(_) => return,
+        Response::AppendEntries(reply) => (reply.term, Message::AppendResponse(reply.response)),
+        Response::PreVote(reply) => (reply.term, Message::PreVoteResponse(reply.response)),
+        Response::RequestVote(reply) => (reply.term, Message::VoteResponse(reply.response)),
+        Response::InstallSnapshot(reply) => (reply.term, Message::SnapshotResponse(reply.response)),
+        Response::TimeoutNow(())
+        | Response::Greet(_)
+        | Response::Forward(_)
+        | Response::ForwardRest(_)
+        | Response::OfferSnapshot(_)
+        | Response::WriteSnapshot(_) => return,
     };
     arrives(victim, id, term, body);
 }
@@ -173,7 +161,7 @@ fn meta(index: u64) -> SnapshotMeta {
     SnapshotMeta { last: id(index, 4), membership, membership_index: Index(1) }
 }
 
-fn append_entries(prev: LogId, payloads: &[Payload], commit_index: u64) -> PeerServiceRequest {
+fn append_entries(prev: LogId, payloads: &[Payload], commit_index: u64) -> Request {
     let entries: Vec<Entry> = (prev.index.0 + 1..)
         .zip(payloads)
         .map(|(index, payload)| Entry { id: id(index, 5), payload: payload.clone() })
@@ -181,7 +169,7 @@ fn append_entries(prev: LogId, payloads: &[Payload], commit_index: u64) -> PeerS
     let entries = entries::encode(&entries);
     let request =
         AppendEntries { term: Term(5), prev, commit_index, read_seq: 3, entries, serves: true };
-    PeerServiceRequest::AppendEntries { request }
+    Request::AppendEntries { request }
 }
 
 /// Requests of each kind, alone and in sequence.
@@ -194,14 +182,14 @@ pub(super) fn request_seeds() -> Vec<Vec<u8>> {
         append_entries(id(1, 1), &[Payload::Noop, command.clone(), change.clone()], 2),
         append_entries(id(4, 5), &[command], 4),
         append_entries(id(2, 5), &[change], 1),
-        PeerServiceRequest::PreVote { request: ballot },
-        PeerServiceRequest::RequestVote { request: ballot },
-        PeerServiceRequest::TimeoutNow { term: Term(5) },
-        PeerServiceRequest::InstallSnapshot { request: install },
+        Request::PreVote { request: ballot },
+        Request::RequestVote { request: ballot },
+        Request::TimeoutNow { term: Term(5) },
+        Request::InstallSnapshot { request: install },
     ];
     // The recorded append contains no valid entries.
     let others = recorded("peer-request/")
-        .filter(|request| !matches!(request, PeerServiceRequest::AppendEntries { .. }));
+        .filter(|request| !matches!(request, Request::AppendEntries { .. }));
     let requests: Vec<_> = requests.into_iter().chain(others).collect();
     conversations(&requests, request_frame)
 }
@@ -210,7 +198,7 @@ pub(super) fn request_seeds() -> Vec<Vec<u8>> {
 pub(super) fn answer_seeds() -> Vec<Vec<u8>> {
     let append = |outcome| {
         let response = AppendResponse { outcome, read_seq: 1, applied: Some(Index(1)) };
-        PeerServiceResponse::AppendEntries(AppendReply { term: Term(1), response })
+        Response::AppendEntries(AppendReply { term: Term(1), response })
     };
     let vote = VoteResponse { asked_term: Term(1), granted: true };
     let ballot = BallotReply { term: Term(1), response: vote };
@@ -225,11 +213,11 @@ pub(super) fn answer_seeds() -> Vec<Vec<u8>> {
         append(AppendOutcome::Accepted { match_index: Index(3) }),
         append(AppendOutcome::Accepted { match_index: Index(2) }),
         append(refused),
-        PeerServiceResponse::PreVote(ballot),
-        PeerServiceResponse::RequestVote(ballot),
-        PeerServiceResponse::TimeoutNow(()),
-        PeerServiceResponse::InstallSnapshot(InstallReply { term: Term(1), response }),
-        PeerServiceResponse::OfferSnapshot(Ok(77)),
+        Response::PreVote(ballot),
+        Response::RequestVote(ballot),
+        Response::TimeoutNow(()),
+        Response::InstallSnapshot(InstallReply { term: Term(1), response }),
+        Response::OfferSnapshot(Ok(77)),
     ];
     conversations(&answers, answer_frame)
 }

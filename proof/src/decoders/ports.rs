@@ -9,8 +9,7 @@ use protocol::client::{Answer, ClientServiceRequest, Outcome, batch};
 use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::wire::{Hello, Listener, Service};
 use raft::consensus::{
-    AppendOutcome, AppendResponse, Envelope, Index, LogId, MachineState, Membership, Message,
-    NodeId, RoleName, SnapshotResponse, Status, Term, VoteResponse,
+    Config, Index, LogId, Membership, NodeId, Raft, Restored, RoleName, Status, Term,
 };
 use raft::membership::identity::DataDir;
 use raft::membership::node::Node;
@@ -36,6 +35,7 @@ use tokio::time::timeout;
 
 use super::contracts::basic_client_requests;
 use super::frames::{framed, request_frame};
+use crate::support::victim::agree;
 
 const CLUSTER: u128 = 5;
 /// Time limit for an answer, much longer than necessary. An HTTP connection has ended by then.
@@ -112,19 +112,11 @@ impl Ports {
 fn shared(dir: &tempfile::TempDir) -> Shared {
     let mut data_dir = DataDir::open(dir.path()).unwrap();
     data_dir.adopt_cluster(CLUSTER).unwrap();
-    let address = || "127.0.0.1:1".to_owned();
-    let node = Arc::new(Node::new(
-        data_dir,
-        &ClusterKeys::random(),
-        "test".to_owned(),
-        address(),
-        address(),
-    ));
+    let (keys, address) = (ClusterKeys::random(), || "127.0.0.1:1".to_owned());
+    let node = Arc::new(Node::new(data_dir, &keys, "test".to_owned(), address(), address()));
     let (inbox, events) = mpsc::channel(64);
-    std::thread::spawn({
-        let id = node.id;
-        move || answer(events, id)
-    });
+    let id = node.id;
+    std::thread::spawn(move || answer(events, id));
     let store = Store::open(Arc::new(RealDisk), &dir.path().join("snapshots"), None, 1).unwrap().0;
     let local_snapshots = LocalSnapshots::new(store, mpsc::channel(1).0);
     let receiver = Receiver::new(local_snapshots, Arc::clone(&node), inbox.clone(), Arc::default());
@@ -173,58 +165,25 @@ fn answer(mut events: mpsc::Receiver<EntriesEvent>, id: NodeId) {
         } else if let EntriesEvent::Greet { reply, .. } = event {
             drop(reply.send(Greeted::default()));
         } else if let EntriesEvent::PeerRequest { question, reply } = event
-            && let Some(answer) = answer_to(&question)
+            && let Some(answer) = agree(&question)
         {
             drop(reply.send(answer));
         }
     }
 }
 
-/// Returns a valid answer to the request.
-fn answer_to(question: &Envelope) -> Option<Envelope> {
-    let asked_term = question.term;
-    let vote = VoteResponse { asked_term, granted: false };
-    let match_index = Index(0);
-    let append = AppendResponse {
-        outcome: AppendOutcome::Accepted { match_index },
-        read_seq: 0,
-        applied: None,
-    };
-    let body = match question.body {
-        Message::PreVote(_) => Message::PreVoteResponse(vote),
-        Message::Vote(_) => Message::VoteResponse(vote),
-        Message::Append(_) => Message::AppendResponse(append),
-        Message::InstallSnapshot(_) => {
-            Message::SnapshotResponse(SnapshotResponse { installed: None })
-        }
-        Message::PreVoteResponse(_)
-        | Message::VoteResponse(_)
-        | Message::AppendResponse(_)
-        | Message::SnapshotResponse(_)
-        | Message::TimeoutNow => return None,
-    };
-    let Envelope { from, to, term, token, .. } = *question;
-    Some(Envelope { from: to, to: from, term, token, body })
-}
-
 fn status(id: NodeId) -> Status {
     Status {
-        id,
         role: RoleName::Leader,
         term: Term(7),
         leader: Some(id),
         commit_index: Index(3),
-        first_index: Index(1),
         last: LogId::new(Term(7), Index(4)),
-        snapshot_index: Index(0),
         membership: Membership { voters: [id].into(), ..Membership::default() },
         membership_index: Index(1),
-        membership_committed: true,
         leader_ready: true,
-        machine: MachineState::Works,
         leader_serves: true,
-        transferring_to: None,
-        peers: Vec::new(),
+        ..Raft::new(Config::new(id, 0), Restored::default()).status()
     }
 }
 

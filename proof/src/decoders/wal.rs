@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use raft::consensus::{
-    Entry, HardState, Index, LogId, NodeId, Payload, Persist, SnapshotMeta, Term,
+    Entry, HardState, Index, LogId, NodeId, Payload, Persist, Restored, SnapshotMeta, Term,
 };
 use raft::wal::{Damage, Disk, OpenError, Options, ReadError, Wal, inspect};
 
@@ -21,10 +21,7 @@ const MAX_SECTORS: usize = 16;
 /// Maximum number of files, for the same reason.
 const MAX_FILES: usize = 8;
 
-fn open(
-    disk: &Arc<SimulatedDisk>,
-    seed: u64,
-) -> Result<(Wal, raft::consensus::Restored), OpenError> {
+fn open(disk: &Arc<SimulatedDisk>, seed: u64) -> Result<(Wal, Restored), OpenError> {
     let disk: Arc<dyn Disk> = Arc::<SimulatedDisk>::clone(disk);
     let options = Options {
         segment_bytes: 4096,
@@ -76,19 +73,14 @@ fn read_all(wal: &mut Wal, disk: &SimulatedDisk) {
 }
 
 /// Opens the log again, compares the content, and appends an entry that must be there afterwards.
-fn check_reopen(disk: &Arc<SimulatedDisk>, before: &raft::consensus::Restored) {
+fn check_reopen(disk: &Arc<SimulatedDisk>, before: &Restored) {
     let (mut wal, restored) = open(disk, 2).unwrap();
-    let state = |of: &raft::consensus::Restored| (of.last, of.hard_state, of.base.clone());
+    let state = |of: &Restored| (of.last, of.hard_state, of.base.clone());
     assert_eq!(state(&restored), state(before));
     let Some(index) = wal.last().index.0.checked_add(1) else { return };
     let id = LogId::new(wal.last().term.max(wal.hard_state().term), Index(index));
-    if wal
-        .append(&[Persist {
-            append: vec![Entry { id, payload: Payload::Noop }],
-            ..Persist::default()
-        }])
-        .is_ok()
-    {
+    let append = vec![Entry { id, payload: Payload::Noop }];
+    if wal.append(&[Persist { append, ..Persist::default() }]).is_ok() {
         drop(wal);
         assert_eq!(open(&disk.power_cut(|| false), 3).unwrap().1.last, id);
     }

@@ -216,12 +216,10 @@ impl TryFrom<String> for NamedTest {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        match text.split_whitespace().collect::<Vec<_>>().as_slice() {
-            [package, target, path] => Ok(Self {
-                package: (*package).to_owned(),
-                target: (*target).to_owned(),
-                path: (*path).to_owned(),
-            }),
+        match text.split_whitespace().collect::<Vec<_>>()[..] {
+            [package, target, path] => {
+                Ok(Self { package: package.into(), target: target.into(), path: path.into() })
+            }
             _ => Err(format!("`{text}` does not name a test: package target path")),
         }
     }

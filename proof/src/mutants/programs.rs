@@ -114,15 +114,6 @@ const CORE: (&str, &str) = ("raft", "integration");
 /// Simulator of whole clusters, in package `proof`.
 const WORLD: &str = "simulate";
 
-impl Pace {
-    fn opt_level(self) -> &'static str {
-        match self {
-            Self::Build => "0",
-            Self::Search => "1",
-        }
-    }
-}
-
 /// Returns the names of the packages in the workspace.
 fn packages(layout: &Layout) -> Result<Vec<String>> {
     let mut command = Command::new("cargo");
@@ -148,10 +139,12 @@ fn cargo(layout: &Layout, pace: Pace, arguments: &[&str]) -> Result<Vec<Artifact
         .args(arguments)
         .args(["--workspace", "--locked", "--message-format=json-render-diagnostics"])
         .stderr(Stdio::inherit());
+    let level = match pace {
+        Pace::Build => 0,
+        Pace::Search => 1,
+    };
     for package in packages(layout)? {
-        for setting in
-            ["debug=false", "incremental=false", &format!("opt-level={}", pace.opt_level())]
-        {
+        for setting in ["debug=false", "incremental=false", &format!("opt-level={level}")] {
             command.args(["--config", &format!("profile.dev.package.{package}.{setting}")]);
         }
     }

@@ -33,15 +33,8 @@ struct Statuses {
     /// Configuration according to the leader of the highest term.
     configuration: (BTreeSet<String>, BTreeSet<String>),
     configurations: u64,
-    /// Totals at the start of the count.
-    before: Totals,
-}
-
-/// Totals since the cluster was created.
-#[derive(Clone, Copy, Default)]
-struct Totals {
-    leaders: u64,
-    configurations: u64,
+    /// Number of terms with a leader at the start of the count.
+    leaders_before: usize,
 }
 
 impl Monitor {
@@ -130,20 +123,15 @@ impl Statuses {
         leaders.max_by_key(|(_, status)| status.term)
     }
 
-    fn totals(&self) -> Totals {
-        let leaders = self.leader_of_term.len() as u64;
-        Totals { leaders, configurations: self.configurations }
-    }
-
     fn begin_counting(&mut self) {
-        self.before = self.totals();
+        (self.leaders_before, self.configurations) = (self.leader_of_term.len(), 0);
     }
 
     fn counts(&self) -> Counts {
-        let (before, now) = (self.before, self.totals());
+        let leaders = self.leader_of_term.len() - self.leaders_before;
         Counts::from([
-            ("leader changes".to_owned(), now.leaders - before.leaders),
-            ("configuration changes".to_owned(), now.configurations - before.configurations),
+            ("leader changes".to_owned(), leaders as u64),
+            ("configuration changes".to_owned(), self.configurations),
         ])
     }
 
@@ -193,18 +181,10 @@ mod tests {
 
     fn leader(id: &str, term: u64, voters: &[&str]) -> BTreeMap<Endpoint, NodeStatus> {
         let status = NodeStatus {
-            name: id.to_owned(),
             id: id.to_owned(),
             role: "leader".to_owned(),
             term,
-            commit_index: 1,
-            applied_index: 1,
-            last_index: 1,
             voters: voters.iter().map(|&voter| voter.to_owned()).collect(),
-            membership_committed: true,
-            state_machine: "attached".to_owned(),
-            member: "connected".to_owned(),
-            fsync: true,
             ..NodeStatus::default()
         };
         [(Endpoint::Tcp(format!("{id}:6004")), status)].into()

@@ -34,7 +34,7 @@ pub struct Plan {
 }
 
 /// Results of a run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Report {
     seed: u64,
     length: Duration,
@@ -60,16 +60,7 @@ impl Report {
             seed: plan.seed,
             length: plan.length,
             is_mixed: plan.kinds.is_empty(),
-            possible: Vec::new(),
-            events: Vec::new(),
-            faults: BTreeMap::new(),
-            without_effect: BTreeMap::new(),
-            skipped: Vec::new(),
-            counts: Counts::new(),
-            tally: Tally::default(),
-            longest_recovery: Duration::ZERO,
-            verdict: String::new(),
-            errors: Vec::new(),
+            ..Self::default()
         }
     }
 

@@ -1,6 +1,7 @@
 //! Handles requests of clients, of peers and of the node itself. Forwards them to the leader if
 //! needed.
 
+use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
 use raft::consensus::NodeId;
 use raft::network::peer_contract::LeaveAnswer;
@@ -119,7 +120,7 @@ impl World {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         raft.last_forward += 1;
         let number = raft.last_forward;
-        raft.forwarded.insert(number, (origin, call.clone()));
+        raft.forwarded.insert(number, origin);
         while raft.forwarded.len() > 1_000 {
             // The callers of the oldest requests have timed out.
             raft.forwarded.pop_first();
@@ -130,7 +131,7 @@ impl World {
     /// Handles the answer to a forwarded request.
     pub fn on_forward_reply(&mut self, slot: usize, number: u64, reply: Reply) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
-        if let Some((origin, _call)) = raft.forwarded.remove(&number) {
+        if let Some(origin) = raft.forwarded.remove(&number) {
             self.answer(slot, origin, reply);
         }
     }
@@ -164,13 +165,7 @@ impl World {
     }
 
     /// Planted violation: answers a read from this node's state machine, without asking the leader.
-    fn read_without_asking(
-        &mut self,
-        slot: usize,
-        client: usize,
-        attempt: u64,
-        query: &bytes::Bytes,
-    ) {
+    fn read_without_asking(&mut self, slot: usize, client: usize, attempt: u64, query: &Bytes) {
         use protocol::machine::CommandResult;
         use state_machine::machine::Machine as _;
         let Some(machine) = &self.slots[slot].machine else { return };

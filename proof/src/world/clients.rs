@@ -270,12 +270,7 @@ impl World {
         let Some(in_progress) = &client.in_progress else { return };
         match (&in_progress.task, index) {
             (Task::Open, Some(session)) => {
-                *client = Client {
-                    session,
-                    target: client.target,
-                    attempt: client.attempt,
-                    ..Client::default()
-                };
+                (client.session, client.sequence, client.acked_below) = (session, 0, 0);
                 self.next(number);
             }
             (Task::Open, None) => {}

@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::World;
 use super::disk::Fault;
-use super::event::{Event, Part, Process};
+use super::event::{Event, LinkEvent, Part, Process};
 use super::gossip_link::raft_address;
 use super::machine::MachineProcess;
 use super::nemesis::{MACHINE_CRASH, MACHINE_REFUSAL};
@@ -283,11 +283,9 @@ impl World {
                 continue;
             }
             let delay = self.rng.random_range(MS..20 * MS);
-            self.at(delay, Event::ToEntries(process, Box::new(EntriesEvent::LinkLost(node))));
-            self.at(
-                delay,
-                Event::ToEntries(process, Box::new(EntriesEvent::PeerUnreachable(node))),
-            );
+            for event in [EntriesEvent::LinkLost(node), EntriesEvent::PeerUnreachable(node)] {
+                self.at(delay, Event::ToEntries(process, Box::new(event)));
+            }
         }
         if !self.slots[slot].needs_new_disk {
             let pause = self.rng.random_range(50 * MS..2 * SECOND);
@@ -308,10 +306,7 @@ impl World {
         self.at(pause, Event::Start(slot, Part::Machine));
         let process = self.raft_of(slot);
         if let Some(raft) = &self.slots[slot].raft {
-            let event = super::event::LinkEvent::Down(
-                raft.link.attachment,
-                "the process was killed".to_owned(),
-            );
+            let event = LinkEvent::Down(raft.link.attachment, "the process was killed".to_owned());
             self.at(2 * MS, Event::Link(process, Box::new(event)));
         }
     }
@@ -335,7 +330,7 @@ impl World {
         let noticed = pick([MS, 250 * MS], &mut self.rng);
         let noticed = self.program_delay(slot) + self.rng.random_range(0..noticed);
         if let Some(raft) = &self.slots[slot].raft {
-            let event = super::event::LinkEvent::Down(raft.link.attachment, reason);
+            let event = LinkEvent::Down(raft.link.attachment, reason);
             self.at(noticed, Event::Link(process, Box::new(event)));
         }
     }

@@ -17,6 +17,9 @@ use super::invariants::machine_is_ours::check_attachment;
 use super::machine::Ticket;
 use super::queue::{MS, SECOND, Time};
 
+/// An error is a failure of the state machine, not a refusal of the call.
+type Handled = Result<(), MachineError>;
+
 /// Raft's end of the link.
 #[derive(Default)]
 pub struct Link {
@@ -94,9 +97,8 @@ impl World {
                 self.link_down(slot, &reason, 5 * SECOND);
             }
             MachineTask::Restore(meta) => self.begin_restore(slot, meta),
-            task @ (MachineTask::Apply { .. } | MachineTask::Query { .. }) => {
-                let attachment = call.attachment;
-                self.send_to_machine(slot, MachineWork::Task(MachineCall { attachment, task }));
+            MachineTask::Apply { .. } | MachineTask::Query { .. } => {
+                self.send_to_machine(slot, MachineWork::Task(call));
             }
         }
     }
@@ -185,25 +187,14 @@ impl World {
         }
     }
 
-    fn attach_machine(
-        &mut self,
-        slot: usize,
-        ticket: Ticket,
-        node: u64,
-        boot: u64,
-    ) -> Result<(), MachineError> {
+    fn attach_machine(&mut self, slot: usize, ticket: Ticket, node: u64, boot: u64) -> Handled {
         let attach = Attach { contract: CONTRACT_VERSION, cluster: super::CLUSTER, node, boot };
         let Some(answer) = self.attach(slot, &attach)? else { return Ok(()) };
         let event = match answer {
-            Ok(info) => {
-                let applied = LogId::new(Term(info.applied_term), Index(info.applied_index));
+            Ok(Info { applied_term, applied_index, name, version, .. }) => {
+                let applied = LogId::new(Term(applied_term), Index(applied_index));
                 let attachment = ticket.1;
-                let event = MachineEvent::Attached {
-                    attachment,
-                    applied,
-                    name: info.name,
-                    version: info.version,
-                };
+                let event = MachineEvent::Attached { attachment, applied, name, version };
                 LinkEvent::Event(attachment, event)
             }
             Err(AttachError::NotRunning { reason, poison }) => {
@@ -219,7 +210,7 @@ impl World {
     }
 
     /// Handles an attach request of another cluster or node, which must be rejected.
-    fn attach_stray(&mut self, slot: usize, attach: &Attach) -> Result<(), MachineError> {
+    fn attach_stray(&mut self, slot: usize, attach: &Attach) -> Handled {
         if let Some(Err(_refused)) = self.attach(slot, attach)? {
             self.coverage.count("refused attach requests of other nodes");
         }
@@ -245,13 +236,7 @@ impl World {
         Ok(Some(answer))
     }
 
-    fn run_task(
-        &mut self,
-        slot: usize,
-        ticket: Ticket,
-        boot: u64,
-        task: MachineTask,
-    ) -> Result<(), MachineError> {
+    fn run_task(&mut self, slot: usize, ticket: Ticket, boot: u64, task: MachineTask) -> Handled {
         let now = self.host_now();
         match task {
             MachineTask::Apply { first, entries } => {
@@ -291,7 +276,7 @@ impl World {
         }
     }
 
-    fn pin(&mut self, slot: usize, ticket: Ticket, boot: u64) -> Result<(), MachineError> {
+    fn pin(&mut self, slot: usize, ticket: Ticket, boot: u64) -> Handled {
         let now = self.host_now();
         let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
         let pinned = machine.host.begin_snapshot(now, &BeginSnapshot { boot })?.ok();
@@ -301,12 +286,7 @@ impl World {
         Ok(())
     }
 
-    fn read_pinned(
-        &mut self,
-        slot: usize,
-        ticket: Ticket,
-        request: &ReadSnapshot,
-    ) -> Result<(), MachineError> {
+    fn read_pinned(&mut self, slot: usize, ticket: Ticket, request: &ReadSnapshot) -> Handled {
         let now = self.host_now();
         let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
         let piece = match machine.host.pinned_snapshot(now, request) {
@@ -326,7 +306,6 @@ impl World {
         if let Err(error) = machine.host.check().and_then(|_next| machine.host.sync()) {
             return self.machine_failed(slot, error);
         }
-        let Some(machine) = &mut self.slots[slot].machine else { return };
         let expired = machine.host.expire(now);
         self.answer_batches(slot, expired);
     }

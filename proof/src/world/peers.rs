@@ -1,7 +1,7 @@
 //! Messages between the raft cores of different nodes.
 
 use raft::consensus::{AppendRequest, Envelope, Index, Message};
-use raft::network::peer_contract::AppendEntries;
+use raft::network::peer_contract::{AppendEntries, InstallReply};
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::pipeline::entries;
 use rand::RngExt;
@@ -9,10 +9,10 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::World;
+use super::callers::Origin;
 use super::event::{Body, Event, Packet, SnapshotReply};
 use super::queue::MS;
 use super::raft_process::Asked;
-use raft::network::peer_contract::InstallReply;
 
 impl World {
     /// Sends a core's request to a peer.
@@ -78,11 +78,7 @@ impl World {
                 self.send_to_entries(slot, EntriesEvent::PeerMessage(envelope));
             }
             (Body::Forward(asker, number, call), Some(from)) => {
-                self.serve(
-                    slot,
-                    super::callers::Origin::Peer { slot: from, start: asker, number },
-                    call,
-                );
+                self.serve(slot, Origin::Peer { slot: from, start: asker, number }, call);
             }
             (Body::Forwarded(asker, number, reply), _) if asker == start => {
                 self.on_forward_reply(slot, number, reply);
@@ -94,7 +90,7 @@ impl World {
                 self.on_transfer_reply(slot, peer, attempt, &reply);
             }
             (Body::Request(client, attempt, call), None) => {
-                self.serve(slot, super::callers::Origin::Client { client, attempt }, call);
+                self.serve(slot, Origin::Client { client, attempt }, call);
             }
             _ => {}
         }
@@ -181,23 +177,15 @@ impl World {
 /// Encodes and decodes an append request, as on a real connection.
 fn through_wire(envelope: Envelope) -> Envelope {
     let Message::Append(request) = envelope.body else { return envelope };
-    let sent = AppendEntries {
-        term: envelope.term,
-        prev: request.prev,
-        commit_index: request.commit_index.0,
-        read_seq: request.read_seq,
-        entries: entries::encode(&request.entries),
-        serves: request.serves,
-    };
+    let AppendRequest { prev, entries, commit_index: Index(commit_index), read_seq, serves } =
+        request;
+    let (term, entries) = (envelope.term, entries::encode(&entries));
+    let sent = AppendEntries { term, prev, commit_index, read_seq, entries, serves };
     let bytes = postcard::to_stdvec(&sent).expect("the append can be encoded");
-    let sent: AppendEntries = postcard::from_bytes(&bytes).expect("the append can be decoded");
-    let entries = entries::decode(sent.prev, &sent.entries).expect("the entries can be decoded");
-    let body = Message::Append(AppendRequest {
-        prev: sent.prev,
-        entries,
-        commit_index: Index(sent.commit_index),
-        read_seq: sent.read_seq,
-        serves: sent.serves,
-    });
-    Envelope { term: sent.term, body, ..envelope }
+    let AppendEntries { term, prev, commit_index, read_seq, entries, serves } =
+        postcard::from_bytes(&bytes).expect("the append can be decoded");
+    let entries = entries::decode(prev, &entries).expect("the entries can be decoded");
+    let commit_index = Index(commit_index);
+    let body = Message::Append(AppendRequest { prev, entries, commit_index, read_seq, serves });
+    Envelope { term, body, ..envelope }
 }

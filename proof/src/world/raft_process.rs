@@ -15,7 +15,6 @@ use raft::wal::{Request, Worker};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::callers::{Caller, Origin};
-use super::event::Call;
 use super::link::Link;
 use super::receiving::Reception;
 use super::sending::Sending;
@@ -76,8 +75,8 @@ pub struct RaftProcess {
     pub asked: Vec<Asked>,
     /// Other requests that wait for answers.
     pub callers: Vec<Caller>,
-    /// Requests that were forwarded to the leader, by number.
-    pub forwarded: BTreeMap<u64, (Origin, Call)>,
+    /// Origins of the requests that were forwarded to the leader, by number.
+    pub forwarded: BTreeMap<u64, Origin>,
     /// Number of the last forwarded request.
     pub last_forward: u64,
     pub link: Link,

@@ -10,6 +10,9 @@ use raft::snapshots::storage::{IncomingSnapshot, SnapshotId, StoredSnapshot};
 use super::World;
 use super::event::{Body, SnapshotReply, SnapshotStep};
 
+/// Number of bytes received so far.
+type Have = Result<u64, SnapshotRefusal>;
+
 /// The transfer in progress.
 pub struct Reception {
     from: NodeId,
@@ -45,15 +48,8 @@ impl World {
         self.end_if_failed(slot);
     }
 
-    fn on_offer(
-        &mut self,
-        slot: usize,
-        from: NodeId,
-        offer: SnapshotOffer,
-    ) -> Result<u64, SnapshotRefusal> {
-        let Some(raft) = &mut self.slots[slot].raft else {
-            return Err(SnapshotRefusal::Superseded);
-        };
+    fn on_offer(&mut self, slot: usize, from: NodeId, offer: SnapshotOffer) -> Have {
+        let raft = self.slots[slot].raft.as_mut().ok_or(SnapshotRefusal::Superseded)?;
         if raft.reception.as_ref().is_some_and(|reception| reception.term > offer.term) {
             return Err(SnapshotRefusal::Superseded);
         }
@@ -84,15 +80,8 @@ impl World {
         if have == bytes { self.finish_reception(slot) } else { Ok(have) }
     }
 
-    fn on_snapshot_piece(
-        &mut self,
-        slot: usize,
-        from: NodeId,
-        piece: SnapshotPiece,
-    ) -> Result<u64, SnapshotRefusal> {
-        let Some(raft) = &mut self.slots[slot].raft else {
-            return Err(SnapshotRefusal::Superseded);
-        };
+    fn on_snapshot_piece(&mut self, slot: usize, from: NodeId, piece: SnapshotPiece) -> Have {
+        let raft = self.slots[slot].raft.as_mut().ok_or(SnapshotRefusal::Superseded)?;
         let SnapshotPiece { term, id, offset, bytes } = piece;
         let reception = raft.reception.as_mut().filter(|reception| {
             (reception.from, reception.term, reception.offered.id.0) == (from, term, id)
@@ -118,10 +107,8 @@ impl World {
         }
     }
 
-    fn finish_reception(&mut self, slot: usize) -> Result<u64, SnapshotRefusal> {
-        let Some(raft) = &mut self.slots[slot].raft else {
-            return Err(SnapshotRefusal::Superseded);
-        };
+    fn finish_reception(&mut self, slot: usize) -> Have {
+        let raft = self.slots[slot].raft.as_mut().ok_or(SnapshotRefusal::Superseded)?;
         let reception = raft.reception.take().ok_or(SnapshotRefusal::Superseded)?;
         let Reception { offered, file, .. } = reception;
         let session_table = file.session_table().map_err(|error| SnapshotRefusal::from(&error))?;
@@ -136,9 +123,7 @@ impl World {
 
     /// Hands a durable snapshot and its session table to the core.
     fn announce(&mut self, slot: usize, ours: &StoredSnapshot) -> Result<(), SnapshotRefusal> {
-        let Some(raft) = &mut self.slots[slot].raft else {
-            return Err(SnapshotRefusal::Superseded);
-        };
+        let raft = self.slots[slot].raft.as_mut().ok_or(SnapshotRefusal::Superseded)?;
         let bytes = raft
             .local_snapshots
             .session_table(ours)

@@ -9,7 +9,7 @@ use state_machine::machine::MachineError;
 
 use super::World;
 use super::event::{LinkEvent, MachineWork, RestoreStep};
-use super::machine::{MachineProcess, Ticket};
+use super::machine::Ticket;
 use super::nemesis::RESTORE_ENDS;
 use super::queue::{MS, SECOND};
 
@@ -32,17 +32,12 @@ impl World {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         let Some(pieces) = &mut raft.link.loading else { return };
         let Restoring { restore, offset } = state;
-        match pieces.next() {
-            Some(Ok(bytes)) => {
-                let step = RestoreStep::Write(restore, offset, bytes);
-                self.send_to_machine(slot, MachineWork::Restore(step));
-            }
-            None => {
-                let step = RestoreStep::Finish(restore, offset);
-                self.send_to_machine(slot, MachineWork::Restore(step));
-            }
-            Some(Err(error)) => self.source_failed(slot, &error),
-        }
+        let step = match pieces.next() {
+            Some(Ok(bytes)) => RestoreStep::Write(restore, offset, bytes),
+            None => RestoreStep::Finish(restore, offset),
+            Some(Err(error)) => return self.source_failed(slot, &error),
+        };
+        self.send_to_machine(slot, MachineWork::Restore(step));
     }
 
     fn source_failed(&mut self, slot: usize, error: &SourceError) {
@@ -107,10 +102,8 @@ impl World {
             }
             Err(error) => LinkEvent::Down(attachment, error.to_string()),
         };
-        let place = self.slots[slot].machine.as_ref().map(MachineProcess::place);
-        if let Some(place) = place {
-            self.check_state(slot, place);
-        }
+        let place = machine.place();
+        self.check_state(slot, place);
         self.reply_from_machine(slot, ticket, event);
         Ok(())
     }

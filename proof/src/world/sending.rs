@@ -26,7 +26,6 @@ pub struct Sending {
     token: Token,
     snapshot: StoredSnapshot,
     file: SnapshotReader,
-    have: u64,
     /// Most bytes that the peer ever had, and when it reached them.
     progress: (u64, Time),
     attempt: u64,
@@ -60,9 +59,7 @@ impl World {
         };
         let attempt = self.rng.random();
         let progress = (0, now);
-        let has_failed = false;
-        let sending =
-            Sending { term, token, snapshot, file, have: 0, progress, attempt, has_failed };
+        let sending = Sending { term, token, snapshot, file, progress, attempt, has_failed: false };
         raft.sendings.insert(peer, sending);
         self.coverage.count("snapshot transfers started");
         self.offer(slot, peer);
@@ -146,18 +143,15 @@ impl World {
         match reply {
             &SnapshotReply::Have(Ok(have)) if have <= sending.snapshot.bytes => {
                 sending.attempt += 1;
-                sending.have = have;
                 if have > sending.progress.0 {
                     sending.progress = (have, now);
                 }
-                self.next_piece(slot, peer, piece_bytes);
+                self.next_piece(slot, peer, have, piece_bytes);
             }
             SnapshotReply::Have(Err(SnapshotRefusal::WrongOffset { .. })) => self.offer(slot, peer),
             SnapshotReply::Have(Err(SnapshotRefusal::Bad { .. })) => {
-                let snapshot = sending.snapshot.clone();
-                let verified = raft.local_snapshots.verify(&snapshot);
+                drop(raft.local_snapshots.verify(&sending.snapshot));
                 self.coverage.count("snapshots checked after a peer found damage");
-                drop(verified);
                 self.give_up_sending(slot, peer, REFUSED_DELAY);
             }
             SnapshotReply::Have(Err(SnapshotRefusal::NoRoom { .. })) => {
@@ -177,10 +171,10 @@ impl World {
         }
     }
 
-    fn next_piece(&mut self, slot: usize, peer: NodeId, piece_bytes: usize) {
+    fn next_piece(&mut self, slot: usize, peer: NodeId, offset: u64, piece_bytes: usize) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         let Some(sending) = raft.sendings.get(&peer) else { return };
-        let (term, id, offset) = (sending.term, sending.snapshot.id.0, sending.have);
+        let (term, id) = (sending.term, sending.snapshot.id.0);
         let step = if offset < sending.snapshot.bytes {
             match sending.file.read_at(offset, piece_bytes) {
                 Ok(bytes) => SnapshotStep::Piece(SnapshotPiece { term, id, offset, bytes }),

@@ -10,7 +10,7 @@ use raft::pipeline::session::SessionTable;
 use raft::snapshots::capture::Schedule;
 use raft::snapshots::storage::{NewSnapshot, SnapshotError};
 use rand::RngExt;
-use tokio::sync::oneshot;
+use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::World;
 use super::event::{Event, MachineWork};
@@ -104,21 +104,17 @@ impl World {
                     taking.enter(State::Describe(info, Box::new(session_table), meta), now);
                     self.send_to_entries(slot, EntriesEvent::Describe { index, reply });
                 }
-                Err(oneshot::error::TryRecvError::Empty) => {
-                    taking.state = State::Capture(info, session_table);
-                }
-                Ok(Err(_)) | Err(oneshot::error::TryRecvError::Closed) => self.finish_taking(slot),
+                Err(TryRecvError::Empty) => taking.state = State::Capture(info, session_table),
+                Ok(Err(_)) | Err(TryRecvError::Closed) => self.finish_taking(slot),
             },
             State::Describe(info, session_table, mut meta) => match meta.try_recv() {
                 Ok(Some(meta)) => self.begin_file(slot, &info, &session_table, &meta),
-                Err(oneshot::error::TryRecvError::Empty) => {
+                Err(TryRecvError::Empty) => {
                     taking.state = State::Describe(info, session_table, meta);
                 }
-                Ok(None) | Err(oneshot::error::TryRecvError::Closed) => self.finish_taking(slot),
+                Ok(None) | Err(TryRecvError::Closed) => self.finish_taking(slot),
             },
-            state @ (State::Idle | State::Pin | State::Read { .. }) => {
-                taking.state = state;
-            }
+            state @ (State::Idle | State::Pin | State::Read { .. }) => taking.state = state,
         }
     }
 

@@ -113,21 +113,13 @@ mod tests {
 
     #[test]
     fn only_synced_batches_are_durable() {
+        let durable = |disk: &Durability| (disk.index(), disk.hard_state(), disk.oldest_pending());
         let mut disk = disk(&[(1, 5), (2, 5), (2, 9)]);
-        assert_eq!(
-            (disk.index(), disk.hard_state(), disk.oldest_pending()),
-            (Index(3), state(1), Some(0))
-        );
+        assert_eq!(durable(&disk), (Index(3), state(1), Some(0)));
         disk.synced(BatchNo(1));
-        assert_eq!(
-            (disk.index(), disk.hard_state(), disk.oldest_pending()),
-            (Index(5), state(1), Some(1))
-        );
+        assert_eq!(durable(&disk), (Index(5), state(1), Some(1)));
         disk.synced(BatchNo(3));
-        assert_eq!(
-            (disk.index(), disk.hard_state(), disk.oldest_pending()),
-            (Index(9), state(2), None)
-        );
+        assert_eq!(durable(&disk), (Index(9), state(2), None));
     }
 
     #[test]

@@ -480,3 +480,20 @@ impl From<Replica<Leader>> for Raft {
         Self::Leader(replica)
     }
 }
+
+#[cfg(test)]
+impl Status {
+    /// Returns the status of a ready leader of term 1 without members.
+    pub(crate) fn of_leader(id: NodeId) -> Self {
+        Self {
+            role: RoleName::Leader,
+            term: Term(1),
+            leader: Some(id),
+            commit_index: Index(1),
+            membership_index: Index(1),
+            leader_ready: true,
+            leader_serves: true,
+            ..Raft::new(Config::new(id, 0), Restored::default()).status()
+        }
+    }
+}

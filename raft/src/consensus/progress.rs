@@ -288,7 +288,7 @@ impl Rejection {
 
 #[cfg(test)]
 mod tests {
-    use super::super::types::{Entry, LogId, Payload};
+    use super::super::types::{Entry, LogId, NodeId, Payload};
     use super::*;
 
     fn log(terms: &[u64]) -> Log {
@@ -401,12 +401,7 @@ mod tests {
     #[test]
     fn late_rejection_is_ignored() {
         let ours = log(&[1; 9]);
-        let late = Rejection {
-            refused_prev: Index(4),
-            conflict_term: Term(1),
-            conflict_index: Index(1),
-            last_index: Index(2),
-        };
+        let late = rejection(&log(&[1, 1]), Index(4));
         let mut acknowledged = Progress::optimistic(Index(9));
         acknowledged.accepted(Index(5), &ours, 10);
         acknowledged.rejected(late, &ours);
@@ -503,11 +498,7 @@ mod tests {
 
     #[test]
     fn window_limits_messages_and_bytes() {
-        let config = Config {
-            window_messages: 2,
-            window_bytes: 100,
-            ..Config::new(crate::consensus::NodeId(1), 7)
-        };
+        let config = Config { window_messages: 2, window_bytes: 100, ..Config::new(NodeId(1), 7) };
         let mut window = Window::default();
         assert!(window.has_room(&config));
         window.push(Index(3), 99);

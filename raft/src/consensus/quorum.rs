@@ -210,24 +210,19 @@ mod tests {
     /// Each voter grants, rejects or does not respond.
     #[test]
     fn tally_is_correct_for_all_vote_combinations() {
-        for size in 1..=7_u64 {
-            let membership = joint(1..=size, []);
-            for way in 0..3_u64.pow(u32::try_from(size).unwrap()) {
+        for size in 1..=7_u32 {
+            let membership = joint(1..=u64::from(size), []);
+            for way in 0..3_usize.pow(size) {
                 let mut tally = Tally::default();
-                let (mut granted, mut refused) = (0, 0);
+                let mut counts = [0; 3];
                 for id in 1..=size {
-                    match way / 3_u64.pow(u32::try_from(id - 1).unwrap()) % 3 {
-                        0 => {
-                            tally.record(NodeId(id), true);
-                            granted += 1;
-                        }
-                        1 => {
-                            tally.record(NodeId(id), false);
-                            refused += 1;
-                        }
-                        _ => {}
+                    let vote = way / 3_usize.pow(id - 1) % 3;
+                    counts[vote] += 1;
+                    if vote < 2 {
+                        tally.record(NodeId(id.into()), vote == 0);
                     }
                 }
+                let [granted, refused, _silent] = counts;
                 let expected = if 2 * granted > size {
                     VoteResult::Won
                 } else if 2 * (size - refused) > size {

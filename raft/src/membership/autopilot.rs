@@ -275,7 +275,7 @@ fn note_since(since: &mut BTreeMap<NodeId, u64>, of: BTreeSet<NodeId>, now: u64)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::consensus::{LogId, MachineState, PeerStatus, Term};
+    use crate::consensus::PeerStatus;
 
     const POLICY: Policy = Policy {
         target_voters: 5,
@@ -287,6 +287,10 @@ mod tests {
         settle_ticks: 5,
         silent_ticks: 30,
     };
+
+    static NO_GOSSIP: BTreeMap<NodeId, GossipMember> = BTreeMap::new();
+
+    type Ids = &'static [u64];
 
     fn info(id: u64) -> NodeInfo {
         NodeInfo { raft_address: format!("host{id}:6004"), ..NodeInfo::default() }
@@ -307,24 +311,7 @@ mod tests {
             (id, PeerStatus { match_index, silent_ticks, caught_up, snapshot, applied })
         };
         let others = membership.members().into_iter().filter(|id| id.0 != 1);
-        Status {
-            id: NodeId(1),
-            role: RoleName::Leader,
-            term: Term(1),
-            leader: Some(NodeId(1)),
-            commit_index: Index(1),
-            first_index: Index(1),
-            last: LogId::default(),
-            snapshot_index: Index(0),
-            peers: others.map(peer).collect(),
-            membership,
-            membership_index: Index(1),
-            membership_committed: true,
-            leader_ready: true,
-            machine: MachineState::Works,
-            leader_serves: true,
-            transferring_to: None,
-        }
+        Status { peers: others.map(peer).collect(), membership, ..Status::of_leader(NodeId(1)) }
     }
 
     fn alive(ids: &[u64]) -> Vec<GossipMember> {
@@ -410,11 +397,7 @@ mod tests {
     #[test]
     fn no_change_without_ready_leader_or_live_nodes() {
         let gossip_members = by_node(alive(&[2]));
-        let dead = gossip_members
-            .clone()
-            .into_values()
-            .map(|c| (c.node, GossipMember { alive: false, ..c }));
-        let dead: BTreeMap<_, _> = dead.collect();
+        let dead = by_node(vec![GossipMember { alive: false, ..alive(&[2]).remove(0) }]);
         let present = status(membership(&[1], &[]), &[]);
         assert_eq!(next_change(&situation(&dead, &present, &[])), None);
         let not_ready = Status { leader_ready: false, ..present.clone() };
@@ -429,7 +412,6 @@ mod tests {
 
     #[test]
     fn leaving_voters_are_replaced_or_removed() {
-        type Ids = &'static [u64];
         type Case = (Ids, Ids, Ids, Ids, Option<(Ids, Ids)>);
         let table: &[Case] = &[
             // voters, learners, promotable, leaving → voters, learners
@@ -455,9 +437,8 @@ mod tests {
         ];
         for (voters, learners, promotable, leaving, expected) in table {
             let status = status(membership(voters, learners), &[]);
-            let none = BTreeMap::new();
             let situation =
-                Situation { leaving: ids(leaving), ..situation(&none, &status, promotable) };
+                Situation { leaving: ids(leaving), ..situation(&NO_GOSSIP, &status, promotable) };
             let expected = expected.map(|(voters, learners)| membership(voters, learners));
             let what = format!("{voters:?} {learners:?} {promotable:?} {leaving:?}");
             assert_eq!(next_change(&situation), expected, "{what}");
@@ -476,16 +457,14 @@ mod tests {
             (&[2, 3], None),
         ] {
             let status = status(present.clone(), silent);
-            let none = BTreeMap::new();
             let leaving = ids(&[4, 5]);
-            let target = next_change(&Situation { leaving, ..situation(&none, &status, &[]) });
+            let target = next_change(&Situation { leaving, ..situation(&NO_GOSSIP, &status, &[]) });
             assert_eq!(target, expected, "{silent:?}");
         }
     }
 
     #[test]
     fn unreachable_voters_are_replaced_or_removed() {
-        type Ids = &'static [u64];
         type Case = (Ids, Ids, Ids, Option<(Ids, Ids)>);
         let table: &[Case] = &[
             // voters, promotable learners, unreachable → voters, learners
@@ -496,9 +475,10 @@ mod tests {
         ];
         for (voters, learners, unreachable, expected) in table {
             let status = status(membership(voters, learners), unreachable);
-            let none = BTreeMap::new();
-            let situation =
-                Situation { unreachable: ids(unreachable), ..situation(&none, &status, learners) };
+            let situation = Situation {
+                unreachable: ids(unreachable),
+                ..situation(&NO_GOSSIP, &status, learners)
+            };
             let expected = expected.map(|(voters, learners)| membership(voters, learners));
             assert_eq!(
                 next_change(&situation),
@@ -510,23 +490,22 @@ mod tests {
 
     #[test]
     fn even_minimum_of_voters_is_rounded_up() {
-        let none = BTreeMap::new();
         for (min_voters, expected) in
             [(1, Some(membership(&[1], &[2]))), (2, None), (3, None), (4, None)]
         {
             let status = status(membership(&[1, 2, 3], &[]), &[3]);
             let policy = Policy { min_voters, ..POLICY };
             let unreachable = ids(&[3]);
-            let situation = Situation { unreachable, policy, ..situation(&none, &status, &[]) };
+            let situation =
+                Situation { unreachable, policy, ..situation(&NO_GOSSIP, &status, &[]) };
             assert_eq!(next_change(&situation), expected, "{min_voters}");
         }
     }
 
     #[test]
     fn unreachable_learner_is_removed() {
-        let none = BTreeMap::new();
         let status = status(membership(&[1], &[2, 3]), &[2]);
-        let situation = Situation { unreachable: ids(&[2]), ..situation(&none, &status, &[]) };
+        let situation = Situation { unreachable: ids(&[2]), ..situation(&NO_GOSSIP, &status, &[]) };
         assert_eq!(next_change(&situation), Some(membership(&[1], &[3])));
         let mut autopilot = Autopilot::new(POLICY);
         assert_eq!(autopilot.next_change(&status, 10), None, "just became unreachable");

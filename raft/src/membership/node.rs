@@ -71,6 +71,13 @@ impl Node {
         }
     }
 
+    #[cfg(test)]
+    pub(crate) fn for_tests(dir: &std::path::Path) -> std::sync::Arc<Self> {
+        let (keys, address) = (ClusterKeys::random(), || "127.0.0.1:1".to_owned());
+        Self::new(DataDir::open(dir).unwrap(), &keys, "test".to_owned(), address(), address())
+            .into()
+    }
+
     /// Remembers the name of a node, for [`Node::named`].
     pub(crate) fn learn_name(&self, node: NodeId, name: &str) {
         self.names().learn(node, name);

@@ -290,10 +290,8 @@ mod tests {
     use std::pin::pin;
 
     use futures_util::future::poll_immediate;
-    use protocol::keys::ClusterKeys;
 
     use super::*;
-    use crate::membership::identity::DataDir;
 
     #[test]
     fn repeated_refusal_becomes_final() {
@@ -348,17 +346,10 @@ mod tests {
     #[tokio::test]
     async fn leave_answer_does_not_wait_for_gossip() {
         let dir = tempfile::tempdir().unwrap();
-        let data_dir = DataDir::open(dir.path()).unwrap();
         let hangs = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let leaver = Leaver {
             leaving: Arc::default(),
-            node: Arc::new(Node::new(
-                data_dir,
-                &ClusterKeys::random(),
-                String::new(),
-                String::new(),
-                String::new(),
-            )),
+            node: Node::for_tests(dir.path()),
             inbox: mpsc::channel(1).0,
             routes: watch::channel(Routes::default()).1,
             member: Some(hangs.local_addr().unwrap().to_string().parse().unwrap()),

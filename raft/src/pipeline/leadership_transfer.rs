@@ -93,31 +93,14 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::consensus::{Index, LogId, MachineState, Membership};
 
     const US: NodeId = NodeId(1);
     const TARGET: NodeId = NodeId(2);
     const OTHER: NodeId = NodeId(3);
 
     fn status(role: RoleName, term: u64, leader: Option<NodeId>) -> Status {
-        Status {
-            id: US,
-            role,
-            term: Term(term),
-            leader,
-            commit_index: Index(1),
-            first_index: Index(1),
-            last: LogId::default(),
-            snapshot_index: Index(0),
-            membership: Membership::default(),
-            membership_index: Index(1),
-            membership_committed: true,
-            leader_ready: role == RoleName::Leader,
-            peers: Vec::new(),
-            machine: MachineState::Works,
-            leader_serves: true,
-            transferring_to: None,
-        }
+        let leader_ready = role == RoleName::Leader;
+        Status { role, term: Term(term), leader, leader_ready, ..Status::of_leader(US) }
     }
 
     /// Returns the answer to an operator that waits for `target`: since term 5, until tick 100.

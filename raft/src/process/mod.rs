@@ -265,9 +265,7 @@ mod tests {
     #[tokio::test]
     async fn no_cluster_is_created_before_the_seeds_were_tried() {
         let dir = tempfile::tempdir().unwrap();
-        let data_dir = DataDir::open(dir.path()).unwrap();
-        let keys = ClusterKeys::random();
-        let node = Node::new(data_dir, &keys, "test".to_owned(), String::new(), String::new());
+        let node = Node::for_tests(dir.path());
         let connected = GossipView { member: Arc::from("connected"), ..GossipView::default() };
         let (view, view_seen) = watch::channel(connected);
         let mut search = Box::pin(existing_cluster(&node, view_seen, Duration::ZERO));

@@ -163,23 +163,15 @@ mod tests {
 
     #[test]
     fn gap_between_snapshot_and_log_is_refused() {
-        let cases = [
-            (Some(meta(3, 2)), None, Some("after entry 3, and there is no complete snapshot")),
-            (
-                Some(meta(3, 2)),
-                Some(meta(2, 2)),
-                Some("after entry 3, and the newest complete snapshot ends at entry 2"),
-            ),
-            (Some(meta(3, 2)), Some(meta(3, 2)), None),
-            (None, Some(meta(2, 2)), None),
-        ];
-        for (base, snapshot, expected) in cases {
-            match (join(log(base), snapshot), expected) {
-                (Ok(_), None) => {}
-                (Err(error), Some(text)) => assert!(error.to_string().contains(text), "{error}"),
-                (outcome, expected) => panic!("{outcome:?} instead of {expected:?}"),
-            }
+        for (snapshot, text) in [
+            (None, "after entry 3, and there is no complete snapshot"),
+            (Some(meta(2, 2)), "after entry 3, and the newest complete snapshot ends at entry 2"),
+        ] {
+            let error = join(log(Some(meta(3, 2))), snapshot).unwrap_err();
+            assert!(error.to_string().contains(text), "{error}");
         }
+        join(log(Some(meta(3, 2))), Some(meta(3, 2))).unwrap();
+        join(log(None), Some(meta(2, 2))).unwrap();
     }
 
     #[test]

@@ -3,14 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use raft::membership::identity::IdentityError;
 use raft::snapshots::storage::SnapshotError;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
-use super::log_model::At;
-use super::node::{Refused, is_identity, open_identity, open_log, open_store, run};
+use super::log_model::{At, open_or_damage};
+use super::node::{is_identity, open_identity, run};
 use super::number_of_cases;
-use super::snapshot_model::{frame_of, frame_starts, read};
+use super::snapshot_model::{frame_of, frame_starts, read, try_open};
 use super::workload::{State, workload};
 use crate::support::coverage::Coverage;
 use crate::support::simulated_disk::SimulatedDisk;
@@ -54,16 +55,15 @@ impl Flip {
 }
 
 fn check_log(disk: &Arc<SimulatedDisk>, state: &State, flip: &Flip, coverage: &mut Coverage) {
-    match open_log(disk, 1_000_000) {
+    match open_or_damage(disk, 1_000_000) {
         Ok((mut wal, restored)) => {
             state.log.check(&mut wal, &restored);
             coverage.count(LOG_HARMLESS);
         }
-        Err(Refused::Log(damage)) => {
+        Err(damage) => {
             assert_eq!((&damage.file, damage.offset), (&flip.path, flip.block()), "{damage}");
             coverage.count(LOG_REFUSED);
         }
-        Err(refused) => panic!("{refused:?}"),
     }
 }
 
@@ -74,7 +74,7 @@ fn check_snapshots(disk: &Arc<SimulatedDisk>, state: &State, flip: &Flip, covera
     let mut whole = file.clone();
     whole[flip.bit / 8] ^= 1 << (flip.bit % 8);
     let frame = frame_of(&frame_starts(&whole), flip.bit / 8);
-    let (store, mut damages) = open_store(disk);
+    let (store, mut damages) = try_open(disk).unwrap();
     for stored in store.all() {
         match read(&store, &stored) {
             Ok(content) => assert_eq!(Some(&content), state.content(&stored)),
@@ -94,7 +94,7 @@ fn check_identity(disk: &Arc<SimulatedDisk>, state: &State, flip: &Flip, coverag
             assert!(is_identity(data_dir.identity(), state.identity));
             coverage.count(IDENTITY_HARMLESS);
         }
-        Err(Refused::Identity(path)) => {
+        Err(IdentityError::Damaged { path, .. }) => {
             assert_eq!(path, flip.path);
             coverage.count(IDENTITY_REFUSED);
         }

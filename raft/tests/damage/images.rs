@@ -4,15 +4,17 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use raft::consensus::Persist;
 use raft::snapshots::continuity::join;
 use raft::snapshots::storage::SnapshotError;
+use raft::wal::Damage;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
-use super::log_model::At;
-use super::node::{Refused, is_identity, open_identity, open_log, open_store, run};
+use super::log_model::{At, Step, open_or_damage};
+use super::node::{is_identity, open_identity, run};
 use super::number_of_cases;
-use super::snapshot_model::read;
+use super::snapshot_model::{read, try_open};
 use super::workload::{Act, MIN_OPERATIONS, State, workload};
 use crate::support::coverage::Coverage;
 use crate::support::simulated_disk::SimulatedDisk;
@@ -46,23 +48,22 @@ impl<'a> Allowed<'a> {
     }
 
     /// Opens the log, cuts the power again, and opens it once more.
-    fn check_log(&self, disk: &Arc<SimulatedDisk>, seed: u64) -> Result<(), Refused> {
-        let (mut wal, restored) = open_log(disk, seed)?;
+    fn check_log(&self, disk: &Arc<SimulatedDisk>, seed: u64) -> Result<(), Damage> {
+        let (mut wal, restored) = open_or_damage(disk, seed)?;
         let model = self.0.iter().map(|state| &state.log).find(|model| model.is_like(&restored));
         let model = model.unwrap_or_else(|| {
             panic!("neither the acknowledged log nor the next one: {restored:?}")
         });
         model.check(&mut wal, &restored);
         drop(wal);
-        let (mut wal, again) = open_log(&disk.power_cut(|| false), seed + 1).unwrap();
-        model.check(&mut wal, &again);
-        let newest = open_store(disk).0.newest();
+        model.reopen(&disk.power_cut(|| false), seed + 1);
+        let newest = try_open(disk).unwrap().0.newest();
         join(restored, newest.map(|newest| newest.meta)).unwrap();
         Ok(())
     }
 
     fn check_snapshots(&self, disk: &Arc<SimulatedDisk>) {
-        let (store, damages) = open_store(disk);
+        let (store, damages) = try_open(disk).unwrap();
         assert_eq!(damages, [], "start and end of a file are complete, or the file does not exist");
         let found = store.all();
         let state = self.0.iter().find(|state| state.lists(&found));
@@ -119,16 +120,13 @@ fn check(
     coverage.count(kind);
     allowed.check_identity(disk);
     allowed.check_snapshots(disk);
-    match allowed.check_log(disk, 1_000_000) {
-        Ok(()) => {}
-        Err(Refused::Log(damage)) if kind == TORN => {
-            let files = disk.files(".wal");
-            let file = files.iter().find(|(path, _)| *path == damage.file);
-            let bytes = file.map_or(0, |(_, bytes)| bytes.len() as u64);
-            assert!(damage.offset < bytes, "{damage}");
-            coverage.count(TORN_REFUSED);
-        }
-        Err(refused) => panic!("{refused:?}"),
+    if let Err(damage) = allowed.check_log(disk, 1_000_000) {
+        assert_eq!(kind, TORN, "{damage}");
+        let files = disk.files(".wal");
+        let file = files.iter().find(|(path, _)| *path == damage.file);
+        let bytes = file.map_or(0, |(_, bytes)| bytes.len() as u64);
+        assert!(damage.offset < bytes, "{damage}");
+        coverage.count(TORN_REFUSED);
     }
 }
 
@@ -155,24 +153,18 @@ fn count_operations(disk: &SimulatedDisk, coverage: &mut Coverage) {
 }
 
 fn count_acts(acts: &[(Act, State)], coverage: &mut Coverage) {
+    let truncates = |batch: &Persist| batch.truncate_from.is_some();
     for (act, _) in acts {
-        match act {
-            Act::Receive(_) => coverage.count("acts: snapshot received"),
-            Act::Take(_) => coverage.count("acts: snapshot taken"),
-            Act::Log(super::log_model::Step::Append(batches))
-                if batches.iter().any(|batch| batch.truncate_from.is_some()) =>
-            {
-                coverage.count("acts: log truncated");
+        coverage.count(match act {
+            Act::Receive(_) => "acts: snapshot received",
+            Act::Take(_) => "acts: snapshot taken",
+            Act::Log(Step::Append(batches)) if batches.iter().any(truncates) => {
+                "acts: log truncated"
             }
-            Act::Boot
-            | Act::Bootstrap
-            | Act::FinishBootstrap
-            | Act::Log(_)
-            | Act::Damage
-            | Act::SetAside => {
-                coverage.count("acts: others");
-            }
-        }
+            Act::Log(_) => "acts: other changes of the log",
+            Act::Boot | Act::Bootstrap | Act::FinishBootstrap => "acts: identity changed",
+            Act::Damage | Act::SetAside => "acts: damage",
+        });
     }
 }
 

@@ -1,16 +1,17 @@
 //! Opens the parts of a node's directory in the order in which a process opens them.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
-use raft::consensus::Restored;
 use raft::membership::identity::{DataDir, Identity, IdentityError};
 use raft::snapshots::continuity::join;
-use raft::snapshots::storage::{SnapshotDamage, SnapshotError, Store};
-use raft::wal::{Damage, Disk, OpenError, Wal};
+use raft::snapshots::storage::Store;
+use raft::wal::Wal;
 
-use super::log_model::{self, carry_out};
-use super::snapshot_model::{CLUSTER, Content, DIR, disk_with, frame_starts, read, take};
+use super::log_model::{carry_out, open_or_damage};
+use super::snapshot_model::{
+    CLUSTER, Content, damage_of, disk_with, frame_starts, read, take, try_open,
+};
 use super::workload::{Act, State};
 use crate::support::simulated_disk::SimulatedDisk;
 
@@ -22,41 +23,17 @@ pub(crate) struct Node {
     store: Store,
 }
 
-/// A part of the directory that was refused or set aside.
-#[derive(Debug)]
-pub(crate) enum Refused {
-    Log(Damage),
-    Identity(PathBuf),
-}
-
-pub(crate) fn open_identity(disk: &Arc<SimulatedDisk>) -> Result<DataDir, Refused> {
-    let disk: Arc<dyn Disk> = Arc::<SimulatedDisk>::clone(disk);
-    match DataDir::open_on(disk, Path::new("/")) {
-        Ok(data_dir) => Ok(data_dir),
-        Err(IdentityError::Damaged { path, .. }) => Err(Refused::Identity(path)),
-        Err(error) => panic!("{error}"),
-    }
-}
-
-pub(crate) fn open_log(disk: &Arc<SimulatedDisk>, seed: u64) -> Result<(Wal, Restored), Refused> {
-    log_model::open(disk, seed).map_err(|error| {
-        let OpenError::Damaged(damage) = error else { panic!("{error}\n{:#?}", disk.trace()) };
-        Refused::Log(damage)
-    })
-}
-
-pub(crate) fn open_store(disk: &Arc<SimulatedDisk>) -> (Store, Vec<SnapshotDamage>) {
-    let disk: Arc<dyn Disk> = Arc::<SimulatedDisk>::clone(disk);
-    Store::open(disk, Path::new(DIR), Some(CLUSTER), 2).unwrap()
+pub(crate) fn open_identity(disk: &Arc<SimulatedDisk>) -> Result<DataDir, IdentityError> {
+    DataDir::open_on(Arc::<SimulatedDisk>::clone(disk), Path::new("/"))
 }
 
 impl Node {
     /// Opens the parts in startup order.
     fn start(disk: &Arc<SimulatedDisk>, seed: u64) -> Self {
         let mut data_dir = open_identity(disk).unwrap();
-        let (wal, restored) = open_log(disk, seed).unwrap();
+        let (wal, restored) = open_or_damage(disk, seed).unwrap();
         let is_blank = data_dir.identity().cluster.is_none();
-        let (store, _) = open_store(disk);
+        let (store, _) = try_open(disk).unwrap();
         join(restored, store.newest().map(|newest| newest.meta)).unwrap();
         data_dir.begin_boot(is_blank).unwrap();
         Self { disk: Arc::clone(disk), data_dir, wal, store }
@@ -77,9 +54,7 @@ impl Node {
 
     fn receive(&self, content: &Content) {
         let (_, offered, _, file) = disk_with(content);
-        let mut receiving = self.store.receive(&offered, CLUSTER).unwrap();
-        receiving.push(0, &file[..file.len() / 2]).unwrap();
-        drop(receiving);
+        self.store.receive(&offered, CLUSTER).unwrap().push(0, &file[..file.len() / 2]).unwrap();
         let mut receiving = self.store.receive(&offered, CLUSTER).unwrap();
         let have = usize::try_from(receiving.offset()).unwrap();
         receiving.push(receiving.offset(), &file[have..]).unwrap();
@@ -94,9 +69,7 @@ impl Node {
 
     fn set_aside(&self) {
         let newest = self.store.newest().unwrap();
-        let Err(SnapshotError::Damaged(damage)) = read(&self.store, &newest) else {
-            panic!("the damage was not detected")
-        };
+        let damage = damage_of(read(&self.store, &newest));
         self.store.set_aside(&newest, &damage).unwrap();
     }
 }

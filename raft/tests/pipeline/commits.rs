@@ -28,7 +28,7 @@ pub(crate) struct World {
     /// Index and command of every entry sent to the state machine, in order.
     pub(crate) applied: Vec<(u64, Bytes)>,
     /// Batches that the state machine has not answered yet.
-    pub(crate) unanswered: Vec<(u64, Vec<CommandResult>)>,
+    pub(crate) unanswered: Vec<Vec<CommandResult>>,
     pub(crate) queries: Vec<u64>,
     /// Last indexes of the snapshots that the state machine was told to load.
     pub(crate) restores: Vec<u64>,
@@ -63,8 +63,7 @@ impl World {
     /// Starts the stage with a state machine that has applied nothing.
     pub(crate) fn attached() -> Self {
         let mut world = Self::new();
-        world.attach(0);
-        world.start_feed();
+        world.accept(0);
         world
     }
 
@@ -89,7 +88,7 @@ impl World {
                             results.push(CommandResult::Skipped);
                         }
                     }
-                    self.unanswered.push((first.0, results));
+                    self.unanswered.push(results);
                 }
                 MachineTask::Query { query, .. } => self.queries.push(query),
                 MachineTask::Restore(meta) => self.restores.push(meta.last.index.0),
@@ -115,14 +114,7 @@ impl World {
     pub(crate) fn attach(&mut self, applied: u64) {
         self.attachment += 1;
         self.unanswered.clear();
-        let attachment = self.attachment;
-        let applied = LogId::new(Term(1), Index(applied));
-        self.machine(MachineEvent::Attached {
-            attachment,
-            applied,
-            name: "kv".to_owned(),
-            version: String::new(),
-        });
+        self.machine(attached(self.attachment, id(applied)));
     }
 
     /// Accepts the state machine. Returns the index from which it must be fed.
@@ -132,13 +124,19 @@ impl World {
         self.stage.wanted().0.0
     }
 
+    /// Connects and accepts a state machine. Returns the index from which it must be fed.
+    pub(crate) fn accept(&mut self, applied: u64) -> u64 {
+        self.attach(applied);
+        self.start_feed()
+    }
+
     pub(crate) fn detach(&mut self) {
         self.machine(MachineEvent::Detached { reason: "killed".to_owned(), poison: None });
     }
 
     pub(crate) fn answer_all(&mut self) {
         while !self.unanswered.is_empty() {
-            let (_, results) = self.unanswered.remove(0);
+            let results = self.unanswered.remove(0);
             self.machine(MachineEvent::Applied { results });
         }
     }
@@ -149,6 +147,22 @@ impl World {
                 stage.take(&entry, waiting);
             }
         });
+    }
+
+    /// Commits entries without callers.
+    pub(crate) fn feed(&mut self, entries: &[Entry]) {
+        self.commit(entries.iter().map(|entry| (entry.clone(), None)).collect());
+    }
+
+    /// Commits entries, and lets the state machine answer.
+    pub(crate) fn apply(&mut self, entries: &[Entry]) {
+        self.feed(entries);
+        self.answer_all();
+    }
+
+    /// Commits an entry whose caller is answered at once.
+    pub(crate) fn outcome(&mut self, entry: Entry) -> SubmitOutcome {
+        self.commit_one(entry).try_recv().unwrap()
     }
 
     pub(crate) fn commit_one(&mut self, entry: Entry) -> oneshot::Receiver<SubmitOutcome> {
@@ -162,8 +176,16 @@ impl World {
     }
 }
 
+pub(crate) fn attached(attachment: u64, applied: LogId) -> MachineEvent {
+    MachineEvent::Attached { attachment, applied, name: "kv".to_owned(), version: String::new() }
+}
+
+pub(crate) fn id(index: u64) -> LogId {
+    LogId::new(Term(1), Index(index))
+}
+
 pub(crate) fn entry(index: u64, payload: Payload) -> Entry {
-    Entry { id: LogId::new(Term(1), Index(index)), payload }
+    Entry { id: id(index), payload }
 }
 
 pub(crate) fn entry_of(
@@ -196,10 +218,6 @@ fn identify(entry: &Entry) -> (Option<CommandId>, u32) {
     let Payload::Command(payload) = &entry.payload else { return (None, 1) };
     let command = Command::decode(payload).expect("a valid command");
     (CommandId::new(command.session, command.sequence), checksum(&command.body))
-}
-
-pub(crate) fn without_caller(entry: Entry) -> Committed {
-    (entry, None)
 }
 
 pub(crate) fn read_at(world: &mut World, read_index: u64) -> oneshot::Receiver<QueryOutcome> {
@@ -269,7 +287,7 @@ fn commands_are_applied_in_order_and_answered_with_their_results() {
     let mut world = World::attached();
     let (first, mut first_answer) = with_caller(command(2, 0, 1));
     let (second, mut second_answer) = with_caller(command(3, 0, 2));
-    world.commit(vec![without_caller(entry(1, Payload::Noop)), first, second]);
+    world.commit(vec![(entry(1, Payload::Noop), None), first, second]);
     assert!(first_answer.try_recv().is_err(), "the machine has not applied it");
     world.answer_all();
     assert_eq!(first_answer.try_recv().unwrap(), Ok(done(2, "r2")));
@@ -309,15 +327,12 @@ fn session_survives_time_without_commands() {
 fn restarted_machine_is_fed_from_applied_index() {
     let mut world = World::attached();
     let log = [open(1), command(2, 1, 1), command(3, 1, 1), command(4, 1, 2), command(5, 0, 0)];
-    world.commit(log.iter().cloned().map(without_caller).collect());
-    world.answer_all();
+    world.apply(&log);
     assert_eq!(world.applied_indexes(), [2, 4, 5]);
     world.detach();
     world.applied.clear();
-    world.attach(1);
-    assert_eq!(world.start_feed(), 2, "the machine lost its entries after 1");
-    world.commit(log[1..].iter().cloned().map(without_caller).collect());
-    world.answer_all();
+    assert_eq!(world.accept(1), 2, "the machine lost its entries after 1");
+    world.apply(&log[1..]);
     assert_eq!(world.applied_indexes(), [2, 4, 5], "3 is still a duplicate");
 }
 
@@ -327,9 +342,8 @@ fn callers_wait_for_state_machine_to_return() {
     let mut sent = world.commit_one(command(1, 0, 0));
     world.detach();
     let mut unsent = world.commit_one(command(2, 0, 0));
-    world.attach(0);
-    assert_eq!(world.start_feed(), 1);
-    world.commit(vec![without_caller(command(1, 0, 0)), without_caller(command(2, 0, 0))]);
+    assert_eq!(world.accept(0), 1);
+    world.feed(&[command(1, 0, 0), command(2, 0, 0)]);
     assert!(sent.try_recv().is_err() && unsent.try_recv().is_err());
     world.answer_all();
     assert_eq!(sent.try_recv().unwrap(), Ok(done(1, "r1")));
@@ -350,16 +364,11 @@ fn applied_command_without_result_is_reported_applied() {
 #[test]
 fn machine_ahead_after_restart_gets_no_old_entries() {
     let mut world = World::new();
-    world.attach(2);
-    assert_eq!(world.start_feed(), 1, "the session table lacks entries 1 and 2");
-    world.commit(vec![
-        without_caller(open(1)),
-        without_caller(command(2, 1, 1)),
-        without_caller(command(3, 1, 2)),
-    ]);
+    assert_eq!(world.accept(2), 1, "the session table lacks entries 1 and 2");
+    world.feed(&[open(1), command(2, 1, 1), command(3, 1, 2)]);
     world.answer_all();
     assert_eq!(world.applied_indexes(), [3]);
-    let again = world.commit_one(command(4, 1, 1)).try_recv().unwrap();
+    let again = world.outcome(command(4, 1, 1));
     assert_eq!(
         again,
         Ok((Index(2), Outcome::AlreadyApplied)),
@@ -372,10 +381,10 @@ fn machine_gets_no_entries_before_it_is_accepted() {
     let mut world = World::new();
     world.attach(5);
     world.attach(0);
-    world.commit(vec![without_caller(command(1, 0, 0))]);
+    world.feed(&[command(1, 0, 0)]);
     assert_eq!(world.applied_indexes(), [] as [u64; 0]);
     world.start_feed();
-    world.commit(vec![without_caller(command(1, 0, 0))]);
+    world.feed(&[command(1, 0, 0)]);
     assert_eq!(world.applied_indexes(), [1]);
 }
 
@@ -394,15 +403,14 @@ fn refused_machine_is_detached_with_reason() {
 fn machine_of_another_type_is_refused() {
     let mut world = World::attached();
     let record = |index, machine| entry_of(index, Kind::Machine, (0, 0), machine);
-    world.commit(vec![without_caller(record(1, "kv")), without_caller(record(2, "program"))]);
+    world.feed(&[record(1, "kv"), record(2, "program")]);
     assert!(world.refused.is_empty(), "the first record counts");
 
     let mut world = World::attached();
-    world.commit(vec![without_caller(record(1, "program"))]);
+    world.feed(&[record(1, "program")]);
     world.attach(0);
     assert_eq!(world.refused.len(), 2);
-    let reason = world.stage.status().machine;
-    assert!(reason.contains("but this node runs the key-value store"), "{reason}");
+    assert_contains!(world.stage.status().machine, "but this node runs the key-value store");
 }
 
 #[test]
@@ -417,14 +425,13 @@ fn wrong_number_of_results_detaches_machine() {
 #[test]
 fn reads_wait_for_index_across_machine_restart() {
     let mut world = World::attached();
-    world.commit(vec![without_caller(command(1, 0, 0))]);
+    world.feed(&[command(1, 0, 0)]);
     let mut answer = read_at(&mut world, 1);
     assert!(world.queries.is_empty());
     world.answer_all();
     assert_eq!(world.queries.len(), 1);
     world.detach();
-    world.attach(1);
-    world.start_feed();
+    world.accept(1);
     assert_eq!(world.queries.len(), 2, "the query is repeated");
     let query = world.queries[1];
     let result = CommandResult::Done(Bytes::from_static(b"v"));
@@ -453,7 +460,7 @@ fn window_reopens_after_entries_reach_machine() {
     // Each entry is a batch, and at most four batches are in flight.
     for index in 1..=8 {
         let large = entry_of(index, Kind::Apply, (0, 0), vec![0; 1024 * 1024]);
-        world.commit(vec![without_caller(large)]);
+        world.feed(&[large]);
     }
     assert_eq!(world.stage.wanted(), (Index(9), 0));
     world.answer_all();

@@ -1,17 +1,15 @@
 //! What the first stage concludes from greetings, and from the progress of its log.
 
-use raft::consensus::{
-    AppendOutcome, AppendResponse, Envelope, Index, LogId, Message, NodeId, Payload, Term,
-    VoteResponse,
-};
+use raft::consensus::{Index, LogId, NodeId, Term};
 use raft::membership::starts::{Proof, Start, Testimony};
 use raft::network::peer_contract::Greeting;
-use raft::pipeline::command::Command;
 use raft::pipeline::digest_entries::{Condition, DigestEntries, EntriesEvent, Heard, Turn};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use crate::pipeline::entries::{membership, settle, stage, submission};
+use crate::pipeline::entries::{ask, settle, stage, submission, time_of};
+use crate::support::membership;
+use crate::support::victim::agree_up_to;
 
 pub(crate) fn greet(peer: u64, greeting: Greeting) -> EntriesEvent {
     let heard = Heard { greeting, turn: Turn::Answer(0), connection: CancellationToken::new() };
@@ -24,38 +22,24 @@ pub(crate) fn greet(peer: u64, greeting: Greeting) -> EntriesEvent {
 
 fn leader_of_three(tick_ms: u64) -> DigestEntries {
     let mut stage = stage(1 << 20).with_tick_ms(tick_ms);
-    settle(&mut stage, vec![EntriesEvent::Bootstrap(membership(&[1, 2, 3].map(NodeId), &[]))]);
+    let mut voters = membership(&[1, 2, 3], &[]);
+    voters.nodes.get_mut(&NodeId(3)).unwrap().name.clear();
+    settle(&mut stage, vec![EntriesEvent::Bootstrap(voters)]);
     assert_eq!(run(&mut stage, 300, Index(u64::MAX)).failure, None);
     stage
 }
 
 /// Runs a number of ticks. The peers answer everything, but store entries only up to `stored`.
 fn run(stage: &mut DigestEntries, ticks: usize, stored: Index) -> Condition {
-    let answer = |Envelope { from, to, term, token, body }| {
-        let grant = |asked_term| VoteResponse { asked_term, granted: true };
-        let body = if let Message::Append(request) = body {
-            let end = request.entries.last().map_or(request.prev, |entry| entry.id);
-            let outcome = AppendOutcome::Accepted { match_index: end.index.min(stored) };
-            Message::AppendResponse(AppendResponse { outcome, read_seq: 0, applied: None })
-        } else if let Message::PreVote(_) = body {
-            Message::PreVoteResponse(grant(term.next()))
-        } else {
-            Message::VoteResponse(grant(term))
-        };
-        EntriesEvent::PeerMessage(Envelope { from: to, to: from, term, token, body })
-    };
+    let answer = |sent| agree_up_to(&sent, |last| (last.min(stored), None));
     let mut events = Vec::new();
     for _ in 0..ticks {
-        events.extend([
-            EntriesEvent::Tick,
-            greet(2, Greeting::default()),
-            greet(3, Greeting::default()),
-        ]);
-        events = settle(stage, events).send.into_iter().map(answer).collect();
+        events.push(EntriesEvent::Tick);
+        events.extend([2, 3].map(|peer| greet(peer, Greeting::default())));
+        let answers = settle(stage, events).send.into_iter().filter_map(answer);
+        events = answers.map(EntriesEvent::PeerMessage).collect();
     }
-    let (reply, mut condition) = oneshot::channel();
-    settle(stage, vec![EntriesEvent::Condition(reply)]);
-    condition.try_recv().unwrap()
+    ask(stage, EntriesEvent::Condition)
 }
 
 #[test]
@@ -67,7 +51,7 @@ fn leader_whose_followers_answer_but_store_nothing_is_not_ready() {
 
     let failure = run(&mut stage, 110, stored).failure.unwrap();
     assert_eq!(stage.raft().leader(), Some(NodeId(1)), "reads still work");
-    assert!(failure.ends_with("missing: 0000000000000002, 0000000000000003"), "{failure}");
+    assert!(failure.ends_with("missing: 0000000000000003, n2"), "{failure}");
     assert_eq!(run(&mut stage, 10, Index(u64::MAX)).failure, None);
 }
 
@@ -92,9 +76,6 @@ fn stamps_do_not_decrease_when_clocks_are_read_within_a_batch() {
         events.push(submission("x".into()).0);
     }
     let entries = stage.handle(&mut events, 1_000).persist.remove(0).append;
-    let stamps = [0, 1].map(|at| {
-        let Payload::Command(command) = &entries[at].payload else { panic!("{entries:?}") };
-        Command::time_ms_of(command)
-    });
+    let stamps = [0, 1].map(|at| time_of(&entries[at]));
     assert!(90_000 < stamps[0] && stamps[0] <= stamps[1], "{stamps:?}");
 }

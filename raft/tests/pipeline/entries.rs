@@ -7,8 +7,8 @@ use protocol::client::SubmitError;
 use protocol::client::operation::OperationError;
 use protocol::machine::CommandResult;
 use raft::consensus::{
-    AppendOutcome, AppendRequest, AppendResponse, BatchNo, Config, Entry, Envelope, Index, LogId,
-    Membership, Message, NodeId, NodeInfo, Payload, Raft, Restored, Term, Token,
+    AppendOutcome, AppendRequest, AppendResponse, Config, Entry, Envelope, Index, LogId, Message,
+    NodeId, Payload, Raft, Restored, Term, Token,
 };
 use raft::membership::autopilot::{Autopilot, GossipMember, Policy};
 use raft::network::peer_contract::LeaveAnswer;
@@ -17,7 +17,6 @@ use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, 
 use raft::pipeline::digest_entries::{
     DigestEntries, EntriesActions, EntriesEvent, FetchFor, MAX_WAITING_CALLERS, Submission,
 };
-use raft::pipeline::leadership_transfer::TransferOutcome;
 use raft::pipeline::{
     Reply,
     StageError::{self, Final},
@@ -25,6 +24,10 @@ use raft::pipeline::{
 };
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
+
+use super::commits::{attached, entry};
+use crate::support::membership;
+use crate::support::victim::agree_up_to;
 
 const NODE: NodeId = NodeId(1);
 
@@ -47,39 +50,47 @@ pub(crate) fn stage_of(raft: Raft, commits: DigestCommits) -> DigestEntries {
     DigestEntries::new(raft, &[], commits, Autopilot::new(policy))
 }
 
-pub(crate) fn membership(voters: &[NodeId], learners: &[NodeId]) -> Membership {
-    let nodes = voters.iter().chain(learners).map(|id| (*id, NodeInfo::default()));
-    Membership {
-        voters: voters.iter().copied().collect(),
-        learners: learners.iter().copied().collect(),
-        nodes: nodes.collect(),
-        ..Membership::default()
-    }
+/// The event after the log has synced the writes of the newest actions, if they have any.
+fn synced(stage: &DigestEntries, actions: &EntriesActions) -> Option<EntriesEvent> {
+    let (raft, batch) = (stage.raft(), actions.persist.last()?.batch);
+    Some(EntriesEvent::Synced { batch, hard_state: raft.hard_state(), last: raft.last() })
 }
 
-/// The event after the log has synced `batch`, its newest one.
-fn synced(stage: &DigestEntries, batch: BatchNo) -> EntriesEvent {
-    let raft = stage.raft();
-    EntriesEvent::Synced { batch, hard_state: raft.hard_state(), last: raft.last() }
+fn sync(stage: &mut DigestEntries, actions: &EntriesActions) {
+    settle(stage, vec![synced(stage, actions).expect("a write")]);
 }
 
 /// Runs the first stage until it has nothing to do. Its writes are synced at once.
-pub(crate) fn settle(stage: &mut DigestEntries, first: Vec<EntriesEvent>) -> EntriesActions {
+pub(crate) fn settle(stage: &mut DigestEntries, mut events: Vec<EntriesEvent>) -> EntriesActions {
     let mut all = EntriesActions::default();
-    let mut events = first;
     loop {
         let actions = stage.handle(&mut events, 1_000);
-        let durable = actions.persist.last().map(|persist| synced(stage, persist.batch));
+        events.extend(synced(stage, &actions));
         all.fetch.extend(actions.fetch);
         all.send.extend(actions.send);
-        let before = all.persist.len();
-        all.compact.extend(actions.compact.into_iter().map(|(after, base)| (before + after, base)));
+        all.compact.extend(actions.compact);
         all.installed += actions.installed;
-        events.extend(durable);
         if events.is_empty() {
             return all;
         }
     }
+}
+
+pub(crate) fn bootstrap(stage: &mut DigestEntries, voters: &[u64], learners: &[u64]) {
+    settle(stage, vec![EntriesEvent::Bootstrap(membership(voters, learners))]);
+}
+
+fn pass(stage: &mut DigestEntries, ticks: usize) {
+    for _ in 0..ticks {
+        settle(stage, vec![EntriesEvent::Tick]);
+    }
+}
+
+/// Sends a request that is answered without a tick.
+pub(crate) fn ask<T>(stage: &mut DigestEntries, event: impl FnOnce(Reply<T>) -> EntriesEvent) -> T {
+    let (reply, mut answer) = oneshot::channel();
+    settle(stage, vec![event(reply)]);
+    answer.try_recv().unwrap()
 }
 
 pub(crate) fn leader(log_cache_bytes: usize) -> DigestEntries {
@@ -87,13 +98,10 @@ pub(crate) fn leader(log_cache_bytes: usize) -> DigestEntries {
 }
 
 /// The only voter, with these learners.
-fn leader_of(learners: &[NodeId], log_cache_bytes: usize) -> DigestEntries {
+fn leader_of(learners: &[u64], log_cache_bytes: usize) -> DigestEntries {
     let mut stage = stage(log_cache_bytes);
-    let membership = membership(&[NODE], learners);
-    settle(&mut stage, vec![EntriesEvent::Bootstrap(membership)]);
-    for _ in 0..100 {
-        settle(&mut stage, vec![EntriesEvent::Tick]);
-    }
+    bootstrap(&mut stage, &[1], learners);
+    pass(&mut stage, 100);
     assert!(stage.raft().status().leader_ready);
     stage
 }
@@ -138,13 +146,7 @@ pub(crate) fn taken(stage: &mut DigestEntries) -> Vec<u64> {
 
 /// Connects a state machine, and runs the second stage.
 pub(crate) fn attach(stage: &mut DigestEntries, applied: LogId) -> EntriesActions {
-    let attached = MachineEvent::Attached {
-        attachment: 1,
-        applied,
-        name: "kv".to_owned(),
-        version: String::new(),
-    };
-    stage.digest_commits(&mut vec![CommitsEvent::Machine(attached)])
+    stage.digest_commits(&mut vec![CommitsEvent::Machine(attached(1, applied))])
 }
 
 /// Answers the oldest batch, which has one entry.
@@ -200,9 +202,7 @@ fn caller_is_passed_on_with_durable_entry() {
     let (event, mut answer) = submission(Bytes::from_static(b"x"));
     let first = stage.handle(&mut vec![event], 1_000);
     assert_eq!(taken(&mut stage), [0; 0], "the entry is not durable yet");
-    let persist = first.persist.last().unwrap();
-    let synced = synced(&stage, persist.batch);
-    settle(&mut stage, vec![synced]);
+    sync(&mut stage, &first);
     assert_eq!(taken(&mut stage), [last + 1]);
     assert!(answer.try_recv().is_err(), "the entry is not applied yet");
     apply_one(&mut stage);
@@ -238,13 +238,13 @@ fn returning_machine_is_fed_from_disk() {
     let (purpose, range, _) = attach(&mut stage, LogId::default()).fetch[0];
     assert_eq!(purpose, FetchFor::Feed);
     assert_eq!(range.from, Index(1));
-    let entries = vec![Entry { id: LogId::new(Term(1), Index(1)), payload: Payload::Noop }];
+    let entries = vec![entry(1, Payload::Noop)];
     settle(&mut stage, vec![EntriesEvent::Fetched { purpose, entries }]);
     assert_eq!(taken(&mut stage), [1]);
 
     // The state machine restarts while the log reads entry 2.
     assert!(attach(&mut stage, LogId::default()).fetch.is_empty(), "one read at a time");
-    let entries = vec![Entry { id: LogId::new(Term(1), Index(2)), payload: Payload::Noop }];
+    let entries = vec![entry(2, Payload::Noop)];
     settle(&mut stage, vec![EntriesEvent::Fetched { purpose, entries }]);
     let actions = stage.digest_commits(&mut Vec::new());
     assert_eq!((actions.taken.len(), actions.fetch[0].1.from), (0, Index(1)));
@@ -285,7 +285,7 @@ fn log_thread_reads_old_entries_for_one_client_at_a_time() {
         ranges.collect::<Vec<_>>()
     };
     assert_eq!(ranges(&actions), [(FetchFor::Client, 1)]);
-    let entries = vec![Entry { id: LogId::new(Term(1), Index(1)), payload: Payload::Noop }];
+    let entries = vec![entry(1, Payload::Noop)];
     let fetched = |entries| EntriesEvent::Fetched { purpose: FetchFor::Client, entries };
     let actions = stage.handle(&mut vec![fetched(entries.clone())], 1_000);
     assert_eq!(first_answer.try_recv(), Ok(Ok(entries)));
@@ -298,7 +298,7 @@ fn log_thread_reads_old_entries_for_one_client_at_a_time() {
 #[test]
 fn memory_for_lagging_peer_is_bounded() {
     let learner = NodeId(2);
-    let mut stage = leader_of(&[learner], 4 * 1024);
+    let mut stage = leader_of(&[learner.0], 4 * 1024);
     fill_log(&mut stage);
     let outcome = AppendOutcome::Accepted { match_index: Index(0) };
     let body = Message::AppendResponse(AppendResponse { outcome, read_seq: 0, applied: None });
@@ -323,21 +323,22 @@ fn machine_with_foreign_log_is_refused() {
         let MachineTask::Refuse(reason) = stage.next_call().unwrap().task else {
             panic!("{applied}")
         };
-        assert!(reason.contains("fed from another log"), "{reason}");
+        assert_contains!(reason, "fed from another log");
     }
 }
 
 /// Timestamp of a command submitted at this wall-clock time.
-fn stamp(stage: &mut DigestEntries, clock_ms: u64) -> u64 {
+pub(crate) fn stamp(stage: &mut DigestEntries, clock_ms: u64) -> u64 {
     let (event, _answer) = submission(Bytes::new());
     let actions = stage.handle(&mut vec![event], clock_ms);
-    let persist = actions.persist.last().expect("the command goes to the log");
-    let entry = &persist.append[0];
+    sync(stage, &actions);
+    let [entry] = &actions.persist.last().unwrap().append[..] else { panic!("not one entry") };
+    time_of(entry)
+}
+
+pub(crate) fn time_of(entry: &Entry) -> u64 {
     let Payload::Command(command) = &entry.payload else { panic!("not a command: {entry:?}") };
-    let time_ms = Command::time_ms_of(command);
-    let synced = synced(stage, persist.batch);
-    settle(stage, vec![synced]);
-    time_ms
+    Command::time_ms_of(command)
 }
 
 #[test]
@@ -354,9 +355,7 @@ fn log_time_advances_with_the_ticks_while_the_clock_is_behind_it() {
     let mut stage = leader(1024 * 1024).with_tick_ms(10);
     assert_eq!(stamp(&mut stage, DAY_MS), DAY_MS);
     for seconds in 1..=3 {
-        for _ in 0..100 {
-            settle(&mut stage, vec![EntriesEvent::Tick]);
-        }
+        pass(&mut stage, 100);
         assert_eq!(stamp(&mut stage, 5_000), DAY_MS + 1_000 * seconds);
     }
     assert_eq!(stamp(&mut stage, 2 * DAY_MS), 2 * DAY_MS, "the clock is ahead again");
@@ -371,31 +370,13 @@ fn stopping_node_finishes_pending_requests_only() {
     stage.handle(&mut vec![EntriesEvent::Drain, late], 1_000);
     assert_eq!(refused.try_recv().unwrap(), Err(StageError::NotLeader { leader: None }));
     assert!(!stage.is_drained(), "a caller waits");
-    let persist = first.persist.last().unwrap();
-    let synced = synced(&stage, persist.batch);
-    settle(&mut stage, vec![synced]);
+    sync(&mut stage, &first);
     taken(&mut stage);
     assert!(!stage.is_drained(), "the second stage has the caller");
     apply_one(&mut stage);
     assert!(!stage.is_drained(), "the answer may not be sent yet");
-    for _ in 0..10 {
-        settle(&mut stage, vec![EntriesEvent::Tick]);
-    }
+    pass(&mut stage, 10);
     assert!(stage.is_drained());
-}
-
-/// Answers of peers that have stored all entries in these appends.
-fn acknowledgements(actions: &EntriesActions) -> Vec<EntriesEvent> {
-    let acknowledge = |sent: &Envelope| {
-        let Message::Append(request) = &sent.body else { return None };
-        let match_index = Index(request.prev.index.0 + request.entries.len() as u64);
-        let outcome = AppendOutcome::Accepted { match_index };
-        let applied = Some(match_index);
-        let body = Message::AppendResponse(AppendResponse { outcome, read_seq: 0, applied });
-        let (from, to, term, token) = (sent.to, sent.from, sent.term, sent.token);
-        Some(EntriesEvent::PeerMessage(Envelope { from, to, term, token, body }))
-    };
-    actions.send.iter().filter_map(acknowledge).collect()
 }
 
 /// Regression: the only voter stopped while two learners became voters. The new voters could not
@@ -404,8 +385,9 @@ fn acknowledgements(actions: &EntriesActions) -> Vec<EntriesEvent> {
 fn stopping_leader_completes_configuration_change_first() {
     let mut stage = stage(1024 * 1024);
     let learners = [NodeId(2), NodeId(3)];
-    let membership = membership(&[NODE], &learners);
-    let alive = |node| GossipMember { node, alive: true, left: false, info: NodeInfo::default() };
+    let membership = membership(&[1], &[2, 3]);
+    let info = |node| membership.nodes[&node].clone();
+    let alive = |node| GossipMember { node, alive: true, left: false, info: info(node) };
     let gossip_members = EntriesEvent::GossipMembers(Arc::new(learners.map(alive).to_vec()));
     let mut events = vec![EntriesEvent::Bootstrap(membership), gossip_members];
     let mut is_stopping = false;
@@ -420,12 +402,14 @@ fn stopping_leader_completes_configuration_change_first() {
         }
         assert!(!is_stopping || !stage.is_drained(), "another node can lead");
         // The peers are faster than the disk of the leader.
-        events = acknowledgements(&actions);
+        let acknowledge = |sent| agree_up_to(sent, |last| (last, Some(last)));
+        events =
+            actions.send.iter().filter_map(acknowledge).map(EntriesEvent::PeerMessage).collect();
         if status.membership.is_joint() && !is_stopping {
             is_stopping = true;
             events.push(EntriesEvent::Drain);
         }
-        events.extend(actions.persist.last().map(|persist| synced(&stage, persist.batch)));
+        events.extend(synced(&stage, &actions));
     }
     panic!("the leader does not transfer leadership");
 }
@@ -434,10 +418,8 @@ fn stopping_leader_completes_configuration_change_first() {
 #[test]
 fn stopping_node_takes_over_only_once() {
     let (mut stage, from) = (stage(1024 * 1024), NodeId(2));
-    settle(
-        &mut stage,
-        vec![EntriesEvent::Bootstrap(membership(&[NODE, from], &[])), EntriesEvent::Drain],
-    );
+    bootstrap(&mut stage, &[1, 2], &[]);
+    settle(&mut stage, vec![EntriesEvent::Drain]);
     for (term, afterwards) in [(Term(5), Term(6)), (Term(7), Term(7))] {
         let heartbeat = append((from, term), stage.raft().last(), Vec::new(), Index(1));
         let transfer =
@@ -460,43 +442,23 @@ fn stopped_stage_refuses_the_requests_in_its_queue() {
 
 #[test]
 fn refused_transfer_names_the_reason() {
-    let ask = |stage: &mut DigestEntries, event: fn(Reply<TransferOutcome>) -> EntriesEvent| {
-        let (reply, mut answer) = oneshot::channel();
-        settle(stage, vec![event(reply)]);
-        answer.try_recv().ok()
-    };
-    let best = |reply| EntriesEvent::TransferLeadership { target: None, timeout_ticks: 10, reply };
-    let unknown_node = |reply| EntriesEvent::TransferLeadership {
-        target: Some(NodeId(9)),
-        timeout_ticks: 10,
-        reply,
+    let transfer = |stage: &mut _, target| {
+        ask(stage, |reply| EntriesEvent::TransferLeadership { target, timeout_ticks: 10, reply })
     };
     let campaign = |reply| EntriesEvent::Campaign { timeout_ticks: 10, reply };
+    let unknown = |node| Err(OperationError::UnknownNode { node }.into());
     let mut alone = leader(1024);
-    assert_eq!(ask(&mut alone, best), Some(Err(OperationError::NoSuccessor.into())));
-    assert_eq!(
-        ask(&mut alone, unknown_node),
-        Some(Err(OperationError::UnknownNode { node: 9 }.into()))
-    );
-    assert_eq!(
-        ask(&mut alone, campaign),
-        Some(Err(OperationError::AlreadyLeads { node: NODE.0 }.into()))
-    );
+    assert_eq!(transfer(&mut alone, None), Err(OperationError::NoSuccessor.into()));
+    assert_eq!(transfer(&mut alone, Some(NodeId(9))), unknown(9));
+    assert_eq!(ask(&mut alone, campaign), Err(OperationError::AlreadyLeads { node: 1 }.into()));
     let mut outside = stage(1024);
-    assert_eq!(ask(&mut outside, best), Some(Err(StageError::NotLeader { leader: None })));
-    assert_eq!(
-        ask(&mut outside, campaign),
-        Some(Err(OperationError::UnknownNode { node: NODE.0 }.into()))
-    );
+    assert_eq!(transfer(&mut outside, None), Err(StageError::NotLeader { leader: None }));
+    assert_eq!(ask(&mut outside, campaign), unknown(1));
 }
 
 #[test]
 fn only_voter_cannot_leave() {
-    let ask = |stage: &mut DigestEntries| {
-        let (reply, mut answer) = oneshot::channel();
-        settle(stage, vec![EntriesEvent::Leave { node: NODE, reply }]);
-        answer.try_recv().unwrap()
-    };
-    assert!(matches!(ask(&mut leader(1024)), Ok(LeaveAnswer::Refused { .. })));
-    assert_eq!(ask(&mut stage(1024)), Err(None));
+    let leave = |reply| EntriesEvent::Leave { node: NODE, reply };
+    assert!(matches!(ask(&mut leader(1024), leave), Ok(LeaveAnswer::Refused { .. })));
+    assert_eq!(ask(&mut stage(1024), leave), Err(None));
 }

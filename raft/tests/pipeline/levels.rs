@@ -16,7 +16,9 @@ use tokio::sync::oneshot;
 
 use crate::pipeline::commits::{World, command, entry, entry_of};
 use crate::pipeline::condition::greet;
-use crate::pipeline::entries::{membership, settle, stage_of, submission};
+use crate::pipeline::entries::{ask, settle, stage_of, submission};
+use crate::support::log::LogContent;
+use crate::support::membership;
 
 fn store(level: Level, applied: LogId) -> MachineEvent {
     let (name, version) = ("kv".to_owned(), format!("9.0.0+level.{level}"));
@@ -43,15 +45,11 @@ impl Node {
     /// Restarts the node with its data, and with programs that know level 2.
     fn upgrade(&mut self) {
         let (raft, status) = (self.stage.raft(), self.stage.raft().status());
-        let tail = raft.cached_entries(Index(1), status.last.index, usize::MAX);
-        let mut terms: Vec<_> = tail.iter().map(|entry| (entry.id.index, entry.id.term)).collect();
-        terms.dedup_by_key(|(_, term)| *term);
-        let memberships = vec![(status.membership_index, status.membership)];
-        let (hard_state, last) = (raft.hard_state(), status.last);
-        let log = Restored { hard_state, terms, last, memberships, tail, ..Restored::default() };
+        let entries = raft.cached_entries(Index(1), status.last.index, usize::MAX);
+        let log = LogContent { hard_state: raft.hard_state(), entries, ..LogContent::default() };
         *self = Self {
             commands: self.commands.clone(),
-            ..Self::new(status.id, (2, 2), log, self.applied)
+            ..Self::new(status.id, (2, 2), log.restored(usize::MAX), self.applied)
         };
     }
 
@@ -74,9 +72,7 @@ impl Node {
     }
 
     fn ask<T>(&mut self, event: impl FnOnce(oneshot::Sender<T>) -> EntriesEvent) -> T {
-        let (reply, mut answer) = oneshot::channel();
-        settle(&mut self.stage, vec![event(reply)]);
-        answer.try_recv().unwrap()
+        ask(&mut self.stage, event)
     }
 
     fn condition(&mut self) -> Condition {
@@ -110,7 +106,7 @@ fn run(nodes: &mut [Node], ticks: usize) {
 fn cluster(third: (Level, Level)) -> [Node; 3] {
     let mut nodes = [(1, (2, 2)), (2, (2, 2)), (3, third)]
         .map(|(id, known)| Node::new(NodeId(id), known, Restored::default(), LogId::default()));
-    nodes[0].inbox.push(EntriesEvent::Bootstrap(membership(&[1, 2, 3].map(NodeId), &[])));
+    nodes[0].inbox.push(EntriesEvent::Bootstrap(membership(&[1, 2, 3], &[])));
     run(&mut nodes, 200);
     nodes
 }
@@ -125,10 +121,7 @@ fn level_rises_once_when_the_last_program_is_upgraded() {
         let mut nodes = cluster(third);
         assert_eq!(levels(&mut nodes), [1; 3]);
         let warning = nodes[0].condition().level_warning().unwrap();
-        assert!(
-            warning.ends_with("1 because of 0000000000000003 (knows 1: upgrade it)"),
-            "{warning}"
-        );
+        assert!(warning.ends_with("1 because of n3 (knows 1: upgrade it)"), "{warning}");
 
         nodes[2].upgrade();
         run(&mut nodes, 50);
@@ -151,10 +144,7 @@ fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade()
         nodes[0].inbox.push(submission("PUT a 1".into()).0);
         run(&mut nodes, 200);
         let halt = nodes[2].condition().halt.unwrap();
-        assert!(
-            halt.contains(&format!("level 2, but this {program} knows only level 1")),
-            "{halt}"
-        );
+        assert_contains!(halt, format!("level 2, but this {program} knows only level 1"));
         assert_eq!(nodes.each_ref().map(|node| node.commands.len()), [1, 1, 0]);
 
         let (target, (reply, mut transfer)) = (Some(NodeId(3)), oneshot::channel());
@@ -179,8 +169,8 @@ fn nothing_is_applied_after_an_unknown_level_or_an_unreadable_entry() {
     ] {
         let mut world = World::attached();
         world.commit_one(command(1, 0, 0));
-        world.commit(vec![(unknown, None)]);
-        let answer = world.commit_one(command(3, 0, 0)).try_recv().unwrap();
+        world.feed(&[unknown]);
+        let answer = world.outcome(command(3, 0, 0));
         assert!(matches!(answer, Err(Final(SubmitError::CommittedNotApplied { index: 3, .. }))));
         world.attach(1);
         assert!(world.stage.status().machine.contains(cause), "{cause}");

@@ -2,17 +2,15 @@
 
 use bytes::Bytes;
 use protocol::client::{QueryError, SubmitError};
-use raft::consensus::{
-    AppendOutcome, AppendResponse, Envelope, Index, MachineState, Membership, Message, NodeId,
-    VoteResponse,
-};
+use raft::consensus::{Envelope, Index, MachineState, Message, NodeId};
 use raft::pipeline::StageError::{self, Final};
 use raft::pipeline::digest_commits::{DigestCommits, MachineEvent};
 use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 
-use super::commits::{World, command, read_at, without_caller};
-use super::entries::{append, membership, settle, stage, submission};
+use super::commits::{World, command, read_at};
+use super::entries::{append, bootstrap, settle, stage, submission};
 use super::quarantine::quarantine;
+use crate::support::victim::agree_up_to;
 
 /// Ticks without progress before a state machine counts as broken.
 const TIMEOUT_TICKS: u64 = 100;
@@ -27,10 +25,8 @@ fn newest(world: &World) -> MachineState {
 
 #[test]
 fn machine_hanging_in_command_or_read_is_broken() {
-    let hang: [fn(&mut World); 2] = [
-        |world| world.commit(vec![without_caller(command(1, 0, 0))]),
-        |world| drop(read_at(world, 0)),
-    ];
+    let hang: [fn(&mut World); 2] =
+        [|world| world.feed(&[command(1, 0, 0)]), |world| drop(read_at(world, 0))];
     for hang in hang {
         let mut world = World::attached();
         pass(&mut world, 0, 10);
@@ -46,7 +42,7 @@ fn long_query_does_not_mark_machine_broken() {
     let mut world = World::attached();
     pass(&mut world, 0, 10);
     let _long = read_at(&mut world, 0);
-    world.commit(vec![without_caller(command(1, 0, 0))]);
+    world.feed(&[command(1, 0, 0)]);
     for now in (10..10 + 4 * TIMEOUT_TICKS).step_by(25) {
         pass(&mut world, now, now + 25);
         world.machine(MachineEvent::Alive);
@@ -64,7 +60,7 @@ fn long_query_does_not_mark_machine_broken() {
 fn hanging_command_marks_responsive_machine_broken() {
     let mut world = World::attached();
     pass(&mut world, 0, 10);
-    world.commit(vec![without_caller(command(1, 0, 0))]);
+    world.feed(&[command(1, 0, 0)]);
     let _behind_the_command = read_at(&mut world, 0);
     for now in 10..10 + TIMEOUT_TICKS {
         world.machine(MachineEvent::Alive);
@@ -77,13 +73,13 @@ fn hanging_command_marks_responsive_machine_broken() {
 fn slow_machine_with_long_queue_is_healthy() {
     let mut world = World::attached();
     for index in 1..=20 {
-        world.commit(vec![without_caller(command(index, 0, 0))]);
+        world.feed(&[command(index, 0, 0)]);
     }
     let mut now = 0;
     while !world.unanswered.is_empty() {
         pass(&mut world, now, now + TIMEOUT_TICKS - 1);
         now += TIMEOUT_TICKS - 1;
-        let (_, results) = world.unanswered.remove(0);
+        let results = world.unanswered.remove(0);
         world.machine(MachineEvent::Applied { results });
     }
     assert!(now > 3 * TIMEOUT_TICKS);
@@ -100,13 +96,12 @@ fn slow_machine_with_long_queue_is_healthy() {
 fn machine_crashing_repeatedly_on_entry_is_broken() {
     let mut world = World::attached();
     pass(&mut world, 0, 10);
-    world.commit(vec![without_caller(command(1, 0, 0))]);
+    world.feed(&[command(1, 0, 0)]);
     for restart in 0..10 {
         world.detach();
         pass(&mut world, 10 + 30 * restart, 40 + 30 * restart);
-        world.attach(0);
-        world.start_feed();
-        world.commit(vec![without_caller(command(1, 0, 0))]);
+        world.accept(0);
+        world.feed(&[command(1, 0, 0)]);
     }
     assert_eq!(newest(&world), MachineState::Broken { given: Index(1) });
 }
@@ -115,8 +110,7 @@ fn machine_crashing_repeatedly_on_entry_is_broken() {
 fn impatient() -> World {
     let mut world = World::new();
     world.stage = DigestCommits::new(Index(1), None).with_machine_timeout(10);
-    world.attach(0);
-    world.start_feed();
+    world.accept(0);
     world
 }
 
@@ -158,16 +152,14 @@ fn callers_get_an_error_if_an_entry_breaks_the_program_each_time() {
 #[test]
 fn entry_that_was_applied_is_no_poison() {
     let mut world = World::attached();
-    world.commit(vec![without_caller(command(1, 0, 0)), without_caller(command(2, 0, 0))]);
-    world.answer_all();
+    world.apply(&[command(1, 0, 0), command(2, 0, 0)]);
     for (entry, expected) in [(1, None), (2, None), (3, Some(Index(3)))] {
         let poison = Some(Index(entry));
         world.machine(MachineEvent::Detached { reason: "ended".to_owned(), poison });
         assert_eq!(world.stage.status().poison, expected);
         let names_quarantine = world.stage.status().machine.contains("quarantine");
         assert_eq!(names_quarantine, expected.is_some());
-        world.attach(0);
-        world.start_feed();
+        world.accept(0);
     }
 }
 
@@ -201,8 +193,7 @@ fn query_that_crashed_machine_is_not_forwarded() {
     world.detach();
     world.run(|stage| stage.set_other_leader(Some(NodeId(2))));
     pass(&mut world, 0, 11);
-    let refused = deadly.try_recv().unwrap();
-    assert!(matches!(refused, Err(Final(QueryError::Unavailable { .. }))), "{refused:?}");
+    assert_matches!(deadly.try_recv().unwrap(), Err(Final(QueryError::Unavailable { .. })));
 }
 
 /// A heartbeat from a leader of the next term with the same log.
@@ -216,16 +207,13 @@ fn heartbeat(stage: &DigestEntries, leader: NodeId) -> Envelope {
 fn campaigns_after(machine: MachineState, link_lost: bool) -> u32 {
     let leader = NodeId(2);
     let mut stage = stage(1024);
-    settle(&mut stage, vec![EntriesEvent::Bootstrap(trio())]);
+    bootstrap(&mut stage, &[1, 2, 3], &[]);
     let mut events = vec![EntriesEvent::PeerMessage(heartbeat(&stage, leader))];
     stage.note_machine(machine, &mut EntriesActions::default());
     events.extend(link_lost.then_some(EntriesEvent::LinkLost(leader)));
     let mut ticks = 0;
-    while !settle(&mut stage, events)
-        .send
-        .iter()
-        .any(|sent| matches!(sent.body, Message::PreVote(_)))
-    {
+    let is_pre_vote = |sent: &Envelope| matches!(sent.body, Message::PreVote(_));
+    while !settle(&mut stage, events).send.iter().any(is_pre_vote) {
         ticks += 1;
         events = vec![EntriesEvent::Tick];
     }
@@ -246,10 +234,6 @@ fn follower_with_broken_machine_campaigns_last() {
     }
 }
 
-fn trio() -> Membership {
-    membership(&[1, 2, 3].map(NodeId), &[])
-}
-
 /// Three voters. The stage under test is the first; the test plays the other two.
 struct Trio {
     stage: DigestEntries,
@@ -266,7 +250,7 @@ struct Trio {
 impl Trio {
     fn led_by_us() -> Self {
         let mut stage = stage(1024 * 1024);
-        settle(&mut stage, vec![EntriesEvent::Bootstrap(trio())]);
+        bootstrap(&mut stage, &[1, 2, 3], &[]);
         let (applied, successors) = ([Some(Index(0)); 2], Vec::new());
         let (disk_hangs, third_is_behind) = (false, false);
         let mut trio = Self { stage, applied, successors, disk_hangs, third_is_behind };
@@ -289,39 +273,19 @@ impl Trio {
             } else {
                 settle(&mut self.stage, std::mem::take(&mut events)).send
             };
-            events.extend(sent.into_iter().filter_map(|message| self.answer(message)));
+            events.extend(sent.iter().filter_map(|message| self.answer(message)));
         }
     }
 
-    fn answer(&mut self, message: Envelope) -> Option<EntriesEvent> {
-        let Envelope { from: us, to: peer, term, token, body } = message;
-        let body = match body {
-            Message::PreVote(_) => {
-                Message::PreVoteResponse(VoteResponse { asked_term: term.next(), granted: true })
-            }
-            Message::Vote(_) => {
-                Message::VoteResponse(VoteResponse { asked_term: term, granted: true })
-            }
-            Message::Append(_) if self.third_is_behind && peer == NodeId(3) => return None,
-            Message::Append(request) => {
-                let match_index = Index(request.prev.index.0 + request.entries.len() as u64);
-                Message::AppendResponse(AppendResponse {
-                    outcome: AppendOutcome::Accepted { match_index },
-                    read_seq: request.read_seq,
-                    applied: self.applied[usize::from(peer == NodeId(3))],
-                })
-            }
-            Message::TimeoutNow => {
-                self.successors.push(peer);
-                return None;
-            }
-            Message::PreVoteResponse(_)
-            | Message::VoteResponse(_)
-            | Message::AppendResponse(_)
-            | Message::InstallSnapshot(_)
-            | Message::SnapshotResponse(_) => panic!("not expected: {body:?}"),
-        };
-        Some(EntriesEvent::PeerMessage(Envelope { from: peer, to: us, term, token, body }))
+    fn answer(&mut self, sent: &Envelope) -> Option<EntriesEvent> {
+        if sent.body == Message::TimeoutNow {
+            self.successors.push(sent.to);
+            return None;
+        }
+        let is_third = sent.to == NodeId(3);
+        let answer = agree_up_to(sent, |last| (last, self.applied[usize::from(is_third)]));
+        let answer = EntriesEvent::PeerMessage(answer.expect("a request"));
+        (!(is_third && self.third_is_behind)).then_some(answer)
     }
 
     fn machine(&mut self, state: MachineState) {
@@ -403,10 +367,9 @@ fn entry_that_hangs_is_named_across_restarts_of_the_program() {
     let stall = |world: &World| world.stage.status().stall.unwrap_or_default();
     let restart = |world: &mut World, poison| {
         world.machine(MachineEvent::Detached { reason: "no answer".to_owned(), poison });
-        world.attach(0);
-        world.start_feed();
+        world.accept(0);
     };
-    world.commit(vec![without_caller(command(1, 0, 0))]);
+    world.feed(&[command(1, 0, 0)]);
     pass(&mut world, 0, 30);
     assert_eq!(&*stall(&world), "");
     pass(&mut world, 30, 41);
@@ -415,7 +378,6 @@ fn entry_that_hangs_is_named_across_restarts_of_the_program() {
     assert_eq!(&*stall(&world), "busy with entry 1 for 4 s");
     restart(&mut world, Some(Index(1)));
     assert!(stall(&world).starts_with("no answer. Entry 1 breaks the program each time"));
-    world.attach(1);
-    world.start_feed();
+    world.accept(1);
     assert_eq!(&*stall(&world), "");
 }

@@ -5,7 +5,7 @@ use raft::consensus::{Entry, Index};
 use raft::pipeline::SubmitOutcome;
 use raft::pipeline::command::{Command, Kind};
 
-use super::commits::{World, command, done, entry_of, open, without_caller};
+use super::commits::{World, command, done, entry_of, open};
 
 /// Entry that breaks the state machine.
 const POISON: u64 = 3;
@@ -22,11 +22,6 @@ fn log() -> Vec<Entry> {
     vec![open(1), command(2, 1, 1), poison, command(4, 1, 3), quarantine(QUARANTINE, POISON)]
 }
 
-/// Commits the entries from index `first` on.
-fn feed(world: &mut World, first: usize) {
-    world.commit(log().drain(first - 1..).map(without_caller).collect());
-}
-
 fn assert_skipped(answer: SubmitOutcome) {
     let (Index(POISON), Outcome::Refused(reason)) = answer.unwrap() else { panic!("not refused") };
     assert!(String::from_utf8_lossy(&reason).contains("not applied: entry 3"), "{reason:?}");
@@ -35,35 +30,30 @@ fn assert_skipped(answer: SubmitOutcome) {
 #[test]
 fn machine_continues_after_quarantined_entry() {
     let mut world = World::attached();
-    world.commit(log().drain(..2).map(without_caller).collect());
-    world.answer_all();
+    world.apply(&log()[..2]);
     let mut caller = world.commit_one(command(POISON, 1, 2));
     world.detach();
-    world.commit(vec![without_caller(command(4, 1, 3))]);
+    world.feed(&[command(4, 1, 3)]);
     assert!(caller.try_recv().is_err(), "the machine may still apply it");
 
-    let quarantined = world.commit_one(quarantine(QUARANTINE, POISON)).try_recv().unwrap();
-    assert_eq!(quarantined, Ok(done(QUARANTINE, "")));
+    assert_eq!(world.outcome(quarantine(QUARANTINE, POISON)), Ok(done(QUARANTINE, "")));
     assert_skipped(caller.try_recv().unwrap());
 
     world.applied.clear();
-    world.attach(2);
-    world.start_feed();
-    feed(&mut world, 3);
-    world.answer_all();
+    world.accept(2);
+    world.apply(&log()[2..]);
     assert_eq!((world.applied_indexes(), world.stage.status().applied), (vec![4], Index(5)));
     assert_eq!(world.discarded, [] as [String; 0]);
-    assert_skipped(world.commit_one(command(6, 1, 2)).try_recv().unwrap());
+    assert_skipped(world.outcome(command(6, 1, 2)));
 }
 
 #[test]
 fn quarantined_entry_in_the_queue_is_skipped() {
     let mut world = World::attached();
-    feed(&mut world, 1);
+    world.feed(&log());
     assert_eq!(world.applied_indexes(), [] as [u64; 0], "the first stage is asked again");
     world.start_feed();
-    feed(&mut world, 1);
-    world.answer_all();
+    world.apply(&log());
     assert_eq!(world.applied_indexes(), [2, 4]);
     assert_eq!(world.discarded, [] as [String; 0]);
 }
@@ -73,11 +63,11 @@ fn quarantined_entry_in_the_queue_is_skipped() {
 fn machine_that_applied_quarantined_entry_is_rebuilt() {
     for is_answered in [true, false] {
         let mut world = World::attached();
-        world.commit(log().drain(..3).map(without_caller).collect());
+        world.feed(&log()[..3]);
         if is_answered {
             world.answer_all();
         }
-        feed(&mut world, 4);
+        world.feed(&log()[3..]);
         // A late result is ignored.
         world.answer_all();
         world.start_feed();
@@ -85,17 +75,14 @@ fn machine_that_applied_quarantined_entry_is_rebuilt() {
         assert!(world.discarded[0].contains("has applied entry 3"), "{:?}", world.discarded);
 
         // The call was lost.
-        world.attach(POISON);
-        world.start_feed();
+        world.accept(POISON);
         assert_eq!(world.discarded.len(), 2);
 
         world.applied.clear();
-        world.attach(0);
-        world.start_feed();
-        feed(&mut world, 1);
-        world.answer_all();
+        world.accept(0);
+        world.apply(&log());
         assert_eq!((world.applied_indexes(), world.discarded.len()), (vec![2, 4], 2));
-        assert_skipped(world.commit_one(command(6, 1, 2)).try_recv().unwrap());
+        assert_skipped(world.outcome(command(6, 1, 2)));
     }
 }
 
@@ -104,10 +91,8 @@ fn machine_that_applied_quarantined_entry_is_rebuilt() {
 fn machine_that_skipped_entry_is_kept_after_restart() {
     for applied in [3, 4, 5] {
         let mut world = World::new();
-        world.attach(applied);
-        world.start_feed();
-        feed(&mut world, 1);
-        world.answer_all();
+        world.accept(applied);
+        world.apply(&log());
         assert_eq!(world.discarded, [] as [String; 0], "applied {applied}");
     }
 }
@@ -115,7 +100,7 @@ fn machine_that_skipped_entry_is_kept_after_restart() {
 #[test]
 fn later_entry_cannot_be_quarantined() {
     for poison in [0, 1, 2] {
-        let refused = World::attached().commit_one(quarantine(1, poison)).try_recv().unwrap();
+        let refused = World::attached().outcome(quarantine(1, poison));
         assert!(refused.is_err(), "{poison}");
     }
 }

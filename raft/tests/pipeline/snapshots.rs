@@ -4,28 +4,23 @@ use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
 use protocol::machine::CommandResult;
 use raft::consensus::{
-    AppendOutcome, Entry, Envelope, Index, LogId, Message, NodeId, Payload, SnapshotMeta, Term,
+    AppendOutcome, Entry, Index, LogId, Message, NodeId, Payload, SnapshotMeta, Term,
 };
+use raft::pipeline::StageError::Final;
 use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::digest_commits::{
     Capture, CaptureRefused, CommitsEvent, MachineEvent, MachineTask,
 };
-use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, FetchFor};
+use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent, FetchFor};
 use raft::pipeline::session::SessionTable;
-use raft::pipeline::{StageError::Final, SubmitOutcome};
 use tokio::sync::oneshot;
 
-use super::commits::{
-    Committed, World, command, done, entry, entry_of, open, read_at, with_caller, without_caller,
-};
+use super::commits::{World, command, done, entry, entry_of, id, open, read_at, with_caller};
 use super::entries;
-
-fn id(index: u64) -> LogId {
-    LogId::new(Term(1), Index(index))
-}
+use crate::support::membership;
 
 fn meta(index: u64) -> SnapshotMeta {
-    let membership = entries::membership(&[NodeId(1)], &[]);
+    let membership = membership(&[1], &[]);
     SnapshotMeta { last: id(index), membership, membership_index: Index(1) }
 }
 
@@ -35,15 +30,10 @@ fn log() -> Vec<Entry> {
     vec![open(1), command(2, 1, 1), command(3, 1, 1), command(4, 1, 2), command(5, 9, 1)]
 }
 
-fn plain(entries: &[Entry]) -> Vec<Committed> {
-    entries.iter().cloned().map(without_caller).collect()
-}
-
 /// Another node that has applied the log up to `index`.
 fn elsewhere(index: usize) -> World {
     let mut world = World::attached();
-    world.commit(plain(&log()[..index]));
-    world.answer_all();
+    world.apply(&log()[..index]);
     world
 }
 
@@ -83,28 +73,25 @@ fn restore(world: &mut World, index: u64) {
 #[test]
 fn capture_waits_for_session_table() {
     let mut world = World::new();
-    world.attach(2);
-    world.start_feed();
+    world.accept(2);
     let mut early = capture(&mut world, 2);
     assert!(early.try_recv().is_err(), "the machine is ahead of the session table");
-    world.commit(plain(&log()[..1]));
+    world.feed(&log()[..1]);
     assert!(early.try_recv().is_err());
-    world.commit(plain(&log()[1..3]));
+    world.feed(&log()[1..3]);
     assert_eq!(early.try_recv().unwrap().unwrap().last_index(), Index(3));
 }
 
 #[test]
 fn capture_waits_for_results_in_flight() {
     let mut world = World::attached();
-    world.commit(plain(&log()[..2]));
+    world.feed(&log()[..2]);
     let mut session_table = capture(&mut world, 2);
     assert!(session_table.try_recv().is_err(), "the result of entry 2 is missing");
     world.answer_all();
     let mut other = World::with_table(Some(session_table.try_recv().unwrap().unwrap()));
-    other.attach(2);
-    other.start_feed();
-    let again = other.commit_one(command(3, 1, 1)).try_recv().unwrap();
-    assert_eq!(again, Ok(done(2, "r2")));
+    other.accept(2);
+    assert_eq!(other.outcome(command(3, 1, 1)), Ok(done(2, "r2")));
 }
 
 #[test]
@@ -124,13 +111,10 @@ fn late_or_outdated_capture_is_refused() {
 #[test]
 fn start_from_snapshot_equals_start_from_log() {
     let mut world = World::with_table(Some(table_at(3)));
-    world.attach(1);
-    assert_eq!(world.start_feed(), 2, "the machine lacks entries of the session table");
-    world.commit(plain(&log()[1..]));
-    world.answer_all();
+    assert_eq!(world.accept(1), 2, "the machine lacks entries of the session table");
+    world.apply(&log()[1..]);
     assert_eq!(world.applied_indexes(), [2, 4], "3 repeats 2, and 5 is refused");
-    let again = world.commit_one(command(6, 1, 1)).try_recv().unwrap();
-    assert_eq!(again, Ok(done(2, "r2")));
+    assert_eq!(world.outcome(command(6, 1, 1)), Ok(done(2, "r2")));
     world.answer_all();
     assert_eq!(world.applied_indexes(), [2, 4]);
 }
@@ -143,11 +127,11 @@ fn machine_behind_log_base_is_restored() {
     world.run(|stage| stage.restore(meta(2)));
     assert_eq!(world.restores, [2]);
     assert!(world.stage.status().machine.contains("restoring"));
-    world.commit(plain(&log()[3..4]));
+    world.feed(&log()[3..4]);
     assert_eq!(world.applied_indexes(), [] as [u64; 0], "the machine is restoring");
     world.machine(MachineEvent::Restored { applied: id(2) });
     assert_eq!(world.start_feed(), 3);
-    world.commit(plain(&log()[2..4]));
+    world.feed(&log()[2..4]);
     assert!(world.queries.is_empty() && read.try_recv().is_err());
     world.answer_all();
     assert_eq!(world.applied_indexes(), [4]);
@@ -171,18 +155,15 @@ fn failed_restore_is_repeated_at_next_attachment() {
 #[test]
 fn install_brings_session_table_and_results() {
     let mut world = World::attached();
-    world.commit(plain(&log()[..1]));
-    world.answer_all();
+    world.apply(&log()[..1]);
     install(&mut world, 4, table_at(5));
     assert_eq!(world.stage.attaching(), Some(id(1)));
     assert!(world.stage.status().machine.contains("behind the log"));
     restore(&mut world, 4);
     world.start_feed();
-    world.commit(plain(&log()[4..]));
-    world.answer_all();
+    world.apply(&log()[4..]);
     assert_eq!(world.applied_indexes(), [] as [u64; 0]);
-    let repeated = world.commit_one(command(6, 1, 2)).try_recv().unwrap();
-    assert_eq!(repeated, Ok(done(4, "r4")));
+    assert_eq!(world.outcome(command(6, 1, 2)), Ok(done(4, "r4")));
     world.answer_all();
     let mut fresh = world.commit_one(command(7, 1, 3));
     world.answer_all();
@@ -193,18 +174,17 @@ fn install_brings_session_table_and_results() {
 fn install_keeps_results_of_batches_in_flight() {
     let mut world = World::attached();
     let (second, mut answer) = with_caller(command(2, 1, 1));
-    world.commit(vec![without_caller(open(1)), second]);
+    world.commit(vec![(open(1), None), second]);
     install(&mut world, 4, table_at(5));
     assert_eq!(world.stage.attaching(), None, "a batch is in flight");
-    world.commit(plain(&log()[4..]));
+    world.feed(&log()[4..]);
     assert_eq!(world.unanswered.len(), 1, "the machine gets no new batch");
     world.answer_all();
     assert_eq!(answer.try_recv().unwrap(), Ok(done(2, "r2")));
     assert_eq!(world.stage.attaching(), Some(id(2)));
     restore(&mut world, 4);
     world.start_feed();
-    world.commit(vec![without_caller(log()[4].clone()), without_caller(command(6, 0, 0))]);
-    world.answer_all();
+    world.apply(&[log()[4].clone(), command(6, 0, 0)]);
     assert_eq!(world.applied_indexes(), [2, 6]);
 }
 
@@ -215,7 +195,7 @@ fn install_answers_callers_of_covered_entries() {
     let (own, mut own_answer) = with_caller(command(2, 1, 1));
     let (repeated, mut repeated_answer) = with_caller(command(3, 1, 1));
     let (free, mut free_answer) = with_caller(command(4, 0, 0));
-    world.commit(vec![without_caller(open(1)), own, repeated, free]);
+    world.commit(vec![(open(1), None), own, repeated, free]);
     // These commands are uncommitted when the snapshot arrives. The first is in its session table.
     // The second is not. The third has no session.
     let (listed, mut listed_answer) = with_caller(command(9, 1, 2));
@@ -227,8 +207,7 @@ fn install_answers_callers_of_covered_entries() {
     assert_eq!(listed_answer.try_recv().unwrap(), Ok(done(4, "r4")));
     assert_eq!(other_answer.try_recv().unwrap(), Err(SubmitError::sequence_reused(2).into()));
     for answer in [&mut unlisted_answer, &mut nameless_answer] {
-        let unknown = answer.try_recv().unwrap();
-        assert!(matches!(unknown, Err(Final(SubmitError::Unknown { .. }))), "{unknown:?}");
+        assert_matches!(answer.try_recv().unwrap(), Err(Final(SubmitError::Unknown { .. })));
     }
     assert!(own_answer.try_recv().is_err(), "committed, but the machine is not attached");
     world.attach(0);
@@ -254,19 +233,12 @@ fn session_table_answers_callers_of_missing_entries() {
         command(12, 6, 1),
         command(13, 1, 3),
     ];
-    source.commit(plain(&extra));
-    source.answer_all();
+    source.apply(&extra);
     let session_table = captured(&mut source, 13);
     let mut world = World::new();
     install(&mut world, 5, session_table);
-    let mut answers: Vec<oneshot::Receiver<SubmitOutcome>> = Vec::new();
-    let batch = extra.iter().cloned().map(|entry| {
-        let (committed, answer) = with_caller(entry);
-        answers.push(answer);
-        committed
-    });
+    let (batch, mut answers): (Vec<_>, Vec<_>) = extra.into_iter().map(with_caller).unzip();
     world.attach(0);
-    let batch = batch.collect();
     restore(&mut world, 5);
     world.start_feed();
     world.commit(batch);
@@ -289,20 +261,16 @@ fn of_kind(index: u64, kind: Kind, session: u64) -> Entry {
 #[test]
 fn sessions_are_opened_renewed_and_closed_without_a_machine() {
     let mut world = World::new();
-    assert_eq!(world.commit_one(open(1)).try_recv().unwrap(), Ok(done(1, "")));
-    let renewed = world.commit_one(of_kind(2, Kind::RenewSession, 1)).try_recv().unwrap();
-    assert_eq!(renewed, Ok(done(2, "")));
-    let closed = world.commit_one(of_kind(3, Kind::CloseSession, 1)).try_recv().unwrap();
-    assert_eq!(closed, Ok(done(3, "")));
-    let late = world.commit_one(command(4, 1, 1)).try_recv().unwrap();
+    assert_eq!(world.outcome(open(1)), Ok(done(1, "")));
+    assert_eq!(world.outcome(of_kind(2, Kind::RenewSession, 1)), Ok(done(2, "")));
+    assert_eq!(world.outcome(of_kind(3, Kind::CloseSession, 1)), Ok(done(3, "")));
+    let late = world.outcome(command(4, 1, 1));
     assert_eq!(late, Err(SubmitError::SessionExpired { session: 1 }.into()));
-    let late = world.commit_one(of_kind(5, Kind::RenewSession, 1)).try_recv().unwrap();
+    let late = world.outcome(of_kind(5, Kind::RenewSession, 1));
     assert_eq!(late, Err(SubmitError::SessionExpired { session: 1 }.into()));
-    world.attach(0);
-    world.start_feed();
+    world.accept(0);
     let closed = of_kind(3, Kind::CloseSession, 1);
-    world.commit(plain(&[open(1), of_kind(2, Kind::RenewSession, 1), closed, command(4, 1, 1)]));
-    world.answer_all();
+    world.apply(&[open(1), of_kind(2, Kind::RenewSession, 1), closed, command(4, 1, 1)]);
     assert_eq!(world.applied_indexes(), [] as [u64; 0]);
     assert_eq!(world.stage.status().applied, Index(4));
 }
@@ -322,11 +290,10 @@ fn table_omits_skipped_commands_of_compacted_entries() {
 fn machine_behind_compacted_log_is_restored() {
     let mut world = elsewhere(5);
     world.detach();
-    world.attach(1);
-    world.start_feed();
-    world.commit(plain(&log()[1..3]));
+    world.accept(1);
+    world.feed(&log()[1..3]);
     world.run(|stage| stage.compacted(Index(3)));
-    world.commit(plain(&log()[3..4]));
+    world.feed(&log()[3..4]);
     assert!(world.stage.status().is_attached(), "the machine got all compacted entries");
     world.run(|stage| stage.compacted(Index(5)));
     assert!(!world.stage.status().is_attached(), "the machine lacks the compacted entry 5");
@@ -355,72 +322,55 @@ fn older_table_is_ignored() {
     let mut world = elsewhere(5);
     install(&mut world, 2, table_at(2));
     assert!(world.stage.status().is_attached(), "the machine has all entries of the snapshot");
-    let refused = world.commit_one(command(6, 9, 1)).try_recv().unwrap();
+    let refused = world.outcome(command(6, 9, 1));
     assert_eq!(refused, Err(SubmitError::SessionExpired { session: 9 }.into()));
-    let again = world.commit_one(command(7, 1, 2)).try_recv().unwrap();
-    assert_eq!(again, Ok(done(4, "r4")));
+    assert_eq!(world.outcome(command(7, 1, 2)), Ok(done(4, "r4")));
 }
 
 /// A follower of node 2 with an empty log.
-struct Follower {
-    stage: DigestEntries,
+fn follower() -> DigestEntries {
+    let mut stage = entries::stage(1024 * 1024);
+    append(&mut stage, LogId::default(), Vec::new());
+    stage
 }
 
-impl Follower {
-    fn new() -> Self {
-        let mut follower = Self { stage: entries::stage(1024 * 1024) };
-        follower.append(LogId::default(), Vec::new());
-        follower
-    }
+/// The arrival of a snapshot up to `index`, with the session table of the whole log.
+fn received(index: u64) -> EntriesEvent {
+    EntriesEvent::SnapshotReceived { meta: meta(index), session_table: Box::new(table_at(5)) }
+}
 
-    fn receives(&mut self, index: u64, session_table: SessionTable) -> EntriesActions {
-        let (meta, session_table) = (meta(index), Box::new(session_table));
-        entries::settle(
-            &mut self.stage,
-            vec![EntriesEvent::SnapshotReceived { meta, session_table }],
-        )
-    }
-
-    /// Appends entries that the leader has already committed.
-    fn append(&mut self, prev: LogId, entries: Vec<Entry>) -> EntriesActions {
-        let commit_index = entries.last().map_or(prev.index, |entry| entry.id.index);
-        let question = entries::append((NodeId(2), Term(1)), prev, entries, commit_index);
-        let (reply, mut answer) = oneshot::channel();
-        let asks = EntriesEvent::PeerRequest { question, reply };
-        let actions = entries::settle(&mut self.stage, vec![asks]);
-        let Ok(Envelope { body: Message::AppendResponse(response), .. }) = answer.try_recv() else {
-            panic!("no answer to an append")
-        };
-        assert!(matches!(response.outcome, AppendOutcome::Accepted { .. }), "{response:?}");
-        actions
-    }
+/// Appends entries that the leader has already committed.
+fn append(follower: &mut DigestEntries, prev: LogId, entries: Vec<Entry>) {
+    let commit_index = entries.last().map_or(prev.index, |entry| entry.id.index);
+    let question = entries::append((NodeId(2), Term(1)), prev, entries, commit_index);
+    let answer = entries::ask(follower, |reply| EntriesEvent::PeerRequest { question, reply });
+    let Message::AppendResponse(response) = answer.body else { panic!("{answer:?}") };
+    assert_matches!(response.outcome, AppendOutcome::Accepted { .. });
 }
 
 #[test]
 fn feed_continues_after_snapshot_from_leader() {
-    let mut follower = Follower::new();
-    let actions = follower.receives(4, table_at(5));
-    assert_eq!((actions.installed, follower.stage.commits().wanted().0), (1, Index(5)));
+    let mut follower = follower();
+    let actions = entries::settle(&mut follower, vec![received(4)]);
+    assert_eq!((actions.installed, follower.commits().wanted().0), (1, Index(5)));
     let bases: Vec<_> = actions.compact.iter().map(|(_, base)| base.last).collect();
     assert_eq!(bases, [id(4)]);
-    let again = follower.receives(3, table_at(5));
+    let again = entries::settle(&mut follower, vec![received(3)]);
     assert_eq!(again.installed, 0, "an older snapshot is ignored");
-    follower.append(id(4), vec![command(5, 9, 1), command(6, 0, 0)]);
-    assert_eq!(entries::taken(&mut follower.stage), [5, 6]);
+    append(&mut follower, id(4), vec![command(5, 9, 1), command(6, 0, 0)]);
+    assert_eq!(entries::taken(&mut follower), [5, 6]);
 }
 
 /// Regression: a snapshot and the entries after it arrived in one step. The log got the entries
 /// before it was compacted to the snapshot.
 #[test]
 fn entries_after_snapshot_are_written_after_it() {
-    let mut follower = Follower::new();
-    let (meta, session_table) = (meta(4), Box::new(table_at(5)));
-    let received = EntriesEvent::SnapshotReceived { meta, session_table };
+    let mut follower = follower();
     let leader = (NodeId(2), Term(1));
     let question = entries::append(leader, id(4), vec![command(5, 9, 1)], Index(4));
     let (reply, _answer) = oneshot::channel();
-    let mut events = vec![received, EntriesEvent::PeerRequest { question, reply }];
-    let actions = follower.stage.handle(&mut events, 0);
+    let mut events = vec![received(4), EntriesEvent::PeerRequest { question, reply }];
+    let actions = follower.handle(&mut events, 0);
     let [(place, base)] = &actions.compact[..] else { panic!("{:?}", actions.compact) };
     assert_eq!(base.last, id(4));
     let (before, after) = actions.persist.split_at(*place);
@@ -430,16 +380,16 @@ fn entries_after_snapshot_are_written_after_it() {
 
 #[test]
 fn only_machine_below_log_base_gets_snapshot() {
-    let mut follower = Follower::new();
-    follower.receives(4, table_at(5));
+    let mut follower = follower();
+    entries::settle(&mut follower, vec![received(4)]);
     for applied in [0, 3] {
-        entries::attach(&mut follower.stage, id(applied));
-        assert_eq!(follower.stage.next_call().unwrap().task, MachineTask::Restore(meta(4)));
+        entries::attach(&mut follower, id(applied));
+        assert_eq!(follower.next_call().unwrap().task, MachineTask::Restore(meta(4)));
     }
-    entries::attach(&mut follower.stage, id(4));
-    assert!(follower.stage.commits().status().is_attached());
-    follower.append(id(4), vec![command(5, 9, 1)]);
-    assert_eq!(entries::taken(&mut follower.stage), [5]);
+    entries::attach(&mut follower, id(4));
+    assert!(follower.commits().status().is_attached());
+    append(&mut follower, id(4), vec![command(5, 9, 1)]);
+    assert_eq!(entries::taken(&mut follower), [5]);
 }
 
 #[test]
@@ -463,8 +413,7 @@ fn callers_of_entries_replaced_by_snapshot_are_released() {
 /// A session table that ends at `index`. All its entries are no-ops.
 fn covering(index: u64) -> SessionTable {
     let mut world = World::new();
-    let noops = (1..=index).map(|index| without_caller(entry(index, Payload::Noop)));
-    world.commit(noops.collect());
+    world.commit((1..=index).map(|index| (entry(index, Payload::Noop), None)).collect());
     captured(&mut world, index)
 }
 
@@ -473,28 +422,17 @@ fn timestamps_never_fall_below_snapshot_time() {
     let mut world = World::new();
     let (kind, body) = (Kind::Apply, Bytes::new());
     let late = Command { kind, time_ms: 9_000, session: 0, sequence: 0, acked_below: 0, body };
-    world.commit(vec![without_caller(entry(1, Payload::Command(late.encode())))]);
+    world.feed(&[entry(1, Payload::Command(late.encode()))]);
     let session_table = captured(&mut world, 1);
     assert_eq!(session_table.time_ms(), 9_000);
     let mut stage = entries::leader(1024 * 1024).after_time(session_table.time_ms());
-    let (event, _answer) = entries::submission(Bytes::new());
-    let actions = stage.handle(&mut vec![event], 5_000);
-    let stamps: Vec<_> = actions
-        .persist
-        .iter()
-        .flat_map(|persist| &persist.append)
-        .filter_map(|entry| match &entry.payload {
-            Payload::Command(command) => Some(Command::time_ms_of(command)),
-            Payload::Noop | Payload::Membership(_) => None,
-        })
-        .collect();
-    assert_eq!(stamps, [9_000]);
+    assert_eq!(entries::stamp(&mut stage, 5_000), 9_000);
 }
 
 #[test]
 fn wrong_results_are_refused_during_install() {
     let mut world = World::attached();
-    world.commit(plain(&log()[..2]));
+    world.feed(&log()[..2]);
     install(&mut world, 4, table_at(5));
     let results = vec![CommandResult::Skipped; 3];
     world.machine(MachineEvent::Applied { results });

@@ -6,7 +6,9 @@ use raft::snapshots::storage::{SnapshotError, Store, StoredSnapshot};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
-use super::model::{CLUSTER, Content, content, disk_with, open, read, small, take, try_open};
+use super::model::{
+    CLUSTER, Content, content, disk_with, empty, open, read, small, take, try_open,
+};
 use crate::support::simulated_disk::{Fault, SimulatedDisk};
 
 /// Steps of a node. Each step except the last ends with a newer snapshot.
@@ -31,9 +33,7 @@ impl Course {
         }
         let (_, offered, file) = &self.received;
         let (first, second) = file.split_at(900);
-        let mut receiving = store.receive(offered, CLUSTER)?;
-        receiving.push(0, first)?;
-        drop(receiving);
+        store.receive(offered, CLUSTER)?.push(0, first)?;
         let mut receiving = store.receive(offered, CLUSTER)?;
         let offset = usize::try_from(receiving.offset()).unwrap();
         receiving.push(receiving.offset(), &file[offset..offset + second.len() / 2])?;
@@ -77,8 +77,7 @@ impl Course {
 #[test]
 fn power_cut_leaves_old_or_new_snapshot_complete() {
     let course = Course::new();
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     disk.record();
     course.run(&disk, &store).unwrap();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
@@ -96,8 +95,7 @@ fn power_cut_leaves_old_or_new_snapshot_complete() {
 
 #[test]
 fn power_cut_while_setting_damage_aside_is_safe() {
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     let older = take(&store, &small(1)).unwrap();
     take(&store, &small(2)).unwrap();
     let (path, _) = disk.files(".snapshot").pop().unwrap();
@@ -119,16 +117,14 @@ fn power_cut_while_setting_damage_aside_is_safe() {
 fn io_error_leaves_old_or_new_snapshot_complete() {
     let course = Course::new();
     let operations = {
-        let disk = SimulatedDisk::new();
-        let store = open(&disk);
+        let (disk, store) = empty();
         let opened = disk.operations();
         course.run(&disk, &store).unwrap();
         opened..disk.operations()
     };
     for fault in [Fault::Error, Fault::NoSpace] {
         for at in operations.clone() {
-            let disk = SimulatedDisk::new();
-            let store = open(&disk);
+            let (disk, store) = empty();
             disk.fail_at(at, fault);
             let outcome = course.run(&disk, &store);
             let is_named = match (&outcome, fault) {
@@ -157,22 +153,18 @@ fn io_error_leaves_old_or_new_snapshot_complete() {
 
 #[test]
 fn full_disk_is_reported_without_snapshot_loss() {
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     let old = take(&store, &small(1)).unwrap();
     disk.set_capacity(Some(100_000));
     let outcome = take(&store, &content(2, 0, 600_000));
     let Err(error @ SnapshotError::NoSpace(_)) = outcome else { panic!("{outcome:?}") };
-    assert!(
-        error.to_string().contains("taking.tmp") && error.to_string().contains("nothing is lost")
-    );
+    assert_contains!(error, "taking.tmp", "nothing is lost");
     assert_eq!(store.newest(), Some(old.clone()));
     assert_eq!(disk.files("").len(), 1, "the unfinished file is deleted");
 
     let (_, offered, _, file) = disk_with(&content(2, 0, 600_000));
     let mut receiving = store.receive(&offered, CLUSTER).unwrap();
-    let outcome = receiving.push(0, &file);
-    assert!(matches!(outcome, Err(SnapshotError::NoSpace(_))), "{outcome:?}");
+    assert_matches!(receiving.push(0, &file), Err(SnapshotError::NoSpace(_)));
     assert_eq!(disk.files("").len(), 1, "the unfinished file is deleted");
     drop(receiving);
     disk.set_capacity(None);

@@ -7,8 +7,8 @@ use raft::snapshots::storage::{PIECE_BYTES, SnapshotError, Store};
 use raft::wal::Disk;
 
 use super::model::{
-    CLUSTER, DIR, END_BYTES, content, damage_of, disk_with, frame_of, frame_starts, open, read,
-    reseal, small, take, try_open,
+    CLUSTER, DIR, END_BYTES, content, damage_of, disk_with, empty, frame_of, frame_starts, open,
+    read, reseal, small, take, try_open,
 };
 use crate::support::simulated_disk::SimulatedDisk;
 
@@ -40,14 +40,12 @@ fn flipped_bit_is_reported_in_its_frame() {
 fn truncation_and_trailing_bytes_are_detected() {
     let (disk, _, path, file) = disk_with(&small(1));
     for length in 0..file.len() {
-        let disk = disk.copy();
-        disk.overwrite(&path, file[..length].to_vec());
+        let disk = disk.copy_with(&path, file[..length].to_vec());
         let offset = found_at(&disk, &path);
         assert!(offset <= length as u64, "cut at {length}, found at {offset}");
     }
     for more in [1, END_BYTES, 1000] {
-        let disk = disk.copy();
-        disk.overwrite(&path, [&file[..], &vec![0; more]].concat());
+        let disk = disk.copy_with(&path, [&file[..], &vec![0; more]].concat());
         found_at(&disk, &path);
     }
 }
@@ -68,19 +66,16 @@ fn misplaced_snapshot_frame_is_detected() {
     let lost = [&file[..starts[3]], &file[starts[4]..]].concat();
     let repeated = [&file[..starts[3]], &frame(&file, 2), &file[starts[3]..]].concat();
     for (wrong, what) in [(mixed, "mixed"), (swapped, "swapped")] {
-        disk.overwrite(&path, wrong);
-        assert_eq!(found_at(&disk.copy(), &path), starts[3] as u64, "{what}");
+        assert_eq!(found_at(&disk.copy_with(&path, wrong), &path), starts[3] as u64, "{what}");
     }
     for wrong in [lost, repeated] {
-        disk.overwrite(&path, wrong);
-        found_at(&disk.copy(), &path);
+        found_at(&disk.copy_with(&path, wrong), &path);
     }
 }
 
 #[test]
 fn damaged_newest_snapshot_is_replaced_by_older() {
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     let older = take(&store, &small(1)).unwrap();
     take(&store, &small(2)).unwrap();
     let (path, file) = disk.files(".snapshot").pop().unwrap();
@@ -102,8 +97,7 @@ fn damaged_newest_snapshot_is_replaced_by_older() {
 
 #[test]
 fn damage_found_while_reading_is_set_aside() {
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     let older = take(&store, &small(1)).unwrap();
     let newer = take(&store, &small(2)).unwrap();
     let (path, file) = disk.files(".snapshot").pop().unwrap();
@@ -159,7 +153,6 @@ fn foreign_file_is_reported_as_damage() {
     let disk = SimulatedDisk::new();
     let path = Path::new(DIR).join("0000000000000002-0000000000000003.snapshot");
     for bytes in [Vec::new(), vec![0; 5000], vec![0xff; 5000], b"PUT a b\n".repeat(100)] {
-        disk.overwrite(&path, bytes);
-        assert_eq!(found_at(&disk.copy(), &path), 0);
+        assert_eq!(found_at(&disk.copy_with(&path, bytes), &path), 0);
     }
 }

@@ -40,6 +40,12 @@ pub(crate) fn small(index: u64) -> Content {
     content(index, 10, 20)
 }
 
+pub(crate) fn empty() -> (Arc<SimulatedDisk>, Store) {
+    let disk = SimulatedDisk::new();
+    let store = open(&disk);
+    (disk, store)
+}
+
 /// Opens the store. Panics if it reports damage.
 pub(crate) fn open(disk: &Arc<SimulatedDisk>) -> Store {
     let (store, damages) = try_open(disk).unwrap();

@@ -9,8 +9,8 @@ use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::model::{
-    CLUSTER, DIR, content, damage_of, disk_with, frame_of, frame_starts, open, read, reseal, small,
-    take,
+    CLUSTER, DIR, content, damage_of, disk_with, empty, frame_of, frame_starts, open, read, reseal,
+    small, take,
 };
 use crate::support::simulated_disk::SimulatedDisk;
 
@@ -47,8 +47,7 @@ fn snapshot_arrives_unchanged_with_any_chunk_size() {
     let content = content(5, 1000, 2 * PIECE_BYTES + 1);
     let (_, offered, _, file) = disk_with(&content);
     for chunk_bytes in [7, 1000, PIECE_BYTES, 400_000, usize::MAX] {
-        let disk = SimulatedDisk::new();
-        let store = open(&disk);
+        let (disk, store) = empty();
         assert_eq!(send(&store, &offered, &file, chunk_bytes).unwrap(), offered);
         assert_eq!(store.newest(), Some(offered.clone()));
         assert_eq!(read(&store, &offered).unwrap(), content);
@@ -80,19 +79,15 @@ fn interrupted_transfer_resumes_at_last_complete_frame() {
     let starts = frame_starts(&file);
     for cut in 0..=file.len() {
         for restarts in [false, true] {
-            let disk = SimulatedDisk::new();
-            let mut store = open(&disk);
-            let mut receiving = store.receive(&offered, CLUSTER).unwrap();
-            receiving.push(0, &file[..cut]).unwrap();
-            drop(receiving);
+            let (disk, mut store) = empty();
+            store.receive(&offered, CLUSTER).unwrap().push(0, &file[..cut]).unwrap();
             assert_eq!(store.newest(), None, "a partial file is not a snapshot");
             if restarts {
                 store = open(&disk);
             }
             let whole = if cut == file.len() { cut as u64 } else { frame_of(&starts, cut) };
-            let receiving = store.receive(&offered, CLUSTER).unwrap();
-            assert_eq!(receiving.offset(), whole, "cut at {cut}");
-            drop(receiving);
+            let offset = store.receive(&offered, CLUSTER).unwrap().offset();
+            assert_eq!(offset, whole, "cut at {cut}");
             assert_eq!(send(&store, &offered, &file, 11).unwrap(), offered);
             assert_eq!(files(&disk), [&file[..]]);
         }
@@ -104,8 +99,7 @@ fn transfer_resumes_after_power_cut() {
     let (_, offered, _, file) = disk_with(&content(1, 700, 3000));
     for seed in 0..40 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let disk = SimulatedDisk::new();
-        let store = open(&disk);
+        let (disk, store) = empty();
         let mut receiving = store.receive(&offered, CLUSTER).unwrap();
         receiving.push(0, &file[..rng.random_range(0..=file.len())]).unwrap();
         let disk = disk.power_cut(|| rng.random_bool(0.7));
@@ -120,8 +114,7 @@ fn transfer_resumes_after_power_cut() {
 fn start_deletes_partial_file_unless_it_is_newer() {
     for (received, stays) in [(8, false), (9, false), (10, true)] {
         let (_, offered, _, file) = disk_with(&small(received));
-        let disk = SimulatedDisk::new();
-        let store = open(&disk);
+        let (disk, store) = empty();
         store.receive(&offered, CLUSTER).unwrap().push(0, &file[..file.len() - 1]).unwrap();
         take(&store, &small(9)).unwrap();
         open(&disk);
@@ -138,16 +131,14 @@ fn garbage_after_partial_file_is_truncated() {
     let (part, _) = disk.files(".part").pop().unwrap();
     for garbage in [vec![0; 1000], vec![0xff; 1000], file.clone(), file[starts[1]..].to_vec()] {
         for whole in starts.iter().copied().chain([file.len()]) {
-            let disk = disk.copy();
-            disk.overwrite(&part, [&file[..whole], &garbage].concat());
+            let disk = disk.copy_with(&part, [&file[..whole], &garbage].concat());
             let store = open(&disk);
-            let receiving = store.receive(&offered, CLUSTER).unwrap();
+            let offset = store.receive(&offered, CLUSTER).unwrap().offset();
             // The garbage may happen to equal the next frame.
             let is_next_frame = whole == starts[1] && garbage == file[starts[1]..];
             let expected =
                 if is_next_frame || (whole == 0 && garbage == file) { file.len() } else { whole };
-            assert_eq!(receiving.offset(), expected as u64);
-            drop(receiving);
+            assert_eq!(offset, expected as u64);
             send(&store, &offered, &file, 1000).unwrap();
             assert_eq!(files(&disk), [&file[..]]);
         }
@@ -158,8 +149,7 @@ fn garbage_after_partial_file_is_truncated() {
 fn different_snapshot_restarts_transfer() {
     let (_, first, _, first_file) = disk_with(&small(1));
     let (_, second, _, second_file) = disk_with(&small(1));
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     for _ in 0..2 {
         store.receive(&first, CLUSTER).unwrap().push(0, &first_file[..100]).unwrap();
         assert_eq!(store.receive(&second, CLUSTER).unwrap().offset(), 0);
@@ -175,26 +165,17 @@ fn different_snapshot_restarts_transfer() {
 #[test]
 fn offer_without_disk_space_is_refused() {
     let (_, offered, _, file) = disk_with(&small(1));
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     let half = file.len() / 2;
-    let mut receiving = store.receive(&offered, CLUSTER).unwrap();
-    receiving.push(0, &file[..half]).unwrap();
-    drop(receiving);
+    store.receive(&offered, CLUSTER).unwrap().push(0, &file[..half]).unwrap();
     let whole = store.receive(&offered, CLUSTER).unwrap().offset();
     assert!(whole > 0, "a frame has arrived");
     let enough = SPARE_BYTES + offered.bytes - whole;
     for free in [0, SPARE_BYTES, enough - 1] {
         disk.set_free(Some(free));
-        match store.receive(&offered, CLUSTER) {
-            Err(error @ SnapshotError::NoRoom { .. }) => {
-                let said = error.to_string();
-                let (rest, free) = ((offered.bytes - whole).to_string(), free.to_string());
-                assert!(said.contains(&rest) && said.contains(&free), "{said}");
-                assert!(said.contains(DIR), "{said}");
-            }
-            other => panic!("{free} bytes free: {:?}", other.map(|receiving| receiving.offset())),
-        }
+        let error = store.receive(&offered, CLUSTER).err().expect("too little space");
+        assert_matches!(error, SnapshotError::NoRoom { .. });
+        assert_contains!(error, (offered.bytes - whole).to_string(), free.to_string(), DIR);
     }
     disk.set_free(Some(enough));
     assert_eq!(store.receive(&offered, CLUSTER).unwrap().offset(), whole);
@@ -209,8 +190,7 @@ fn flipped_bit_ends_transfer_with_its_offset() {
     for bit in 0..file.len() * 8 {
         let mut wrong = file.clone();
         wrong[bit / 8] ^= 1 << (bit % 8);
-        let disk = SimulatedDisk::new();
-        let store = open(&disk);
+        let (disk, store) = empty();
         let damage = damage_of(send(&store, &offered, &wrong, 13));
         assert_eq!(damage.offset, frame_of(&starts, bit / 8), "bit {bit}");
         assert!(damage.file.ends_with("incoming.part"));
@@ -226,8 +206,7 @@ fn snapshot_different_from_offer_is_removed() {
     let other_meta = StoredSnapshot { meta: small(2).meta, ..offered.clone() };
     let longer = StoredSnapshot { bytes: offered.bytes + 1, ..offered.clone() };
     for wrong in [other_id, other_meta, longer] {
-        let disk = SimulatedDisk::new();
-        let store = open(&disk);
+        let (disk, store) = empty();
         let outcome = send(&store, &wrong, &file, 1000);
         assert!(matches!(outcome, Err(SnapshotError::Mismatch { .. })), "{wrong:?}: {outcome:?}");
         nothing_is_left(&disk, &store);
@@ -240,18 +219,14 @@ fn foreign_or_newer_snapshot_is_refused() {
     let (mut foreign, mut future) = (file.clone(), file);
     foreign[37] ^= 1;
     future[17] = 3;
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     reseal(&mut foreign, 0);
     reseal(&mut future, 0);
     let outcome = send(&store, &offered, &foreign, 1000);
-    assert!(
-        matches!(outcome, Err(SnapshotError::Foreign { expected: CLUSTER, .. })),
-        "{outcome:?}"
-    );
+    assert_matches!(outcome, Err(SnapshotError::Foreign { expected: CLUSTER, .. }));
     nothing_is_left(&disk.copy(), &open(&disk.copy()));
     let outcome = send(&store, &offered, &future, 1000);
-    assert!(matches!(outcome, Err(SnapshotError::UnknownVersion { found: 3, .. })), "{outcome:?}");
+    assert_matches!(outcome, Err(SnapshotError::UnknownVersion { found: 3, .. }));
     nothing_is_left(&disk, &store);
 }
 
@@ -261,8 +236,7 @@ fn trailing_bytes_and_endless_frames_are_refused() {
     let mut endless = file.clone();
     endless[..4].copy_from_slice(&u32::MAX.to_le_bytes());
     for wrong in [[&file[..], &[0; 10]].concat(), endless] {
-        let disk = SimulatedDisk::new();
-        let store = open(&disk);
+        let (disk, store) = empty();
         let mut receiving = store.receive(&offered, CLUSTER).unwrap();
         damage_of(receiving.push(0, &wrong));
         assert!(matches!(receiving.push(0, &file), Err(SnapshotError::GivenUp)));
@@ -276,20 +250,13 @@ fn transfer_longer_than_offered_is_refused() {
     let (_, offered, _, file) = disk_with(&small(1));
     let starts = frame_starts(&file);
     for bytes in 0..offered.bytes {
-        let disk = SimulatedDisk::new();
-        let store = open(&disk);
+        let (disk, store) = empty();
         let shorter = StoredSnapshot { bytes, ..offered.clone() };
         let outcome = send(&store, &shorter, &file[..usize::try_from(bytes).unwrap()], 1000);
-        assert!(
-            matches!(outcome, Err(SnapshotError::Mismatch { .. } | SnapshotError::Damaged(_))),
-            "{bytes}: {outcome:?}"
-        );
+        assert_matches!(outcome, Err(SnapshotError::Mismatch { .. } | SnapshotError::Damaged(_)));
         nothing_is_left(&disk, &store);
         let outcome = send(&store, &shorter, &file, starts[1]);
-        assert!(
-            matches!(outcome, Err(SnapshotError::Mismatch { .. } | SnapshotError::Damaged(_))),
-            "{bytes}: {outcome:?}"
-        );
+        assert_matches!(outcome, Err(SnapshotError::Mismatch { .. } | SnapshotError::Damaged(_)));
     }
 }
 
@@ -301,8 +268,7 @@ fn transfer_waits_for_missing_end() {
     let busy = store.receive(&offered, CLUSTER);
     assert!(matches!(busy, Err(SnapshotError::Busy { .. })));
     receiving.push(0, &file[..100]).unwrap();
-    let outcome = receiving.finish();
-    assert!(matches!(outcome, Err(SnapshotError::Incomplete { have: 100, .. })), "{outcome:?}");
+    assert_matches!(receiving.finish(), Err(SnapshotError::Incomplete { have: 100, .. }));
     send(&store, &offered, &file, 1000).unwrap();
 }
 

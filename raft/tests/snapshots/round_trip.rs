@@ -7,7 +7,7 @@ use raft::consensus::{NodeId, NodeInfo};
 use raft::snapshots::storage::{MAX_SESSION_TABLE_BYTES, PIECE_BYTES, SnapshotError, Store};
 use raft::wal::RealDisk;
 
-use super::model::{CLUSTER, content, open, read, small, take, take_in};
+use super::model::{CLUSTER, content, empty, open, read, small, take, take_in};
 use crate::support::simulated_disk::SimulatedDisk;
 
 #[test]
@@ -45,8 +45,7 @@ fn snapshot_survives_restart_in_small_chunks() {
 
 #[test]
 fn removed_snapshot_stays_readable_while_open() {
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     let first = take(&store, &content(1, 10, 3 * PIECE_BYTES)).unwrap();
     let mut reader = store.read(&first).unwrap();
     let mut machine = reader.next_piece().unwrap().unwrap().to_vec();
@@ -65,8 +64,7 @@ fn removed_snapshot_stays_readable_while_open() {
 
 #[test]
 fn older_snapshot_does_not_replace_newer_ones() {
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     let kept: Vec<_> = (5..=6).map(|index| take(&store, &small(index)).unwrap()).collect();
     let older = take(&store, &small(3)).unwrap();
     assert_eq!(store.all(), kept);
@@ -76,8 +74,7 @@ fn older_snapshot_does_not_replace_newer_ones() {
 
 #[test]
 fn snapshot_with_same_index_replaces_first() {
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (_, store) = empty();
     let first = take(&store, &small(1)).unwrap();
     let second = take(&store, &small(1)).unwrap();
     assert_ne!(first.id, second.id);
@@ -87,8 +84,7 @@ fn snapshot_with_same_index_replaces_first() {
 
 #[test]
 fn dropped_snapshot_leaves_no_file() {
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     let mut taking = store.take(&small(1).meta, CLUSTER, b"sessions").unwrap();
     taking.push(&[1; 1000]).unwrap();
     let busy = store.take(&small(2).meta, CLUSTER, b"");
@@ -115,8 +111,7 @@ fn snapshot_too_large_to_receive_is_refused() {
 
 #[test]
 fn raw_read_returns_snapshot_file_unchanged() {
-    let disk = SimulatedDisk::new();
-    let store = open(&disk);
+    let (disk, store) = empty();
     let stored = take(&store, &small(1)).unwrap();
     let reader = store.read(&stored).unwrap();
     let (_, file) = disk.files(".snapshot").pop().unwrap();

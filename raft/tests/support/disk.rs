@@ -2,7 +2,6 @@
 //! and in order.
 
 use std::collections::VecDeque;
-use std::fmt;
 
 use raft::consensus::{
     BatchNo, Entry, HardState, Index, LogId, Membership, Payload, Persist, Restored, SnapshotMeta,
@@ -13,7 +12,7 @@ use super::invariants::Durable;
 use super::log::LogContent;
 
 /// Written log batches and the newest snapshot file.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Disk {
     durable: LogContent,
     durable_batch: BatchNo,
@@ -35,18 +34,6 @@ impl Write {
             Self::Batch(persist) => log.persist(persist),
             Self::Compact(base) => log.compact(base),
         }
-    }
-}
-
-impl fmt::Debug for Disk {
-    /// Without `written`, which follows from the other fields.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Disk")
-            .field("durable", &self.durable)
-            .field("durable_batch", &self.durable_batch)
-            .field("pending", &self.pending)
-            .field("snapshot", &self.snapshot)
-            .finish_non_exhaustive()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Content of a log: what a correct disk holds after each write.
 
 use raft::consensus::{
-    Entry, HardState, Index, LogId, Membership, Payload, Persist, Restored, SnapshotMeta, Term,
+    Entry, HardState, Index, LogId, Membership, Payload, Persist, Restored, SnapshotMeta,
 };
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -76,12 +76,9 @@ impl LogContent {
 
     /// State that opening this log returns, with the payloads of the last `tail_entries` entries.
     pub fn restored(&self, tail_entries: usize) -> Restored {
-        let mut terms: Vec<(Index, Term)> = Vec::new();
-        for Entry { id, .. } in &self.entries {
-            if terms.last().is_none_or(|(_, term)| *term != id.term) {
-                terms.push((id.index, id.term));
-            }
-        }
+        let mut terms: Vec<_> =
+            self.entries.iter().map(|Entry { id, .. }| (id.index, id.term)).collect();
+        terms.dedup_by_key(|(_, term)| *term);
         Restored {
             hard_state: self.hard_state,
             base: self.base.clone(),

@@ -13,8 +13,6 @@ pub mod simulated_disk;
 pub mod unsynced;
 pub mod victim;
 
-use std::collections::BTreeMap;
-
 use raft::consensus::{Config, Membership, NodeId, NodeInfo};
 
 /// Settings with timeouts of a few ticks, for many elections in short tests.
@@ -37,17 +35,11 @@ pub fn quick_config(id: NodeId, seed: u64) -> Config {
 /// A configuration of these voters and learners, with invented addresses.
 pub fn membership(voters: &[u64], learners: &[u64]) -> Membership {
     let ids = |ids: &[u64]| ids.iter().copied().map(NodeId).collect();
-    let mut membership =
-        Membership { voters: ids(voters), learners: ids(learners), ..Membership::default() };
-    membership.nodes = addresses(&membership);
-    membership
-}
-
-fn addresses(membership: &Membership) -> BTreeMap<NodeId, NodeInfo> {
-    let info = |id: NodeId| NodeInfo {
-        name: format!("n{}", id.0),
-        raft_address: format!("n{}:6004", id.0),
+    let info = |id| NodeInfo {
+        name: format!("n{id}"),
+        raft_address: format!("n{id}:6004"),
         http_address: String::new(),
     };
-    membership.members().into_iter().map(|id| (id, info(id))).collect()
+    let nodes = voters.iter().chain(learners).map(|&id| (NodeId(id), info(id))).collect();
+    Membership { voters: ids(voters), learners: ids(learners), nodes, ..Membership::default() }
 }

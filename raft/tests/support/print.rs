@@ -13,28 +13,19 @@ pub fn output(id: NodeId, output: &Output) -> Vec<String> {
         lines.extend(persist.truncate_from.map(|from| format!("truncates from {from}")));
         lines.extend(persist.append.iter().map(|entry| format!("appends {}", self::entry(entry))));
     }
-    lines.extend(
-        output
-            .accepted
-            .iter()
-            .map(|(proposal, id)| format!("accepts proposal {} as {id}", proposal.0)),
-    );
-    lines.extend(
-        output
-            .refused
-            .iter()
-            .map(|(proposal, why)| format!("rejects proposal {}: {}", proposal.0, refusal(*why))),
-    );
+    for (proposal, id) in &output.accepted {
+        lines.push(format!("accepts proposal {} as {id}", proposal.0));
+    }
+    for (proposal, why) in &output.refused {
+        lines.push(format!("rejects proposal {}: {}", proposal.0, refusal(*why)));
+    }
     lines.extend(output.ready_index.map(|index| format!("ready up to {index}")));
-    lines.extend(
-        output.reads.iter().map(|(read, index)| format!("answers read {} at {index}", read.0)),
-    );
-    lines.extend(
-        output
-            .refused_reads
-            .iter()
-            .map(|(read, why)| format!("rejects read {}: {}", read.0, refusal(*why))),
-    );
+    for (read, index) in &output.reads {
+        lines.push(format!("answers read {} at {index}", read.0));
+    }
+    for (read, why) in &output.refused_reads {
+        lines.push(format!("rejects read {}: {}", read.0, refusal(*why)));
+    }
     lines.extend(output.fetch.iter().map(|fetch| format!("fetches {}..{}", fetch.from, fetch.to)));
     lines.extend(
         output.install.iter().map(|meta| format!("installs the snapshot at {}", meta.last)),

@@ -24,7 +24,8 @@ pub enum Fault {
     NoSpace,
 }
 
-/// A simulated disk. Clones of the `Arc` share its content.
+/// A simulated disk. Clones share its content.
+#[derive(Clone)]
 pub struct SimulatedDisk {
     state: Arc<Mutex<State>>,
 }
@@ -65,6 +66,13 @@ impl SimulatedDisk {
     pub fn copy(&self) -> Arc<Self> {
         let state = self.state().clone();
         Self::with(State { locks: BTreeSet::new(), fault: None, snapshots: None, ..state })
+    }
+
+    /// Copies the disk, with other content in one file.
+    pub fn copy_with(&self, path: &Path, bytes: Vec<u8>) -> Arc<Self> {
+        let copy = self.copy();
+        copy.overwrite(path, bytes);
+        copy
     }
 
     /// Returns the disk after a power cut. `keeps` decides for each unsynced sector, name and
@@ -147,10 +155,7 @@ impl SimulatedDisk {
     /// Replaces the content of a file durably, to simulate damage.
     pub fn overwrite(&self, path: &Path, bytes: Vec<u8>) {
         let mut state = self.state();
-        let id = match state.names.get(path) {
-            Some(id) => *id,
-            None => state.link(path),
-        };
+        let id = state.names.get(path).copied().unwrap_or_else(|| state.link(path));
         state.durable_names.insert(path.to_owned(), id);
         state.files.insert(id, Contents::synced(bytes));
     }
@@ -233,6 +238,10 @@ impl State {
         self.name_changes.push(change);
     }
 
+    fn contents(&mut self, id: u64) -> &mut Contents {
+        self.files.get_mut(&id).unwrap()
+    }
+
     fn used_bytes(&self) -> usize {
         self.names.values().map(|id| self.files[id].seen.len()).sum()
     }
@@ -253,13 +262,9 @@ impl Disk for SimulatedDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        let names = self
-            .state()
-            .names
-            .keys()
-            .filter_map(|path| path.strip_prefix(dir).ok().map(Path::to_owned))
-            .collect::<Vec<_>>();
-        Ok(names.into_iter().map(|name| name.to_str().unwrap().to_owned()).collect())
+        let state = self.state();
+        let names = state.names.keys().filter_map(|path| path.strip_prefix(dir).ok());
+        Ok(names.map(|name| name.to_str().unwrap().to_owned()).collect())
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
@@ -272,7 +277,7 @@ impl Disk for SimulatedDisk {
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         let id = *self.state().names.get(path).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Box::new(SimulatedFile { state: Arc::clone(&self.state), path: path.to_owned(), id }))
+        Ok(Box::new(SimulatedFile { disk: self.clone(), path: path.to_owned(), id }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -308,47 +313,35 @@ impl Disk for SimulatedDisk {
         if !self.state().locks.insert(path.to_owned()) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        Ok(Box::new(SimulatedLock { state: Arc::clone(&self.state), path: path.to_owned() }))
+        Ok(Box::new(SimulatedLock { disk: self.clone(), path: path.to_owned() }))
     }
 }
 
 struct SimulatedLock {
-    state: Arc<Mutex<State>>,
+    disk: SimulatedDisk,
     path: PathBuf,
 }
 
 impl Drop for SimulatedLock {
     fn drop(&mut self) {
-        self.state.lock().unwrap().locks.remove(&self.path);
+        self.disk.state().locks.remove(&self.path);
     }
 }
 
 struct SimulatedFile {
-    state: Arc<Mutex<State>>,
+    disk: SimulatedDisk,
     path: PathBuf,
     id: u64,
 }
 
-impl SimulatedFile {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
-    }
-}
-
-impl State {
-    fn contents(&mut self, id: u64) -> &mut Contents {
-        self.files.get_mut(&id).unwrap()
-    }
-}
-
 impl DiskFile for SimulatedFile {
     fn size_bytes(&self) -> io::Result<u64> {
-        Ok(self.state().contents(self.id).seen.len() as u64)
+        Ok(self.disk.state().contents(self.id).seen.len() as u64)
     }
 
     fn resize(&self, bytes: u64) -> io::Result<()> {
         let bytes = usize::try_from(bytes).unwrap();
-        self.state().change("resize", &self.path, |state| {
+        self.disk.state().change("resize", &self.path, |state| {
             let grown = bytes.saturating_sub(state.contents(self.id).seen.len());
             if state.capacity_bytes.is_some_and(|capacity| state.used_bytes() + grown > capacity) {
                 return Err(io::ErrorKind::StorageFull.into());
@@ -360,7 +353,7 @@ impl DiskFile for SimulatedFile {
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         let offset = usize::try_from(offset).unwrap();
-        let mut state = self.state();
+        let mut state = self.disk.state();
         if state.fails_reads {
             return Err(Fault::Error.error());
         }
@@ -371,7 +364,7 @@ impl DiskFile for SimulatedFile {
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let offset = usize::try_from(offset).unwrap();
-        let mut state = self.state();
+        let mut state = self.disk.state();
         let fault = state.begin("write", &self.path);
         let grown = (offset + bytes.len()).saturating_sub(state.contents(self.id).seen.len());
         let is_full =
@@ -388,7 +381,7 @@ impl DiskFile for SimulatedFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.disk.state();
         let fault = state.begin("sync", &self.path);
         let contents = state.contents(self.id);
         if fault.is_some() {

@@ -3,7 +3,7 @@
 
 use raft::consensus::{
     AppendOutcome, AppendResponse, Envelope, Index, Input, Message, NodeId, SnapshotMeta,
-    SnapshotResponse, Token, VoteResponse, check_snapshot,
+    SnapshotResponse, Term, Token, VoteResponse, check_snapshot,
 };
 
 use super::node::Node;
@@ -91,35 +91,41 @@ impl Victim {
 
     /// The peers answer the last messages correctly.
     pub fn peers_respond(&mut self) {
-        for envelope in std::mem::take(&mut self.sent) {
-            let body = match envelope.body {
-                Message::PreVote(_) => Message::PreVoteResponse(VoteResponse {
-                    asked_term: envelope.term.next(),
-                    granted: true,
-                }),
-                Message::Vote(_) => {
-                    Message::VoteResponse(VoteResponse { asked_term: envelope.term, granted: true })
-                }
-                Message::Append(request) => {
-                    let match_index = Index(request.prev.index.0 + request.entries.len() as u64);
-                    let outcome = AppendOutcome::Accepted { match_index };
-                    Message::AppendResponse(AppendResponse {
-                        outcome,
-                        read_seq: request.read_seq,
-                        applied: None,
-                    })
-                }
-                Message::InstallSnapshot(meta) => {
-                    Message::SnapshotResponse(SnapshotResponse { installed: Some(meta.last) })
-                }
-                Message::PreVoteResponse(_)
-                | Message::VoteResponse(_)
-                | Message::AppendResponse(_)
-                | Message::SnapshotResponse(_)
-                | Message::TimeoutNow => continue,
-            };
-            let (from, to, term) = (envelope.to, envelope.from, envelope.term);
-            self.step(Input::Message(Envelope { from, to, term, token: Token(0), body }));
+        for answer in std::mem::take(&mut self.sent).iter().filter_map(agree) {
+            self.step(Input::Message(answer));
         }
     }
+}
+
+/// The answer of a peer that grants every vote and stores everything, if the message has an answer.
+pub fn agree(question: &Envelope) -> Option<Envelope> {
+    agree_up_to(question, |last| (last, None))
+}
+
+/// Like [`agree`]. `progress` maps the end of an append to the peer's stored and applied indexes.
+pub fn agree_up_to(
+    question: &Envelope,
+    progress: impl FnOnce(Index) -> (Index, Option<Index>),
+) -> Option<Envelope> {
+    let Envelope { from, to, term, token, .. } = *question;
+    let grant = |asked_term| VoteResponse { asked_term, granted: true };
+    let body = match &question.body {
+        Message::PreVote(_) => Message::PreVoteResponse(grant(Term(term.0.saturating_add(1)))),
+        Message::Vote(_) => Message::VoteResponse(grant(term)),
+        Message::Append(request) => {
+            let last = request.entries.last().map_or(request.prev, |entry| entry.id);
+            let (match_index, applied) = progress(last.index);
+            let outcome = AppendOutcome::Accepted { match_index };
+            Message::AppendResponse(AppendResponse { outcome, read_seq: request.read_seq, applied })
+        }
+        Message::InstallSnapshot(meta) => {
+            Message::SnapshotResponse(SnapshotResponse { installed: Some(meta.last) })
+        }
+        Message::PreVoteResponse(_)
+        | Message::VoteResponse(_)
+        | Message::AppendResponse(_)
+        | Message::SnapshotResponse(_)
+        | Message::TimeoutNow => return None,
+    };
+    Some(Envelope { from: to, to: from, term, token, body })
 }

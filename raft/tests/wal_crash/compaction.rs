@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft::consensus::{Index, LogId, SnapshotMeta, Term};
 
-use super::model::{batch, entry, open, snapshot_at};
+use super::model::{batch, empty, entry, open, snapshot_at};
 use crate::support::simulated_disk::SimulatedDisk;
 
 const ENTRIES: u64 = 60;
@@ -21,8 +21,7 @@ fn disk_bytes(disk: &Arc<SimulatedDisk>) -> usize {
 
 #[test]
 fn compaction_removes_only_segments_below_base() {
-    let disk = SimulatedDisk::new();
-    let (mut wal, _) = open(&disk, 0).unwrap();
+    let (disk, mut wal) = empty();
     for index in 1..=ENTRIES {
         wal.append(&[batch(index, COMMAND_BYTES)]).unwrap();
     }
@@ -45,8 +44,7 @@ fn compaction_removes_only_segments_below_base() {
 /// Segments are reused, so the disk usage stays constant.
 #[test]
 fn regular_compaction_keeps_disk_usage_constant() {
-    let disk = SimulatedDisk::new();
-    let (mut wal, _) = open(&disk, 0).unwrap();
+    let (disk, mut wal) = empty();
     let mut creates = Vec::new();
     for index in 1..=2000 {
         wal.append(&[batch(index, COMMAND_BYTES)]).unwrap();

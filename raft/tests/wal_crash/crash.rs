@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
-use super::model::{At, History, LogContent, Step, carry_out, open, open_to, run};
+use super::model::{At, History, LogContent, Step, open, open_to, run};
 use crate::support::simulated_disk::SimulatedDisk;
 
 /// Opens the log, checks that its state is allowed, and runs more steps.
@@ -18,12 +18,10 @@ fn check(disk: &Arc<SimulatedDisk>, steps: &[(Step, LogContent)], acknowledged: 
             drop(wal);
             wal = open(disk, seed + number + 1).unwrap().0;
         }
-        carry_out(&mut wal, &step).unwrap();
-        model.follow(&step);
+        model.write(&mut wal, &step);
     }
     drop(wal);
-    let (mut wal, restored) = open(&disk.power_cut(|| false), seed + 10).unwrap();
-    model.check(&mut wal, &restored);
+    model.reopen(&disk.power_cut(|| false), seed + 10);
 }
 
 #[test]

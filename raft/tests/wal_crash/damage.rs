@@ -5,30 +5,26 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use raft::consensus::{Entry, HardState, Index, LogId, NodeId, Payload, Persist, Term};
-use raft::wal::{Damage, OpenError, ReadError, Wal};
+use raft::wal::{ReadError, Wal};
 
-use super::model::{DIR, History, LogContent, Step, carry_out, open, snapshot_at};
+use super::model::{
+    DIR, History, LogContent, Step, carry_out, empty, open, open_or_damage, snapshot_at,
+};
 use crate::support::simulated_disk::SimulatedDisk;
 use crate::support::unsynced::SECTOR_BYTES;
 
 /// A closed log of a few frames in two segments. The last frame spans several blocks.
 pub(crate) fn small_log() -> (Arc<SimulatedDisk>, LogContent) {
-    small_log_of(0)
-}
-
-fn small_log_of(seed: u64) -> (Arc<SimulatedDisk>, LogContent) {
     let (disk, mut model) = (SimulatedDisk::new(), LogContent::default());
-    let (mut wal, _) = open(&disk, seed).unwrap();
+    let (mut wal, _) = open(&disk, 0).unwrap();
     for number in 1..=4 {
-        let step = append(&model, number, 700);
-        carry_out(&mut wal, &step).unwrap();
-        model.follow(&step);
+        append(&mut wal, &mut model, number, 700);
     }
     assert_eq!(wal.segments(), 2);
     (disk, model)
 }
 
-fn append(model: &LogContent, number: u64, command_bytes: usize) -> Step {
+fn append(wal: &mut Wal, model: &mut LogContent, number: u64, command_bytes: usize) {
     let term = Term(1 + number / 3);
     let elects = number.is_multiple_of(3);
     let vote = elects.then_some(NodeId(number));
@@ -43,17 +39,8 @@ fn append(model: &LogContent, number: u64, command_bytes: usize) -> Step {
     };
     let commit_index = model.last().index;
     let append = vec![entry(next), entry(next + 1)];
-    Step::Append(vec![Persist { hard_state, append, commit_index, ..Persist::default() }])
-}
-
-pub(crate) fn open_or_damage(
-    disk: &Arc<SimulatedDisk>,
-    seed: u64,
-) -> Result<(Wal, raft::consensus::Restored), Damage> {
-    open(disk, seed).map_err(|error| {
-        let OpenError::Damaged(damage) = error else { panic!("{error}") };
-        damage
-    })
+    let batch = Persist { hard_state, append, commit_index, ..Persist::default() };
+    model.write(wal, &Step::Append(vec![batch]));
 }
 
 fn segments(disk: &SimulatedDisk) -> Vec<(PathBuf, Vec<u8>)> {
@@ -73,12 +60,8 @@ fn flipped_log_bit_is_refused_or_harmless() {
                 Ok((mut wal, restored)) => model.check(&mut wal, &restored),
                 Err(damage) => {
                     refused += 1;
-                    assert_eq!(damage.file, path, "bit {bit}");
-                    assert_eq!(
-                        damage.offset,
-                        (bit / 8 / SECTOR_BYTES * SECTOR_BYTES) as u64,
-                        "bit {bit}"
-                    );
+                    let block = (bit / 8 / SECTOR_BYTES * SECTOR_BYTES) as u64;
+                    assert_eq!((&damage.file, damage.offset), (&path, block), "bit {bit}");
                     assert_eq!(segments(&disk), before, "a refused log is untouched");
                 }
             }
@@ -138,19 +121,14 @@ fn truncated_segment_is_refused() {
     let (disk, model) = small_log();
     for (path, bytes) in segments(&disk) {
         for length in 0..bytes.len() {
-            let disk = disk.copy();
-            disk.overwrite(&path, bytes[..length].to_vec());
+            let disk = disk.copy_with(&path, bytes[..length].to_vec());
             let damage =
                 open_or_damage(&disk, 9).err().unwrap_or_else(|| panic!("cut at {length}"));
             assert_eq!(damage.file, path, "cut at {length}");
-            assert!(
-                damage.offset <= length as u64,
-                "cut at {length}, reported at {}",
-                damage.offset
-            );
+            assert!(damage.offset <= length as u64, "cut at {length}: {damage}");
         }
     }
-    open(&disk, 9).map(|(mut wal, restored)| model.check(&mut wal, &restored)).unwrap();
+    model.reopen(&disk, 9);
 }
 
 #[test]
@@ -158,9 +136,7 @@ fn missing_segment_is_refused() {
     let (disk, mut model) = small_log();
     let (mut wal, _) = open(&disk, 9).unwrap();
     for number in 7..20 {
-        let step = append(&model, number, 900);
-        carry_out(&mut wal, &step).unwrap();
-        model.follow(&step);
+        append(&mut wal, &mut model, number, 900);
     }
     drop(wal);
     let files = segments(&disk);
@@ -169,15 +145,8 @@ fn missing_segment_is_refused() {
         let disk = disk.copy();
         disk.destroy(path);
         let damage = open_or_damage(&disk, 10).err().expect("a segment is missing");
-        if at + 1 < files.len() {
-            assert_eq!(damage.file, *path);
-        } else {
-            assert_eq!(
-                damage.file,
-                files[at - 1].0,
-                "the one before it says that it is not the last"
-            );
-        }
+        // Without the last segment, the one before it says that it is not the last.
+        assert_eq!(damage.file, files[at.min(files.len() - 2)].0);
     }
 }
 
@@ -213,17 +182,14 @@ impl LastFrame {
         let mut number = 0;
         let mut step = |model: &mut LogContent, wal: &mut Wal, bytes| {
             number += 1;
-            let step = append(model, number, bytes);
-            carry_out(wal, &step).unwrap();
-            model.follow(&step);
+            append(wal, model, number, bytes);
         };
         let rounds = if recycled { 30 } else { 1 };
         for round in 0..rounds {
             step(&mut model, &mut wal, 300);
             if recycled && round % 5 == 4 {
                 let compact = Step::Compact(snapshot_at(model.last()));
-                carry_out(&mut wal, &compact).unwrap();
-                model.follow(&compact);
+                model.write(&mut wal, &compact);
             }
         }
         // Starts right after a segment change, so that the rest of the file still has its old
@@ -248,9 +214,7 @@ impl LastFrame {
     }
 
     fn with(&self, bytes: Vec<u8>) -> Arc<SimulatedDisk> {
-        let disk = self.disk.copy();
-        disk.overwrite(&self.path, bytes);
-        disk
+        self.disk.copy_with(&self.path, bytes)
     }
 }
 
@@ -265,15 +229,12 @@ fn incomplete_last_frame_is_discarded() {
         }
         for kept in 0..1_u32 << sectors.len() {
             let mut bytes = frame.before.clone();
-            for (bit, sector) in sectors.iter().enumerate().filter(|(bit, _)| kept >> bit & 1 == 1)
-            {
+            for (_, sector) in sectors.iter().enumerate().filter(|(bit, _)| kept >> bit & 1 == 1) {
                 let range = sector * SECTOR_BYTES..(sector + 1) * SECTOR_BYTES;
                 bytes[range.clone()].copy_from_slice(&frame.after[range]);
-                assert!(bit < 32);
             }
             let all = kept.count_ones() as usize == sectors.len();
-            let (mut wal, restored) = open(&frame.with(bytes), 77).unwrap();
-            if all { &frame.new } else { &frame.old }.check(&mut wal, &restored);
+            if all { &frame.new } else { &frame.old }.reopen(&frame.with(bytes), 77);
         }
     }
 }
@@ -325,9 +286,7 @@ fn frame_from_earlier_file_use_is_ignored() {
         let (mut wal, _) = open(disk, seed).unwrap();
         let mut model = LogContent::default();
         for number in 1..=frames {
-            let step = append(&model, number, 100);
-            carry_out(&mut wal, &step).unwrap();
-            model.follow(&step);
+            append(&mut wal, &mut model, number, 100);
         }
     }
     let (path, mut bytes) = segments(&ours).pop().unwrap();
@@ -346,9 +305,7 @@ fn missing_frame_before_complete_frame_is_damage() {
     let (intact, mut model) = (SimulatedDisk::new(), LogContent::default());
     let (mut wal, _) = open(&intact, 0).unwrap();
     for (number, command_bytes) in [(1, 50), (2, 250), (3, 50), (4, 250)] {
-        let step = append(&model, number, command_bytes);
-        carry_out(&mut wal, &step).unwrap();
-        model.follow(&step);
+        append(&mut wal, &mut model, number, command_bytes);
     }
     drop(wal);
     let (path, bytes) = segments(&intact).pop().unwrap();
@@ -358,8 +315,7 @@ fn missing_frame_before_complete_frame_is_damage() {
         let mut bytes = bytes.clone();
         let first = sectors.start;
         bytes[first * SECTOR_BYTES..sectors.end * SECTOR_BYTES].fill(0);
-        let disk = intact.copy();
-        disk.overwrite(&path, bytes);
+        let disk = intact.copy_with(&path, bytes);
         let damage = open_or_damage(&disk, 6).err().expect("a frame in the middle is lost");
         assert_eq!((&damage.file, damage.offset), (&path, (first * SECTOR_BYTES) as u64));
         assert!(damage.what.contains("exists"), "{damage}");
@@ -378,37 +334,19 @@ fn values_with_copied_log_bytes_are_harmless() {
         let id = LogId::new(model.last().term, model.last().index.next());
         let entry = Entry { id, payload: Payload::Command(copied.into()) };
         let step = Step::Append(vec![Persist { append: vec![entry], ..Persist::default() }]);
-        let before = segments(&disk);
+        let (path, before) = segments(&disk).pop().unwrap();
         let old = model.clone();
-        carry_out(&mut wal, &step).unwrap();
-        model.follow(&step);
-        let (path, after) = segments(&disk).pop().unwrap();
-        if before.last().unwrap().0 == path {
-            torn_at_every_sector(&disk, &path, &before.last().unwrap().1, &after, &old);
+        model.write(&mut wal, &step);
+        let (after_path, after) = segments(&disk).pop().unwrap();
+        if path == after_path {
+            let torn_at = |length: usize| [&after[..length], &before[length..]].concat();
+            let torn = (0..after.len()).step_by(SECTOR_BYTES).map(torn_at);
+            for bytes in torn.take_while(|bytes| *bytes != after) {
+                old.reopen(&disk.copy_with(&path, bytes), 7);
+            }
         }
         drop(wal);
-        let (again, restored) = open(&disk, round as u64 + 100).unwrap();
-        wal = again;
-        model.check(&mut wal, &restored);
-    }
-}
-
-fn torn_at_every_sector(
-    disk: &Arc<SimulatedDisk>,
-    path: &Path,
-    before: &[u8],
-    after: &[u8],
-    old: &LogContent,
-) {
-    for length in (0..after.len()).step_by(SECTOR_BYTES) {
-        let bytes = [&after[..length], &before[length..]].concat();
-        if bytes == after {
-            break;
-        }
-        let disk = disk.copy();
-        disk.overwrite(path, bytes);
-        let (mut wal, restored) = open(&disk, 7).unwrap();
-        old.check(&mut wal, &restored);
+        wal = model.reopen(&disk, round as u64 + 100);
     }
 }
 
@@ -418,8 +356,7 @@ fn random_bytes_never_panic() {
     use rand::{RngExt, SeedableRng};
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let steps = History::new(3).steps(30);
-    let disk = SimulatedDisk::new();
-    let (mut wal, _) = open(&disk, 0).unwrap();
+    let (disk, mut wal) = empty();
     for (step, _) in &steps {
         carry_out(&mut wal, step).unwrap();
     }

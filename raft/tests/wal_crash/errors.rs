@@ -3,7 +3,7 @@
 use raft::consensus::{Entry, HardState, Index, LogId, NodeId, Payload, Persist, Term};
 use raft::wal::{OpenError, ReadError, WriteError};
 
-use super::model::{At, History, assert_stopped, batch, entry, open, open_to, run};
+use super::model::{At, History, assert_stopped, batch, empty, entry, open, open_to, run};
 use crate::support::simulated_disk::{Fault, SimulatedDisk};
 
 #[test]
@@ -28,8 +28,7 @@ fn io_error_stops_log_without_losing_entries() {
             // sync did not write.
             let restarted = disk.copy();
             let (_, model) = open_to(&restarted, &steps, acknowledged, 51);
-            let (mut wal, restored) = open(&restarted.power_cut(|| false), 52).unwrap();
-            model.check(&mut wal, &restored);
+            model.reopen(&restarted.power_cut(|| false), 52);
         }
     }
 }
@@ -48,12 +47,11 @@ fn full_disk_stops_log_until_space_is_freed() {
         }
     };
     assert!(acknowledged.len() > 10);
-    assert!(matches!(error, WriteError::NoSpace(_)), "{error}");
-    assert!(error.to_string().contains("free some space"), "{error}");
+    assert_matches!(error, WriteError::NoSpace(_));
+    assert_contains!(error, "free some space");
     drop(wal);
     disk.set_capacity(Some(disk.files("").iter().map(|(_, bytes)| bytes.len()).sum()));
-    let error = open(&disk, 1).err().expect("no space for a segment");
-    assert!(matches!(error, OpenError::NoSpace(_)), "{error}");
+    assert_matches!(open(&disk, 1).err().expect("no space for a segment"), OpenError::NoSpace(_));
     disk.set_capacity(None);
     let (mut wal, restored) = open(&disk, 2).unwrap();
     let last = restored.last.index;
@@ -84,8 +82,7 @@ fn invalid_record_sequence_is_refused_before_writing() {
         ("older hard state", Persist { hard_state: vote(1, 1), ..Persist::default() }),
     ];
     for (name, batch) in bad {
-        let disk = SimulatedDisk::new();
-        let (mut wal, _) = open(&disk, 0).unwrap();
+        let (disk, mut wal) = empty();
         wal.append(std::slice::from_ref(&good)).unwrap();
         let before = disk.files(".wal");
         assert!(matches!(wal.append(&[batch]), Err(WriteError::InvalidRecord(_))), "{name}");
@@ -99,13 +96,12 @@ fn invalid_record_sequence_is_refused_before_writing() {
 
 #[test]
 fn log_continues_after_read_error() {
-    let disk = SimulatedDisk::new();
-    let (mut wal, _) = open(&disk, 0).unwrap();
+    let (disk, mut wal) = empty();
     wal.append(&[batch(1, 9)]).unwrap();
     disk.fail_reads(true);
     let error = wal.read(Index(1), Index(1), 1).unwrap_err();
-    assert!(matches!(error, ReadError::Disk(_)), "{error}");
-    assert!(error.to_string().contains("/wal/00000001.wal"), "{error}");
+    assert_matches!(error, ReadError::Disk(_));
+    assert_contains!(error, "/wal/00000001.wal");
     wal.append(&[batch(2, 9)]).unwrap();
     let restarted = disk.copy();
     restarted.fail_reads(true);

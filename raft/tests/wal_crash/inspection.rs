@@ -6,8 +6,10 @@ use std::sync::Arc;
 use raft::consensus::Entry;
 use raft::wal::{Inspection, Item, OpenError, inspect};
 
-use super::damage::{open_or_damage, small_log};
-use super::model::{At, DIR, History, LogContent, Step, batch, carry_out, open};
+use super::damage::small_log;
+use super::model::{
+    At, DIR, History, LogContent, Step, batch, carry_out, empty, open, open_or_damage,
+};
 use crate::support::simulated_disk::SimulatedDisk;
 use crate::support::unsynced::SECTOR_BYTES;
 
@@ -53,8 +55,7 @@ fn check(disk: &SimulatedDisk, model: &LogContent) {
 fn inspection_shows_running_and_closed_logs() {
     for seed in 0..8 {
         let steps = History::new(seed).steps(40);
-        let disk = SimulatedDisk::new();
-        let (mut wal, _) = open(&disk, 0).unwrap();
+        let (disk, mut wal) = empty();
         check(&disk, &LogContent::default());
         for (operation, (step, model)) in steps.iter().enumerate() {
             let _at = At { seed, operation };
@@ -78,19 +79,14 @@ fn inspection_reports_same_damage_as_open() {
             disk.flip(&path, bit);
             let (_, found) = look(&disk);
             let refused = open_or_damage(&disk, 9).map(drop).unwrap_err();
-            assert!(
-                matches!(&found.faults[0], OpenError::Damaged(damage) if *damage == refused),
-                "bit {bit}: {refused}, but {:?}",
-                found.faults
-            );
+            assert_matches!(found.faults[0], OpenError::Damaged(damage) if *damage == refused);
         }
     }
 }
 
 /// A log with three segments of a few entries each.
 fn three_segments() -> (Arc<SimulatedDisk>, Vec<Entry>) {
-    let disk = SimulatedDisk::new();
-    let (mut wal, _) = open(&disk, 0).unwrap();
+    let (disk, mut wal) = empty();
     let mut entries = Vec::new();
     while wal.segments() < 3 {
         let batch = batch(entries.len() as u64 + 1, 900);

@@ -8,7 +8,7 @@ use raft::consensus::{
     BatchNo, Entry, HardState, Index, LogId, Membership, NodeId, NodeInfo, Payload, Persist,
     Restored, SnapshotMeta, Term,
 };
-use raft::wal::{Disk, OpenError, Options, Wal, WriteError};
+use raft::wal::{Damage, OpenError, Options, Wal, WriteError};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
@@ -25,12 +25,25 @@ pub(crate) fn options() -> Options {
 }
 
 /// Opens the log with new salts.
-pub(crate) fn open<D: Disk + 'static>(
-    disk: &Arc<D>,
+pub(crate) fn open(disk: &Arc<SimulatedDisk>, seed: u64) -> Result<(Wal, Restored), OpenError> {
+    Wal::open(Arc::<SimulatedDisk>::clone(disk), Path::new(DIR), Options { seed, ..options() })
+}
+
+pub(crate) fn empty() -> (Arc<SimulatedDisk>, Wal) {
+    let disk = SimulatedDisk::new();
+    let (wal, _) = open(&disk, 0).unwrap();
+    (disk, wal)
+}
+
+/// Opens the log. Panics at errors other than damage.
+pub(crate) fn open_or_damage(
+    disk: &Arc<SimulatedDisk>,
     seed: u64,
-) -> Result<(Wal, Restored), OpenError> {
-    let disk: Arc<dyn Disk> = Arc::<D>::clone(disk);
-    Wal::open(disk, Path::new(DIR), Options { seed, ..options() })
+) -> Result<(Wal, Restored), Damage> {
+    open(disk, seed).map_err(|error| {
+        let OpenError::Damaged(damage) = error else { panic!("{error}\n{:#?}", disk.trace()) };
+        damage
+    })
 }
 
 /// An entry of term 1.
@@ -72,6 +85,19 @@ impl LogContent {
             Step::Compact(base) | Step::Trail { base, .. } => self.compact(base),
             Step::Reopen => {}
         }
+    }
+
+    /// Applies a step to the log and to the model.
+    pub(crate) fn write(&mut self, wal: &mut Wal, step: &Step) {
+        carry_out(wal, step).unwrap();
+        self.follow(step);
+    }
+
+    /// Opens the log. Panics unless it equals the model.
+    pub(crate) fn reopen(&self, disk: &Arc<SimulatedDisk>, seed: u64) -> Wal {
+        let (mut wal, restored) = open(disk, seed).unwrap();
+        self.check(&mut wal, &restored);
+        wal
     }
 
     /// Describes a snapshot that ends at an entry of the log, or at its base.

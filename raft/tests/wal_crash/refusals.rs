@@ -6,17 +6,19 @@ use std::sync::Arc;
 use raft::consensus::{BatchNo, Index, LogId, Persist, Term};
 use raft::wal::{Disk, OpenError, Options, ReadError, Wal};
 
-use super::model::{DIR, batch, entry, open, options, snapshot_at};
+use super::model::{DIR, batch, entry, open, open_or_damage, options, snapshot_at};
 use crate::support::simulated_disk::SimulatedDisk;
 use crate::support::unsynced::SECTOR_BYTES;
 
 const COMMAND_BYTES: usize = 500;
 
-fn log_of(disk: &Arc<SimulatedDisk>, entries: u64, seed: u64) {
-    let (mut wal, _) = open(disk, seed).unwrap();
+fn log_of(entries: u64, seed: u64) -> Arc<SimulatedDisk> {
+    let disk = SimulatedDisk::new();
+    let (mut wal, _) = open(&disk, seed).unwrap();
     for index in 1..=entries {
         wal.append(&[batch(index, COMMAND_BYTES)]).unwrap();
     }
+    disk
 }
 
 /// Recomputes the checksum: CRC32C of the offset, then of the block without the checksum.
@@ -28,8 +30,7 @@ fn reseal(block: &mut [u8], offset: u64) {
 
 #[test]
 fn unknown_log_version_is_refused_and_untouched() {
-    let disk = SimulatedDisk::new();
-    log_of(&disk, 3, 0);
+    let disk = log_of(3, 0);
     let (path, mut bytes) = disk.files(".wal").pop().unwrap();
     // Block header 24, record kind 1, length 4, magic 8.
     let version = 24 + 5 + 8;
@@ -40,36 +41,31 @@ fn unknown_log_version_is_refused_and_untouched() {
     disk.overwrite(&path, bytes);
     let (before, operations) = (disk.files(""), disk.operations());
     let error = open(&disk, 1).err().expect("version 2 is refused");
-    assert!(matches!(error, OpenError::UnknownVersion { found: 2, supported: 1, .. }), "{error}");
-    assert!(error.to_string().contains(path.to_str().unwrap()), "{error}");
+    assert_matches!(error, OpenError::UnknownVersion { found: 2, supported: 1, .. });
+    assert_contains!(error, path.to_str().unwrap());
     assert_eq!((disk.files(""), disk.operations()), (before, operations));
 }
 
 #[test]
 fn segment_of_another_log_is_refused() {
-    let (ours, theirs) = (SimulatedDisk::new(), SimulatedDisk::new());
-    log_of(&ours, 30, 0);
-    log_of(&theirs, 30, 999);
+    let (ours, theirs) = (log_of(30, 0), log_of(30, 999));
     let (path, bytes) = theirs.files(".wal").remove(1);
     ours.overwrite(&path, bytes);
     let error = open(&ours, 1).err().expect("a foreign segment");
-    assert!(matches!(&error, OpenError::Foreign { file, .. } if *file == path), "{error}");
+    assert_matches!(error, OpenError::Foreign { file, .. } if *file == path);
 }
 
 #[test]
 fn renamed_segment_is_refused() {
-    let disk = SimulatedDisk::new();
-    log_of(&disk, 30, 0);
+    let disk = log_of(30, 0);
     let files = disk.files(".wal");
     disk.overwrite(&files[1].0, files[2].1.clone());
-    let error = open(&disk, 1).err().expect("a misplaced segment");
-    assert!(matches!(&error, OpenError::Damaged(damage) if damage.file == files[1].0), "{error}");
+    assert_eq!(open_or_damage(&disk, 1).err().expect("a misplaced segment").file, files[1].0);
 }
 
 #[test]
 fn segment_contradicting_its_predecessor_is_refused() {
-    let disk = SimulatedDisk::new();
-    log_of(&disk, 30, 0);
+    let disk = log_of(30, 0);
     let (path, mut bytes) = disk.files(".wal").remove(1);
     // The state follows version, segment number, log id and length. It has no base, a term and no
     // vote.
@@ -78,14 +74,12 @@ fn segment_contradicting_its_predecessor_is_refused() {
     bytes[term] = 5;
     reseal(&mut bytes, 0);
     disk.overwrite(&path, bytes);
-    let error = open(&disk, 1).err().expect("term 5 comes from nowhere");
-    assert!(matches!(&error, OpenError::Damaged(damage) if damage.file == path), "{error}");
+    assert_eq!(open_or_damage(&disk, 1).err().expect("term 5 comes from nowhere").file, path);
 }
 
 #[test]
 fn open_keeps_foreign_files_and_removes_unfinished() {
-    let disk = SimulatedDisk::new();
-    log_of(&disk, 3, 0);
+    let disk = log_of(3, 0);
     let kept =
         ["notes.txt", "1.wal", "0000000g.wal", "00000001.wal.bak", "next-1.tmp.bak", "lost+found"];
     for name in kept {
@@ -106,8 +100,7 @@ fn invalid_segment_file_is_refused() {
         let disk = SimulatedDisk::new();
         let path = Path::new(DIR).join("00000001.wal");
         disk.overwrite(&path, bytes.clone());
-        let error = open(&disk, 1).err().expect("no segment");
-        assert!(matches!(&error, OpenError::Damaged(damage) if damage.file == path), "{error}");
+        assert_eq!(open_or_damage(&disk, 1).err().expect("no segment").file, path);
         assert_eq!(disk.files(".wal"), [(path, bytes)]);
     }
 }
@@ -118,14 +111,13 @@ fn invalid_log_options_are_refused_by_name() {
         let disk: Arc<dyn Disk> = SimulatedDisk::new();
         let error =
             Wal::open(disk, Path::new(DIR), Options { segment_bytes, ..options() }).err().unwrap();
-        assert!(error.to_string().contains("segment_bytes"), "{error}");
+        assert_contains!(error, "segment_bytes");
     }
 }
 
 #[test]
 fn read_outside_log_reports_its_range() {
-    let disk = SimulatedDisk::new();
-    log_of(&disk, 5, 0);
+    let disk = log_of(5, 0);
     let (mut wal, _) = open(&disk, 1).unwrap();
     wal.compact(&snapshot_at(LogId::new(Term(1), Index(2)))).unwrap();
     for (from, to) in [(0, 4), (1, 4), (2, 2)] {
@@ -144,8 +136,7 @@ fn read_outside_log_reports_its_range() {
 
 #[test]
 fn restarts_leave_no_files_behind() {
-    let disk = SimulatedDisk::new();
-    log_of(&disk, 20, 0);
+    let disk = log_of(20, 0);
     drop(open(&disk, 1).unwrap());
     let count = disk.files("").len();
     for seed in 2..30 {
@@ -157,8 +148,7 @@ fn restarts_leave_no_files_behind() {
 
 #[test]
 fn next_open_removes_leftover_segments() {
-    let disk = SimulatedDisk::new();
-    log_of(&disk, 60, 0);
+    let disk = log_of(60, 0);
     let (mut wal, _) = open(&disk, 1).unwrap();
     let dropped = disk.files(".wal");
     let meta = snapshot_at(LogId::new(Term(1), Index(50)));
@@ -171,20 +161,14 @@ fn next_open_removes_leftover_segments() {
     }
     let (_, restored) = open(&disk, 2).unwrap();
     assert_eq!((restored.base, restored.last.index), (Some(meta), Index(60)));
-    let names = |files: Vec<(PathBuf, Vec<u8>)>| {
-        files.into_iter().map(|(path, _)| path).collect::<Vec<_>>()
-    };
-    assert!(
-        names(disk.files(".wal"))
-            .iter()
-            .all(|path| !dropped[1..3].iter().any(|(old, _)| old == path))
-    );
+    for (path, _) in disk.files(".wal") {
+        assert!(dropped[1..3].iter().all(|(old, _)| *old != path), "{}", path.display());
+    }
 }
 
 #[test]
 fn append_without_changes_writes_nothing() {
-    let disk = SimulatedDisk::new();
-    log_of(&disk, 2, 0);
+    let disk = log_of(2, 0);
     let (mut wal, _) = open(&disk, 1).unwrap();
     let empty = |number, commit| Persist {
         batch: BatchNo(number),

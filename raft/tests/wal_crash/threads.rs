@@ -9,7 +9,9 @@ use bytes::Bytes;
 use raft::consensus::{BatchNo, Entry, Index, LogId, Payload, Persist, Term};
 use raft::wal::{Options, RealDisk, Wal, WalEvent, WriteError, Writer};
 
-use super::model::{self, DIR, History, LogContent, Step, carry_out, open, options, snapshot_at};
+use super::model::{
+    self, DIR, History, LogContent, Step, carry_out, empty, open, options, snapshot_at,
+};
 use crate::support::simulated_disk::{Fault, SimulatedDisk};
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -20,10 +22,13 @@ fn batch(number: u64) -> Persist {
     model::batch(number, COMMAND_BYTES)
 }
 
-fn spawn(wal: Wal) -> (Writer, Receiver<WalEvent>) {
-    let (sender, receiver) = channel();
+/// Starts the writer of an empty log, and submits this many batches.
+fn writing(batches: u64) -> (Arc<SimulatedDisk>, Writer, Receiver<WalEvent>) {
+    let (disk, wal) = empty();
+    let (sender, events) = channel();
     let writer = Writer::spawn(wal, Box::new(move |event| drop(sender.send(event)))).unwrap();
-    (writer, receiver)
+    (1..=batches).for_each(|number| writer.submit(batch(number)));
+    (disk, writer, events)
 }
 
 fn next(events: &Receiver<WalEvent>) -> WalEvent {
@@ -32,11 +37,7 @@ fn next(events: &Receiver<WalEvent>) -> WalEvent {
 
 #[test]
 fn reported_batches_are_durable() {
-    let disk = SimulatedDisk::new();
-    let (writer, events) = spawn(open(&disk, 0).unwrap().0);
-    for number in 1..=200 {
-        writer.submit(batch(number));
-    }
+    let (disk, writer, events) = writing(200);
     let mut durable = 0;
     while durable < 200 {
         let WalEvent::Synced { batch, last, .. } = next(&events) else { panic!("not synced") };
@@ -52,9 +53,7 @@ fn reported_batches_are_durable() {
 
 #[test]
 fn close_writes_submitted_batches() {
-    let disk = SimulatedDisk::new();
-    let (writer, events) = spawn(open(&disk, 0).unwrap().0);
-    (1..=50).for_each(|number| writer.submit(batch(number)));
+    let (disk, writer, events) = writing(50);
     writer.fetch(9, Index(2), Index(50), usize::MAX);
     writer.close();
     let events: Vec<WalEvent> = events.into_iter().collect();
@@ -68,9 +67,7 @@ fn close_writes_submitted_batches() {
 
 #[test]
 fn compaction_runs_in_order_with_batches() {
-    let disk = SimulatedDisk::new();
-    let (writer, events) = spawn(open(&disk, 0).unwrap().0);
-    (1..=20).for_each(|number| writer.submit(batch(number)));
+    let (disk, writer, events) = writing(20);
     let meta = snapshot_at(LogId::new(Term(1), Index(15)));
     writer.compact(meta.clone());
     writer.submit(batch(21));
@@ -79,16 +76,14 @@ fn compaction_runs_in_order_with_batches() {
     let Some(WalEvent::Fetched { entries: Err(error), .. }) = events.into_iter().last() else {
         panic!("index 15 is in the snapshot")
     };
-    assert!(error.to_string().contains("index 16"), "{error}");
+    assert_contains!(error, "index 16");
     let (_, restored) = open(&disk, 1).unwrap();
     assert_eq!((restored.base, restored.last.index), (Some(meta), Index(21)));
 }
 
 #[test]
 fn compaction_limit_is_answered_in_order() {
-    let disk = SimulatedDisk::new();
-    let (writer, events) = spawn(open(&disk, 0).unwrap().0);
-    (1..=20).for_each(|number| writer.submit(batch(number)));
+    let (_, writer, events) = writing(20);
     let record_bytes = 21 + COMMAND_BYTES as u64;
     writer.compaction_index(Index(20), 3 * record_bytes);
     writer.compaction_index(Index(10), 3 * record_bytes + 1);
@@ -104,9 +99,7 @@ fn compaction_limit_is_answered_in_order() {
 
 #[test]
 fn sync_reports_size_of_entries_in_log() {
-    let disk = SimulatedDisk::new();
-    let (writer, events) = spawn(open(&disk, 0).unwrap().0);
-    (1..=20).for_each(|number| writer.submit(batch(number)));
+    let (_, writer, events) = writing(20);
     writer.weigh(Index(0));
     writer.close();
     let (mut synced, mut weighed) = (0, 0);
@@ -123,13 +116,10 @@ fn sync_reports_size_of_entries_in_log() {
 
 #[test]
 fn writer_reports_error_once_and_stops() {
-    let disk = SimulatedDisk::new();
-    let (wal, _) = open(&disk, 0).unwrap();
+    let (disk, writer, events) = writing(0);
     disk.fail_at(disk.operations() + 1, Fault::Error);
-    let (writer, events) = spawn(wal);
     writer.submit(batch(1));
-    let event = next(&events);
-    assert!(matches!(event, WalEvent::Failed(WriteError::Disk(_))), "{event:?}");
+    assert_matches!(next(&events), WalEvent::Failed(WriteError::Disk(_)));
     let operations = disk.operations();
     let command = Bytes::from(vec![7; 200]);
     let payload = Payload::Command(command.clone());
@@ -206,7 +196,7 @@ fn log_directory_has_one_owner_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let first = Wal::open(Arc::new(RealDisk), dir.path(), Options::default()).unwrap();
     let error = Wal::open(Arc::new(RealDisk), dir.path(), Options::default()).err().unwrap();
-    assert!(error.to_string().contains("in use"), "{error}");
+    assert_contains!(error, "in use");
     drop(first);
     Wal::open(Arc::new(RealDisk), dir.path(), Options::default()).unwrap();
 }
@@ -217,8 +207,7 @@ fn syncs(disk: &SimulatedDisk) -> usize {
 
 #[test]
 fn appends_larger_than_a_segment_are_kept() {
-    let disk = SimulatedDisk::new();
-    let (mut wal, _) = open(&disk, 0).unwrap();
+    let (disk, mut wal) = empty();
     let mut model = LogContent::default();
     for (number, bytes) in [(0, 10), (1, 20_000), (2, 10), (3, 3 << 20)] {
         let next = model.last().index.0 + 1;
@@ -232,8 +221,7 @@ fn appends_larger_than_a_segment_are_kept() {
         let step =
             Step::Append(vec![Persist { batch: BatchNo(number), append, ..Persist::default() }]);
         let before = syncs(&disk);
-        carry_out(&mut wal, &step).unwrap();
-        model.follow(&step);
+        model.write(&mut wal, &step);
         model.check_entries(&mut wal);
         // The start of a segment is synced too.
         let frames = if count == 7 { 4 } else { 1 };
@@ -280,8 +268,7 @@ fn segment_preparation_error_is_reported_when_needed() {
 
 #[test]
 fn compacted_segment_file_is_reused() {
-    let disk = SimulatedDisk::new();
-    let (mut wal, _) = open(&disk, 0).unwrap();
+    let (disk, mut wal) = empty();
     let mut number = 0;
     let mut fill = |wal: &mut Wal, segments: usize| {
         while wal.segments() < segments {

@@ -28,9 +28,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::{Connections, https, run};
-use crate::consensus::{
-    Entry, Index, LogId, MachineState, Membership, NodeId, RoleName, Status, Term,
-};
+use crate::consensus::{Entry, Index, LogId, Membership, NodeId, Status, Term};
 use crate::counters::Metrics;
 use crate::network::client_access::{ClientAccess, ClientAuth};
 use crate::network::gossip_link::GossipView;
@@ -101,12 +99,8 @@ async fn serve_as(
     let (dir, shared, events) = Shared::for_tests();
     let (commands, queries) = (Arc::default(), Arc::default());
     let committed = script.committed.clone();
-    let stage = Stage {
-        script,
-        commands: Arc::clone(&commands),
-        queries: Arc::clone(&queries),
-        id: shared.node.id,
-    };
+    let stage = Stage { script, commands, queries, id: shared.node.id };
+    let (commands, queries) = (Arc::clone(&stage.commands), Arc::clone(&stage.queries));
     tokio::spawn(stage.run(events));
     let leader = MemberStatus {
         name: "other".to_owned(),
@@ -180,22 +174,12 @@ impl Stage {
 
     fn status(&self) -> Status {
         Status {
-            id: self.id,
-            role: RoleName::Leader,
             term: Term(7),
             leader: Some(LEADER),
             commit_index: Index(3),
-            first_index: Index(1),
             last: LogId::new(Term(7), Index(4)),
-            snapshot_index: Index(0),
             membership: Membership { voters: [self.id].into(), ..Membership::default() },
-            membership_index: Index(1),
-            membership_committed: true,
-            leader_ready: true,
-            machine: MachineState::Works,
-            leader_serves: true,
-            transferring_to: None,
-            peers: Vec::new(),
+            ..Status::of_leader(self.id)
         }
     }
 }

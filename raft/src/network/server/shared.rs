@@ -102,15 +102,10 @@ impl Shared {
     /// Returns the state of a node without log, peers and state machine, with its directory and
     /// the events that its handlers send.
     pub(crate) fn for_tests() -> (tempfile::TempDir, Self, mpsc::Receiver<EntriesEvent>) {
-        use protocol::keys::{ClusterKeys, KEY_FILE};
-
-        use crate::membership::identity::DataDir;
+        use protocol::keys::KEY_FILE;
 
         let dir = tempfile::tempdir().unwrap();
-        let data_dir = DataDir::open(dir.path()).unwrap();
-        let (keys, address) = (ClusterKeys::random(), || "127.0.0.1:1".to_owned());
-        let node = Node::new(data_dir, &keys, "test".to_owned(), address(), address());
-        let node = Arc::new(node);
+        let node = Node::for_tests(dir.path());
         let (inbox, events) = mpsc::channel(8);
         let status = CommitsStatus {
             applied: Index(3),

@@ -4,13 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::keys::ClusterKeys;
 use tokio::sync::mpsc;
 
 use super::Receiver;
 use crate::consensus::{Index, LogId, Membership, NodeId, NodeInfo, SnapshotMeta, Term};
 use crate::counters::Metrics;
-use crate::membership::identity::DataDir;
 use crate::membership::node::Node;
 use crate::network::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
 use crate::pipeline::digest_entries::EntriesEvent;
@@ -45,6 +43,11 @@ pub(super) fn take(store: &Store, index: u64) -> (StoredSnapshot, Vec<u8>) {
     (taken, bytes)
 }
 
+/// A snapshot of another node, and its file.
+fn snapshot(index: u64) -> (StoredSnapshot, Vec<u8>) {
+    take(&store(tempfile::tempdir().unwrap().path()), index)
+}
+
 fn offer(of: &StoredSnapshot, term: u64) -> SnapshotOffer {
     SnapshotOffer { term: Term(term), id: of.id.0, meta: of.meta.clone(), bytes: of.bytes }
 }
@@ -69,15 +72,7 @@ impl Follower {
     }
 
     fn in_directory(dir: tempfile::TempDir) -> Self {
-        let data_dir = DataDir::open(&dir.path().join("raft")).unwrap();
-        let address = || "127.0.0.1:1".to_owned();
-        let node = Arc::new(Node::new(
-            data_dir,
-            &ClusterKeys::random(),
-            "test".to_owned(),
-            address(),
-            address(),
-        ));
+        let node = Node::for_tests(&dir.path().join("raft"));
         node.adopt_cluster(CLUSTER).unwrap();
         let (failed, _failures) = mpsc::channel(1);
         let (inbox, heard) = mpsc::channel(8);
@@ -116,8 +111,7 @@ impl Follower {
 /// it again and again.
 #[tokio::test]
 async fn complete_but_unnamed_snapshot_is_finished_when_offered() {
-    let leader = tempfile::tempdir().unwrap();
-    let (taken, file) = take(&store(leader.path()), 9);
+    let (taken, file) = snapshot(9);
     let mut follower = Follower::new();
     let mut part = follower.receiver.local_snapshots().store().receive(&taken, CLUSTER).unwrap();
     assert_eq!(part.push(0, &file).unwrap(), taken.bytes);
@@ -130,8 +124,7 @@ async fn complete_but_unnamed_snapshot_is_finished_when_offered() {
 
 #[tokio::test]
 async fn snapshot_transfer_resumes_after_receiver_restart() {
-    let leader = tempfile::tempdir().unwrap();
-    let (taken, file) = take(&store(leader.path()), 9);
+    let (taken, file) = snapshot(9);
     let mut follower = Follower::new();
     assert_eq!(follower.receiver.offer(LEADER, offer(&taken, 2)).await, Ok(0));
     let have = follower.write(&taken, &file, 0, 2 * PIECE_BYTES as u64).await;
@@ -151,8 +144,7 @@ async fn snapshot_transfer_resumes_after_receiver_restart() {
 
 #[tokio::test]
 async fn stalled_snapshot_transfer_is_deleted() {
-    let leader = tempfile::tempdir().unwrap();
-    let (taken, file) = take(&store(leader.path()), 9);
+    let (taken, file) = snapshot(9);
     let mut follower = Follower::new();
     let part = follower.dir.path().join("snapshots/incoming.part");
     for restarts in [false, true] {
@@ -174,8 +166,7 @@ async fn stalled_snapshot_transfer_is_deleted() {
 
 #[tokio::test]
 async fn unexpected_snapshot_pieces_are_ignored() {
-    let leader = tempfile::tempdir().unwrap();
-    let (taken, file) = take(&store(leader.path()), 9);
+    let (taken, file) = snapshot(9);
     let mut follower = Follower::new();
     let first = piece(&taken, &file, 2, 0);
     let early = follower.receiver.write(LEADER, first.clone()).await;
@@ -196,9 +187,8 @@ async fn unexpected_snapshot_pieces_are_ignored() {
 
 #[tokio::test]
 async fn newer_leader_replaces_snapshot_transfer() {
-    let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (old, old_file) = take(&store(one.path()), 9);
-    let (new, new_file) = take(&store(two.path()), 9);
+    let (old, old_file) = snapshot(9);
+    let (new, new_file) = snapshot(9);
     let mut follower = Follower::new();
     follower.receiver.offer(LEADER, offer(&old, 2)).await.unwrap();
     follower.write(&old, &old_file, 0, PIECE_BYTES as u64).await;
@@ -219,8 +209,7 @@ async fn newer_leader_replaces_snapshot_transfer() {
 
 #[tokio::test]
 async fn corrupted_snapshot_transfer_starts_over() {
-    let leader = tempfile::tempdir().unwrap();
-    let (taken, file) = take(&store(leader.path()), 9);
+    let (taken, file) = snapshot(9);
     let mut damaged = file.clone();
     damaged[100_000] ^= 1;
     let mut follower = Follower::new();
@@ -240,9 +229,7 @@ async fn corrupted_snapshot_transfer_starts_over() {
 
 #[tokio::test]
 async fn older_snapshot_is_not_received() {
-    let leader = tempfile::tempdir().unwrap();
-    let store = store(leader.path());
-    let ((old, _), (new, file)) = (take(&store, 9), take(&store, 20));
+    let ((old, _), (new, file)) = (snapshot(9), snapshot(20));
     let mut follower = Follower::new();
     follower.receiver.offer(LEADER, offer(&new, 2)).await.unwrap();
     follower.write(&new, &file, 0, new.bytes).await;

@@ -91,15 +91,9 @@ impl World {
         let (calls, queue) = mpsc::channel(8);
         let (opening, opened) = mpsc::channel(8);
         let identity = RaftIdentity { cluster: 1, node: NodeId(2), boot: 3 };
+        let endpoint = Endpoint::Unix(socket);
         let source = Arc::new(Memory { applied, disk, opened: opening });
-        tokio::spawn(run(
-            Endpoint::Unix(socket),
-            identity,
-            source,
-            watch::Sender::default(),
-            events,
-            queue,
-        ));
+        tokio::spawn(run(endpoint, identity, source, watch::Sender::default(), events, queue));
         Self { listener, told, calls, opened, machine: None, _dir: dir }
     }
 
@@ -134,12 +128,8 @@ impl World {
 
     async fn hear(&mut self) -> MachineEvent {
         let event = timeout(TIMEOUT, self.told.recv()).await;
-        match event.expect("an event in time").expect("the link is running") {
-            CommitsEvent::Machine(event) => event,
-            other @ CommitsEvent::Capture(_) => {
-                panic!("unexpected event: {other:?}")
-            }
-        }
+        let Ok(Some(CommitsEvent::Machine(event))) = event else { panic!("{event:?}") };
+        event
     }
 
     async fn call(&self, attachment: u64, task: MachineTask) {

@@ -71,16 +71,11 @@ fn log_finds_terms_and_places_of_entries() {
 
 #[test]
 fn truncation_drops_later_entries() {
-    assert_content(
-        &after(&[Record::Truncate(Index(7))]),
-        1,
-        (6, 4),
-        &[(1, 1), (3, 2), (6, 4)],
-        &[2, 5],
-    );
-    assert_content(&after(&[Record::Truncate(Index(6))]), 1, (5, 2), &[(1, 1), (3, 2)], &[2, 5]);
-    assert_content(&after(&[Record::Truncate(Index(4))]), 1, (3, 2), &[(1, 1), (3, 2)], &[2]);
-    assert_content(&after(&[Record::Truncate(Index(1))]), 1, (0, 0), &[], &[]);
+    let truncated = |from| after(&[Record::Truncate(from)]);
+    assert_content(&truncated(Index(7)), 1, (6, 4), &[(1, 1), (3, 2), (6, 4)], &[2, 5]);
+    assert_content(&truncated(Index(6)), 1, (5, 2), &[(1, 1), (3, 2)], &[2, 5]);
+    assert_content(&truncated(Index(4)), 1, (3, 2), &[(1, 1), (3, 2)], &[2]);
+    assert_content(&truncated(Index(1)), 1, (0, 0), &[], &[]);
 }
 
 #[test]

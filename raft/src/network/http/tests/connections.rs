@@ -48,10 +48,8 @@ async fn http_server_survives_garbage() {
     }
     // Half a body, and then the end of the stream.
     let mut stream = served.connect().await;
-    stream
-        .write_all(b"POST /v1/submit HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nPUT")
-        .await
-        .unwrap();
+    let half = b"POST /v1/submit HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nPUT";
+    stream.write_all(half).await.unwrap();
     stream.shutdown().await.unwrap();
     read_all(&mut stream).await;
     assert!(served.commands.lock().unwrap().is_empty(), "half a command is not submitted");
@@ -68,11 +66,8 @@ async fn http_connection_over_the_limit_gets_503() {
     assert_eq!(Reply::parse(&read_all(&mut served.connect().await).await).status, 503);
     drop(open);
     let started = tokio::time::Instant::now();
-    loop {
-        let request = b"GET /v1/status HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
-        if served.exchange(request).await.starts_with(b"HTTP/1.1 200") {
-            break;
-        }
+    let request = b"GET /v1/status HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    while !served.exchange(request).await.starts_with(b"HTTP/1.1 200") {
         assert!(started.elapsed() < TIMEOUT, "no connection became free");
     }
 }
