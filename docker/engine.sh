@@ -45,8 +45,10 @@ prepare_engine() {
   compose version >/dev/null 2>&1 || skip "$COMPOSE is not installed"
   engine_answers || start_engine || skip "no Docker engine is running, and none can be started"
   docker/make-base-images.sh >"$work/base.log" 2>&1 || {
-    tail -n 5 "$work/base.log" >&2
-    skip "cannot pull or build the base images"
+    (($? != 77)) || skip "$(tail -n 1 "$work/base.log")"
+    tail -n 25 "$work/base.log" >&2
+    stop_engine
+    fail "make-base-images.sh failed"
   }
 }
 

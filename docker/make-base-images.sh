@@ -32,6 +32,12 @@ fail() {
   exit 1
 }
 
+# Tests skip after this exit code, and fail after any other.
+impossible() {
+  say "$*" >&2
+  exit 77
+}
+
 usage() {
   sed -n '5,6s/^#   //p' "$0" >&2
   exit 2
@@ -83,7 +89,7 @@ clean() {
 # Creates `work`, the directory for root file systems.
 begin_work() {
   [[ -z $work ]] || return 0
-  [[ $(id -u) == 0 ]] || fail "cannot reach a registry. Run as root to build the images here"
+  [[ $(id -u) == 0 ]] || impossible "cannot reach a registry. Run as root to build the images here"
   work=$(mktemp -d "$cache/work.XXXXXX")
 }
 
@@ -120,7 +126,7 @@ slim() { # DIRECTORY
 make_runtime_archive() {
   begin_work
   if ! command -v debootstrap >/dev/null; then
-    command -v apt-get >/dev/null || fail "cannot reach a registry. Install debootstrap to build the images here"
+    command -v apt-get >/dev/null || impossible "cannot reach a registry. Install debootstrap to build the images here"
     run "installing debootstrap" install / debootstrap
   fi
   run "building a minimal Debian bookworm (about 40 s)" debootstrap --variant=minbase bookworm "$work/runtime"

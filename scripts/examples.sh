@@ -16,7 +16,7 @@ trap clean_up EXIT
 
 is_installed() {
   command -v "$1" >/dev/null && return
-  echo "skipped: $1 is not installed"
+  echo "examples for $1: it is not installed" | tee -a "${SKIPPED_TESTS:-/dev/null}"
   return 1
 }
 
@@ -66,7 +66,7 @@ if is_installed python3; then
   replicate python python3 examples/python/counter.py
 fi
 if is_installed node; then
-  for file in examples/node/*.js; do node --check "$file"; done
+  for file in examples/node/*.js outrigger/tests/bugs/*.js; do node --check "$file"; done
   node --test examples/node/test_examples.js
   replicate node node examples/node/counter.js
 fi

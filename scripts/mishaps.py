@@ -284,6 +284,8 @@ def run(nodes: list[Node], seconds: float) -> None:
             break
         if not is_possible:
             print(f"skipped, not possible on this machine: {mishap.__name__}")
+            with open(os.environ.get("SKIPPED_TESTS", os.devnull), "a") as skipped:
+                print(f"{mishap.__name__}: not possible on this machine", file=skipped)
             continue
         node = random.choice(cluster.nodes)
         print(f"{time.monotonic() - began:4.0f} s  {mishap.__name__} {node.name}", flush=True)

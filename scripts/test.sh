@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Tests a change. Ends at the first stage that fails.
+# Tests a change. Ends when a stage has failed.
 #
-#   test.sh          format, lints, tests, smoke run, examples: 20 minutes on 2 cores, with a full build
-#   test.sh --all    everything, as CI runs it: up to 60 minutes
+#   test.sh          format, lints, tests, smoke run, examples
+#   test.sh --all    everything, as CI runs it
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
@@ -13,36 +13,50 @@ case ${1:-} in
   *) sed -n '4,5s/^#   //p' "$0" >&2 && exit 2 ;;
 esac
 
-# Tests, simulators and clusters use the same build. With --all, simulations try more seeds.
-bin=${CARGO_TARGET_DIR:-target}/debug
+target=${CARGO_TARGET_DIR:-target}
+bin=$target/debug
+# With --all, simulations try more seeds.
 [[ -n $all ]] || export SEEDS=${SEEDS:-50}
 
-work=$(mktemp -d) nemesis=
-trap 'rm -rf "$work"' EXIT
+work=$(mktemp -d) background=
+# Stages and tests add a line for what cannot run on this machine.
+export SKIPPED_TESTS=$work/skipped
+trap '[[ -z $background ]] || kill -- "-$background" 2>/dev/null; rm -rf "$work"' EXIT
+trap 'exit 130' INT TERM HUP
 
-# Background processes do not get the terminal's interrupt.
-interrupted() {
-  trap '' INT TERM HUP
-  [[ -z $nemesis ]] || { kill "$nemesis" && wait "$nemesis"; } 2>/dev/null
-  exit 130
-}
-trap interrupted INT TERM HUP
-
-# A stage that cannot run here sets `skipped` to the reason.
-skipped=
 stage() { # NAME COMMAND…
-  local name=$1 began=$SECONDS result
+  local name=$1 began=$SECONDS
   shift
   printf '\n== %s\n' "$name"
   if ! "$@"; then
     printf '\nscripts/test.sh: FAILED in %s, after %d s: %s\n' "$name" $((SECONDS - began)) "$*"
     exit 1
   fi
-  result="$((SECONDS - began)) s"
-  [[ -z $skipped ]] || result="skipped: $skipped"
-  skipped=
-  printf -- '-- %s: %s\n' "$name" "$result"
-  printf '  %-14s %s\n' "$name" "$result" >>"$work/times"
+  printf -- '-- %s: %d s\n' "$name" $((SECONDS - began)) | tee -a "$work/times"
+}
+
+# Tests of real processes mostly wait. Stages that only compute use that time, at a low priority.
+meanwhile() { # FUNCTION
+  set -m # A process group, so that one signal ends all of it.
+  (
+    set +m
+    renice -n 19 -p "$BASHPID" >/dev/null
+    "$1"
+  ) </dev/null >"$work/background" 2>&1 &
+  background=$!
+  set +m
+}
+
+wait_for_background() {
+  local code=0
+  wait "$background" || code=1
+  background=
+  cat "$work/background"
+  ((code == 0)) || exit 1
+}
+
+lacks() { # PROGRAM WHAT_IS_SKIPPED
+  ! command -v "$1" >/dev/null && echo "$2: $1 is not installed" >>"$SKIPPED_TESTS"
 }
 
 # Packages that use the workspace, but do not belong to it.
@@ -54,50 +68,51 @@ format() {
   for package in "${outside[@]}"; do cargo fmt --manifest-path "$package/Cargo.toml" --check || return 1; done
 }
 
+# examples.sh checks Go and JavaScript.
+scripts() {
+  local script files=(scripts/*.sh docker/*.sh .ci/run) mypy=(mypy --cache-dir "$work/mypy")
+  for script in "${files[@]}"; do bash -n "$script" || return 1; done
+  lacks shellcheck "lints of scripts" || shellcheck "${files[@]}" || return 1
+  lacks ruff "lints of Python" || ruff check --no-cache || return 1
+  lacks mypy "types of Python" && return
+  "${mypy[@]}" --strict scripts/*.py &&
+    # The helper file has no annotations. Those that it gets are checked.
+    "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py
+}
+
+# Writes the directory and the file of each test program.
+build() {
+  cargo test --workspace --locked --no-run --message-format=json-render-diagnostics |
+    sed -nE 's|.*"manifest_path":"([^"]*)/Cargo.toml".*"profile":\{[^}]*"test":true.*"executable":"([^"]*)".*|\1\n\2|p' >"$work/programs" &&
+    [[ -s $work/programs ]]
+}
+
+documented_examples() {
+  cargo test --workspace --locked --doc --quiet 2>&1 | tee -a "$work/tests"
+}
+
+# Cargo would run one test program at a time, and needs the lock that the background has.
+tests() {
+  local filter=()
+  [[ -n $all ]] || filter=(--skip ::slow_)
+  # shellcheck disable=SC2016 # for the inner shell
+  RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} FILTER=${filter[*]} xargs -a "$work/programs" -d '\n' -n 2 -P 2 bash -c '
+    output=$(cd "$0" && "$1" $FILTER 2>&1)
+    code=$?
+    printf "\n%s%s\n" "$1" "$output"
+    ((code == 0)) || { echo "FAILED with code $code: $1" && false; }' | tee -a "$work/tests"
+}
+
 outside() {
   local package
   for package in "${outside[@]}"; do
-    if [[ $package == proof/fuzz ]] && ! command -v c++ >/dev/null; then
-      echo "$package: skipped, libFuzzer needs a C++ compiler"
-      continue
-    fi
-    cargo clippy --manifest-path "$package/Cargo.toml" --all-targets --target-dir "${CARGO_TARGET_DIR:-target}" --locked -- -D warnings || return 1
+    [[ $package == proof/fuzz ]] && lacks c++ "lints of $package" && continue
+    cargo clippy --manifest-path "$package/Cargo.toml" --all-targets --target-dir "$target" --locked -- -D warnings || return 1
   done
 }
 
-scripts() {
-  local script
-  for script in scripts/*.sh docker/*.sh .ci/run; do bash -n "$script" || return 1; done
-  if command -v shellcheck >/dev/null; then
-    shellcheck scripts/*.sh docker/*.sh .ci/run
-  else
-    echo "shellcheck is not installed: syntax only"
-  fi
-}
-
-# Python files from before these checks are not listed.
-python() {
-  local files=(scripts/*.py)
-  if ! command -v ruff >/dev/null || ! command -v mypy >/dev/null; then
-    skipped="ruff or mypy is not installed"
-    return
-  fi
-  ruff check --no-cache "${files[@]}" && mypy --strict --cache-dir "$work/mypy" "${files[@]}"
-}
-
-tests() {
-  # Many tests wait for real clusters.
-  RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} cargo test --workspace --locked --no-fail-fast 2>&1 |
-    tee "$work/tests"
-}
-
-documentation() {
-  RUSTDOCFLAGS="-D warnings" cargo doc --workspace --locked --no-deps
-}
-
 dependencies() {
-  if ! cargo deny --version >/dev/null 2>&1; then
-    echo "cargo-deny is not installed (cargo install cargo-deny --locked): advisories are not checked"
+  if lacks cargo-deny "advisories of dependencies"; then
     scripts/dependencies.sh
     return
   fi
@@ -105,70 +120,62 @@ dependencies() {
   if timeout 120 cargo deny --locked fetch db; then
     cargo deny --locked check --disable-fetch advisories
   else
-    echo "the advisory database cannot be reached: advisories are not checked"
+    echo "advisories of dependencies: their database cannot be reached" >>"$SKIPPED_TESTS"
   fi
 }
 
-worlds() {
-  "$bin/simulate" --seeds 300 --chaos 120
-}
-
-# The nemesis mostly waits. Meanwhile, the copy of the sources with the known bugs is built.
-mutants_and_nemesis() {
-  local code=0
-  BIN=$bin scripts/nemesis.sh --ci >"$work/nemesis" 2>&1 &
-  nemesis=$!
-  "$bin/mutants" ci || code=1
-  wait "$nemesis" || code=1
-  nemesis=
-  cat "$work/nemesis"
-  return "$code"
+release_build() {
+  cargo build --release --locked -p outrigger -p proof --bin outrigger --bin simulate &&
+    ln -sf outrigger "$target/release/raft-client"
 }
 
 web_service() {
-  if ! command -v nginx >/dev/null || ! command -v gunicorn >/dev/null; then
-    skipped="nginx or gunicorn is not installed"
-    return
-  fi
-  scripts/web_service.py --outrigger "$bin/outrigger"
+  lacks nginx web-service || lacks gunicorn web-service || scripts/web_service.py --outrigger "$target/release/outrigger"
 }
 
 # Uses the programs of the release build. The Dockerfile would need five minutes to build them.
 containers() {
   local code
-  scripts/e2e-docker.sh --quick | tee "$work/containers"
+  BIN=$target/release scripts/e2e-docker.sh --quick | tee "$work/containers"
   code=${PIPESTATUS[0]}
-  skipped=$(sed -n 's/^skipped: //p' "$work/containers")
+  sed -n 's/^skipped: /containers: /p' "$work/containers" >>"$SKIPPED_TESTS"
   ((code == 77)) || return "$code"
 }
 
-# Sums cargo's own "test result" lines.
-count_tests() {
-  awk '/^test result:/ { passed += $4; failed += $6; ignored += $8 }
-    END { printf "%d tests passed, %d failed, %d ignored", passed, failed, ignored }' "$work/tests"
+beside_tests() {
+  stage lints cargo clippy --workspace --all-targets --locked -- -D warnings
+  [[ -z $all ]] || stage release-build release_build
+}
+
+beside_release() {
+  stage documentation env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --locked --no-deps
+  stage dependencies dependencies
+  stage outside outside
+  stage worlds "$target/release/simulate" --seeds 300 --chaos 120
 }
 
 stage format format
 stage scripts scripts
-stage python python
-stage lints cargo clippy --workspace --all-targets --locked -- -D warnings
-stage build cargo test --workspace --locked --no-run
+stage build build
+stage doc-tests documented_examples
+meanwhile beside_tests
 stage tests tests
 stage smoke env BIN="$bin" scripts/smoke.sh
 stage examples env BIN="$bin" scripts/examples.sh
+[[ -z $all ]] || stage nemesis env BIN="$bin" scripts/nemesis.sh --ci
+wait_for_background
 if [[ -n $all ]]; then
-  stage worlds worlds
-  stage faults mutants_and_nemesis
-  stage mishaps scripts/mishaps.py 0 --outrigger "$bin/outrigger"
+  stage known-bugs "$bin/mutants" ci
+  meanwhile beside_release
+  stage release env BIN="$target/release" scripts/smoke.sh
+  stage mishaps scripts/mishaps.py 0 --outrigger "$target/release/outrigger"
   stage web-service web_service
-  stage documentation documentation
-  stage dependencies dependencies
-  stage outside outside
-  # With a release build, as in the README.
-  stage release scripts/smoke.sh
   stage containers containers
+  wait_for_background
 fi
 
 printf '\n'
 cat "$work/times"
-echo "scripts/test.sh: passed in $SECONDS s: $(count_tests)"
+[[ ! -s $SKIPPED_TESTS ]] || sort -u "$SKIPPED_TESTS" | sed 's/^/SKIPPED /'
+awk -v seconds="$SECONDS" '/^test result:/ { passed += $4; ignored += $8; slow += $10 }
+  END { printf "scripts/test.sh: passed in %d s: %d tests passed, %d ignored, %d left to --all\n", seconds, passed, ignored, slow }' "$work/tests"
