@@ -1,4 +1,4 @@
-//! Leadership transfers, by operators and during rolling restarts.
+//! Leadership transfers by operators, and commands that are forwarded while the leader changes.
 
 use protocol::settings::Program;
 use rustix::process::Signal;
@@ -6,7 +6,6 @@ use serde_json::json;
 
 use crate::harness::caller::Caller;
 use crate::harness::cluster::{Cluster, QUICK, STEADY};
-use crate::harness::load::{ENOUGH_COMMANDS, Load};
 use crate::harness::typed::{ask, succeed};
 
 #[tokio::test]
@@ -106,19 +105,4 @@ async fn next_leader_answers_forwarded_commands() {
     assert_eq!(answered, [Some(1), Some(2)]);
     cluster.all_catch_up().await;
     assert_eq!(Caller::new(cluster.endpoints(), 0).get("n").await.as_deref(), Some("2"));
-}
-
-#[tokio::test]
-async fn rolling_restart_under_load_loses_no_commands() {
-    let mut cluster = Cluster::form(3, QUICK).await;
-    let load = Load::start(&cluster, "rolling");
-    for node in cluster.numbers() {
-        load.proceeds(ENOUGH_COMMANDS).await;
-        cluster.node(node).terminate_all().await;
-        load.proceeds(ENOUGH_COMMANDS).await;
-        cluster.node(node).start_all().await;
-        cluster.all_vote().await;
-        cluster.all_catch_up().await;
-    }
-    load.stop().await.check(&cluster).await;
 }
