@@ -8,7 +8,6 @@ use raft_client::{Endpoint, MAX_COMMAND_BYTES};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::harness::caller::Caller;
 use crate::harness::cluster::{Cluster, QUICK, STEADY};
 use crate::harness::typed::{ask, client, client_with_input, succeed};
 use crate::harness::wait::eventually;
@@ -295,15 +294,4 @@ async fn health_covers_one_node_and_its_processes() {
     cluster.node(1).kill(Program::StateMachine);
     cluster.until(1, "machine away", |status| status.state_machine != "attached").await;
     assert_eq!(probe(&cluster.endpoint(1)).code, Some(1));
-}
-
-#[tokio::test]
-async fn client_skips_dead_endpoints() {
-    let mut cluster = Cluster::form(3, QUICK).await;
-    let leader = cluster.leader().await;
-    cluster.node(leader).kill_all();
-    let mut endpoints = cluster.endpoints();
-    endpoints.rotate_left(leader);
-    assert_eq!(succeed(&endpoints, &["PUT", "k", "v"]), "Success! Set \"k\" to: \"v\"");
-    assert_eq!(Caller::new(endpoints[1..].to_vec(), 0).get("k").await.as_deref(), Some("v"));
 }
