@@ -26,7 +26,8 @@ const QUESTION_LEAVES: Duration = Duration::from_millis(200);
 #[tokio::test]
 async fn leader_crashes_do_not_lose_or_repeat_commands() {
     let mut cluster = Cluster::form(3, QUICK).await;
-    let load = Load::start(&cluster, "leaders");
+    // `library` and `middle` kill leaders under clients that use RPC.
+    let load = Load::start_http(&cluster, "leaders");
     for _ in 0..3 {
         load.proceeds(ENOUGH_COMMANDS).await;
         let leader = cluster.leader().await;

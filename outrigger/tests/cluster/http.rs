@@ -7,7 +7,6 @@ use serde_json::json;
 
 use crate::harness::cluster::{Cluster, QUICK, STEADY};
 use crate::harness::http::{HttpCaller, Reply};
-use crate::harness::load::{ENOUGH_COMMANDS, Load};
 use crate::harness::wait::eventually;
 
 #[tokio::test]
@@ -199,19 +198,6 @@ async fn http_retry_is_applied_once() {
     let expired = caller.until_done("POST /v1/submit", &unknown, "INCR n 5").await;
     assert_eq!((expired.status, expired.json()["outcome"].as_str()), (410, Some("unknown")));
     assert_eq!(caller.until_done("GET /v1/kv/n", &[], "").await.text(), "5");
-}
-
-#[tokio::test]
-async fn http_clients_count_exactly_during_leader_crashes() {
-    let mut cluster = Cluster::form(3, QUICK).await;
-    let load = Load::start_http(&cluster, "http");
-    for _ in 0..3 {
-        load.proceeds(ENOUGH_COMMANDS).await;
-        let leader = cluster.leader().await;
-        cluster.node(leader).bounce(Program::Raft).await;
-        cluster.all_catch_up().await;
-    }
-    load.stop().await.check(&cluster).await;
 }
 
 #[tokio::test]
