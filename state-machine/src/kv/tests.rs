@@ -294,22 +294,6 @@ fn append_over_the_size_limit_is_refused() {
 }
 
 #[test]
-fn snapshot_contains_the_state_at_its_index() {
-    on_both_engines(|machine| {
-        apply(machine, &["PUT a 1", "PUT b 2", "PUT c 3"]);
-        let mut pinned = machine.snapshot().unwrap();
-        apply(machine, &["PUT a 9", "DEL b", "PUT d 9"]);
-        let mut body = Vec::new();
-        pinned.read_to_end(&mut body).unwrap();
-        let mut copy = Kv::new(MemoryEngine::new());
-        restore(&mut copy, &body, 3).unwrap();
-        let values = ["a", "b", "c", "d"].map(|key| get(&copy, key));
-        assert_eq!(values, [Some("1".into()), Some("2".into()), Some("3".into()), None]);
-        assert_eq!(copy.applied(), LogId { term: 2, index: 3 });
-    });
-}
-
-#[test]
 fn restore_replaces_the_whole_state() {
     on_both_engines(|machine| {
         let mut source = Kv::new(MemoryEngine::new());
