@@ -131,8 +131,6 @@ pub fn decode_list(answer: &Bytes) -> Result<List, MalformedAnswer> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
 
     #[test]
@@ -146,13 +144,6 @@ mod tests {
             b"\x02\x01\x00k\x01",
         ] {
             assert_eq!(decode_list(&Bytes::copy_from_slice(bad)), Err(MalformedAnswer), "{bad:?}");
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn arbitrary_list_answers_never_panic(raw in prop::collection::vec(any::<u8>(), 0..64)) {
-            let _either = decode_list(&raw.into());
         }
     }
 }

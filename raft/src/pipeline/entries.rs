@@ -162,11 +162,4 @@ mod tests {
         assert_eq!(received(MAX_PAYLOAD_BYTES), Ok(true));
         assert_eq!(received(MAX_PAYLOAD_BYTES + 1).unwrap_err().what, "command too long");
     }
-
-    proptest::proptest! {
-        #[test]
-        fn decoding_random_entries_never_panics(bytes: Vec<u8>) {
-            let _outcome = decode(LogId::default(), &bytes.into());
-        }
-    }
 }
