@@ -34,22 +34,27 @@
 //!
 //! `examples/embedded_core.rs` runs three cores. The crate `replica` adds network and disk.
 //!
+//! A module imports only from the modules below it:
+//!
 //! | module | content |
 //! |---|---|
-//! | [`consensus`] | Raft without I/O: elections, replication, membership changes |
-//! | [`wal`] | the write-ahead log |
-//! | [`pipeline`] | the two stages of every command, sessions, the link to the state machine |
-//! | [`snapshots`] | taking, storing and sending snapshots |
-//! | [`membership`] | identity of the node, gossip, joining, leaving |
-//! | [`network`] | the raft port, the HTTP port, connections to other nodes, forwarding |
+//! | [`process`] | start, tasks, exit codes |
 //! | [`settings`] | flags, environment variables and configuration file |
-//! | [`process`] | start, tasks, counters, exit codes |
 //! | [`offline`] | `raft log` and `raft snapshot` |
+//! | [`network`] | the raft port, the HTTP port, connections to other nodes and to `member` |
+//! | [`pipeline`] | the two stages of every command, the link to the state machine |
+//! | [`counters`], [`fatal`], [`backoff`] | what all tasks use |
+//! | [`membership`] | identity of the node; which change of the members comes next |
+//! | [`snapshots`] | the snapshot files |
+//! | [`session`], [`command`] | the table that recognises retries; the header of an entry |
+//! | [`wal`] | the write-ahead log |
+//! | [`consensus`] | Raft without I/O: elections, replication, membership changes |
 //!
 //! Start reading at [`consensus`], which depends on no other module. Continue with [`pipeline`].
 //! [`process::run`] connects all parts.
 
 pub mod backoff;
+pub mod command;
 pub mod consensus;
 pub mod counters;
 pub mod fatal;
@@ -57,6 +62,7 @@ pub mod network;
 pub mod offline;
 pub mod pipeline;
 pub mod process;
+pub mod session;
 pub mod settings;
 pub mod wal;
 
@@ -81,13 +87,15 @@ pub mod membership {
 
 /// The files that replace the beginning of the log.
 pub mod snapshots {
-    pub mod capture;
     pub mod continuity;
     pub mod rate_limiter;
     pub mod storage;
 
     #[doc(hidden)]
-    pub use crate::{network::snapshot_transfer as transfer, pipeline::local_snapshots as local};
+    pub use crate::{
+        network::snapshot_transfer as transfer,
+        pipeline::{local_snapshots as local, snapshot_capture as capture},
+    };
 }
 
 use std::time::{Duration, Instant};

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use raft::command::{Command, Kind};
 use raft::consensus::{
     Entry, HardState, Index, LogId, Membership, NodeId, NodeInfo, Payload, Persist, SnapshotMeta,
     Term,
 };
-use raft::pipeline::command::{Command, Kind};
-use raft::pipeline::session::Sessions;
+use raft::session::Sessions;
 use raft::snapshots::storage::Store;
 use raft::wal::{Options, RealDisk, Wal};
 use serde_json::Value;

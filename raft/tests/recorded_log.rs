@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::hex::{from_hex, to_hex};
+use raft::command::{Command, HEADER_BYTES, Kind};
 use raft::consensus::{Entry, Index, LogId, Membership, NodeId, NodeInfo, Payload, Term};
-use raft::pipeline::command::{Command, HEADER_BYTES, Kind};
 use raft::pipeline::entries;
-use raft::pipeline::session::{CommandId, SessionTable, Sessions, session_id};
+use raft::session::{CommandId, SessionTable, Sessions, session_id};
 
 fn recorded(name: &str) -> Bytes {
     let mut lines = include_str!("recorded_log.txt").lines();

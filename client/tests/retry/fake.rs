@@ -13,7 +13,7 @@ use protocol::client::{
 };
 use protocol::token::{Denied, Role};
 use protocol::wire::{Hello, Listener, Service};
-use raft::pipeline::session::granted_ttl_ms;
+use raft::session::granted_ttl_ms;
 use raft_client::Endpoint;
 use tarpc::context::Context;
 use tokio::sync::Notify;

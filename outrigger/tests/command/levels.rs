@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use protocol::level::KNOWN;
+use raft::command::{Command, Kind};
 use raft::consensus::{Entry, LogId, Payload, Persist};
-use raft::pipeline::command::{Command, Kind};
 use raft::snapshots::storage::{self, Store};
 use raft::wal::{Options, RealDisk, Wal};
 

@@ -1,10 +1,10 @@
 //! Payloads of log entries: bytes, commands and session operations.
 
 use bytes::Bytes;
+use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, Payload, Term};
-use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::entries;
-use raft::pipeline::session::{SessionTable, Sessions};
+use raft::session::{SessionTable, Sessions};
 
 /// Input: the log position before the entries, then the entries. The session table must answer each
 /// of them.

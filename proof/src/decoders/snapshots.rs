@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::client::Outcome;
+use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, SnapshotMeta, Term};
-use raft::pipeline::command::{Command, Kind};
-use raft::pipeline::session::{CommandId, SessionTable, Sessions};
+use raft::session::{CommandId, SessionTable, Sessions};
 use raft::snapshots::storage::{SnapshotError, SnapshotId, Store, StoredSnapshot, inspect};
 use raft::wal::Disk;
 

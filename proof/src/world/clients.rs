@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use protocol::client::Outcome as CommandOutcome;
+use raft::command::Kind;
 use raft::consensus::NodeId;
-use raft::pipeline::command::Kind;
 use rand::RngExt;
 
 use super::World;

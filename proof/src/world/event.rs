@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::machine::{Attach, Restoring, SnapshotChunk, SnapshotInfo};
+use raft::command::Kind;
 use raft::consensus::{Envelope, NodeId, SnapshotMeta, Term};
 use raft::network::peer_contract::{
     InstallReply, LeaveAnswer, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
-use raft::pipeline::command::Kind;
 use raft::pipeline::digest_commits::{MachineCall, MachineEvent};
 use raft::pipeline::digest_entries::EntriesEvent;
 

@@ -148,8 +148,7 @@ impl World {
         let base = restored.base.as_ref().map_or(Index(1), |base| base.last.index.next());
         let first =
             session_table.as_ref().map_or(base, |session_table| session_table.last_index().next());
-        let log_time_ms =
-            session_table.as_ref().map_or(0, raft::pipeline::session::SessionTable::time_ms);
+        let log_time_ms = session_table.as_ref().map_or(0, raft::session::SessionTable::time_ms);
         let tail = restored.tail.clone();
         let creates_cluster =
             slot == 0 && here.generation == 0 && restored.last == LogId::default();

@@ -4,7 +4,7 @@
 use raft::consensus::{Envelope, Message, NodeId, Term, Token, check_snapshot};
 use raft::network::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
 use raft::pipeline::digest_entries::EntriesEvent;
-use raft::pipeline::session::SessionTable;
+use raft::session::SessionTable;
 use raft::snapshots::storage::{IncomingSnapshot, SnapshotId, StoredSnapshot};
 
 use super::World;

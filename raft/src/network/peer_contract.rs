@@ -7,15 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::client::operation::{Operation, OperationError, OperationOutcome};
 use protocol::client::{Answer, ChangeSession, Query, QueryError, Submit, SubmitError, Submitted};
-use protocol::level::LevelStatus;
 use protocol::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io};
 use serde::{Deserialize, Serialize};
 
 use crate::consensus::{
-    AppendResponse, LogId, NodeId, SnapshotMeta, SnapshotResponse, Term, VoteRequest, VoteResponse,
+    AppendResponse, LogId, SnapshotMeta, SnapshotResponse, Term, VoteRequest, VoteResponse,
 };
 pub use crate::membership::autopilot::LeaveAnswer;
-use crate::membership::starts::{Start, Testimony};
+pub use crate::pipeline::digest_entries::{Greeting, Majority};
 
 /// Requests from one node to another (Raft paper, Figure 2).
 #[tarpc::service]
@@ -49,46 +48,6 @@ pub trait PeerService {
     /// Exchanges greetings. The caller sends nothing else until both nodes accept each other.
     /// Connections for snapshots have no greetings: they go to the address of a greeted one.
     async fn greet(greeting: Greeting) -> Greeting;
-}
-
-/// What two nodes tell each other several times a second, whatever their roles.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Greeting {
-    /// The start of the sender.
-    pub start: Start,
-    /// Whether the directory of the sender is refused. It asks that its id is replaced.
-    pub is_refused: bool,
-    /// The newest committed entry that is durable on the sender.
-    pub acknowledged: LogId,
-    /// What the sender knows about the receiver.
-    pub about_you: Testimony,
-    /// The starts of the members that the sender accepts, for a receiver that has missed them.
-    pub starts: Vec<(NodeId, Start)>,
-    /// Wall clock of the sender, in milliseconds since 1970.
-    pub clock_ms: u64,
-    /// Whether the cluster commits, as far as the sender knows.
-    pub majority: Majority,
-    /// The cluster's level, and the highest one that the sender knows.
-    pub level: LevelStatus,
-}
-
-/// Whether the cluster commits, and which voters do not help.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Majority {
-    /// The leader, if known.
-    pub leader: Option<NodeId>,
-    /// Whether the leader reaches no majority, or has committed none of its waiting entries for a
-    /// second.
-    pub is_stalled: bool,
-    /// Voters that do not store new entries.
-    pub missing: Vec<NodeId>,
-}
-
-impl Majority {
-    /// Whether new entries are committed.
-    pub fn commits(&self) -> bool {
-        self.leader.is_some() && !self.is_stalled
-    }
 }
 
 /// Answer of the core.

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::report::{
     Report, hard_state_text, id_json, membership_json, membership_text, printable,
 };
+use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Payload, SnapshotMeta};
-use crate::pipeline::command::{Command, Kind};
 use crate::wal::{Item, LogState};
 
 /// Maximum number of bytes to show of a command.

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::read_only::ReadOnlyDisk;
 use super::report::{Report, id_json, membership_json, membership_text};
 use super::{Verdict, text_mode};
-use crate::pipeline::session::SessionTableHeader;
+use crate::session::SessionTableHeader;
 use crate::snapshots::storage::{self, Inspection, SnapshotError};
 
 /// Prints the contents of a snapshot, and whether it is intact.

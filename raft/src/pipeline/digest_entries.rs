@@ -23,9 +23,9 @@ use tokio::sync::oneshot;
 
 pub use self::events::{EntriesActions, EntriesEvent, FetchFor, Submission};
 
-pub use self::condition::Condition;
 use self::condition::Pace;
-pub use self::greetings::{Greeted, Heard, Turn};
+pub use self::condition::{Condition, Majority};
+pub use self::greetings::{Greeted, Greeting, Heard, Turn};
 use self::log_reads::LogReads;
 use super::clock::Clock;
 use super::digest_commits::{DigestCommits, Read};
@@ -33,14 +33,14 @@ use super::leadership_transfer::Transfers;
 use super::outbox::Outbox;
 use super::pending::{Pending, Waiting};
 use super::{HOUSEKEEPING_TICKS, StageError, Tickets};
+use crate::command::{Command, Kind};
 use crate::consensus::{
     Entry, Envelope, Event, Index, Input, MachineState, NodeId, Output, Proposal, ProposalError,
     ProposalId, Raft, ReadId, RoleName, SnapshotMeta, Status, Term, Token,
 };
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
-use crate::pipeline::command::{Command, Kind};
-use crate::pipeline::session::{CommandId, SessionTable, checksum};
+use crate::session::{CommandId, SessionTable, checksum};
 
 /// Maximum number of waiting commands, and of waiting reads. More callers get `Busy`.
 pub const MAX_WAITING_CALLERS: usize = 16 * 1024;

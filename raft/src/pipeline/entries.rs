@@ -11,8 +11,8 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use crate::command::MAX_PAYLOAD_BYTES;
 use crate::consensus::{Entry, Index, LogId, Membership, Payload, Term};
-use crate::pipeline::command::MAX_PAYLOAD_BYTES;
 
 const HEADER_BYTES: usize = 13;
 const NOOP: u8 = 0;

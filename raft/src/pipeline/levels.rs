@@ -10,7 +10,7 @@ use protocol::kv;
 use protocol::level::{self, FIRST_OF_STORE, Level, LevelStatus};
 use protocol::machine::KV_TYPE;
 
-use super::command::{Command, Kind};
+use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Index, Membership, NodeId, Payload};
 
 /// The level of the cluster, and the highest level that each of its parts knows.

@@ -18,7 +18,6 @@
 
 pub mod backlog;
 mod clock;
-pub mod command;
 pub mod digest_commits;
 pub mod digest_entries;
 pub mod entries;
@@ -28,13 +27,15 @@ pub mod local_snapshots;
 pub mod machine_link;
 mod outbox;
 pub mod pending;
-pub mod session;
+pub mod snapshot_capture;
 
 use protocol::client::{Answer, Outcome, QueryError, SubmitError};
 use tokio::sync::oneshot;
 
 use crate::consensus::{Index, NodeId};
 pub use crate::counters::{Ticket, Tickets};
+#[doc(hidden)]
+pub use crate::{command, session};
 
 /// Interval at which both stages check for expired requests, in ticks. The autopilot runs then,
 /// too.

@@ -7,7 +7,7 @@ use protocol::client::SubmitError;
 
 use super::{Reply, StageError, SubmitOutcome, Ticket};
 use crate::consensus::{Index, LogId, NodeId, Term};
-use crate::pipeline::session::CommandId;
+use crate::session::CommandId;
 
 /// Reason why a committed entry has no result, if the cause is not known.
 pub(super) const NO_RESPONSE: &str = "the state machine does not respond";

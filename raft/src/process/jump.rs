@@ -25,7 +25,7 @@ use super::tasks::FatalError;
 use super::{RunError, StorageOptions, Stored};
 use crate::consensus::{Index, LogId, SnapshotMeta};
 use crate::membership::identity::{DataDir, IdentityError};
-use crate::pipeline::session::Sessions;
+use crate::session::Sessions;
 use crate::settings::Config;
 use crate::wal::Disk;
 

@@ -13,7 +13,7 @@ use crate::consensus::{
 use crate::fatal::FatalError;
 use crate::membership::identity::{self, DataDir};
 use crate::offline::{ReadOnlyDisk, text_mode};
-use crate::pipeline::session::SessionTable;
+use crate::session::SessionTable;
 use crate::settings::Config;
 use crate::snapshots::storage::{self, SnapshotError, SnapshotReader, Store};
 use crate::wal::{Disk, Wal};
@@ -232,8 +232,8 @@ mod tests {
 
     use super::*;
     use crate::consensus::{Entry, Index, NodeId};
-    use crate::pipeline::session::Sessions;
     use crate::process::jump;
+    use crate::session::Sessions;
     use crate::wal::RealDisk;
 
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];

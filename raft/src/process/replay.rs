@@ -16,12 +16,12 @@ use tokio::time::sleep;
 use super::start::Opened;
 use super::{RunError, RunMode, panic_text};
 use crate::backoff::Backoff;
+use crate::command::Kind;
 use crate::consensus::Index;
-use crate::pipeline::command::Kind;
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::EntriesEvent;
+use crate::pipeline::snapshot_capture::SnapshotRequest;
 use crate::settings::Config;
-use crate::snapshots::capture::SnapshotRequest;
 
 const RESTORING: &str = "restoring the state of the old cluster";
 

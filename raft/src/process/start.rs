@@ -37,11 +37,11 @@ use crate::pipeline::digest_commits::{self, CommitsEvent, DigestCommits, Machine
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices, record};
-use crate::pipeline::session::SessionTable;
+use crate::pipeline::snapshot_capture::{MAX_SNAPSHOT_REQUESTS, Snapshotter};
 use crate::process::other_cluster;
 use crate::process::tasks::{PipelineTask, QUEUE_EVENTS, Synced, log_events, watch_directory};
+use crate::session::SessionTable;
 use crate::settings::{Config, Discovery};
-use crate::snapshots::capture::{MAX_SNAPSHOT_REQUESTS, Snapshotter};
 use crate::snapshots::storage::Store;
 use crate::wal::{Disk, RealDisk, Wal, Writer};
 

@@ -8,7 +8,7 @@ use super::start::TAIL_BYTES;
 use crate::consensus::{Index, Restored, SnapshotMeta};
 use crate::fatal::FatalError;
 use crate::membership::identity::DataDir;
-use crate::pipeline::session::SessionTable;
+use crate::session::SessionTable;
 use crate::settings::Config;
 use crate::snapshots::continuity::{self, Joined};
 use crate::snapshots::storage::{SnapshotError, Store, StoredSnapshot};
@@ -130,7 +130,7 @@ mod tests {
     use crate::consensus::{
         BatchNo, Entry, HardState, LogId, Membership, NodeId, NodeInfo, Payload, Persist, Term,
     };
-    use crate::pipeline::session::Sessions;
+    use crate::session::Sessions;
     use crate::wal::RealDisk;
 
     fn id(index: u64) -> LogId {

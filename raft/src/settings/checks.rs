@@ -16,7 +16,7 @@ use rustls::ServerConfig;
 use super::{Bootstrap, ClientAccess, ELECTION_TIMEOUT_MAX_MS, HEARTBEAT_MS, ORIGINAL, Settings};
 use crate::membership::peer_list::{PeerList, PeerListError};
 use crate::network::http::{cors, https};
-use crate::snapshots::capture::Schedule;
+use crate::pipeline::snapshot_capture::Schedule;
 
 /// How a node finds its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]

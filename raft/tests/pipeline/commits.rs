@@ -7,15 +7,15 @@ use bytes::Bytes;
 use protocol::client::{Answer, Outcome, QueryError, SubmitError};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
+use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, MachineState, Payload, ReadId, Term};
 use raft::pipeline::backlog::Backlog;
-use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::digest_commits::{
     CommitsEvent, DigestCommits, MachineCall, MachineEvent, MachineTask, Read,
 };
 use raft::pipeline::pending::Waiting;
-use raft::pipeline::session::{CommandId, SessionTable, checksum};
 use raft::pipeline::{QueryOutcome, StageError::Final, SubmitOutcome, Ticket};
+use raft::session::{CommandId, SessionTable, checksum};
 use tokio::sync::oneshot;
 
 /// A committed entry, and its caller.

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use protocol::client::SubmitError;
 use protocol::client::operation::OperationError;
 use protocol::machine::CommandResult;
+use raft::command::{Command, Kind};
 use raft::consensus::{
     AppendOutcome, AppendRequest, AppendResponse, Config, Entry, Envelope, Index, LogId, Message,
     NodeId, Payload, Raft, Restored, Term, Token,
 };
 use raft::membership::autopilot::{Autopilot, GossipMember, Policy};
 use raft::network::peer_contract::LeaveAnswer;
-use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{
     DigestEntries, EntriesActions, EntriesEvent, FetchFor, MAX_WAITING_CALLERS, Submission,

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
 use protocol::level::{KNOWN, Level};
 use protocol::machine::CommandResult;
+use raft::command::{Command, Kind};
 use raft::consensus::{
     Config, Envelope, Index, LogId, Message, NodeId, Payload, Raft, Restored, Term,
 };
 use raft::pipeline::StageError::Final;
-use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{Condition, DigestEntries, EntriesEvent};
-use raft::pipeline::session::Sessions;
+use raft::session::Sessions;
 use tokio::sync::oneshot;
 
 use crate::pipeline::commits::{World, command, entry, entry_of};

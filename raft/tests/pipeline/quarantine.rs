@@ -1,9 +1,9 @@
 //! Every state machine skips quarantined entries, even if it got the entry before the quarantine.
 
 use protocol::client::Outcome;
+use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index};
 use raft::pipeline::SubmitOutcome;
-use raft::pipeline::command::{Command, Kind};
 
 use super::commits::{World, command, done, entry_of, open};
 

@@ -3,16 +3,16 @@
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
 use protocol::machine::CommandResult;
+use raft::command::{Command, Kind};
 use raft::consensus::{
     AppendOutcome, Entry, Index, LogId, Message, NodeId, Payload, SnapshotMeta, Term,
 };
 use raft::pipeline::StageError::Final;
-use raft::pipeline::command::{Command, Kind};
 use raft::pipeline::digest_commits::{
     Capture, CaptureRefused, CommitsEvent, MachineEvent, MachineTask,
 };
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent, FetchFor};
-use raft::pipeline::session::SessionTable;
+use raft::session::SessionTable;
 use tokio::sync::oneshot;
 
 use super::commits::{World, command, done, entry, entry_of, id, open, read_at, with_caller};

@@ -111,7 +111,7 @@ impl World {
     pub(super) fn command(payload: &Payload) -> Option<u64> {
         match payload {
             Payload::Command(bytes) => {
-                bytes.get(raft::pipeline::command::HEADER_BYTES..).map(super::super::trace::digest)
+                bytes.get(raft::command::HEADER_BYTES..).map(super::super::trace::digest)
             }
             Payload::Noop | Payload::Membership(_) => None,
         }

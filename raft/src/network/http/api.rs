@@ -18,7 +18,7 @@ use super::headers::{self, SessionHeaders};
 use super::problem::{Problem, query_problem, refused_by_machine, submit_problem};
 use crate::deadline;
 use crate::network::server::{ClientServer, Shared};
-use crate::pipeline::session::MAX_TTL_MS;
+use crate::session::MAX_TTL_MS;
 
 /// State that the handlers share.
 #[derive(Clone, Debug)]

@@ -28,13 +28,13 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::{Connections, https, run};
+use crate::command::Kind;
 use crate::consensus::{Entry, Index, LogId, Membership, NodeId, Status, Term};
 use crate::counters::Metrics;
 use crate::network::client_access::{ClientAccess, ClientAuth};
 use crate::network::gossip_link::GossipView;
 use crate::network::peers::{Route, Routes};
 use crate::network::server::Shared;
-use crate::pipeline::command::Kind;
 use crate::pipeline::digest_entries::{Condition, EntriesEvent, Submission};
 use crate::pipeline::{QueryOutcome, StageError, SubmitOutcome};
 

@@ -24,7 +24,7 @@ use super::shared::Shared;
 use crate::consensus::{Index, Membership, NodeId, Status};
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::digest_entries::{Condition, EntriesEvent};
-use crate::pipeline::session::{granted_ttl_ms, session_id};
+use crate::session::{granted_ttl_ms, session_id};
 
 /// Shortest and longest margin between an answer and the caller's deadline, so that the answer
 /// arrives in time. Within these bounds, the margin is an eighth of the remaining time. The stages

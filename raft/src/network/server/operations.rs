@@ -9,11 +9,11 @@ use tokio::sync::oneshot;
 use tokio::time::timeout_at;
 
 use super::client_service::ClientServer;
+use crate::command::{Command, Kind};
 use crate::consensus::{Index, NodeId};
 use crate::network::forward::{Failure, ForwardItem, LeaveResult, OperateResult};
 use crate::network::peer_contract::{Forward, ForwardResponse};
 use crate::pipeline::StageError;
-use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::leadership_transfer::TransferOutcome;
 

@@ -14,11 +14,11 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, sleep_until, timeout_at};
 
 use super::client_service::ClientServer;
+use crate::command::{Command, Kind};
 use crate::consensus::NodeId;
 use crate::in_ticks;
 use crate::network::forward::{Failure, ForwardItem, Forwarded};
 use crate::network::peer_contract::{Forward, ForwardResponse};
-use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::digest_entries::{EntriesEvent, MAX_WAITING_CALLERS, Submission};
 use crate::pipeline::machine_link::record;
 use crate::pipeline::{QueryOutcome, StageError, SubmitOutcome};

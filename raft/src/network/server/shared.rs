@@ -21,7 +21,7 @@ use crate::network::snapshot_transfer::Receiver;
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::KnownMachine;
-use crate::snapshots::capture;
+use crate::pipeline::snapshot_capture;
 
 /// Maximum number of sessions that clients open at the same time. Further requests for sessions
 /// wait, so that they leave room for commands.
@@ -51,7 +51,7 @@ pub struct Shared {
     /// Requests of operators to remove this node from the cluster.
     pub leaving: Arc<Leaving>,
     /// Requests for snapshots of this node.
-    pub snapshot_requests: mpsc::Sender<capture::SnapshotRequest>,
+    pub snapshot_requests: mpsc::Sender<snapshot_capture::SnapshotRequest>,
     /// Receives snapshots from leaders.
     pub receiver: Arc<Receiver>,
     /// A permit for each session that is being opened, up to [`MAX_SESSION_OPENINGS`].

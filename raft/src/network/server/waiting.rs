@@ -11,11 +11,11 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{timeout, timeout_at};
 
 use super::client_service::ClientServer;
+use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Index, LogId, Payload};
 use crate::deadline;
-use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::digest_entries::EntriesEvent;
-use crate::pipeline::session::{public_session_id, session_id};
+use crate::session::{public_session_id, session_id};
 
 impl ClientServer {
     /// Waits until an entry after `index` is committed. Returns early enough for a read before

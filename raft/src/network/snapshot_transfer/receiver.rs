@@ -12,7 +12,7 @@ use crate::membership::node::Node;
 use crate::network::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::local_snapshots::LocalSnapshots;
-use crate::pipeline::session::SessionTable;
+use crate::session::SessionTable;
 use crate::snapshots::storage::{IncomingSnapshot, SnapshotError, SnapshotId, StoredSnapshot};
 
 /// Time between two checks for progress. A partly received snapshot without progress is deleted.

@@ -13,7 +13,7 @@ use crate::membership::node::Node;
 use crate::network::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::local_snapshots::LocalSnapshots;
-use crate::pipeline::session::Sessions;
+use crate::session::Sessions;
 use crate::snapshots::storage::{Store, StoredSnapshot};
 use crate::wal::RealDisk;
 

@@ -5,9 +5,9 @@ use protocol::client::{Outcome, SubmitError};
 use protocol::machine::entries::{EntryHeader, EntryKind};
 
 use super::super::SubmitOutcome;
+use crate::command::{Command, Kind};
 use crate::consensus::{Index, LogId, Term};
-use crate::pipeline::command::{Command, Kind};
-use crate::pipeline::session::{CommandId, Sessions, Verdict, checksum, quarantined_outcome};
+use crate::session::{CommandId, Sessions, Verdict, checksum, quarantined_outcome};
 
 /// How the caller of a committed entry is answered.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, Entry
 use super::answers::Prepared;
 use super::pace::Pace;
 use crate::consensus::{Index, LogId};
-use crate::pipeline::session::{CommandId, public_session_id};
+use crate::session::{CommandId, public_session_id};
 
 /// Size at which a batch is closed.
 const BATCH_BYTES: usize = 1024 * 1024;

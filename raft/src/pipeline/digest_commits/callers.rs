@@ -7,7 +7,7 @@ use protocol::client::{Outcome, SubmitError};
 use super::super::pending::Waiting;
 use super::answers::Source;
 use crate::consensus::Index;
-use crate::pipeline::session::{Sessions, quarantined_outcome};
+use crate::session::{Sessions, quarantined_outcome};
 
 #[derive(Debug)]
 struct Applying {

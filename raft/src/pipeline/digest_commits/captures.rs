@@ -3,7 +3,7 @@
 
 use super::events::{Capture, CaptureRefused};
 use crate::consensus::Index;
-use crate::pipeline::session::Sessions;
+use crate::session::Sessions;
 
 /// Timeout of a request, in ticks.
 const TIMEOUT_TICKS: u64 = 3_000;

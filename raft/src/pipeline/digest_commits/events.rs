@@ -8,7 +8,7 @@ use protocol::machine::entries::EntryBlob;
 
 use super::super::Reply;
 use crate::consensus::{Index, LogId, SnapshotMeta};
-use crate::pipeline::session::SessionTable;
+use crate::session::SessionTable;
 
 /// An event for this stage.
 #[derive(Debug)]

@@ -43,9 +43,9 @@ use self::stall::Unanswered;
 use super::HOUSEKEEPING_TICKS;
 use super::levels::Levels;
 use super::pending::{NO_RESPONSE, Waiting};
+use crate::command::Command;
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload};
-use crate::pipeline::command::Command;
-use crate::pipeline::session::{SessionTable, Sessions};
+use crate::session::{SessionTable, Sessions};
 
 /// Default of [`DigestCommits::with_machine_timeout`].
 const MACHINE_TIMEOUT_TICKS: u64 = 100;

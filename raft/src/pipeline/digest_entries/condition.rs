@@ -3,16 +3,35 @@
 use std::time::Duration;
 
 use protocol::level::{Level, LevelStatus};
+use serde::{Deserialize, Serialize};
 
 use super::{DigestEntries, role_name};
 use crate::consensus::{Index, NodeId, RoleName, Status};
 use crate::membership::starts::Proof;
-use crate::network::peer_contract::Majority;
 use crate::pipeline::clock::TOLERANCE_MS;
 use crate::pipeline::levels::Raise;
 
 /// After this time without progress or answer, a node counts as failed.
 const STALL_MS: u64 = 1_000;
+
+/// Whether the cluster commits, and which voters do not help.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Majority {
+    /// The leader, if known.
+    pub leader: Option<NodeId>,
+    /// Whether the leader reaches no majority, or has committed none of its waiting entries for a
+    /// second.
+    pub is_stalled: bool,
+    /// Voters that do not store new entries.
+    pub missing: Vec<NodeId>,
+}
+
+impl Majority {
+    /// Whether new entries are committed.
+    pub fn commits(&self) -> bool {
+        self.leader.is_some() && !self.is_stalled
+    }
+}
 
 /// What the first stage knows about the health of this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,16 +7,15 @@ use tokio::sync::oneshot;
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
 use super::{Condition, Greeted, Heard};
+use crate::command::Kind;
 use crate::consensus::{
     BatchNo, Entry, Envelope, Event, Fetch, HardState, Index, LogId, MachineState, Membership,
     NodeId, Persist, SnapshotMeta, Status,
 };
-use crate::membership::autopilot::GossipMember;
-use crate::network::peer_contract::LeaveAnswer;
+use crate::membership::autopilot::{GossipMember, LeaveAnswer};
 use crate::pipeline::backlog::Backlog;
-use crate::pipeline::command::Kind;
 use crate::pipeline::leadership_transfer::TransferOutcome;
-use crate::pipeline::session::SessionTable;
+use crate::session::SessionTable;
 
 /// A client's command, or a request to open, renew or close its session.
 #[derive(Debug)]

@@ -1,15 +1,38 @@
 //! Greetings in the first stage: what this node tells a peer, and what it learns from the peer.
 
+use protocol::level::LevelStatus;
+use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use super::DigestEntries;
+use super::condition::Majority;
 use crate::consensus::{Index, LogId, NodeId, Status};
-use crate::membership::starts::Opener;
-use crate::network::peer_contract::Greeting;
+use crate::membership::starts::{Opener, Start, Testimony};
 
 /// A leader that needed a refused node has resigned, and its followers know it, after this many
 /// shortest election timeouts.
 const RESIGNED_TIMEOUTS: u64 = 4;
+
+/// What two nodes tell each other several times a second, whatever their roles.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Greeting {
+    /// The start of the sender.
+    pub start: Start,
+    /// Whether the directory of the sender is refused. It asks that its id is replaced.
+    pub is_refused: bool,
+    /// The newest committed entry that is durable on the sender.
+    pub acknowledged: LogId,
+    /// What the sender knows about the receiver.
+    pub about_you: Testimony,
+    /// The starts of the members that the sender accepts, for a receiver that has missed them.
+    pub starts: Vec<(NodeId, Start)>,
+    /// Wall clock of the sender, in milliseconds since 1970.
+    pub clock_ms: u64,
+    /// Whether the cluster commits, as far as the sender knows.
+    pub majority: Majority,
+    /// The cluster's level, and the highest one that the sender knows.
+    pub level: LevelStatus,
+}
 
 /// A greeting from a peer.
 #[derive(Debug)]

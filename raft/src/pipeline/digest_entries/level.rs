@@ -1,8 +1,8 @@
 //! The leader writes the entry that raises the level.
 
 use super::DigestEntries;
+use crate::command::{Command, Kind};
 use crate::consensus::{Proposal, ProposalId, RoleName, Status};
-use crate::pipeline::command::{Command, Kind};
 use crate::pipeline::levels::Raise;
 
 impl DigestEntries {

@@ -2,7 +2,7 @@
 
 use super::{DigestEntries, EntriesActions};
 use crate::consensus::{Index, Input, SnapshotMeta};
-use crate::pipeline::session::SessionTable;
+use crate::session::SessionTable;
 
 impl DigestEntries {
     /// Tells the core that a snapshot of this node is durable, and how far the log can be

@@ -8,19 +8,18 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::KnownMachine;
 use crate::consensus::{NodeId, Status};
 use crate::deadline;
-use crate::network::peers::Routes;
 use crate::pipeline::digest_entries::EntriesEvent;
 
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs until the process ends. Sends a notice after each change. A state machine that was attached
-/// again gets all notices.
+/// again gets all notices. `members` changes with the members; its value is not read.
 pub async fn run(
     node: NodeId,
     inbox: mpsc::Sender<EntriesEvent>,
     mut machine: watch::Receiver<KnownMachine>,
     mut leader: watch::Receiver<Option<NodeId>>,
-    mut routes: watch::Receiver<Routes>,
+    mut members: watch::Receiver<impl Sized>,
 ) {
     // Current notices that the state machine has got.
     let mut sent: Vec<Notice> = Vec::new();
@@ -47,7 +46,7 @@ pub async fn run(
         tokio::select! {
             Ok(()) = machine.changed() => sent.clear(),
             Ok(()) = leader.changed() => {}
-            Ok(()) = routes.changed() => {}
+            Ok(()) = members.changed() => {}
             else => return,
         }
     }

@@ -16,8 +16,8 @@ use protocol::machine::KV_TYPE;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::KnownMachine;
+use crate::command::{Kind, MAX_MACHINE_BYTES};
 use crate::consensus::{Index, NodeId};
-use crate::pipeline::command::{Kind, MAX_MACHINE_BYTES};
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::{EntriesEvent, Submission};
 

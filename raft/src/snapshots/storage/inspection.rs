@@ -6,7 +6,7 @@ use super::file::SnapshotReader;
 use super::frame::Kind;
 use super::{SnapshotError, StoredSnapshot};
 use crate::consensus::{Index, LogId, Term};
-use crate::pipeline::session::{SessionTable, SessionTableHeader};
+use crate::session::{SessionTable, SessionTableHeader};
 use crate::wal::Disk;
 
 /// Content of a snapshot file.

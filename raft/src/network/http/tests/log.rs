@@ -1,9 +1,9 @@
 //! Tests the routes that read the log.
 
 use super::*;
+use crate::command::Command;
 use crate::consensus::Payload;
-use crate::pipeline::command::Command;
-use crate::pipeline::session::{public_session_id, session_id};
+use crate::session::{public_session_id, session_id};
 
 fn entry(index: u64, payload: Payload) -> Entry {
     Entry { id: LogId::new(Term(1), Index(index)), payload }

@@ -10,12 +10,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use super::*;
+use crate::command::Kind;
 use crate::network::forward::ForwardItem;
 use crate::network::peer_contract::ForwardResponse;
 use crate::network::peers::Route;
 use crate::network::server::MAX_SESSION_OPENINGS;
 use crate::pipeline::StageError;
-use crate::pipeline::command::Kind;
 
 const OLD: NodeId = NodeId(7);
 const NEW: NodeId = NodeId(8);

@@ -37,8 +37,8 @@ pub use self::table::{SessionTable, SessionTableError, SessionTableHeader};
 
 use self::results::ResultSizes;
 use self::window::{Applied, EvictionOrder, HAD_COMMANDS, Session};
+use crate::command::{Command, Kind};
 use crate::consensus::Index;
-use crate::pipeline::command::{Command, Kind};
 
 /// Maximum number of sessions. At this number, a new session evicts another one.
 pub const MAX_SESSIONS: usize = 10_000;

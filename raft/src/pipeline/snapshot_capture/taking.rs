@@ -19,7 +19,7 @@ use crate::deadline;
 use crate::pipeline::digest_commits::{Capture, CaptureRefused, CommitsEvent};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::while_alive;
-use crate::pipeline::session::SessionTable;
+use crate::session::SessionTable;
 use crate::snapshots::rate_limiter::RateLimiter;
 use crate::snapshots::storage::{NewSnapshot, SnapshotError, StoredSnapshot};
 
