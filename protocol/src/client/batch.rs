@@ -27,7 +27,7 @@ use crate::wire::{
     MAX_REQUESTS_PER_CONNECTION, Service,
 };
 
-/// First version of [`Service::Client`] with batches.
+/// A client whose lowest version of [`Service::Client`] is at least this sends batches.
 pub const VERSION: u8 = 3;
 /// Maximum number of calls or replies in a batch.
 pub const MAX_BATCH_ITEMS: usize = 1024;
@@ -35,7 +35,8 @@ pub const MAX_BATCH_ITEMS: usize = 1024;
 const FULL_BATCH_BYTES: usize = 1024 * 1024;
 const LENGTH_BYTES: usize = 4;
 
-/// A call in a batch. Later versions add their calls as variants.
+/// A call in a batch. Later versions add their calls as variants, never as fields. Items have no
+/// length, so a call that the hello of the node has not announced ends the connection.
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Call {

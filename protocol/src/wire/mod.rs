@@ -17,7 +17,7 @@
 //! - **A new call or variant** goes at the end of its list, and raises the highest of
 //!   [`Service::versions`]. Send it only if [`Hello::common_version`] has it. A server that gets a
 //!   call that it does not know answers [`NotFound`](std::io::ErrorKind::NotFound), executes nothing,
-//!   and keeps the connection.
+//!   and keeps the connection, except in a [batch](crate::client::batch::Call).
 //! - **A new field** that the receiver may ignore goes at the very end of a message, with
 //!   [`or_default`]. Any other field needs a new call or variant. So do all fields for clients and
 //!   state machines: their released programs reject extra bytes.

@@ -91,7 +91,7 @@ impl Server {
         let mut admitted = None;
         let mut slot = None;
         let mut ours = self.shared.node.hello(Service::Client);
-        ours.versions.1 = batch::VERSION;
+        ours.versions.1 = ours.versions.1.max(batch::VERSION);
         let check = |theirs: &Hello| {
             let needed = if theirs.service == Service::Peer { Role::Join } else { Role::Read };
             if role.is_none_or(|role| role < needed) {
@@ -170,7 +170,7 @@ impl Server {
         let address = tcp_address(&io);
         let client = address.clone().unwrap_or_else(|| "this machine".to_owned());
         let server = ClientServer::of_connection(self.shared.clone()).for_client(role, client);
-        let end = if theirs.versions.1 >= batch::VERSION {
+        let end = if theirs.versions.0 >= batch::VERSION {
             batch::serve(io, UntilStopping(server)).await
         } else {
             wire::serve_connection(io, UntilStopping(server)).await

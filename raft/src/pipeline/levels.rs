@@ -1,7 +1,8 @@
 //! Decides when the leader raises the [level](protocol::level), and when a node must stop applying.
 //!
 //! A node that skipped an entry which it cannot read would differ from the others for good. So it
-//! stops there. It still votes and stores entries, and continues after its upgrade.
+//! stops there. It still votes and stores entries, but installs no snapshot. It continues after its
+//! upgrade.
 
 use std::collections::BTreeMap;
 

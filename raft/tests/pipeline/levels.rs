@@ -171,7 +171,7 @@ fn nothing_is_applied_after_an_unknown_level_or_an_unreadable_entry() {
         world.commit_one(command(1, 0, 0));
         world.feed(&[unknown]);
         let answer = world.outcome(command(3, 0, 0));
-        assert!(matches!(answer, Err(Final(SubmitError::CommittedNotApplied { index: 3, .. }))));
+        assert!(matches!(answer, Err(Final(SubmitError::Unknown { .. }))));
         world.attach(1);
         assert!(world.stage.status().machine.contains(cause), "{cause}");
         assert_eq!((world.applied_indexes(), world.stage.attaching()), (vec![1], None));

@@ -114,13 +114,13 @@ impl ClientService for ClientServer {
 
     async fn query(self, context: Context, request: Query) -> Result<Answer, QueryError> {
         let due = self.due(context);
-        if request.after_index > 0 {
+        let held = self.backlog.hold(request.query);
+        if request.after_index > 0 && held.is_some() {
             self.wait_for_change(due, request.after_index).await;
         }
         let started = Instant::now();
         let _read = self.backlog.begin_read().await;
-        let held = if self.backlog.is_full() { None } else { self.backlog.hold(request.query) };
-        let answer = match held {
+        let answer = match held.filter(|_| !self.backlog.is_full()) {
             Some(query) => {
                 let request = Query { query, ..request };
                 self.query_until(due, request).await

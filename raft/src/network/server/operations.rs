@@ -140,8 +140,7 @@ impl ClientServer {
         let leader_by = due.min(Instant::now() + self.shared.election_timeout);
         let mut leader = self.shared.leader.clone();
         if timeout_at(leader_by.into(), leader.wait_for(Option::is_some)).await.is_err() {
-            let reason =
-                "no leader is known, and the leader decides which node may take a snapshot";
+            let reason = "no leader is known, so this node may not know the newest entries";
             return Err(OperationError::NoSnapshot { reason: reason.to_owned() });
         }
         let (request, taken) = oneshot::channel();

@@ -170,13 +170,9 @@ impl DigestCommits {
         };
         if !self.levels.admit(entry, command.as_ref()) {
             if let Some(waiting) = waiting {
-                let (index, reason) = (index.0, self.levels.halt().unwrap_or_default());
-                waiting.answer(Err(SubmitError::CommittedNotApplied {
-                    index,
-                    reason,
-                    is_stuck: false,
-                }
-                .into()));
+                // The session table of the other nodes may refuse the command.
+                let reason = self.levels.halt().unwrap_or_default();
+                waiting.answer(Err(SubmitError::Unknown { reason }.into()));
             }
             return;
         }

@@ -161,7 +161,7 @@ impl Snapshotter {
         let place = voters.iter().position(|voter| *voter == self.node.id)?;
         let bytes = self.store.newest().map_or(0, |snapshot| snapshot.bytes);
         let bytes = bytes.max(self.metrics.log_grown_bytes.load(Ordering::Relaxed));
-        let by_rate = || bytes.checked_div(self.bytes_per_s?).map(Duration::from_secs);
+        let by_rate = || (1000 * bytes).checked_div(self.bytes_per_s?).map(Duration::from_millis);
         let expected = took.or_else(by_rate).unwrap_or_default();
         Some(schedule::offset(UNIX_EPOCH.elapsed().ok()?, expected, place, voters.len()))
     }

@@ -102,6 +102,18 @@ async fn refuse_all(
 }
 
 #[tokio::test]
+async fn query_counts_as_memory_while_it_waits_for_a_change() {
+    let follower = Follower::new(TIMEOUT);
+    let shared = &follower.server.shared;
+    let request =
+        Query { query: vec![0; 5000].into(), after_index: 5, forward: true, for_kv: false };
+    let server = ClientServer::of_connection(Shared::clone(shared));
+    let mut waiting = pin!(server.query(crate::deadline(TIMEOUT), request));
+    assert!(poll_immediate(&mut waiting).await.is_none());
+    assert_eq!(shared.metrics.backlog_bytes.load(std::sync::atomic::Ordering::Relaxed), 5000);
+}
+
+#[tokio::test]
 async fn snapshot_is_refused_while_no_leader_is_known() {
     let follower = Follower::new(Duration::ZERO);
     follower.leader.send_replace(None);
