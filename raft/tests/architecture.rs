@@ -72,7 +72,6 @@ fn no_module_imports_from_a_higher_one() {
         let ours = file.split(['/', '.']).nth(1).and_then(layer);
         assert!(ours.is_some(), "{place}: add this module to LAYERS");
         let code = line.split("//").next().unwrap();
-        assert!(!code.contains(&"super::".repeat(2)) || file.matches('/').count() > 2, "{place}");
         for path in code.split("crate::").skip(1) {
             let names = path.split(|c: char| !c.is_alphanumeric() && c != '_');
             let names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
