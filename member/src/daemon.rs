@@ -167,7 +167,10 @@ impl Daemon {
         let socket = config.data_dir.join("member.sock");
         let unix = Listener::unix(&socket).await.map_err(DaemonError::Socket)?;
         let tcp = match config.rpc_port {
-            Some(port) => Some(listen_on_tcp(SocketAddr::new(config.bind, port)).await?),
+            Some(port) => Some(
+                listen_on_tcp(protocol::wire::net::on_loopback(SocketAddr::new(config.bind, port)))
+                    .await?,
+            ),
             None => None,
         };
         let addresses = Addresses {

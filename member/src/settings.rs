@@ -52,6 +52,10 @@ pub struct Flags {
     /// UDP port of the introducer [default: port base + 1]
     #[arg(long, env = "OUTRIGGER_INTRODUCER_PORT", value_name = "PORT")]
     introducer_port: Option<u16>,
+    /// Also accept RPCs on this loopback port, without authentication: every local process can
+    /// change the membership. For tests [default: only the socket member.sock]
+    #[arg(long, hide = true, env = "OUTRIGGER_MEMBER_RPC_PORT", value_name = "PORT")]
+    rpc_port: Option<u16>,
     /// Also accept new members on a second UDP port, --introducer-port. New members can use it as a
     /// fixed address to join
     #[arg(long, env = "OUTRIGGER_INTRODUCER", value_parser = BoolishValueParser::new(), num_args = 0..=1, default_missing_value = "true", require_equals = true, default_value_t = false)]
@@ -98,8 +102,7 @@ pub struct Config {
     pub gossip_port: u16,
     /// UDP port of the introducer; 0 = chosen by the system. None: not an introducer.
     pub introducer_port: Option<u16>,
-    /// TCP port for RPCs, without authentication; 0 = chosen by the system. None: only the Unix
-    /// socket. No setting of the program opens it.
+    /// TCP port for RPCs; 0 = chosen by the system. None: only the Unix socket.
     pub rpc_port: Option<u16>,
     /// Members to join.
     pub seeds: Vec<Seed>,
@@ -125,11 +128,6 @@ impl DaemonSettings for Flags {
             advice: USE_CLUSTER_KEY,
         },
         Retired {
-            flag: "rpc-port",
-            variable: Some("OUTRIGGER_MEMBER_RPC_PORT"),
-            advice: "raft connects to member.sock in the data directory; start it without --member",
-        },
-        Retired {
             flag: "leave-on-terminate",
             variable: None,
             advice: "set it for raft, which makes member leave, too",
@@ -150,7 +148,7 @@ impl DaemonSettings for Flags {
             advertise: self.checked_advertise(sources)?,
             gossip_port: port(&mut self.gossip_port, 0),
             introducer_port: self.introducer.then_some(introducer_port),
-            rpc_port: None,
+            rpc_port: self.rpc_port,
             name: self.checked_name(sources)?,
             seeds: self.checked_seeds(sources)?,
             key_file: KeyFile::new(

@@ -337,6 +337,8 @@ async fn invalid_start_exits_with_documented_code() {
     let (first, second) = (root.path().join("first"), root.path().join("second"));
     let process = Process::start(&first, &[]).await;
     let taken = format!("--gossip-port={}", process.address("gossip").port());
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken_rpc = format!("--rpc-port={}", listener.local_addr().unwrap().port());
     std::fs::write(root.path().join("file"), "").unwrap();
     std::fs::write(root.path().join("bad.toml"), "bindd = 1").unwrap();
     let toml = format!("--config={}", root.path().join("bad.toml").display());
@@ -347,6 +349,7 @@ async fn invalid_start_exits_with_documented_code() {
         (&first, vec![any], 4, "locked by another member process"),
         (&root.path().join("file/x"), vec![any], 4, "cannot use"),
         (&second, vec![any, &taken], 3, "cannot listen on 127.0.0.1"),
+        (&second, vec![any, &taken_rpc], 3, "/tcp"),
         (&root.path().join("d".repeat(120)), vec![any], 3, "choose a shorter --data-dir"),
         (&second, vec!["--port-base=65535"], 2, "must be 0 to 65531"),
         (&second, vec!["--port-base=65536"], 2, "65536"),

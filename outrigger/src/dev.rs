@@ -37,7 +37,7 @@ const LOG_INTERVAL: Duration = Duration::from_millis(100);
 const INTERRUPTED: u8 = 130;
 /// Variables of `outrigger node` that can be set in the shell. The nodes of `outrigger dev` must
 /// not get them.
-const NODE_VARIABLES: [&str; 14] = [
+const NODE_VARIABLES: [&str; 15] = [
     "OUTRIGGER_ADVERTISE",
     "OUTRIGGER_BIND",
     "OUTRIGGER_BOOTSTRAP",
@@ -48,6 +48,7 @@ const NODE_VARIABLES: [&str; 14] = [
     "OUTRIGGER_JOIN_TOKEN",
     "OUTRIGGER_LOAD",
     "OUTRIGGER_MEMBER",
+    "OUTRIGGER_MEMBER_RPC_PORT",
     "OUTRIGGER_PEERS",
     "OUTRIGGER_RAFT_PORT",
     "OUTRIGGER_SEED",

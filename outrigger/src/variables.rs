@@ -3,9 +3,7 @@
 use std::io::{self, Write};
 
 use clap::{Arg, Command, CommandFactory};
-use protocol::settings::{
-    DaemonSettings, NODE_FILE_VARIABLE, Retired, SUPERVISOR_VARIABLE, environment,
-};
+use protocol::settings::{DaemonSettings, NODE_FILE_VARIABLE, SUPERVISOR_VARIABLE, environment};
 use protocol::spelling::nearest;
 
 /// Returns all commands of `outrigger`. Called only if needed, because it is slow.
@@ -33,11 +31,6 @@ pub(crate) fn processes() -> [Command; 3] {
         member::settings::Flags::command(),
         state_machine::settings::Flags::command(),
     ]
-}
-
-/// Returns the settings of earlier releases that these processes still accept.
-pub(crate) fn retired() -> impl Iterator<Item = &'static Retired> {
-    member::settings::Flags::RETIRED.iter().chain(state_machine::settings::Flags::RETIRED)
 }
 
 /// Returns a warning for each unknown variable.
@@ -88,6 +81,8 @@ fn known(definition: Definition) -> Vec<String> {
     let commands = processes.iter().chain(own.get_subcommands());
     let flags = commands.flat_map(Command::get_arguments).filter_map(|arg| arg.get_env()?.to_str());
     // Their processes warn of these.
-    let others = retired().filter_map(|old| old.variable).chain(WITHOUT_FLAG.iter().copied());
+    let retired =
+        member::settings::Flags::RETIRED.iter().chain(state_machine::settings::Flags::RETIRED);
+    let others = retired.filter_map(|old| old.variable).chain(WITHOUT_FLAG.iter().copied());
     flags.map(str::to_owned).chain(others.map(str::to_owned)).collect()
 }

@@ -350,7 +350,7 @@ impl Listeners {
     async fn open(config: &ProcessConfig) -> Result<Listeners, DaemonError> {
         let path = config.data_dir.join("machine.sock");
         let unix = Listener::unix(&path).await.map_err(DaemonError::Listen)?;
-        let tcp = match config.listen {
+        let tcp = match config.listen.map(protocol::wire::net::on_loopback) {
             Some(address) => {
                 Some(Listener::tcp(&address.to_string()).await.map_err(DaemonError::Listen)?)
             }

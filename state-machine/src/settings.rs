@@ -36,6 +36,11 @@ pub struct ProcessFlags {
     #[arg(long, value_name = "DIR", env = "OUTRIGGER_DATA_DIR", default_value = "data")]
     data_dir: PathBuf,
 
+    /// Also accept connections at this loopback address, without authentication: every local
+    /// process can change the data. For tests [default: only the socket machine.sock]
+    #[arg(long, hide = true, value_name = "IP:PORT", env = "OUTRIGGER_MACHINE_LISTEN")]
+    listen: Option<SocketAddr>,
+
     /// Longest time until an applied entry is durable, 1 to 60000 ms
     #[arg(long, value_name = "MS", env = "OUTRIGGER_MACHINE_SYNC_INTERVAL_MS", default_value_t = 250, value_parser = within::<u64>(1..=60_000))]
     sync_interval_ms: u64,
@@ -106,8 +111,7 @@ pub enum MachineKind {
 pub struct ProcessConfig {
     /// Directory of the node.
     pub data_dir: PathBuf,
-    /// TCP address to listen on, besides the Unix socket, without authentication. No setting of
-    /// the program opens it.
+    /// TCP address to listen on, besides the Unix socket.
     pub listen: Option<SocketAddr>,
     /// When applied entries become durable.
     pub sync: SyncPolicy,
@@ -134,7 +138,6 @@ impl DaemonSettings for ProcessFlags {
     type Config = ProcessConfig;
     const RETIRED: &'static [Retired] = &[
         Retired { flag: "bind", variable: None, advice: USE_SOCKET },
-        Retired { flag: "listen", variable: Some("OUTRIGGER_MACHINE_LISTEN"), advice: USE_SOCKET },
         Retired { flag: "port-base", variable: None, advice: USE_SOCKET },
         Retired { flag: "port", variable: Some("OUTRIGGER_MACHINE_PORT"), advice: USE_SOCKET },
     ];
@@ -146,7 +149,7 @@ impl DaemonSettings for ProcessFlags {
     fn check(&mut self, _sources: &Sources) -> Result<ProcessConfig, SettingError> {
         Ok(ProcessConfig {
             data_dir: self.data_dir.clone(),
-            listen: None,
+            listen: self.listen,
             sync: SyncPolicy {
                 interval: Duration::from_millis(self.sync_interval_ms),
                 entries: self.sync_entries,

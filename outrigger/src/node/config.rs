@@ -8,8 +8,8 @@ use std::os::unix::fs::FileTypeExt;
 
 use clap::{Args, Command, FromArgMatches};
 use protocol::settings::{
-    self, DaemonSettings, File, Layers, Merged, NODE_FILE_VARIABLE, Program, Retired, Row,
-    SettingError, Source, Sources,
+    self, DaemonSettings, File, Layers, Merged, NODE_FILE_VARIABLE, Program, Row, SettingError,
+    Source, Sources,
 };
 
 use super::Node;
@@ -44,9 +44,8 @@ impl Config {
         let command = Node::augment_args(Command::new("node").bin_name("outrigger node"));
         let positional = POSITIONAL_KEYS.map(str::to_owned).to_vec();
         let own_keys = [positional.clone(), settings::keys(&command)].concat();
-        let mut other_keys: Vec<_> =
+        let other_keys: Vec<_> =
             variables::processes().iter().flat_map(settings::keys).chain(positional).collect();
-        other_keys.extend(variables::retired().map(Retired::key));
         let layers = Layers { other_keys: &other_keys, ..Layers::default() };
         let Merged { matches, mut sources, file } = layers.merge(command, arguments)?;
         let mut given = Node::from_arg_matches(&matches).map_err(SettingError::Usage)?;

@@ -1,7 +1,7 @@
 //! Settings as people and orchestrators write them: files, variables, old flags. Log rotation.
 
 use std::fs;
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 
 use crate::harness::command::{expect_outputs, shell};
 use crate::harness::nodes::Nodes;
@@ -52,7 +52,6 @@ fn nothing_in_the_file_is_ignored() {
         ("probe_intervall_ms = 1", "write probe_interval_ms"),
         ("sync_entries = 0", "state-machine: sync_entries = 0: must be 1 to"),
         ("name = 'a'", "name has no effect (file \"f\", line 1): flag --name overrides it"),
-        ("rpc_port = 1\nlisten = '[::1]:1'", "rpc_port has no effect"),
         ("ready_file = 'a'", "ready_file has no effect"),
         ("executable = 'a'\nmachine = 'register'", "machine has no effect"),
         ("load = 'a'\njoin = 'b'", "cannot be combined with --"),
@@ -116,16 +115,17 @@ fn misspelt_variables_and_old_settings_get_a_warning() {
 }
 
 #[test]
-fn old_flags_open_no_port_without_authentication() {
+fn ports_without_authentication_are_on_loopback_only() {
     let mut nodes = Nodes::none();
-    let [member, machine] = [2, 5].map(|offset| nodes.address('a', offset));
-    let rpc_port = format!("--member-flags=--rpc-port {}", member.rsplit_once(':').unwrap().1);
-    let listen = format!("--state-machine-flags=--listen {machine}");
+    let [member, machine] =
+        [2, 5].map(|offset| nodes.address('a', offset).parse::<SocketAddr>().unwrap().port());
+    let rpc_port = format!("--member-flags=--rpc-port {member}");
+    let listen = format!("--state-machine-flags=--listen 0.0.0.0:{machine}");
     nodes.start('a', &["--bootstrap=now", &rpc_port, &listen]);
     wait_until("all processes run", || nodes.log('a').contains("the node is running"));
-    for (address, key) in [(member, "rpc_port"), (machine, "listen")] {
-        assert!(TcpStream::connect(address).is_err(), "{key}");
-        assert!(nodes.log('a').contains(&format!("{key} has no effect")), "{key}");
+    for port in [member, machine] {
+        assert!(TcpStream::connect(("127.0.0.1", port)).is_ok(), "{port}");
+        assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "{port}");
     }
 }
 

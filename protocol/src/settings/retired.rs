@@ -16,8 +16,7 @@ pub struct Retired {
 }
 
 impl Retired {
-    /// Returns the key in a file.
-    pub fn key(&self) -> String {
+    pub(super) fn key(&self) -> String {
         self.flag.replace('-', "_")
     }
 

@@ -1,6 +1,7 @@
 //! tokio's sockets, and the options that we set on them.
 
 use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use rustix::net::sockopt;
@@ -42,4 +43,13 @@ pub fn limit_unacknowledged(stream: &TcpStream, limit_ms: u32) -> io::Result<()>
 /// The system's error.
 pub fn write_at_once(stream: TcpStream, bytes: &[u8]) -> io::Result<()> {
     io::Write::write_all(&mut stream.into_std()?, bytes)
+}
+
+/// Returns the address for a port without authentication, which no other machine may reach.
+pub fn on_loopback(mut address: SocketAddr) -> SocketAddr {
+    if !address.ip().is_loopback() {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+    tracing::warn!(%address, "port without authentication: every user of this machine can use it");
+    address
 }

@@ -1,8 +1,10 @@
 //! Start, refused starts and stop of the process.
 
 use std::fs;
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 
+use protocol::wire::Endpoint;
 use tempfile::TempDir;
 
 use crate::support::{Daemon, Raft, command, done, refusal};
@@ -15,11 +17,15 @@ fn assert_refused(command: std::process::Command, expected: i32, message: &str) 
 #[tokio::test]
 async fn ready_file_contains_addresses() {
     let data_dir = TempDir::new().unwrap();
-    let daemon = Daemon::start(&data_dir, &["--machine", "register"]).await;
+    let daemon =
+        Daemon::start(&data_dir, &["--machine", "register", "--listen", "127.0.0.1:0"]).await;
     assert_eq!(daemon.ready.machine, "register");
     assert_ne!(daemon.ready.pid, 0);
-    let (_, info) = Raft::attach(&daemon.unix(), 1).await;
-    assert_eq!(info.name, "register");
+    let tcp = Endpoint::Tcp(daemon.ready.tcp.unwrap().to_string());
+    for endpoint in [tcp, daemon.unix()] {
+        let (_, info) = Raft::attach(&endpoint, 1).await;
+        assert_eq!(info.name, "register");
+    }
 }
 
 #[tokio::test]
@@ -48,6 +54,16 @@ async fn a_second_process_on_the_directory_is_refused() {
     let _first = Daemon::start(&data_dir, &[]).await;
     let second = command(data_dir.path(), &[]);
     assert_refused(second, 4, "another state-machine uses this data directory");
+}
+
+#[test]
+fn port_in_use_is_reported() {
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = taken.local_addr().unwrap().to_string();
+    let data_dir = TempDir::new().unwrap();
+    let (code, log) = refusal(command(data_dir.path(), &["--listen", &address]));
+    assert_eq!(code, Some(3), "{log}");
+    assert!(log.contains(&format!("cannot listen on {address}")), "{log}");
 }
 
 #[test]
