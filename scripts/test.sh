@@ -15,8 +15,19 @@ esac
 
 target=${CARGO_TARGET_DIR:-target}
 bin=$target/debug
-# With --all, simulations try more seeds.
-[[ -n $all ]] || export SEEDS=${SEEDS:-50}
+if [[ -n $all ]]; then
+  # The build takes twice as long, but simulations run eight times as fast.
+  export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
+  slow=()
+else
+  export SEEDS=${SEEDS:-50}
+  # Parts of the names of tests that compute or wait for long.
+  slow=(
+    {check,members,programs,restore,snapshots}::slow_
+    simulation_detects_ same_seed_gives simulated_clusters_survive size:: safety::
+    kv::crash_tests damage::flips damage::images
+  )
+fi
 
 work=$(mktemp -d) background=
 # Stages and tests add a line for what cannot run on this machine.
@@ -93,10 +104,8 @@ documented_examples() {
 
 # Cargo would run one test program at a time, and needs the lock that the background has.
 tests() {
-  local filter=()
-  [[ -n $all ]] || filter=(--skip ::slow_)
   # shellcheck disable=SC2016 # for the inner shell
-  RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} FILTER=${filter[*]} xargs -a "$work/programs" -d '\n' -n 2 -P 2 bash -c '
+  RUST_TEST_THREADS=${RUST_TEST_THREADS:-5} FILTER=${slow[*]/#/--skip } xargs -a "$work/programs" -d '\n' -n 2 -P 2 bash -c '
     output=$(cd "$0" && "$1" $FILTER 2>&1)
     code=$?
     printf "\n%s%s\n" "$1" "$output"
@@ -124,11 +133,6 @@ dependencies() {
   fi
 }
 
-release_build() {
-  cargo build --release --locked -p outrigger -p proof --bin outrigger --bin simulate &&
-    ln -sf outrigger "$target/release/raft-client"
-}
-
 web_service() {
   lacks nginx web-service || lacks gunicorn web-service || scripts/web_service.py --outrigger "$target/release/outrigger"
 }
@@ -144,14 +148,14 @@ containers() {
 
 beside_tests() {
   stage lints cargo clippy --workspace --all-targets --locked -- -D warnings
-  [[ -z $all ]] || stage release-build release_build
+  [[ -z $all ]] || stage release-build cargo build --release --locked -p outrigger
 }
 
 beside_release() {
   stage documentation env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --locked --no-deps
   stage dependencies dependencies
   stage outside outside
-  stage worlds "$target/release/simulate" --seeds 300 --chaos 120
+  stage worlds "$bin/simulate" --seeds 300 --chaos 120
 }
 
 stage format format
@@ -166,8 +170,8 @@ stage examples env BIN="$bin" scripts/examples.sh
 wait_for_background
 if [[ -n $all ]]; then
   stage known-bugs "$bin/mutants" ci
+  stage release scripts/smoke.sh
   meanwhile beside_release
-  stage release env BIN="$target/release" scripts/smoke.sh
   stage mishaps scripts/mishaps.py 0 --outrigger "$target/release/outrigger"
   stage web-service web_service
   stage containers containers

@@ -45,9 +45,6 @@ use crate::settings::{Config, Discovery};
 use crate::snapshots::storage::Store;
 use crate::wal::{Disk, RealDisk, Wal, Writer};
 
-/// Bytes of the newest payloads that are read at start. Followers that are a little behind need
-/// them.
-pub(super) const TAIL_BYTES: usize = 4 * 1024 * 1024;
 /// Calls that wait for the connection to the state machine.
 const QUEUE_CALLS: usize = 64;
 

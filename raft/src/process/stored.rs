@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::RunError;
-use super::start::TAIL_BYTES;
 use crate::consensus::{Index, Restored, SnapshotMeta};
 use crate::fatal::FatalError;
 use crate::membership::identity::DataDir;
@@ -13,6 +12,10 @@ use crate::settings::Config;
 use crate::snapshots::continuity::{self, Joined};
 use crate::snapshots::storage::{SnapshotError, Store, StoredSnapshot};
 use crate::wal::{Disk, OpenError, Options, Wal};
+
+/// Bytes of the newest payloads that are read at start. Followers that are a little behind need
+/// them.
+const TAIL_BYTES: usize = 4 * 1024 * 1024;
 
 /// Where log and snapshots are, and how to open them.
 #[derive(Clone, Debug)]
