@@ -110,7 +110,7 @@ async fn query_counts_as_memory_while_it_waits_for_a_change() {
     let server = ClientServer::of_connection(Shared::clone(shared));
     let mut waiting = pin!(server.query(crate::deadline(TIMEOUT), request));
     assert!(poll_immediate(&mut waiting).await.is_none());
-    assert_eq!(shared.metrics.backlog_bytes.load(std::sync::atomic::Ordering::Relaxed), 5000);
+    assert_eq!(shared.metrics.backlog_bytes.load(Ordering::Relaxed), 5000);
 }
 
 #[tokio::test]
