@@ -2,6 +2,9 @@
 //!
 //! Each error says whether the command may have been applied: *not applied*, or *unknown*. After
 //! *unknown*, retry with the same session and sequence number: the command is applied at most once.
+//!
+//! [`SubmitError`], [`QueryError`] and [`OperationError`] share variants but stay three types,
+//! because released clients match on them and decode each variant by its position.
 
 pub mod batch;
 pub mod health;
