@@ -71,7 +71,9 @@ fn lead(cluster: &Cluster, node: &str) {
 #[test]
 fn etag_from_before_a_restore_matches_only_the_same_value() {
     let old = Cluster::started(&["--nodes", "1"]);
-    let saved = index(&put(&old, None, "saved"));
+    put(&old, None, "saved");
+    // A read waits for the entry that fixes the ETags. A backup from before it gets new ones.
+    let saved = get(&old, "/v1/kv/owner").headers["etag"].trim_matches('"').parse().unwrap();
     let backup = save(&old);
     let mut lost: Vec<_> = (0..8).map(|_| index(&put(&old, None, "lost"))).collect();
     // The second cluster must not use the indexes of the first either.
