@@ -21,7 +21,8 @@ const MARK: &str = "+level.";
 /// What a node says about levels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelStatus {
-    /// Highest committed level that the node has heard of.
+    /// Highest committed level that the node has heard of. In a greeting: that its own log or
+    /// snapshot names.
     pub cluster: Level,
     /// Highest level that its `raft` and its state machine both know. `None` until the state
     /// machine attaches for the first time.

@@ -19,6 +19,8 @@ use crate::consensus::{Entry, Index, Membership, NodeId, Payload};
 pub(super) struct Levels {
     /// Highest committed level that an entry, a snapshot or a peer has named.
     cluster: Level,
+    /// The same without the peers.
+    own: Level,
     raft: Level,
     has_attached: bool,
     /// `None` for other state machines: their rules do not depend on the level.
@@ -39,7 +41,7 @@ pub(super) enum Raise {
 
 impl Levels {
     pub(super) fn new(raft: Level, cluster: Level) -> Self {
-        Self { cluster, raft, ..Self::default() }
+        Self { cluster, own: cluster, raft, ..Self::default() }
     }
 
     pub(super) fn status(&self) -> LevelStatus {
@@ -47,7 +49,13 @@ impl Levels {
         LevelStatus { cluster: self.cluster, known: self.has_attached.then_some(known) }
     }
 
+    /// Passes on no level of a peer: a wrong one would stay until all nodes stop at once.
+    pub(super) fn for_greeting(&self) -> LevelStatus {
+        LevelStatus { cluster: self.own, ..self.status() }
+    }
+
     pub(super) fn note_committed(&mut self, level: Level) {
+        self.own = self.own.max(level);
         self.cluster = self.cluster.max(level);
     }
 
@@ -58,7 +66,7 @@ impl Levels {
 
     /// The peer may be the only source of the level: a newer snapshot can be unreadable here.
     pub(super) fn note_peer(&mut self, peer: NodeId, theirs: LevelStatus, members: &Membership) {
-        self.note_committed(theirs.cluster);
+        self.cluster = self.cluster.max(theirs.cluster);
         self.peers.insert(peer, theirs.known);
         self.peers.retain(|node, _| members.contains(*node));
     }

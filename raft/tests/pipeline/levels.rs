@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
-use protocol::level::{KNOWN, Level};
+use protocol::level::{KNOWN, Level, LevelStatus};
 use protocol::machine::CommandResult;
 use raft::command::{Command, Kind};
 use raft::consensus::{
@@ -10,7 +10,7 @@ use raft::consensus::{
 };
 use raft::pipeline::StageError::Final;
 use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
-use raft::pipeline::digest_entries::{Condition, DigestEntries, EntriesEvent};
+use raft::pipeline::digest_entries::{Condition, DigestEntries, EntriesEvent, Greeting};
 use raft::session::Sessions;
 use tokio::sync::oneshot;
 
@@ -158,6 +158,16 @@ fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade()
         assert_eq!(nodes[2].condition().halt, None);
         assert_eq!(nodes[2].commands, ["PUT a 1"]);
     }
+}
+
+/// Found by review.
+#[test]
+fn level_from_a_wrong_greeting_is_not_passed_on() {
+    let mut nodes = cluster((2, 2));
+    let level = LevelStatus { cluster: 9, known: None };
+    nodes[2].inbox.push(greet(2, Greeting { level, ..Greeting::default() }));
+    run(&mut nodes, 10);
+    assert_eq!(nodes.each_mut().map(|node| node.condition().halt.is_some()), [false, false, true]);
 }
 
 #[test]

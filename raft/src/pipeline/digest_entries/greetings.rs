@@ -81,7 +81,7 @@ impl DigestEntries {
             starts: members.filter_map(|node| Some((*node, self.starts.of(*node)?))).collect(),
             clock_ms: self.clock.wall_ms(),
             majority: self.majority(&status),
-            level: self.commits.levels.status(),
+            level: self.commits.levels.for_greeting(),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }
