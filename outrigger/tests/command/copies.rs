@@ -105,6 +105,19 @@ fn clones_of_the_only_node_join_it() {
     assert_eq!(nodes.status('a')["id"], id);
 }
 
+/// Found by review. The learner is down, so it cannot tell the clone.
+#[test]
+fn clone_of_the_only_voter_joins_it() {
+    let mut nodes = Nodes::one();
+    let id = nodes.status('a')["id"].clone();
+    nodes.join('b');
+    wait_until("b is a learner", || nodes.is_ready('b'));
+    nodes.stop('b');
+    nodes.copy('a', 'c');
+    nodes.join('c');
+    until_new_node(&nodes, 'c', &id);
+}
+
 #[test]
 fn power_cuts_refuse_no_node() {
     let nodes = Nodes::three();

@@ -1,6 +1,6 @@
 //! Notices that this node is told to join one cluster, but has the data of another. That happens
 //! after one start without `--join`: the node has then created a cluster of its own. A clone of
-//! the only node of a cluster is found by the same question, because it has no peer to greet.
+//! the only voter is found by the same question, because it needs no peer to become the leader.
 
 use std::time::Duration;
 

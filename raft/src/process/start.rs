@@ -17,7 +17,7 @@ use super::replay::Replay;
 use super::{
     RunError, RunMode, StorageOptions, Stored, Tasks, alarms, bootstrap, load, wait_for_stop,
 };
-use crate::consensus::{self, HardState, Index, LogId, NodeId, NodeInfo, Raft, Restored};
+use crate::consensus::{self, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
 use crate::counters::Metrics;
 use crate::in_ticks;
 use crate::membership::autopilot::{self, Autopilot, Policy};
@@ -117,9 +117,11 @@ impl Opened {
             snapshot = restored.snapshot.as_ref().map_or(0, |meta| meta.last.index.0),
             term = restored.hard_state.term.0, fsync = config.fsync, "starting"
         );
-        let is_alone = is_alone(node.id, &restored);
+        let membership = newest_membership(&restored);
+        let is_alone = membership.is_some_and(|newest| newest.nodes.keys().eq([&node.id]));
         other_cluster::check(&config, &node, is_alone).await?;
-        if is_alone && other_cluster::finds_twin(&config, &node).await {
+        let is_sole_voter = membership.is_some_and(|newest| newest.is_sole_voter(node.id));
+        if is_sole_voter && other_cluster::finds_twin(&config, &node).await {
             start_over::mark(&node)?;
             return Err(RunError::Refused(Proof::RunsTwice));
         }
@@ -367,11 +369,9 @@ fn advertised(config: &Config, ports: Ports) -> (String, String) {
     (address(ports.raft), address(ports.http))
 }
 
-/// Whether the newest configuration has no other member than this node.
-fn is_alone(node: NodeId, restored: &Restored) -> bool {
+fn newest_membership(restored: &Restored) -> Option<&Membership> {
     let in_log = restored.memberships.last().map(|(_, membership)| membership);
-    let newest = in_log.or(restored.snapshot.as_ref().map(|meta| &meta.membership));
-    newest.is_some_and(|membership| membership.nodes.keys().eq([&node]))
+    in_log.or(restored.snapshot.as_ref().map(|meta| &meta.membership))
 }
 
 /// Returns the first index in the log.
