@@ -84,6 +84,7 @@ pub struct DigestEntries {
     refused_at: Option<u64>,
     may_start_over: bool,
     tick_ms: u64,
+    request_timeout_ms: u64,
     autopilot: Autopilot,
     transfers: Transfers,
     /// Voters that were asked to take over leadership, but did not.
@@ -121,6 +122,7 @@ impl DigestEntries {
             refused_at: None,
             may_start_over: false,
             tick_ms: 1,
+            request_timeout_ms: 10_000,
             autopilot,
             transfers: Transfers::default(),
             tried_successors: BTreeSet::new(),
@@ -148,6 +150,11 @@ impl DigestEntries {
     #[must_use]
     pub fn with_tick_ms(self, tick_ms: u64) -> Self {
         Self { tick_ms, ..self }
+    }
+
+    /// Sets how long after its commit the leader may apply an entry, and still be ready.
+    pub(crate) fn with_request_timeout_ms(self, request_timeout_ms: u64) -> Self {
+        Self { request_timeout_ms, ..self }
     }
 
     /// Handles all events in the queue. `clock_ms` is the wall clock, used only for time stamps.
@@ -305,7 +312,7 @@ impl DigestEntries {
         self.commits.tick(self.now);
         if self.now.is_multiple_of(HOUSEKEEPING_TICKS) {
             let status = self.raft().status();
-            self.pace.observe(&status, self.running_ms());
+            self.pace.observe(&status, self.running_ms(), self.request_timeout_ms);
             self.note_acknowledged(&status);
             self.expire();
             if !self.is_refused() {

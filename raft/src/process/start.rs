@@ -418,6 +418,7 @@ fn entries_stage(
     };
     DigestEntries::new(raft, &tail, commits, Autopilot::new(policy))
         .with_tick_ms(u64::try_from(config.tick.as_millis()).unwrap_or(u64::MAX))
+        .with_request_timeout_ms(config.request_timeout.as_millis().try_into().unwrap_or(u64::MAX))
 }
 
 /// Connects to the state machine once this node knows the [origin](Store::origin) of the state,

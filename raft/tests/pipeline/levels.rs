@@ -223,3 +223,25 @@ fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
         assert_eq!(given, ["PUT a 1", "", "NEW a"]);
     }
 }
+
+/// Found by review. The leader's state machine needs 600 ms for each of 30 commands.
+#[test]
+fn all_nodes_know_when_a_slow_leader_is_behind_by_the_request_timeout() {
+    let (mut nodes, mut answers) = (cluster((2, 2)), Vec::new());
+    let (applied, name, version) = (nodes[0].applied, "slow".to_owned(), String::new());
+    let slow = MachineEvent::Attached { attachment: 1, applied, name, version };
+    nodes[0].from_store.push(CommitsEvent::Machine(slow));
+    run(&mut nodes, 1);
+    nodes[0].inbox.extend((0..30).map(|_| submission("x".into()).0));
+    for (commands, is_behind) in [(16, false), (4, true), (11, false)] {
+        for _ in 0..commands {
+            for _ in 0..60 {
+                run(&mut nodes, 1);
+                answers.append(&mut nodes[0].from_store);
+            }
+            nodes[0].from_store.extend(answers.drain(..answers.len().min(1)));
+        }
+        assert_eq!(nodes.each_mut().map(|node| node.condition().is_leader_behind), [is_behind; 3]);
+        assert_eq!(nodes[0].stage.raft().leader(), Some(NodeId(1)));
+    }
+}

@@ -18,9 +18,6 @@ use tarpc::context::{self, Context};
 use super::client_service::ClientServer;
 use crate::pipeline::digest_entries::Condition;
 
-/// A leader is not ready if its state machine is more than this number of committed entries behind:
-/// about one second of work.
-const MAX_APPLIED_LAG: u64 = 100_000;
 /// Longest time for a write to the log.
 const MAX_LOG_STALL: Duration = Duration::from_secs(2);
 /// A snapshot that takes this long is shown.
@@ -58,7 +55,8 @@ impl ClientServer {
         let leader_serves = self.core_status().await?.leader_serves;
         let (status, metrics) =
             (self.clone().status(context::current()).await, &self.shared.metrics);
-        let mut checks = checks(&status, leader_serves, metrics.log_stalled());
+        let mut checks =
+            checks(&status, leader_serves, condition.is_leader_behind, metrics.log_stalled());
         // Before the check of the leader, because it knows why there is none.
         checks.insert(
             1,
@@ -118,7 +116,13 @@ impl MonitorService for ClientServer {
     }
 }
 
-fn checks(status: &NodeStatus, leader_serves: bool, log_stalled: Duration) -> Vec<Check> {
+fn checks(
+    status: &NodeStatus,
+    leader_serves: bool,
+    lags: bool,
+    log_stalled: Duration,
+) -> Vec<Check> {
+    let lag = "the leader's state machine is behind by more than the request timeout";
     let leads = status.role == "leader";
     let check = |name, failure, is_needed| Check { name, failure, is_needed };
     vec![
@@ -126,7 +130,7 @@ fn checks(status: &NodeStatus, leader_serves: bool, log_stalled: Duration) -> Ve
         check("leader", leader_failure(status, leader_serves), true),
         check("log", log_failure(log_stalled), true),
         check("machine", machine_failure(status), leads),
-        check("applied-lag", lag_failure(status), leads),
+        check("applied-lag", lags.then(|| lag.to_owned()), true),
         check("member", (!status.finds_peers()).then(|| status.member.clone()), false),
     ]
 }
@@ -151,14 +155,6 @@ fn leader_failure(status: &NodeStatus, leader_serves: bool) -> Option<String> {
 fn log_failure(stalled: Duration) -> Option<String> {
     let failure = || format!("no write has completed for {} ms", stalled.as_millis());
     (stalled > MAX_LOG_STALL).then(failure)
-}
-
-fn lag_failure(status: &NodeStatus) -> Option<String> {
-    let lag = status
-        .commit_index
-        .saturating_sub(status.applied_index.max(status.first_index.saturating_sub(1)));
-    let failure = || format!("{lag} committed entries are not applied yet");
-    (lag > MAX_APPLIED_LAG).then(failure)
 }
 
 fn machine_failure(status: &NodeStatus) -> Option<String> {
@@ -192,9 +188,6 @@ mod tests {
             role: "follower".to_owned(),
             term: 1,
             leader: Some(LeaderHint { node: 2, address: "h:1".to_owned() }),
-            commit_index: MAX_APPLIED_LAG + 5,
-            applied_index: 5,
-            last_index: MAX_APPLIED_LAG + 5,
             voters: vec!["b".to_owned()],
             learners: vec!["a".to_owned()],
             membership_committed: true,
@@ -207,7 +200,7 @@ mod tests {
 
     /// Returns the names of the failed checks, and the whole report.
     fn failed_checks(status: &NodeStatus, stalled: Duration) -> (Vec<&'static str>, String) {
-        let checks = checks(status, true, stalled);
+        let checks = checks(status, true, false, stalled);
         let wrong = checks.iter().filter(|check| check.failure.is_some());
         (wrong.map(|check| check.name).collect(), report(&checks))
     }
@@ -223,7 +216,7 @@ mod tests {
     #[test]
     fn each_health_check_reports_its_own_failure() {
         type Change = fn(&mut NodeStatus);
-        let changes: [(Change, &str, &str); 6] = [
+        let changes: [(Change, &str, &str); 5] = [
             (
                 |s| s.cluster = None,
                 "membership",
@@ -232,7 +225,6 @@ mod tests {
             (|s| s.learners.clear(), "membership", "does not contain this node"),
             (|s| s.leader = None, "leader", "[-]leader no leader is known"),
             (|s| s.state_machine = "gone".to_owned(), "machine", "machine gone (not required)"),
-            (|s| s.commit_index += 1, "applied-lag", "100001 committed entries"),
             (|s| s.member = "away".to_owned(), "member", "[-]member away (not required)"),
         ];
         for (change, name, words) in changes {
@@ -246,7 +238,8 @@ mod tests {
             NodeStatus { role: "leader".to_owned(), state_machine: "gone".to_owned(), ..healthy() };
         let (_, report) = failed_checks(&leader, Duration::ZERO);
         assert!(report.contains("[-]machine gone\n"), "a leader needs its machine: {report}");
-        let report = super::report(&checks(&healthy(), false, Duration::ZERO));
+        let report = super::report(&checks(&healthy(), false, true, Duration::ZERO));
+        assert!(report.contains("behind by more than the request timeout\n"), "{report}");
         assert!(
             report.contains("[-]leader the leader's state machine does not work\n"),
             "{report}"

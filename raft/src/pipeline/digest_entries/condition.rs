@@ -22,6 +22,8 @@ pub struct Majority {
     /// Whether the leader reaches no majority, or has committed none of its waiting entries for a
     /// second.
     pub is_stalled: bool,
+    /// Whether the leader has not applied an entry within the request timeout after its commit.
+    pub is_behind: bool,
     /// Voters that do not store new entries.
     pub missing: Vec<NodeId>,
 }
@@ -38,6 +40,8 @@ impl Majority {
 pub struct Condition {
     /// Why no write through this node can be committed now.
     pub failure: Option<String>,
+    /// [`Majority::is_behind`].
+    pub is_leader_behind: bool,
     /// Why this node must not vote or lead.
     pub refusal: Option<Proof>,
     /// Whether this node is refused, and the cluster commits without it.
@@ -107,6 +111,9 @@ pub(super) struct Pace {
     /// The end of the log at the last two half periods of [`STALL_MS`], the older first.
     ends: [Index; 2],
     ends_at_ms: u64,
+    /// The commit index at each tenth of the request timeout. The first is a whole timeout old.
+    commits: [Index; 11],
+    commits_at_ms: u64,
     /// From the last greeting of a leader.
     pub(super) of_leader: Majority,
 }
@@ -116,13 +123,17 @@ impl Pace {
         self.of_leader = Majority::default();
     }
 
-    pub(super) fn observe(&mut self, status: &Status, now_ms: u64) {
+    pub(super) fn observe(&mut self, status: &Status, now_ms: u64, request_timeout_ms: u64) {
         let waits = status.role == RoleName::Leader && status.commit_index < status.last.index;
         if !waits || status.commit_index > self.committed.0 {
             self.committed = (status.commit_index, now_ms);
         }
         if now_ms >= self.ends_at_ms + STALL_MS / 2 {
             (self.ends, self.ends_at_ms) = ([self.ends[1], status.last.index], now_ms);
+        }
+        if now_ms >= self.commits_at_ms + request_timeout_ms / 10 {
+            self.commits.rotate_left(1);
+            (self.commits[10], self.commits_at_ms) = (status.commit_index, now_ms);
         }
     }
 }
@@ -154,6 +165,7 @@ impl DigestEntries {
             leader,
             is_stalled: is_cut_off
                 || committed == status.commit_index && now_ms >= since_ms + STALL_MS,
+            is_behind: leader == Some(status.id) && self.commits.applied() < self.pace.commits[0],
             missing: voters.filter(|voter| !works(*voter)).collect(),
         }
     }
@@ -180,6 +192,7 @@ impl DigestEntries {
             level_waits_for: waits.iter().map(|(id, known)| (name(&status, *id), *known)).collect(),
             halt: self.commits.levels.halt(),
             failure: self.failure(&status, &majority, &missing.join(", ")),
+            is_leader_behind: majority.is_behind,
             refusal: self.starts.refusal(),
             may_start_over: self.may_start_over,
             working_voters: voters.filter(|voter| !majority.missing.contains(voter)).count(),
