@@ -3,10 +3,12 @@
 
 use std::error::Error;
 use std::io::{self, Cursor, Read};
+use std::time::Instant;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::bindings::timing::Timing;
 use crate::machine::{
     Bytes, CommandResult, Entry, EntryKind, LogId, Machine, MachineError, NoSnapshot,
     RestoreFailure,
@@ -16,7 +18,7 @@ use crate::machine::{
 pub type Outcome<T = Bytes> = Result<T, Box<dyn Error>>;
 
 /// A state with a copy on every node. After a restart, it is rebuilt from the newest snapshot and
-/// the log.
+/// the log. Like a program, it gets a snapshot when the commands since the last one took 5 s.
 ///
 /// All copies must compute the same: no clock, no random numbers, no order of a hash map. See
 /// [`Machine`], which is also the trait for a state with files of its own.
@@ -75,12 +77,13 @@ pub struct InMemory<S> {
     state: S,
     applied: LogId,
     restoring: Vec<u8>,
+    timing: Timing,
 }
 
 impl<S: State> InMemory<S> {
     /// Takes the state before the first command. It must be the same on all nodes.
     pub fn new(state: S) -> Self {
-        Self { state, applied: LogId::default(), restoring: Vec::new() }
+        Self { state, applied: LogId::default(), restoring: Vec::new(), timing: Timing::default() }
     }
 
     fn save_exactly(&self) -> Result<Bytes, String> {
@@ -106,6 +109,7 @@ impl<S: State> Machine for InMemory<S> {
     }
 
     fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
+        let began = Instant::now();
         let results = entries.iter().map(|Entry { header, command }| {
             let index = self.applied.index + 1;
             self.applied = LogId { term: header.term, index };
@@ -115,7 +119,9 @@ impl<S: State> Machine for InMemory<S> {
                 EntryKind::Command => result_of(self.state.apply(command, &mut context)),
             }
         });
-        Ok(results.collect())
+        let results = results.collect();
+        self.timing.applied(began.elapsed());
+        Ok(results)
     }
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
@@ -127,10 +133,17 @@ impl<S: State> Machine for InMemory<S> {
     }
 
     fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
-        Ok(match self.save_exactly() {
+        self.timing.snapshot_began();
+        let (began, saved) = (Instant::now(), self.save_exactly());
+        self.timing.snapshot_ended(began.elapsed());
+        Ok(match saved {
             Ok(saved) => Box::new(Cursor::new(saved)),
             Err(reason) => Box::new(Unsaved(reason)),
         })
+    }
+
+    fn wants_snapshot(&self) -> bool {
+        self.timing.is_snapshot_due()
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
@@ -147,6 +160,7 @@ impl<S: State> Machine for InMemory<S> {
         let refuse = |error| RestoreFailure::BadSnapshot(format!("`load` failed: {error}"));
         self.state = S::load(&std::mem::take(&mut self.restoring)).map_err(refuse)?;
         self.applied = applied;
+        self.timing.started();
         Ok(())
     }
 
@@ -174,6 +188,7 @@ impl Read for Unsaved {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+    use std::time::Duration;
 
     use super::*;
     use crate::test_support::entries;
@@ -217,6 +232,18 @@ mod tests {
             assert_eq!(second.query(&Bytes::new()).unwrap(), Done("1.5".into()));
             assert_eq!(second.applied().index, 9);
         }
+    }
+
+    /// Found by review.
+    #[test]
+    fn state_wants_a_snapshot_after_five_seconds_of_commands() {
+        let mut machine = InMemory::new(Sample::default());
+        machine.timing.applied(Duration::from_nanos(4_999_999_999));
+        assert!(!machine.wants_snapshot());
+        machine.apply(&entries(1, &["1"; 100])).unwrap();
+        assert!(machine.wants_snapshot());
+        machine.snapshot().unwrap();
+        assert!(!machine.wants_snapshot());
     }
 
     #[test]

@@ -39,7 +39,7 @@ mod processes;
 mod progress;
 mod snapshot;
 mod stderr;
-mod timing;
+pub(crate) mod timing;
 
 pub(crate) use child::PROGRAM_VARIABLE;
 pub use message::{Answer, Encoding, Message, NoAnswer};

@@ -21,8 +21,8 @@ pub(super) const START_FACTOR: u32 = 5;
 const COMMANDS_PER_LIMIT: u32 = 40;
 
 /// Times of a program. They survive its restarts, and are shared with the reader of a snapshot.
-#[derive(Clone, Debug)]
-pub(super) struct Timing {
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Timing {
     answer_limit: Duration,
     measured: Arc<Mutex<Measured>>,
 }
@@ -74,16 +74,16 @@ impl Timing {
         self.measured().most_commands.unwrap_or(usize::MAX)
     }
 
-    pub(super) fn is_snapshot_due(&self) -> bool {
+    pub(crate) fn is_snapshot_due(&self) -> bool {
         let measured = self.measured();
         measured.commands >= SNAPSHOT_AFTER.max(COMMANDS_PER_SNAPSHOT_TIME * measured.snapshot)
     }
 
-    pub(super) fn started(&self) {
+    pub(crate) fn started(&self) {
         self.measured().commands = Duration::ZERO;
     }
 
-    pub(super) fn applied(&self, took: Duration) {
+    pub(crate) fn applied(&self, took: Duration) {
         self.measured().commands += took;
     }
 
@@ -95,12 +95,12 @@ impl Timing {
     }
 
     /// Raft repeats a snapshot that fails, so the program need not ask again.
-    pub(super) fn snapshot_began(&self) {
+    pub(crate) fn snapshot_began(&self) {
         let mut measured = self.measured();
         (measured.commands, measured.most_commands) = (Duration::ZERO, None);
     }
 
-    pub(super) fn snapshot_ended(&self, took: Duration) {
+    pub(crate) fn snapshot_ended(&self, took: Duration) {
         self.measured().snapshot = took;
     }
 
