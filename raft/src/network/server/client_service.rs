@@ -119,8 +119,8 @@ impl ClientService for ClientServer {
             self.wait_for_change(due, request.after_index).await;
         }
         let started = Instant::now();
-        let _read = self.backlog.begin_read().await;
-        let answer = match held.filter(|_| !self.backlog.is_full()) {
+        let read = tokio::time::timeout_at(due.into(), self.backlog.begin_read()).await;
+        let answer = match held.filter(|_| read.is_ok() && !self.backlog.is_full()) {
             Some(query) => {
                 let request = Query { query, ..request };
                 self.query_until(due, request).await

@@ -113,6 +113,19 @@ async fn query_counts_as_memory_while_it_waits_for_a_change() {
     assert_eq!(shared.metrics.backlog_bytes.load(Ordering::Relaxed), 5000);
 }
 
+/// Found by review: nothing else ends a call in a batch.
+#[tokio::test]
+async fn query_that_gets_no_turn_is_busy_at_its_deadline() {
+    let server = ClientServer::of_connection(Follower::new(TIMEOUT).server.shared);
+    let mut reads = Vec::new();
+    while let Some(read) = poll_immediate(pin!(server.backlog.begin_read())).await {
+        reads.push(read);
+    }
+    let request = Query { query: Bytes::new(), after_index: 0, forward: true, for_kv: false };
+    let query = server.clone().query(crate::deadline(Duration::ZERO), request);
+    assert!(matches!(tokio::time::timeout(TIMEOUT, query).await, Ok(Err(QueryError::Busy))));
+}
+
 #[tokio::test]
 async fn snapshot_is_refused_while_no_leader_is_known() {
     let follower = Follower::new(Duration::ZERO);
