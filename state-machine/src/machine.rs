@@ -35,7 +35,8 @@ pub trait Machine: Send + 'static {
     /// state machines of another type.
     fn name(&self) -> &'static str;
 
-    /// Version of the state machine.
+    /// Version of the state machine. A wrapper of `Kv` must forward it, because it names the
+    /// [level](protocol::level) of the store.
     fn version(&self) -> &'static str {
         env!("CARGO_PKG_VERSION")
     }

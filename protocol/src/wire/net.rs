@@ -48,6 +48,7 @@ pub fn write_at_once(stream: TcpStream, bytes: &[u8]) -> io::Result<()> {
 /// Returns the address for a port without authentication, which no other machine may reach.
 pub fn on_loopback(mut address: SocketAddr) -> SocketAddr {
     if !address.ip().is_loopback() {
+        tracing::warn!(%address, "address replaced by 127.0.0.1: the port has no authentication");
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
     tracing::warn!(%address, "port without authentication: every user of this machine can use it");
