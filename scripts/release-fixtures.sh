@@ -39,11 +39,14 @@ make_fixture() { # NODES log|snapshots
     # Node 1 and node 2 have snapshots of different entries. Node 3 has none, and stops early.
     if [[ $2 == snapshots ]] && ((round <= 2 && round <= $1)); then
       client snapshot "node$round"
-      ((round > 1)) || pairs >"$out/$name.snapshot.jsonl"
+      (($1 > 1)) || pairs >"$out/$name.snapshot.jsonl"
     fi
     ((round != 3 || $1 < 3)) || cluster stop 3
   done
   pairs >"$out/$name.jsonl"
+  if [[ $2 == snapshots ]] && cmp -s "$out/$name.jsonl" "$out/$1-log.jsonl"; then
+    rm "$out/$name.jsonl"
+  fi
   cluster down
   # Files end with megabytes of zeros, which holes replace.
   cp -a --sparse=always "$DATA_DIR" "$work/$name"

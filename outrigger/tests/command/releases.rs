@@ -25,6 +25,12 @@ fn fixtures(name: &str) -> Vec<PathBuf> {
     fixtures
 }
 
+/// Returns the file with the last pairs of a fixture. Two fixtures with the same pairs share one.
+fn last_pairs(fixture: &Path) -> PathBuf {
+    let own = fixture.with_extension("jsonl");
+    if own.exists() { own } else { own.to_str().unwrap().replace("-snapshots.", "-log.").into() }
+}
+
 /// Unpacks a fixture, and gives it free ports. Its nodes learn the new addresses by gossip.
 fn unpack(fixture: &Path) -> Cluster {
     eprintln!("{}", fixture.display());
@@ -99,7 +105,7 @@ fn check_dev(nodes: u16, kind: &str) {
         let machine = |node| Path::new(&cluster.data()).join(format!("node{node}/machine"));
         succeed(&["dev", "--detach", "--data", &cluster.data()]);
         let first_etag = etag(&cluster);
-        check_pairs(&cluster, nodes, &fixture.with_extension("jsonl"), ALL_FIELDS);
+        check_pairs(&cluster, nodes, &last_pairs(&fixture), ALL_FIELDS);
         check_conditional_write(&cluster, &first_etag);
         super::levels::wait_for_level(&cluster, nodes);
 
@@ -189,7 +195,7 @@ fn node_opens_with_the_commands_of_the_manual() {
             let join = ["--join", &seed, "--join-token", token.lines().next().unwrap()];
             let _others: Vec<_> =
                 (2..=nodes).map(|node| start_node(&cluster, node, &join)).collect();
-            check_pairs(&cluster, nodes, &fixture.with_extension("jsonl"), ALL_FIELDS);
+            check_pairs(&cluster, nodes, &last_pairs(&fixture), ALL_FIELDS);
         }
     }
 }
@@ -207,7 +213,7 @@ fn directory_of_a_release_loads() {
     for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
         for fixture in fixtures(name) {
             let old = unpack(&fixture);
-            check_load(old.path("data/node1").as_ref(), nodes, &fixture.with_extension("jsonl"));
+            check_load(old.path("data/node1").as_ref(), nodes, &last_pairs(&fixture));
         }
     }
 }
