@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
 
-use super::{Retired, Row, SettingError, Source};
+use super::{SettingError, Source};
 use crate::spelling::nearest;
 use crate::text_file;
 
@@ -16,7 +16,7 @@ const MAX_FILE_BYTES: u64 = 1024 * 1024;
 pub struct File {
     path: PathBuf,
     text: String,
-    table: Table,
+    pub(super) table: Table,
 }
 
 impl fmt::Debug for File {
@@ -59,7 +59,7 @@ impl File {
     pub(super) fn check_keys(
         &self,
         keys: &[String],
-        retired: &[Retired],
+        retired: &[String],
     ) -> Result<(), SettingError> {
         let valid: BTreeSet<&str> = keys.iter().map(String::as_str).collect();
         for (key, value) in &self.table {
@@ -69,7 +69,7 @@ impl File {
                 .is_some_and(|section| !section.is_empty() || !keys.contains(key))
             {
                 "the file has no sections: write all settings at its top level".to_owned()
-            } else if keys.contains(key) || retired.iter().any(|old| old.key() == *key) {
+            } else if keys.contains(key) || retired.contains(key) {
                 continue;
             } else if let Some(meant) = nearest(typed, valid.iter().copied()) {
                 format!("write {meant}")
@@ -80,22 +80,6 @@ impl File {
             return Err(SettingError::Unknown { path, line, key: key.clone(), advice });
         }
         Ok(())
-    }
-
-    /// Returns a warning for each value of the file that is not among the settings in effect.
-    pub fn unused(&self, rows: &[Row]) -> Vec<String> {
-        let warning = |(key, value): (&String, &Value)| {
-            let source = self.source(key)?;
-            let reason = match rows.iter().find(|row| row.key == *key) {
-                Some(row) if row.source == source || row.value == Some(value.to_string()) => {
-                    return None;
-                }
-                Some(row) => format!("{} overrides it", row.source),
-                None => "no process of this node takes it".to_owned(),
-            };
-            Some(format!("{key} has no effect ({source}): {reason}"))
-        };
-        self.table.iter().filter_map(warning).collect()
     }
 
     /// Returns the place of `key`, if the file has it.

@@ -120,7 +120,8 @@ impl Layers<'_> {
         let path = if is_flag { given.get_one("config").cloned() } else { variable };
         let file = path.as_deref().map(File::read).transpose()?;
         if let Some(file) = &file {
-            file.check_keys(&[&known, self.other_keys].concat(), self.retired)?;
+            let retired: Vec<String> = self.retired.iter().map(Retired::key).collect();
+            file.check_keys(&[&known, self.other_keys].concat(), &retired)?;
         }
         let find = |arg: &Arg| self.find(arg, &given, file.as_ref());
         // The parser rejects an unknown preset later.

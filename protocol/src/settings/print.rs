@@ -4,10 +4,10 @@ use std::fmt;
 use std::io::{self, Write as _};
 
 use serde::Serialize;
-use toml::Table;
+use toml::{Table, Value};
 
 use super::layers::keys;
-use super::{BAD_CONFIGURATION, DaemonSettings, Loaded, Source, Sources};
+use super::{BAD_CONFIGURATION, DaemonSettings, File, Loaded, Source, Sources};
 
 /// Minimum width of `key = value`, in characters, so that the sources are aligned.
 const VALUE_COLUMNS: usize = 40;
@@ -54,6 +54,24 @@ impl fmt::Display for Row {
             (None, Source::Default) => write!(f, "# {key} is not set"),
             (None, source) => write!(f, "# {key} is not shown ({source})"),
         }
+    }
+}
+
+impl File {
+    /// Returns a warning for each value of the file that is not among the settings in effect.
+    pub fn unused(&self, rows: &[Row]) -> Vec<String> {
+        let warning = |(key, value): (&String, &Value)| {
+            let source = self.source(key)?;
+            let reason = match rows.iter().find(|row| row.key == *key) {
+                Some(row) if row.source == source || row.value == Some(value.to_string()) => {
+                    return None;
+                }
+                Some(row) => format!("{} overrides it", row.source),
+                None => "no process of this node takes it".to_owned(),
+            };
+            Some(format!("{key} has no effect ({source}): {reason}"))
+        };
+        self.table.iter().filter_map(warning).collect()
     }
 }
 

@@ -126,7 +126,6 @@ pub mod types;
 
 pub use admission::check_snapshot;
 pub use io::*;
-pub use io::{MAX_APPEND_BYTES, MAX_UNCOMMITTED_BYTES, WINDOW_BYTES, WINDOW_MESSAGES};
 pub use message::*;
 pub use types::*;
 

@@ -20,12 +20,23 @@ pub struct IncomingSnapshot {
     _guard: BusyGuard,
 }
 
-impl IncomingSnapshot {
-    pub(super) fn start(
-        store: Store,
+impl Store {
+    /// Starts to receive a snapshot. If a part of the same snapshot exists, it is checked, and the
+    /// transfer resumes after its last complete frame. A part of another snapshot is deleted.
+    ///
+    /// # Errors
+    /// Another snapshot is being received, or the disk fails.
+    pub fn receive(
+        &self,
         offered: &StoredSnapshot,
         cluster: u128,
-    ) -> Result<Self, SnapshotError> {
+    ) -> Result<IncomingSnapshot, SnapshotError> {
+        IncomingSnapshot::start(self.clone(), offered, cluster)
+    }
+}
+
+impl IncomingSnapshot {
+    fn start(store: Store, offered: &StoredSnapshot, cluster: u128) -> Result<Self, SnapshotError> {
         let guard = BusyGuard::receiving(&store)?;
         let wanted = (offered.id, cluster, &offered.meta);
         let is_wanted = |head: &Head| (head.id, head.cluster, &head.meta) == wanted;

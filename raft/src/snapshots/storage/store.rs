@@ -3,18 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use protocol::machine::{self, snapshot::Relabel};
 use rand::rngs::ChaCha12Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::file::AppendFile;
 use super::frame::Head;
 use super::names::{self, PART, TAKING};
-use super::{
-    IncomingSnapshot, NewSnapshot, SnapshotDamage, SnapshotError, SnapshotId, SnapshotReader,
-    StoredSnapshot,
-};
-use crate::consensus::SnapshotMeta;
+use super::{SnapshotDamage, SnapshotError, SnapshotId, SnapshotReader, StoredSnapshot};
 use crate::wal::{Disk, DiskError, During};
 
 /// Free bytes that a received snapshot must leave to the log.
@@ -126,56 +121,6 @@ impl Store {
     /// Returns all snapshots, oldest first.
     pub fn all(&self) -> Vec<StoredSnapshot> {
         self.state().snapshots.clone()
-    }
-
-    /// Starts a new snapshot with its session table. The caller then adds the data of the state
-    /// machine. If the new snapshot is older than all kept snapshots, it is deleted as soon as it
-    /// is finished.
-    ///
-    /// # Errors
-    /// Another snapshot is being taken, a part is too long, or the disk fails.
-    pub fn take(
-        &self,
-        meta: &SnapshotMeta,
-        cluster: u128,
-        session_table: &[u8],
-    ) -> Result<NewSnapshot, SnapshotError> {
-        NewSnapshot::start(self.clone(), meta, cluster, session_table)
-    }
-
-    /// Writes a snapshot with another head and session table. Copies the state machine's data from
-    /// another snapshot, and labels it with the last entry of `meta`.
-    ///
-    /// # Errors
-    /// `state` is damaged or cannot be read, or the disk fails. The store has no new snapshot.
-    pub fn copy_state(
-        &self,
-        mut state: SnapshotReader,
-        meta: &SnapshotMeta,
-        cluster: u128,
-        session_table: &[u8],
-    ) -> Result<StoredSnapshot, SnapshotError> {
-        let mut copy = self.take(meta, cluster, session_table)?;
-        let last = machine::LogId { term: meta.last.term.0, index: meta.last.index.0 };
-        let mut relabel = Relabel::new(last);
-        while let Some(piece) = state.next_piece()? {
-            copy.push(&relabel.push(&piece))?;
-        }
-        copy.push(&relabel.finish())?;
-        copy.finish()
-    }
-
-    /// Starts to receive a snapshot. If a part of the same snapshot exists, it is checked, and the
-    /// transfer resumes after its last complete frame. A part of another snapshot is deleted.
-    ///
-    /// # Errors
-    /// Another snapshot is being received, or the disk fails.
-    pub fn receive(
-        &self,
-        offered: &StoredSnapshot,
-        cluster: u128,
-    ) -> Result<IncomingSnapshot, SnapshotError> {
-        IncomingSnapshot::start(self.clone(), offered, cluster)
     }
 
     /// Deletes a partly received snapshot. Call it only while none is being received.

@@ -1,6 +1,8 @@
 //! Writes a new snapshot of this node.
 
-use super::file::AppendFile;
+use protocol::machine::{self, snapshot::Relabel};
+
+use super::file::{AppendFile, SnapshotReader};
 use super::frame::{
     HEADER_BYTES, Head, Kind, MAX_HEAD_BYTES, MAX_SESSION_TABLE_BYTES, PIECE_BYTES, Progress,
 };
@@ -24,8 +26,47 @@ pub struct NewSnapshot {
     _guard: BusyGuard,
 }
 
+impl Store {
+    /// Starts a new snapshot with its session table. The caller then adds the data of the state
+    /// machine. If the new snapshot is older than all kept snapshots, it is deleted as soon as it
+    /// is finished.
+    ///
+    /// # Errors
+    /// Another snapshot is being taken, a part is too long, or the disk fails.
+    pub fn take(
+        &self,
+        meta: &SnapshotMeta,
+        cluster: u128,
+        session_table: &[u8],
+    ) -> Result<NewSnapshot, SnapshotError> {
+        NewSnapshot::start(self.clone(), meta, cluster, session_table)
+    }
+
+    /// Writes a snapshot with another head and session table. Copies the state machine's data from
+    /// another snapshot, and labels it with the last entry of `meta`.
+    ///
+    /// # Errors
+    /// `state` is damaged or cannot be read, or the disk fails. The store has no new snapshot.
+    pub fn copy_state(
+        &self,
+        mut state: SnapshotReader,
+        meta: &SnapshotMeta,
+        cluster: u128,
+        session_table: &[u8],
+    ) -> Result<StoredSnapshot, SnapshotError> {
+        let mut copy = self.take(meta, cluster, session_table)?;
+        let last = machine::LogId { term: meta.last.term.0, index: meta.last.index.0 };
+        let mut relabel = Relabel::new(last);
+        while let Some(piece) = state.next_piece()? {
+            copy.push(&relabel.push(&piece))?;
+        }
+        copy.push(&relabel.finish())?;
+        copy.finish()
+    }
+}
+
 impl NewSnapshot {
-    pub(super) fn start(
+    fn start(
         store: Store,
         meta: &SnapshotMeta,
         cluster: u128,
