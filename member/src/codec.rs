@@ -22,7 +22,7 @@
 //! unencrypted ones. Replayed datagrams are harmless: old news never replaces newer news about a
 //! member, and an answer counts only for an open request.
 
-use crate::key::{KeyId, KeyRing, NONCE_BYTES, TAG_BYTES};
+use crate::encryption::{KeyId, KeyRing, NONCE_BYTES, TAG_BYTES};
 
 /// Longest datagram, in bytes.
 pub const MAX_DATAGRAM_BYTES: usize = 1_400;
@@ -189,7 +189,7 @@ fn checksum(header: &[u8], body: &[u8]) -> [u8; CHECKSUM_BYTES] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::key::Key;
+    use crate::encryption::Key;
 
     fn plain(cluster: Option<u128>) -> Codec {
         Codec::new(cluster, KeyRing::default())

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::info;
 
 use crate::advertised::Advertised;
-use crate::key::KeyRing;
+use crate::encryption::KeyRing;
 use crate::peers::Peers;
 use crate::persistent_state::PersistentState;
 use crate::report::Reporter;

@@ -13,7 +13,7 @@
 //!
 //! - `protocol::member`: the RPCs, and how to connect.
 //! - [`swim`]: the protocol, without I/O.
-//! - [`codec`], [`key`]: format and encryption of datagrams.
+//! - [`codec`], [`encryption`]: format and encryption of datagrams.
 //! - [`daemon`]: the event loop. It uses `sockets`, `seeds`, `server`, `persistent_state`, `store`,
 //!   `advertised`, `peers` and `report`.
 //! - [`settings`], `process`: the settings, and the whole process.
@@ -21,7 +21,7 @@
 mod advertised;
 pub mod codec;
 pub mod daemon;
-pub mod key;
+pub mod encryption;
 mod peers;
 mod persistent_state;
 mod process;
@@ -34,4 +34,6 @@ pub mod store;
 pub mod swim;
 pub mod view;
 
+/// The name of [`encryption`] in earlier releases.
+pub use encryption as key;
 pub use process::main;

@@ -59,7 +59,7 @@ use protocol::member::{State, Tags};
 pub use settings::Settings;
 
 use crate::codec::{Codec, DatagramError};
-use crate::key::KeyRing;
+use crate::encryption::KeyRing;
 use dissemination::Dissemination;
 use health::Health;
 use probe::{Probe, Relays};

@@ -189,7 +189,7 @@ mod tests {
     use protocol::member::Tags;
 
     use super::*;
-    use crate::key::{Key, KeyRing};
+    use crate::encryption::{Key, KeyRing};
     use crate::swim::{Incarnation, Profile, Settings, Start};
 
     fn member(id: u64, cluster: Option<u128>, keys: &[u8]) -> (SocketAddr, Swim) {

@@ -10,7 +10,7 @@ use super::message::{BodyWriter, Envelope, Message, Update};
 use super::settings::{MAX_SYNC_DATAGRAMS, retransmits};
 use super::table::Entry;
 use super::{Datagram, Swim};
-use crate::key::NONCE_BYTES;
+use crate::encryption::NONCE_BYTES;
 
 impl Swim {
     /// Sends a message with as many updates as fit.

@@ -7,7 +7,7 @@ mod world;
 use std::path::Path;
 
 use member::codec::Codec;
-use member::key::{Key, KeyRing, NONCE_BYTES};
+use member::encryption::{Key, KeyRing, NONCE_BYTES};
 use member::swim::settings::GOSSIP_INTERVAL_MS;
 use member::swim::{Event, Output, Settings, Swim};
 use protocol::member::{State, Tags};

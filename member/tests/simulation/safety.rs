@@ -1,7 +1,7 @@
 //! Safety: live members are not declared dead, and dead members do not come back to life.
 
 use member::codec::{Codec, MAX_DATAGRAM_BYTES};
-use member::key::{KeyRing, NONCE_BYTES};
+use member::encryption::{KeyRing, NONCE_BYTES};
 use member::swim::message::{BodyWriter, Envelope, Message, Update};
 use member::swim::{Incarnation, Status};
 use protocol::member::{State, Tags};

@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 
 use member::codec::MAX_DATAGRAM_BYTES;
-use member::key::KeyRing;
+use member::encryption::KeyRing;
 use member::swim::{Event, Incarnation, MemberId, Output, Profile, Settings, Start, Swim};
 use protocol::member::{State, Tags};
 use rand::rngs::ChaCha12Rng;

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 
 use member::codec::{Codec, MAX_DATAGRAM_BYTES};
-use member::key::{Key, KeyRing, NONCE_BYTES};
+use member::encryption::{Key, KeyRing, NONCE_BYTES};
 use member::swim::message::{BodyWriter, Envelope, Message, Update, decode_body};
 use member::swim::{Incarnation, MemberId, Profile, Settings, Start, Status, Swim};
 use protocol::member::{State, Tags};

@@ -14,20 +14,20 @@
 //! - A simulator finds it with random seeds within a time limit.
 
 mod anchor;
+mod build;
 mod catalogue;
-mod programs;
+mod copy_sources;
 mod table;
-mod tree;
 mod trial;
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
+pub use build::{Pace, Programs};
 pub use catalogue::{Catalogue, Edit, Mutant, NamedTest, Simulator};
-pub use programs::{Pace, Programs};
+pub use copy_sources::prepare;
 pub use table::write_table;
-pub use tree::prepare;
 pub use trial::{Finding, Report, Trial};
 
 /// Paths of sources and results.

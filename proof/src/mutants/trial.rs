@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::tree::UNKNOWN_MUTANT;
+use super::copy_sources::UNKNOWN_MUTANT;
 use super::{Layout, Mutant, NamedTest, Programs, Simulator};
 
 /// Exit code of `timeout` when the time limit is reached.

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use member::key::KeyRing;
+use member::encryption::KeyRing;
 use member::swim::{Incarnation, MemberId, Output, Profile, Settings, Start, Swim};
 use protocol::member::Tags;
 use rand::RngExt;

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::time::Instant;
 
 use bytes::Bytes;
-use member::key::{Key, KeyRing, NONCE_BYTES};
+use member::encryption::{Key, KeyRing, NONCE_BYTES};
 use member::swim::message::{Envelope, Update};
 use protocol::client::health::{MonitorServiceRequest, MonitorServiceResponse};
 use protocol::client::{ClientServiceRequest, ClientServiceResponse, batch};
