@@ -2,7 +2,6 @@
 //! tables.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::client::Outcome;
@@ -10,23 +9,16 @@ use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, SnapshotMeta, Term};
 use raft::session::{CommandId, SessionTable, Sessions};
 use raft::snapshots::storage::{SnapshotError, SnapshotId, Store, StoredSnapshot, inspect};
-use raft::wal::Disk;
 
 use super::{FIX_CHECKSUMS, flagged};
 use crate::support::membership;
 use crate::support::simulated_disk::SimulatedDisk;
+use crate::support::snapshot_model::{CLUSTER, Content, disk_with, empty, open, read, try_open};
 
-const DIR: &str = "/snapshots";
 const FILE: &str = "/snapshots/0000000000000009-0000000000000004.snapshot";
-const CLUSTER: u128 = 5;
 /// Size of a frame header.
 const HEADER_BYTES: usize = 9;
 const END: u8 = 4;
-
-fn open(disk: &Arc<SimulatedDisk>) -> Result<Store, SnapshotError> {
-    let disk: Arc<dyn Disk> = Arc::<SimulatedDisk>::clone(disk);
-    Store::open(disk, Path::new(DIR), Some(CLUSTER), 2).map(|(store, _)| store)
-}
 
 fn meta() -> SnapshotMeta {
     let last = LogId::new(Term(4), Index(9));
@@ -42,18 +34,18 @@ pub(super) fn file(bytes: &[u8]) -> bool {
     disk.overwrite(Path::new(FILE), file.clone());
     let inspected = inspect(&*disk, Path::new(FILE));
     let is_sound = inspected.as_ref().is_ok_and(|inspection| inspection.fault.is_none());
-    let Ok(store) = open(&disk) else { return false };
+    let Ok((store, _)) = try_open(&disk) else { return false };
     let Some(found) = store.newest() else {
         assert_eq!(disk.files(".damaged").len(), 1, "a damaged file is kept");
         assert!(!is_sound, "`inspect` does not find the damage");
         return false;
     };
     match read(&store, &found) {
-        Ok((session_table, machine_bytes)) => {
+        Ok(Content { session_table, machine, .. }) => {
             let inspection = inspected.unwrap();
             assert!(inspection.fault.is_none(), "`inspect` finds damage in a valid file");
             assert_eq!(inspection.session_table_bytes, session_table.len() as u64);
-            assert_eq!(inspection.machine_bytes, machine_bytes as u64);
+            assert_eq!(inspection.machine_bytes, machine.len() as u64);
             true
         }
         Err(SnapshotError::Damaged(damage)) => {
@@ -66,23 +58,12 @@ pub(super) fn file(bytes: &[u8]) -> bool {
     }
 }
 
-/// Returns the session table and the length of the state machine's data.
-fn read(store: &Store, of: &StoredSnapshot) -> Result<(Vec<u8>, usize), SnapshotError> {
-    let session_table = store.session_table(of)?;
-    let (mut machine, mut bytes) = (store.read(of)?, 0);
-    while let Some(piece) = machine.next_piece()? {
-        bytes += piece.len();
-    }
-    Ok((session_table, bytes))
-}
-
 /// Input: a byte of flags, a byte for the chunk size, then the data that a leader sends. An
 /// accepted snapshot must be readable.
 pub(super) fn pieces(bytes: &[u8]) -> bool {
     let [flags, piece_bytes, bytes @ ..] = bytes else { return false };
     let file = fix_checksums(bytes, *flags);
-    let disk = SimulatedDisk::new();
-    let store = open(&disk).unwrap();
+    let (disk, store) = empty();
     let id = file.get(21..37).map_or([0; 16], |id| id.try_into().unwrap());
     let offered = StoredSnapshot {
         id: SnapshotId(u128::from_le_bytes(id)),
@@ -92,7 +73,7 @@ pub(super) fn pieces(bytes: &[u8]) -> bool {
     if let Ok(taken) = receive(&store, &offered, &file, 1 + usize::from(*piece_bytes) * 4) {
         assert_eq!(taken, offered);
         read(&store, &taken).unwrap();
-        assert_eq!(open(&disk.power_cut(|| false)).unwrap().newest(), Some(offered));
+        assert_eq!(open(&disk.power_cut(|| false)).newest(), Some(offered));
         return true;
     }
     assert_eq!(store.newest(), None, "a refused snapshot is listed");
@@ -149,14 +130,8 @@ fn end_of_frame(file: &[u8], at: usize) -> Option<usize> {
 
 fn files() -> Vec<Vec<u8>> {
     let taken = |session_table: &[u8], machine: &[u8]| {
-        let disk = SimulatedDisk::new();
-        let store = open(&disk).unwrap();
-        let mut taking = store.take(&meta(), CLUSTER, session_table).unwrap();
-        for piece in machine.chunks(50) {
-            taking.push(piece).unwrap();
-        }
-        taking.finish().unwrap();
-        disk.files(".snapshot").pop().unwrap().1
+        let (session_table, machine) = (session_table.to_vec(), machine.to_vec());
+        disk_with(&Content { meta: meta(), session_table, machine }).3
     };
     vec![taken(b"", b""), taken(&session_table(), b"the machine's state"), taken(b"", &[3; 200])]
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::World;
-use super::disk::{Fault, Hit};
 use super::machine::PROGRAM_FAULTS;
 use super::nemesis::{CRASH, DAMAGE, REFUSAL, fault_names};
+use crate::support::simulated_disk::{Fault, Hit};
 
 /// Counters of a run.
 #[derive(Clone, Debug, Default)]
@@ -101,7 +101,9 @@ impl World {
         for hit in hits {
             match hit {
                 Hit::Fault(Fault::Crash) => self.coverage.fault(CRASH),
-                Hit::Fault(Fault::Refuse) => self.coverage.fault(REFUSAL),
+                Hit::Fault(Fault::Refuse | Fault::Error | Fault::NoSpace) => {
+                    self.coverage.fault(REFUSAL);
+                }
                 Hit::Fault(Fault::Misdirect) => {
                     self.coverage.fault(DAMAGE);
                     self.coverage.count("misdirected writes");

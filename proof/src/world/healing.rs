@@ -6,6 +6,8 @@ use std::path::Path;
 
 use rand::RngExt;
 
+use raft::wal::Disk;
+
 use super::World;
 use super::event::Part;
 use super::network::Conditions;
@@ -111,7 +113,7 @@ impl World {
     /// Checks that old snapshots are deleted.
     fn check_snapshot_count(&self) {
         for (number, slot) in self.slots.iter().enumerate() {
-            let snapshots = slot.disk.files(Path::new("snapshots"));
+            let snapshots = slot.disk.list(Path::new("snapshots")).map_or(0, |names| names.len());
             // Allows for kept snapshots, one in progress, one being received, and damaged ones set
             // aside.
             assert!(

@@ -18,7 +18,6 @@ use state_machine::machine::MachineError;
 use tokio::sync::{mpsc, watch};
 
 use super::World;
-use super::disk::Fault;
 use super::event::{Event, LinkEvent, Part, Process};
 use super::gossip_link::raft_address;
 use super::machine::MachineProcess;
@@ -28,6 +27,7 @@ use super::queue::{MS, SECOND, Time};
 use super::raft_process::{Log, RaftProcess};
 use super::random::pick;
 use super::shadow::Shadow;
+use crate::support::simulated_disk::Fault;
 
 impl World {
     /// Starts a process, unless it runs or must not start.
@@ -385,7 +385,7 @@ impl World {
         self.coverage.count("power cuts");
         self.break_off_write(slot);
         self.end_raft(slot);
-        self.slots[slot].disk.power_cut();
+        self.slots[slot].disk.lose_power();
         self.kill_machine(slot);
         self.kill_member(slot);
         let pause = self.rng.random_range(100 * MS..2 * SECOND);

@@ -8,12 +8,12 @@ use raft::consensus::{Index, LogId, Term};
 use raft::pipeline::digest_commits::{CommitsEvent, MachineCall, MachineEvent, MachineTask};
 use raft::pipeline::machine_link::SnapshotPieces;
 use rand::RngExt;
+use state_machine::attachment::Attachment;
 use state_machine::host::ApplyAnswers;
 use state_machine::machine::MachineError;
 
 use super::World;
 use super::event::{Event, LinkEvent, MachineRequest, MachineWork, Part};
-use super::invariants::machine_is_ours::check_attachment;
 use super::machine::Ticket;
 use super::queue::{MS, SECOND, Time};
 
@@ -309,4 +309,14 @@ impl World {
         let expired = machine.host.expire(now);
         self.answer_batches(slot, expired);
     }
+}
+
+/// Checks that a state machine accepts only the node that owns its data, in the same cluster, and
+/// never an older start of it.
+fn check_attachment(slot: usize, before: Option<Attachment>, attach: &Attach) {
+    let Some(ours) = before else { return };
+    assert!(
+        (ours.cluster, ours.node) == (attach.cluster, attach.node) && ours.boot <= attach.boot,
+        "the machine in slot {slot} belongs to {ours:?}, but accepts {attach:?}"
+    );
 }

@@ -6,10 +6,10 @@ use raft::wal::Request;
 use rand::RngExt;
 
 use super::World;
-use super::disk::{Fault, Hit};
 use super::event::Event;
 use super::plan::PlantedBug;
 use super::shadow::Shadow;
+use crate::support::simulated_disk::{Fault, Hit};
 
 impl World {
     /// Starts a write and its sync, unless one is in progress.

@@ -15,7 +15,7 @@
 //! |---|---|
 //! | `queue`, `random`, `trace` | order of events, random numbers and digest of a run: they make runs repeatable |
 //! | `plan` | settings of a run, drawn from its seed |
-//! | `disk`, `network`, `shadow` | simulated faults; the true contents of each disk |
+//! | `support::simulated_disk`, `network`, `shadow` | simulated faults; the true contents of each disk |
 //! | `slot`, `raft_process`, `machine`, `member_process` | a machine and its processes |
 //! | `stages`, `log`, `peers`, `callers`, `link`, `restore`, `taking`, `sending`, `receiving`, `gossip_link` | the tasks around the stages, as events |
 //! | `clients` | clients and their operations |
@@ -43,7 +43,6 @@ mod atlas;
 mod callers;
 mod clients;
 pub mod coverage;
-mod disk;
 mod event;
 mod gossip_link;
 mod healing;

@@ -4,12 +4,12 @@ use raft::consensus::{LogId, NodeId};
 use rand::RngExt;
 
 use super::World;
-use super::disk::SimulatedDisk;
 use super::event::{Event, Part};
 use super::machine::MachineDisk;
 use super::queue::{MS, SECOND, Time};
 use super::random::stream;
 use super::shadow::{Lost, Shadow};
+use crate::support::simulated_disk::SimulatedDisk;
 
 impl World {
     /// Schedules the replacement of the disks of a machine.
@@ -39,7 +39,7 @@ impl World {
         here.boot = 0;
         here.cluster = None;
         here.incarnation = 0;
-        here.disk = SimulatedDisk::new(stream(self.seed, &format!("disk {slot} {generation}")));
+        here.disk = SimulatedDisk::seeded(stream(self.seed, &format!("disk {slot} {generation}")));
         let rng = stream(self.seed, &format!("machine {slot} {generation}"));
         here.machine_disk = MachineDisk::new(here.machine_disk.keeps(), rng);
         here.shadow = Shadow::default();

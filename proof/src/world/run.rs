@@ -12,7 +12,6 @@ use super::World;
 use super::atlas::Atlas;
 use super::clients::Clients;
 use super::coverage::Coverage;
-use super::disk::SimulatedDisk;
 use super::event::{ClientTimer, Event, Part};
 use super::invariants::Invariants;
 use super::machine::{MachineDisk, Script};
@@ -25,6 +24,7 @@ use super::replacing::node_id;
 use super::shadow::Shadow;
 use super::slot::Slot;
 use super::trace::Fnv;
+use crate::support::simulated_disk::SimulatedDisk;
 
 /// Result of a run without violations.
 #[derive(Clone, Debug)]
@@ -137,7 +137,7 @@ fn new_slot(seed: u64, slot: usize, plan: &Plan, epoch: Instant, rng: &mut super
         generation: 0,
         boot: 0,
         cluster: None,
-        disk: SimulatedDisk::new(stream(seed, &format!("disk {slot} 0"))),
+        disk: SimulatedDisk::seeded(stream(seed, &format!("disk {slot} 0"))),
         machine_disk: MachineDisk::new(
             rng.random_bool(0.6),
             stream(seed, &format!("machine {slot} 0")),

@@ -2,7 +2,6 @@
 
 use raft::consensus::{HardState, Index, LogId, NodeId};
 
-use super::disk::SimulatedDisk;
 use super::event::{Part, Process};
 use super::machine::{MachineDisk, MachineProcess, Script};
 use super::member_process::MemberProcess;
@@ -10,6 +9,7 @@ use super::queue::Time;
 use super::raft_process::RaftProcess;
 use super::shadow::Shadow;
 use crate::support::invariants::Durable;
+use crate::support::simulated_disk::SimulatedDisk;
 
 pub struct Slot {
     /// ID of the node that runs here.

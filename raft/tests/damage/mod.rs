@@ -10,7 +10,7 @@ mod images;
 mod node;
 mod workload;
 
-use crate::snapshots::model as snapshot_model;
+use crate::support::snapshot_model;
 use crate::wal_crash::model as log_model;
 
 /// Number of cases to run, from the environment variable or the default.

@@ -3,6 +3,7 @@
 
 mod crash;
 mod damage;
-pub(crate) mod model;
 mod receive;
 mod round_trip;
+
+use crate::support::snapshot_model as model;

@@ -9,7 +9,9 @@ pub mod invariants;
 pub mod log;
 pub mod node;
 pub mod print;
+#[allow(dead_code, reason = "only `proof` uses the random faults")]
 pub mod simulated_disk;
+pub mod snapshot_model;
 pub mod unsynced;
 pub mod victim;
 

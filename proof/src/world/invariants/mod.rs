@@ -8,13 +8,11 @@
 //! | `committed_entries_are_durable` | committed entries are on a majority of disks |
 //! | `log_matching` | logs that share an entry are equal before it; no leader truncates its log |
 //! | `machines_agree` | every state machine gets the committed entries in order and reaches the same state |
-//! | `machine_is_ours` | a state machine accepts only the node and cluster that own its data |
 //! | `nothing_goes_back` | disks never lose durable data, also across restarts; the log is dropped only up to a durable snapshot |
 
 mod committed_entries_are_durable;
 mod committed_stays;
 mod log_matching;
-pub mod machine_is_ours;
 mod machines_agree;
 mod nothing_goes_back;
 

@@ -3,11 +3,11 @@
 use rand::RngExt;
 
 use super::super::World;
-use super::super::disk::Fault;
 use super::super::event::Event;
 use super::super::queue::{MS, SECOND};
 use super::super::random::pick;
 use super::FaultEnd;
+use crate::support::simulated_disk::Fault;
 
 impl World {
     pub(super) fn fault_slow_disk(&mut self) -> bool {
@@ -65,8 +65,8 @@ impl World {
         let kind = self.nemesis.rng.random_range(0..4);
         let disk = &self.slots[slot].disk;
         match kind {
-            0 if disk.flip(".wal") => self.coverage.count("bits flipped in a log"),
-            1 if disk.flip(".snapshot") => self.coverage.count("bits flipped in a snapshot"),
+            0 if disk.flip_any(".wal") => self.coverage.count("bits flipped in a log"),
+            1 if disk.flip_any(".snapshot") => self.coverage.count("bits flipped in a snapshot"),
             2 => {
                 disk.lie(true);
                 let lasts = self.nemesis.rng.random_range(SECOND..4 * SECOND);

@@ -1,5 +1,7 @@
 //! Snapshots to take, and their expected content.
 
+#![allow(clippy::missing_errors_doc, reason = "they are those of the store")]
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -7,24 +9,24 @@ use raft::consensus::{Index, LogId, Membership, NodeId, SnapshotMeta, Term};
 use raft::snapshots::storage::{SnapshotDamage, SnapshotError, Store, StoredSnapshot};
 use raft::wal::Disk;
 
-use crate::support::simulated_disk::SimulatedDisk;
+use super::simulated_disk::SimulatedDisk;
 
 /// Snapshot directory of these tests.
-pub(crate) const DIR: &str = "/snapshots";
-pub(crate) const CLUSTER: u128 = 0x0123_4567_89ab_cdef;
+pub const DIR: &str = "/snapshots";
+pub const CLUSTER: u128 = 0x0123_4567_89ab_cdef;
 /// Size of the last frame of every file.
-pub(crate) const END_BYTES: usize = 29;
+pub const END_BYTES: usize = 29;
 
 /// Content of one snapshot.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Content {
-    pub(crate) meta: SnapshotMeta,
-    pub(crate) session_table: Vec<u8>,
-    pub(crate) machine: Vec<u8>,
+pub struct Content {
+    pub meta: SnapshotMeta,
+    pub session_table: Vec<u8>,
+    pub machine: Vec<u8>,
 }
 
 /// A snapshot up to `index`. Each byte of it depends on its position.
-pub(crate) fn content(index: u64, session_table_bytes: usize, machine_bytes: usize) -> Content {
+pub fn content(index: u64, session_table_bytes: usize, machine_bytes: usize) -> Content {
     let bytes = |seed: u64, count: usize| {
         let start = usize::try_from((index * 7 + seed) % 251).unwrap();
         (0..=250).cycle().skip(start).take(count).collect::<Vec<u8>>()
@@ -36,32 +38,30 @@ pub(crate) fn content(index: u64, session_table_bytes: usize, machine_bytes: usi
 }
 
 /// A snapshot with a few bytes in each frame.
-pub(crate) fn small(index: u64) -> Content {
+pub fn small(index: u64) -> Content {
     content(index, 10, 20)
 }
 
-pub(crate) fn empty() -> (Arc<SimulatedDisk>, Store) {
+pub fn empty() -> (Arc<SimulatedDisk>, Store) {
     let disk = SimulatedDisk::new();
     let store = open(&disk);
     (disk, store)
 }
 
 /// Opens the store. Panics if it reports damage.
-pub(crate) fn open(disk: &Arc<SimulatedDisk>) -> Store {
+pub fn open(disk: &Arc<SimulatedDisk>) -> Store {
     let (store, damages) = try_open(disk).unwrap();
     assert_eq!(damages, []);
     store
 }
 
-pub(crate) fn try_open(
-    disk: &Arc<SimulatedDisk>,
-) -> Result<(Store, Vec<SnapshotDamage>), SnapshotError> {
+pub fn try_open(disk: &Arc<SimulatedDisk>) -> Result<(Store, Vec<SnapshotDamage>), SnapshotError> {
     let disk: Arc<dyn Disk> = Arc::<SimulatedDisk>::clone(disk);
     Store::open(disk, Path::new(DIR), Some(CLUSTER), 2)
 }
 
 /// Takes a snapshot, writing the state machine's stream in chunks of this many bytes.
-pub(crate) fn take_in(
+pub fn take_in(
     store: &Store,
     content: &Content,
     piece_bytes: usize,
@@ -73,12 +73,12 @@ pub(crate) fn take_in(
     taking.finish()
 }
 
-pub(crate) fn take(store: &Store, content: &Content) -> Result<StoredSnapshot, SnapshotError> {
+pub fn take(store: &Store, content: &Content) -> Result<StoredSnapshot, SnapshotError> {
     take_in(store, content, 1 << 20)
 }
 
 /// Reads a whole snapshot.
-pub(crate) fn read(store: &Store, of: &StoredSnapshot) -> Result<Content, SnapshotError> {
+pub fn read(store: &Store, of: &StoredSnapshot) -> Result<Content, SnapshotError> {
     let session_table = store.session_table(of)?;
     let mut reader = store.read(of)?;
     let mut machine = Vec::new();
@@ -89,9 +89,7 @@ pub(crate) fn read(store: &Store, of: &StoredSnapshot) -> Result<Content, Snapsh
 }
 
 /// A disk with one snapshot. Returns the disk, the description, and the file with its bytes.
-pub(crate) fn disk_with(
-    content: &Content,
-) -> (Arc<SimulatedDisk>, StoredSnapshot, PathBuf, Vec<u8>) {
+pub fn disk_with(content: &Content) -> (Arc<SimulatedDisk>, StoredSnapshot, PathBuf, Vec<u8>) {
     let disk = SimulatedDisk::new();
     let stored = take(&open(&disk), content).unwrap();
     let (path, bytes) = disk.files(".snapshot").pop().unwrap();
@@ -100,7 +98,7 @@ pub(crate) fn disk_with(
 }
 
 /// Offsets of the frames in a file.
-pub(crate) fn frame_starts(file: &[u8]) -> Vec<usize> {
+pub fn frame_starts(file: &[u8]) -> Vec<usize> {
     let mut starts = Vec::new();
     let mut at = 0;
     while at < file.len() {
@@ -112,13 +110,13 @@ pub(crate) fn frame_starts(file: &[u8]) -> Vec<usize> {
 }
 
 /// Offset of the frame that holds this byte.
-pub(crate) fn frame_of(starts: &[usize], byte: usize) -> u64 {
+pub fn frame_of(starts: &[usize], byte: usize) -> u64 {
     starts[starts.partition_point(|start| *start <= byte) - 1] as u64
 }
 
 /// The damage reported by an error.
 #[track_caller]
-pub(crate) fn damage_of<T>(outcome: Result<T, SnapshotError>) -> SnapshotDamage {
+pub fn damage_of<T>(outcome: Result<T, SnapshotError>) -> SnapshotDamage {
     match outcome {
         Err(SnapshotError::Damaged(damage)) => damage,
         Err(error) => panic!("{error}"),
@@ -127,7 +125,7 @@ pub(crate) fn damage_of<T>(outcome: Result<T, SnapshotError>) -> SnapshotDamage 
 }
 
 /// Recomputes the checksum of the frame at `at`.
-pub(crate) fn reseal(file: &mut [u8], at: usize) {
+pub fn reseal(file: &mut [u8], at: usize) {
     let end = frame_starts(file).into_iter().find(|start| *start > at).unwrap_or(file.len());
     let id: [u8; 16] = file[21..37].try_into().unwrap();
     let seed = crc32c::crc32c_append(crc32c::crc32c(&id), &(at as u64).to_le_bytes());

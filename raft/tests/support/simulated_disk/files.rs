@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use raft::wal::{Disk, DiskFile};
 use rand::RngExt;
 
-use super::{Fault, SimulatedDisk, refused};
-use crate::support::unsynced::{Change, Contents, NameChange, SECTOR_BYTES};
+use super::{Fault, SimulatedDisk};
+use crate::support::unsynced::{Change, NameChange, SECTOR_BYTES};
 
 impl Disk for SimulatedDisk {
     fn create_dir(&self, _dir: &Path) -> io::Result<()> {
@@ -24,13 +24,11 @@ impl Disk for SimulatedDisk {
         if self.state().names.contains_key(path) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        self.state().change(|state| {
-            if state.full {
+        self.state().change("create", path, |state| {
+            if state.capacity_bytes == Some(0) {
                 return Err(state.disk_full());
             }
-            state.made += 1;
-            state.files.insert(state.made, Contents::default());
-            state.change_name(NameChange::Link(path.to_owned(), state.made));
+            state.link(path);
             Ok(())
         })?;
         self.open(path)
@@ -38,11 +36,11 @@ impl Disk for SimulatedDisk {
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         let id = *self.state().names.get(path).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Box::new(SimulatedFile { disk: self.clone(), id }))
+        Ok(Box::new(SimulatedFile { disk: self.clone(), path: path.to_owned(), id }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.state().change(|state| {
+        self.state().change("rename", to, |state| {
             let id = *state.names.get(from).ok_or(io::ErrorKind::NotFound)?;
             state.change_name(NameChange::Rename(from.to_owned(), to.to_owned(), id));
             Ok(())
@@ -50,7 +48,7 @@ impl Disk for SimulatedDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.state().change(|state| {
+        self.state().change("remove", path, |state| {
             state.names.get(path).ok_or(io::ErrorKind::NotFound)?;
             state.change_name(NameChange::Unlink(path.to_owned()));
             Ok(())
@@ -58,7 +56,7 @@ impl Disk for SimulatedDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.state().change(|state| {
+        self.state().change("sync_dir", dir, |state| {
             if state.lies {
                 return Ok(());
             }
@@ -70,9 +68,15 @@ impl Disk for SimulatedDisk {
             for change in here {
                 change.apply(&mut state.durable_names);
             }
-            state.empty_unnamed();
+            if state.frees_deleted {
+                state.empty_unnamed();
+            }
             Ok(())
         })
+    }
+
+    fn free_bytes(&self, _dir: &Path) -> io::Result<u64> {
+        Ok(self.state().free_bytes.unwrap_or(u64::MAX))
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send>> {
@@ -96,6 +100,7 @@ impl Drop for SimulatedLock {
 
 struct SimulatedFile {
     disk: SimulatedDisk,
+    path: PathBuf,
     id: u64,
 }
 
@@ -105,21 +110,19 @@ impl DiskFile for SimulatedFile {
     }
 
     fn resize(&self, bytes: u64) -> io::Result<()> {
-        let bytes = length(bytes)?;
-        self.disk.state().change(|state| {
-            if state.full && state.contents(self.id).seen.len() < bytes {
-                return Err(state.disk_full());
-            }
+        let bytes = usize::try_from(bytes).unwrap();
+        self.disk.state().change("resize", &self.path, |state| {
+            state.check_room(self.id, bytes)?;
             state.contents(self.id).apply(Change::Resize(bytes));
             Ok(())
         })
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let offset = length(offset)?;
+        let offset = usize::try_from(offset).unwrap();
         let mut state = self.disk.state();
-        if state.dead {
-            return Err(refused());
+        if state.fails_reads || state.dead {
+            return Err(Fault::Error.error());
         }
         let found = state.contents(self.id).seen.get(offset..offset + buffer.len());
         buffer.copy_from_slice(found.ok_or(io::ErrorKind::UnexpectedEof)?);
@@ -127,50 +130,51 @@ impl DiskFile for SimulatedFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        let mut offset = length(offset)?;
+        let mut offset = usize::try_from(offset).unwrap();
         let mut state = self.disk.state();
         if state.snapshot_fault.is_some() && state.is_snapshot(self.id) {
             state.fault = state.snapshot_fault.take().map(|fault| (0, fault));
         }
-        let fault = state.begin(true)?;
-        if state.full && state.contents(self.id).seen.len() < offset + bytes.len() {
-            return Err(state.disk_full());
-        }
+        let fault = state.begin("write", &self.path)?;
+        state.check_room(self.id, offset + bytes.len())?;
         if fault == Some(Fault::Crash) {
             state.note_crash(self.id);
         }
-        let (mut kept, mut result) = (bytes.len(), Ok(()));
-        match fault {
-            None => {}
+        let sectors = bytes.len() / SECTOR_BYTES;
+        let kept = match fault {
+            None => bytes.len(),
             Some(Fault::Misdirect) => {
-                let away = state.rng.random_range(1..=16) * SECTOR_BYTES;
-                let is_before = offset >= away && state.rng.random_bool(0.5);
+                let away = state.rng().random_range(1..=16) * SECTOR_BYTES;
+                let is_before = offset >= away && state.rng().random_bool(0.5);
                 offset = if is_before { offset - away } else { offset + away };
+                bytes.len()
             }
+            Some(Fault::Error) => sectors / 2 * SECTOR_BYTES,
+            Some(Fault::NoSpace) => 0,
             Some(Fault::Refuse | Fault::Crash) => {
-                kept = state.rng.random_range(0..=bytes.len() / SECTOR_BYTES) * SECTOR_BYTES;
-                result = Err(refused());
+                state.rng().random_range(0..=sectors) * SECTOR_BYTES
             }
-        }
+        };
         state.contents(self.id).apply(Change::Write { offset, bytes: bytes[..kept].to_vec() });
-        result
+        state.end();
+        fault.filter(|fault| *fault != Fault::Misdirect).map_or(Ok(()), |fault| Err(fault.error()))
     }
 
     fn sync_data(&self) -> io::Result<()> {
         let mut state = self.disk.state();
-        let fault = state.begin(false)?;
+        let fault = state.begin("sync", &self.path)?;
         if fault == Some(Fault::Crash) {
             state.note_crash(self.id);
         }
-        let fails = matches!(fault, Some(Fault::Refuse | Fault::Crash));
-        let is_durable = !fails && !state.lies;
+        let is_lost = fault.is_some() || state.lies;
         let contents = state.contents(self.id);
-        if is_durable {
-            contents.sync();
-        } else {
+        if is_lost {
             contents.forget();
+        } else {
+            contents.sync();
         }
-        if fails { Err(refused()) } else { Ok(()) }
+        state.end();
+        fault.map_or(Ok(()), |fault| Err(fault.error()))
     }
 }
 
@@ -178,8 +182,4 @@ fn is_in(dir: &Path, change: &NameChange) -> bool {
     let (NameChange::Link(path, _) | NameChange::Rename(_, path, _) | NameChange::Unlink(path)) =
         change;
     path.parent() == Some(dir)
-}
-
-fn length(bytes: u64) -> io::Result<usize> {
-    usize::try_from(bytes).map_err(io::Error::other)
 }
