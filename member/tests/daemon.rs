@@ -340,8 +340,6 @@ async fn invalid_start_exits_with_documented_code() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken_rpc = format!("--rpc-port={}", listener.local_addr().unwrap().port());
     std::fs::write(root.path().join("file"), "").unwrap();
-    std::fs::write(root.path().join("bad.toml"), "bindd = 1").unwrap();
-    let toml = format!("--config={}", root.path().join("bad.toml").display());
     std::fs::create_dir_all(root.path().join("damaged/member")).unwrap();
     std::fs::write(root.path().join("damaged/member/identity"), "OUTRMEMB\x01nonsense").unwrap();
     let any = "--port-base=0";
@@ -353,9 +351,6 @@ async fn invalid_start_exits_with_documented_code() {
         (&root.path().join("d".repeat(120)), vec![any], 3, "choose a shorter --data-dir"),
         (&second, vec!["--port-base=65535"], 2, "must be 0 to 65531"),
         (&second, vec!["--port-base=65536"], 2, "65536"),
-        (&second, vec!["--seed=nowhere"], 2, "host:port"),
-        (&second, vec!["--no-such-flag"], 2, "--no-such-flag"),
-        (&second, vec![&toml], 2, "bindd"),
         (&second, vec![any, "--bind=0.0.0.0", "--advertise=::1"], 1, "IP version"),
         (&root.path().join("damaged"), vec![any], 11, "identity is damaged"),
     ] {

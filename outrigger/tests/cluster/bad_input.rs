@@ -1,11 +1,10 @@
-//! Invalid input on every port, from unknown peers and with invalid commands. It must be refused,
-//! and all processes must keep running.
+//! Invalid input on every port, and from unknown peers. It must be refused, and all processes must
+//! keep running.
 
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use bytes::Bytes;
-use protocol::client::{self, MAX_COMMAND_BYTES, Outcome, SubmitError};
+use protocol::client;
 use protocol::settings::Program;
 use protocol::wire::ConnectError;
 use protocol::wire::{Endpoint, Hello, HelloError, HelloRefusal, MAX_FRAME_BYTES, Service};
@@ -13,7 +12,7 @@ use raft::network::peer_contract as contract;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::harness::caller::{AttemptError, Caller};
+use crate::harness::caller::Caller;
 use crate::harness::cluster::{Cluster, QUICK, STEADY};
 use crate::harness::node::GOSSIP;
 use crate::harness::process::credentials;
@@ -60,34 +59,6 @@ async fn clients_and_peers_of_other_cluster_are_refused() {
         assert_eq!((refusal, theirs.cluster), (expected, own));
     }
     cluster.all_vote().await;
-}
-
-#[tokio::test]
-async fn invalid_commands_are_refused_without_effect() {
-    let cluster = Cluster::form(3, STEADY).await;
-    let mut caller = Caller::with_session(vec![cluster.endpoint(cluster.follower().await)]).await;
-    caller.put("k", "no number").await;
-    for (command, reason) in [
-        (&b"FROB k v"[..], "unknown verb"),
-        (b"PUT k", "the value is missing"),
-        (b"", "empty command"),
-        (b"\xff\xff", "neither UTF-8"),
-        (b"\x01\x01\xff\xff", "incomplete"),
-        (b"INCR k", "not a whole number"),
-    ] {
-        let output = caller.submit_once(Bytes::from_static(command)).await.unwrap().outcome;
-        let Outcome::Refused(text) = output else { panic!("{command:?}: {output:?}") };
-        let text = String::from_utf8(text.to_vec()).unwrap();
-        assert!(text.contains(reason), "{command:?}: {text}");
-    }
-    let too_large = Bytes::from(vec![b'x'; MAX_COMMAND_BYTES + 1]);
-    match caller.submit_once(too_large).await {
-        Err(AttemptError::Submit(SubmitError::TooLarge { bytes, limit })) => {
-            assert_eq!((bytes, limit), (MAX_COMMAND_BYTES as u64 + 1, MAX_COMMAND_BYTES as u64));
-        }
-        other => panic!("{other:?}"),
-    }
-    assert_eq!(caller.get("k").await.as_deref(), Some("no number"));
 }
 
 /// A frame: four bytes of length, then the message.

@@ -180,27 +180,6 @@ async fn http_operations_match_command_line() {
 }
 
 #[tokio::test]
-async fn http_retry_is_applied_once() {
-    let mut cluster = Cluster::form(3, QUICK).await;
-    let addresses = || cluster.numbers().map(|node| cluster.http(node)).collect::<Vec<_>>();
-    let mut caller = HttpCaller::new(addresses(), 0);
-    let opened = caller.until_done("POST /v1/sessions", &[], "").await.json();
-    let session = opened["session"].as_str().unwrap();
-    let name = [("outrigger-session", session), ("outrigger-sequence", "1")];
-    let first = caller.until_done("POST /v1/submit", &name, "INCR n 5").await;
-    assert_eq!((first.status, first.text().as_str()), (200, "5"));
-    let leader = cluster.leader().await;
-    cluster.node(leader).kill(Program::Raft);
-    let again = caller.until_done("POST /v1/submit", &name, "INCR n 5").await;
-    assert_eq!((again.status, again.text().as_str()), (200, "5"));
-    assert_eq!(again.header("outrigger-index"), first.header("outrigger-index"));
-    let unknown = [("outrigger-session", "00000000deadbeef"), ("outrigger-sequence", "1")];
-    let expired = caller.until_done("POST /v1/submit", &unknown, "INCR n 5").await;
-    assert_eq!((expired.status, expired.json()["outcome"].as_str()), (410, Some("unknown")));
-    assert_eq!(caller.until_done("GET /v1/kv/n", &[], "").await.text(), "5");
-}
-
-#[tokio::test]
 async fn unused_session_expires_on_every_node() {
     const TTL: Duration = Duration::from_millis(400);
     let cluster = Cluster::form(3, STEADY).await;

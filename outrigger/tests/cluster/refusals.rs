@@ -44,12 +44,15 @@ fn invalid_flags_and_configuration_are_refused() {
         (Program::Member, &missing, &["nowhere.toml"]),
         (Program::StateMachine, "--no-such-flag", &["--no-such-flag"]),
         (Program::StateMachine, "--sync-interval-ms=0", &["sync_interval_ms", "60000"]),
-        (Program::StateMachine, "--machine=abacus", &["abacus", "kv"]),
+        (Program::StateMachine, "--sync-entries=0", &["1 to 1000000000 (flag --sync-entries)"]),
+        (Program::StateMachine, "--machine=abacus", &["machine = \"abacus\": must be kv"]),
         (Program::StateMachine, &unknown_dashed_key, &["dashed.toml", "port-base"]),
         (Program::StateMachine, &missing, &["nowhere.toml"]),
     ] {
         ends_with(alone(program, &dir).arg(flag), 2, words);
     }
+    let variable = "OUTRIGGER_MACHINE_SYNC_INTERVAL_MS";
+    ends_with(alone(Program::StateMachine, &dir).env(variable, "0"), 2, &["1 to 60000", variable]);
     assert!(!dir.exists(), "nothing is made before the settings are checked");
 }
 

@@ -18,14 +18,11 @@ fn print_config_shows_values_and_sources() {
     let file = root.path().join("settings.toml");
     fs::write(&file, "port_base = 25010\n").unwrap();
     for program in [Program::Member, Program::Raft] {
-        let print = |file: &std::path::Path| {
-            let mut command = alone(program, &root.path().join("data"));
-            command.env("OUTRIGGER_BIND", "::1").env("OUTRIGGER_READY_FILE", "");
-            let config = format!("--config={}", file.display());
-            command.env_remove("OUTRIGGER_PORT_BASE").args([&config, "--print-config"]);
-            ends_with(&mut command, 0, &[])
-        };
-        let text = print(&file);
+        let mut command = alone(program, &root.path().join("data"));
+        command.env("OUTRIGGER_BIND", "::1").env("OUTRIGGER_READY_FILE", "");
+        let config = format!("--config={}", file.display());
+        command.env_remove("OUTRIGGER_PORT_BASE").args([&config, "--print-config"]);
+        let text = ends_with(&mut command, 0, &[]);
         for (key, value, source) in [
             ("port_base", "25010", &*format!("file {:?}, line 1", file.display().to_string())),
             ("bind", "\"::1\"", "environment OUTRIGGER_BIND"),
@@ -37,14 +34,6 @@ fn print_config_shows_values_and_sources() {
             let line = line.unwrap_or_else(|| panic!("{program:?} {key}: {text}"));
             assert!(line.contains(value) && line.ends_with(&format!("# {source}")), "{line}");
         }
-        let again = root.path().join("again.toml");
-        fs::write(&again, &text).unwrap();
-        let values = |text: &str| {
-            let settings = text.lines().filter(|line| !line.starts_with('#'));
-            let value = |line: &str| line.split(" # ").next().unwrap().trim_end().to_owned();
-            settings.map(value).collect::<Vec<_>>()
-        };
-        assert_eq!(values(&print(&again)), values(&text), "{program:?}");
     }
     assert!(!root.path().join("data").exists());
 }

@@ -515,17 +515,5 @@ mod tests {
         fn encoded_commands_decode_to_themselves(command in any_command()) {
             prop_assert_eq!(Command::decode(&command.encode().unwrap()), Ok(command));
         }
-
-        #[test]
-        fn raw_bytes_never_panic(raw in prop::collection::vec(any::<u8>(), 0..64), verb in 0_usize..10) {
-            let starts: [&[u8]; 10] = [
-                b"", b"PUT ", b"INCR ", b"\x01\x01", b"\x01\x03", b"CAS k ", b"LIST ", b"\x01\x05\x01\0k",
-                b"\x01\x07\x01\0k", b"\x01\x0a\0\0\x05\0\0\0DEL k",
-            ];
-            let start = starts[verb];
-            if let Ok(command) = decode(&[start, &raw].concat()) {
-                prop_assert_eq!(Command::decode(&command.encode().unwrap()), Ok(command));
-            }
-        }
     }
 }

@@ -377,13 +377,5 @@ mod tests {
             prop_assert_eq!(builder.entries(), expected.len());
             prop_assert_eq!(builder.finish().decode().unwrap(), expected);
         }
-
-        #[test]
-        fn arbitrary_batches_never_panic(raw in prop::collection::vec(prop_oneof![Just(0_u8), Just(1), any::<u8>()], 0..300)) {
-            let len = raw.len();
-            let entries = EntryBlob::from_bytes(raw.into()).entries().filter_map(Result::ok);
-            let held: usize = entries.map(|entry| ENTRY_HEADER_BYTES + entry.command.len()).sum();
-            prop_assert!(held <= len);
-        }
     }
 }

@@ -67,26 +67,6 @@ fn port_in_use_is_reported() {
 }
 
 #[test]
-fn invalid_settings_are_reported() {
-    let data_dir = TempDir::new().unwrap();
-    let file = data_dir.path().join("machine.toml");
-    fs::write(&file, "sync_interval = 5\n").unwrap();
-    let with_file = command(data_dir.path(), &["--config", file.to_str().unwrap()]);
-    let mut with_variable = command(data_dir.path(), &[]);
-    with_variable.env("OUTRIGGER_MACHINE_SYNC_INTERVAL_MS", "0");
-    let with_flag = |flag, value| command(data_dir.path(), &[flag, value]);
-    for (command, message) in [
-        (with_flag("--machine", "zookeeper"), "machine = \"zookeeper\": must be kv"),
-        (with_flag("--sync-entries", "0"), "must be 1 to 1000000000 (flag --sync-entries)"),
-        (with_variable, "must be 1 to 60000 (environment OUTRIGGER_MACHINE_SYNC_INTERVAL_MS)"),
-        (with_file, "line 1: unknown setting \"sync_interval\""),
-    ] {
-        assert_refused(command, 2, message);
-    }
-    assert!(!data_dir.path().join("machine").exists(), "nothing was touched");
-}
-
-#[test]
 fn unusable_data_directory_is_reported() {
     let data_dir = TempDir::new().unwrap();
     let in_the_way = data_dir.path().join("file");

@@ -78,14 +78,7 @@ fn unsupported() -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn headers(fields: &[(HeaderName, &str)]) -> HeaderMap {
-        let mut headers = HeaderMap::new();
-        for (name, value) in fields {
-            headers.append(name, value.parse().unwrap());
-        }
-        headers
-    }
+    use crate::network::http::headers::tests::of as headers;
 
     #[test]
     fn unsupported_write_conditions_are_refused() {

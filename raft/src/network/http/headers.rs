@@ -109,10 +109,10 @@ fn invalid(name: &HeaderName, reason: &str) -> Problem {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
-    fn of(fields: &[(HeaderName, &str)]) -> HeaderMap {
+    pub(crate) fn of(fields: &[(HeaderName, &str)]) -> HeaderMap {
         let mut headers = HeaderMap::new();
         for (name, value) in fields {
             headers.append(name, value.parse().unwrap());
