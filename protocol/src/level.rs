@@ -3,7 +3,7 @@
 //! | level | new |
 //! |---|---|
 //! | 0 | everything of the releases without levels |
-//! | 1 | the entry that raises the level; format 4 of the session table |
+//! | 1 | the entries that raise the level and switch the program; formats 4 and 5 of the session table |
 
 use serde::{Deserialize, Serialize};
 

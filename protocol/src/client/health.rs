@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::NodeStatus;
 use crate::level::LevelStatus;
+use crate::machine::versions::ProgramStatus;
 use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io, Service};
 
 /// RPC service of `raft` for health checks.
@@ -28,6 +29,8 @@ pub trait MonitorService {
     async fn node_status() -> NodeStatus;
     /// Returns the cluster's level, and the highest one that this node knows.
     async fn level() -> LevelStatus;
+    /// Returns the versions of the program.
+    async fn program() -> ProgramStatus;
 }
 
 /// Health of a node, as the node itself sees it.

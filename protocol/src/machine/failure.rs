@@ -5,6 +5,8 @@ use std::ops::RangeInclusive;
 
 /// The status of a program that needs some seconds to start.
 pub const STARTING: &str = "attaching: the program is starting";
+/// Begins the status of a node that replaces its program by another version.
+pub const SWITCHING: &str = "switching to version ";
 /// Begins the status of a program that has ended.
 pub const ENDED: &str = "the program ended";
 /// Begins the status of a state machine in Rust that has panicked.

@@ -15,6 +15,7 @@
 pub mod entries;
 pub mod failure;
 pub mod snapshot;
+pub mod versions;
 
 use std::time::Duration;
 

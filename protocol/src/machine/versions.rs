@@ -1,0 +1,163 @@
+//! Versions of a program: [`VersionService`], and what a node says about them.
+//!
+//! The log says which version applies each entry. `state-machine` keeps a copy of each version, and
+//! runs the one that `raft` names. It serves this on a socket of its own, because that must work
+//! while the program does not start. Without the socket, the program has no versions.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::wire::{self, ConnectError, Connection, Endpoint, Hello, Io, ServeError, Service};
+
+const SOCKET: &str = "version.sock";
+const MARK: &str = "+program.";
+
+/// Checksum of the program's own files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Version(pub u64);
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+impl Version {
+    /// Reads what [`Display`](fmt::Display) has written.
+    pub fn parse(text: &str) -> Option<Self> {
+        u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16).map(Self)
+    }
+
+    /// Returns an [`Info::version`](super::Info::version) that names this version, too.
+    pub fn added_to(self, info_version: &str) -> String {
+        format!("{info_version}{MARK}{self}")
+    }
+
+    /// Returns the version that an [`Info::version`](super::Info::version) names.
+    pub fn named_in(info_version: &str) -> Option<Self> {
+        Self::parse(info_version.rsplit_once(MARK)?.1)
+    }
+}
+
+/// RPC service of `state-machine`, for `raft` and for `outrigger upgrade`. Errors are text for
+/// operators.
+#[tarpc::service]
+pub trait VersionService {
+    /// Makes the node run this version, also after a restart. `None` changes nothing.
+    async fn follow(needed: Option<Version>) -> Report;
+
+    /// Keeps a copy of the program's files as they are now, and returns their version. Starts the
+    /// program beside the running one, if it must be asked for its modules.
+    async fn keep() -> Result<Version, String>;
+
+    /// Asks the cluster to switch to a version that this node has. See [`Offer`].
+    async fn offer(version: Version, recompute: bool) -> Result<Offer, String>;
+
+    /// Whether a file of the program has changed since the last copy, or the last attempt at one.
+    async fn has_changed() -> bool;
+
+    /// Serves a version with an empty directory, beside the running program. Returns a socket for
+    /// [`connect`](super::connect). The trial ends with this connection, which can have one.
+    async fn open_trial(version: Version) -> Result<PathBuf, String>;
+}
+
+/// The version that a node wants the cluster to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    /// Its checksum.
+    pub version: Version,
+    /// The version also applies the commands since the last snapshot. It gets no trial.
+    pub recompute: bool,
+    /// Differs for each offer, so that a failed trial is repeated.
+    pub number: u64,
+}
+
+/// What `state-machine` knows about the versions of its program.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The version of the program's files, when they were last read.
+    pub offer: Option<Offer>,
+    /// Why there is no offer. Without either, the files are being read.
+    pub problem: Option<String>,
+    /// The version that the node must run, if it is missing or does not start.
+    pub cannot_run: Option<Version>,
+}
+
+/// What a node says about the versions of its program. All are `None` without a program.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProgramStatus {
+    /// The newest version in the log. `None` until the voters have had the same one.
+    pub cluster: Option<Version>,
+    /// The version that is attached, and gets entries.
+    pub running: Option<Version>,
+    /// What this node wants to run.
+    pub offer: Option<Offer>,
+    /// What has become of that.
+    pub stage: Stage,
+}
+
+/// How far a node is with the files of its program.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Stage {
+    /// The node does not keep versions: it has no program, or does not start it.
+    #[default]
+    Unversioned,
+    /// The files are being read, or their version is being tried.
+    Trying,
+    /// The files cannot become the cluster's version, for this reason.
+    Refused(String),
+    /// The version has passed its trial here.
+    Waits {
+        /// Number of the voters that have it.
+        ready: usize,
+        /// Names of the other voters.
+        missing: Vec<String>,
+    },
+    /// The files have the cluster's version.
+    Current,
+}
+
+/// Returns the socket of the service, for the socket of a state machine.
+pub fn socket_beside(machine_socket: &Path) -> PathBuf {
+    machine_socket.with_file_name(SOCKET)
+}
+
+/// Connects to the socket of [`socket_beside`].
+///
+/// # Errors
+/// `state-machine` does not run, or keeps no versions.
+pub async fn connect(
+    socket: &Path,
+    limit: Duration,
+) -> Result<Connection<VersionServiceClient>, ConnectError> {
+    let (endpoint, hello) = (Endpoint::Unix(socket.to_owned()), hello());
+    wire::connect(&endpoint, None, hello, limit, VersionServiceClient::new).await
+}
+
+/// Serves an accepted connection until the caller closes it.
+///
+/// # Errors
+/// [`ServeError`]: the connection was rejected or failed.
+pub async fn serve<S: VersionService + Clone>(mut io: Io, service: S) -> Result<(), ServeError> {
+    hello().answer(&mut io, |_: &Hello| Ok(())).await?;
+    let end = wire::serve_connection(io, service.serve()).await;
+    if wire::closed_by_peer(&end) { Ok(()) } else { Ok(end?) }
+}
+
+fn hello() -> Hello {
+    Hello::new(Service::StateMachine, 0, 0, 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn info_names_the_version_of_the_program() {
+        let texts = [&Version(0xab).added_to("0.1.0"), "0.1.0", "1+program.ab", "1+level.1"];
+        assert_eq!(texts.map(Version::named_in), [Some(Version(0xab)), None, None, None]);
+    }
+}
