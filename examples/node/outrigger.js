@@ -9,8 +9,10 @@ const { createHash } = require('node:crypto');
 const fs = require('node:fs');
 const http = require('node:http');
 const https = require('node:https');
+const { sep } = require('node:path');
 const { unescape } = require('node:querystring');
 const { setTimeout: sleep } = require('node:timers/promises');
+const { fileURLToPath } = require('node:url');
 
 /** The command was not applied, and will not be. `apply` and `query` throw it for a bad request. */
 class Refused extends Error {
@@ -83,7 +85,7 @@ function serve(machine) {
     switch (request.op) {
       case 'hello':
         cluster = request.cluster;
-        return { max_line_bytes: 16 << 20 };
+        return { max_line_bytes: 16 << 20, modules: ownModules() };
       case 'apply':
         return {
           results: request.entries.map((entry) => guard.apply(entry.index, () =>
@@ -141,6 +143,30 @@ function serve(machine) {
     }
   });
   process.stdin.on('end', () => process.exit());
+}
+
+/** Returns the files of the loaded modules that are not installed. */
+function ownModules() {
+  // A bundler can remove `require.cache`.
+  const files = new Set([...Object.keys(require.cache ?? {}), ...esModules()]);
+  const isText = (file) => Buffer.from(file).toString() === file;
+  const isOwn = (file) => !file.split(sep).includes('node_modules') && fs.existsSync(file);
+  return [...files].filter(isText).filter(isOwn).sort();
+}
+
+/** Only the debugger lists ES modules. A session inside the process opens no port. */
+function esModules() {
+  const urls = [];
+  try {
+    const session = new (require('node:inspector').Session)();
+    session.connect();
+    session.on('Debugger.scriptParsed', ({ params }) => params.isModule && urls.push(params.url));
+    session.post('Debugger.enable'); // Reports all scripts before it returns.
+    session.disconnect();
+    return urls.filter((url) => url.startsWith('file:')).map((url) => fileURLToPath(url));
+  } catch {
+    return []; // Node.js was built without the inspector, or its permissions forbid it.
+  }
 }
 
 /** Describes a command. It is the same on all nodes. */

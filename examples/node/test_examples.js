@@ -75,9 +75,32 @@ test('results keep sets, maps and big numbers', async (t) => {
   assert.deepEqual(await machine.apply('a'), ['[["a"],[[1,"2"]],99]']);
 });
 
+test('hello lists the loaded modules of both kinds, without installed ones', async (t) => {
+  const directory = fs.realpathSync(path.dirname(temporaryFile(t)));
+  const own = {
+    'app/main.mjs': `import { run } from './outrigger.cjs'; import './é %23.mjs';
+      import 'installed'; run({ state: 0 });`,
+    'app/outrigger.cjs': fs.readFileSync(path.join(__dirname, 'outrigger.js')),
+    'app/prices.json': '{}',
+    'app/é #.mjs': "import '../shared.cjs';",
+    'shared.cjs': "require('./app/prices.json'); require.cache['/\\ud800'] = {};",
+  };
+  const others = { 'app/unused.mjs': '', 'app/node_modules/installed/index.js': '' };
+  for (const [name, text] of Object.entries({ ...own, ...others })) {
+    fs.mkdirSync(path.dirname(path.join(directory, name)), { recursive: true });
+    fs.writeFileSync(path.join(directory, name), text);
+  }
+  const machine = new Program(t, path.join(directory, 'app/main.mjs'));
+  const { modules } = await machine.hello();
+  assert.deepEqual(modules, Object.keys(own).map((name) => path.join(directory, name)));
+  assert.equal(await machine.end(), 0);
+  assert.equal(machine.stderr, '');
+});
+
 test('counter applies commands and refuses bad ones', async (t) => {
   const counter = new Program(t, 'counter.js');
-  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216 });
+  const modules = ['counter.js', 'outrigger.js'].map((name) => path.join(__dirname, name));
+  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216, modules });
   const refused = { refused: 'not a number' };
   const results = await counter.apply('5', '-2', 'x', '', '1.5', '9'.repeat(400), '1');
   assert.deepEqual(results, ['5', '3', refused, refused, refused, refused, '4']);

@@ -24,13 +24,17 @@ import base64
 import collections
 import contextlib
 import functools
+import gc
 import http.client
+import importlib.util
 import itertools
 import json
+import marshal
 import math
 import os
 import random
 import selectors
+import signal
 import sys
 import threading
 import time
@@ -106,7 +110,11 @@ class Machine:
         self.state = state
 
     def save(self, file):
-        """Writes the state to a new file."""
+        """Writes the state to a new file.
+
+        For a large state, a forked process does that while commands continue. If you override
+        `save`, `load` or `snapshot`, there is no such process, and commands wait.
+        """
         if _overrides(self, "snapshot", "load"):
             value = self.snapshot()
             text = json.dumps(value)
@@ -179,22 +187,46 @@ def run(machine):
         # By default, the order of a set is different in each process.
         os.environ["PYTHONHASHSEED"] = "0"
         os.execv(sys.executable, [sys.executable, *_interpreter_arguments()])
+    _avoid_stale_bytecode()
     if sys.flags.ignore_environment:
         warnings.warn("with -E or -I, the order of a set is different on each node")
     machine.check()
     guard = _Guard(machine)
-    requests, answers = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb")
+    requests, answers = os.fdopen(os.dup(0), "rb", buffering=0), os.fdopen(os.dup(1), "wb")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
     sys.stdout = sys.stderr
-    for line in requests:
-        request = json.loads(line)
-        answer = {"id": request["id"], **_answer(machine, guard, request)}
-        if request["op"] == "apply":
-            machine.check(types=False)
-        text = json.dumps(answer, ensure_ascii=False)
+
+    def send(request, answer):
+        text = json.dumps({"id": request["id"], **answer}, ensure_ascii=False)
         answers.write(text.encode("utf-8", "replace") + b"\n")
         answers.flush()
+
+    with contextlib.closing(_Saver(machine, send)) as saver:
+        for line in _lines(requests, saver):
+            request = json.loads(line)
+            if request["op"] == "snapshot" and saver.start(request):
+                continue
+            answer = _answer(machine, guard, request)
+            if request["op"] == "apply":
+                machine.check(types=False)
+            send(request, answer)
+
+
+def _lines(requests, saver):
+    """Yields the lines of an unbuffered file. A buffer would hide waiting lines from `poll`."""
+    parts = []
+    while True:
+        saver.wait_for(requests)
+        if not (chunk := requests.read(1 << 16)):
+            break
+        end, *starts = chunk.split(b"\n")
+        parts.append(end)
+        for start in starts:
+            yield b"".join(parts)
+            parts = [start]
+    if any(parts):
+        yield b"".join(parts)
 
 
 def _interpreter_arguments():
@@ -218,6 +250,10 @@ def _answer(machine, guard, request):
         if durable:
             position = machine.open(request["dir"])
             answer["applied"] = json.loads(position) if position else {"index": 0, "term": 0}
+        answer["modules"] = []
+        for path in sorted(_own_modules()):
+            with contextlib.suppress(UnicodeError):  # JSON cannot name such a file.
+                answer["modules"].append(os.fsencode(path).decode())
         return answer
     if operation == "apply":
         position = json.dumps(request["upto"])
@@ -298,9 +334,61 @@ def _result(machine, function, argument, *entry):
     return text
 
 
+# ---- The files of the program -------------------------------------------------------------------
+
+
+def _own_modules():
+    """Returns the files of loaded modules that are not installed, each with its bytecode file."""
+    # Not all of a prefix is installed: a program can be in /usr/src, or beside its pyvenv.cfg.
+    library = tuple(
+        os.path.join(prefix, name, f"python{sys.version_info.major}")
+        for prefix in (sys.prefix, sys.base_prefix, sys.base_exec_prefix)
+        for name in ("lib", sys.platlibdir))
+    files = {}
+    for module in list(sys.modules.values()):
+        with contextlib.suppress(AttributeError, KeyError, TypeError):  # It has no file.
+            fields = object.__getattribute__(module, "__dict__")  # Does not load a lazy module.
+            path = os.path.abspath(os.fsdecode(fields["__file__"]))
+            is_package = {"site-packages", "dist-packages"} & set(path.split(os.sep))
+            if not is_package and not path.startswith(library) and os.path.isfile(path):
+                files[path] = files.get(path) or getattr(fields.get("__spec__"), "cached", None)
+    return files
+
+
+def _avoid_stale_bytecode():
+    """Starts the program again without cached bytecode, if a module differs from its source."""
+    stale = [cache for path, cache in _own_modules().items() if cache and _is_stale(path, cache)]
+    option = f"-Xpycache_prefix={os.devnull}"
+    if stale and option not in map(os.fsdecode, _interpreter_arguments()):
+        # Not deleted here: another node may have loaded it, and must still notice that.
+        print(f"starting without cached bytecode: {stale[0]} is out of date; delete it",
+              file=sys.stderr, flush=True)
+        os.execv(sys.executable, [sys.executable, option, *_interpreter_arguments()])
+
+
+def _is_stale(path, cache):
+    """Python misses an edit that keeps the size of a file, and its time in seconds (PEP 552)."""
+    try:
+        with open(path, "rb") as source, open(cache, "rb") as bytecode:
+            status, header = os.fstat(source.fileno()), bytecode.read(16)
+            flags, *stamp = (int.from_bytes(header[at:at + 4], "little") for at in (4, 8, 12))
+            is_trusted = flags == 1 or stamp == [int(status.st_mtime) % 2**32, status.st_size]
+            if header[:4] != importlib.util.MAGIC_NUMBER or not is_trusted:
+                return False
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore")  # The import has shown them.
+                code = compile(source.read(), path, "exec", dont_inherit=True)
+            return code != marshal.loads(bytecode.read())
+    except OSError:
+        return False
+    except (SyntaxError, ValueError, EOFError):
+        return True
+
+
 # ---- Saving the state ---------------------------------------------------------------------------
 
 _SMALL_STATE_VALUES = 200  # Must be the same on all nodes.
+_FORK_FROM_VALUES = 10_000  # Fewer are saved in a few milliseconds.
 _MAX_DEPTH = 100  # Far below the limit of recursion.
 _JSON_SCALARS = {str, int, float, bool, type(None)}
 _SCALARS = {*_JSON_SCALARS, bytes}
@@ -348,6 +436,149 @@ class _Guard:
             machine.__dict__ = {**self.first_attributes, "cluster": machine.cluster}
             machine.state = state
         self.remember()
+
+
+class _Saver:
+    """Saves a large state in a forked child, while commands continue.
+
+    The child reports through a pipe. Only the parent answers requests, and it needs no thread.
+    """
+
+    def __init__(self, machine, send):
+        self.machine, self.send, self.child = machine, send, None
+        # Methods of the program may change something, and a child would lose that change.
+        methods = ("snapshot", "save", "load")
+        self.is_on = not (isinstance(machine, DurableMachine) or _overrides(machine, *methods)
+                          or vars(machine).keys() & methods)
+
+    def start(self, request):
+        """Returns whether a child saves the state. If not, the caller must save it."""
+        if self.child:  # Outrigger waits only for the newest snapshot.
+            self.close()
+            self.send(self.request, {"error": "a newer snapshot was requested"})
+        try:
+            if not (self.is_on and _is_large(self.machine.state) and _can_fork()):
+                return False
+            self.child, self.pipe = _fork_and_save(self.machine, request["file"])
+        except Exception as error:
+            print(f"commands wait for this snapshot: {error!r}", file=sys.stderr)
+            return False
+        self.request, self.report, self.thresholds = request, b"", gc.get_threshold()
+        # A full garbage collection writes to all shared pages, which is slow. It can wait.
+        gc.set_threshold(*self.thresholds[:2], 1 << 30)
+        return True
+
+    def wait_for(self, requests):
+        """Answers the snapshot if the child ends before there is a request to read."""
+        while self.child:
+            with selectors.PollSelector() as selector:
+                selector.register(requests, selectors.EVENT_READ)
+                selector.register(self.pipe, selectors.EVENT_READ)
+                if all(key.fd != self.pipe for key, _ in selector.select()):
+                    return
+            if part := os.read(self.pipe, 1 << 16):
+                self.report += part
+            else:
+                self.send(self.request, self.finish())
+
+    def finish(self):
+        """Returns the answer of a child that has ended."""
+        status = self.reap()
+        try:
+            answer, log = json.loads(self.report)
+        except ValueError:
+            self.is_on = False  # Without a child, a snapshot needs less memory.
+            how = f"by signal {-status}" if status < 0 else "without a result"
+            hint = "; it may have lacked memory" if status == -signal.SIGKILL else ""
+            answer = {"error": f"the process that saved the state ended {how}{hint}"}
+            log = f"{answer['error']}. From now on, commands wait for snapshots\n"
+        sys.stderr.write(log)
+        return answer
+
+    def reap(self):
+        """Returns the exit status of the child, or minus the number of its signal."""
+        child, self.child = self.child, None
+        os.close(self.pipe)
+        gc.set_threshold(*self.thresholds)
+        with contextlib.suppress(ChildProcessError):  # The program has called `os.wait`.
+            return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        return 0
+
+    def close(self):
+        if self.child:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.child, signal.SIGKILL)
+            self.reap()
+
+
+def _is_large(state):
+    """Looks at no more than `_FORK_FROM_VALUES` values. 100 characters count as a value."""
+    values, left = [state], _FORK_FROM_VALUES
+    for value in values:  # The list grows meanwhile.
+        kind = type(value)
+        if kind in (str, bytes):
+            left -= len(value) // 100
+        elif kind in (dict, list, tuple) and (left := left - len(value)) > 0:
+            values += [*value, *value.values()] if kind is dict else value
+        if left <= 0:
+            return True
+    return False
+
+
+def _can_fork():
+    """Another thread could hold a lock forever in the child. A handler would notice the child."""
+    return (sys.platform == "linux" and len(os.listdir("/proc/self/task")) == 1
+            and signal.getsignal(signal.SIGCHLD) == signal.SIG_DFL)
+
+
+def _fork_and_save(machine, file):
+    """Returns the id of the child, and the pipe with its report."""
+    parent, collects = os.getpid(), gc.isenabled()
+    reader, writer = os.pipe()
+    # The child must run no finalizer and no signal handler of the program.
+    gc.disable()
+    blocked = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    try:
+        if child := os.fork():
+            return child, reader
+        try:
+            _save_in_child(machine, file, parent, writer)
+        finally:
+            os._exit(0)  # Runs no `atexit` handler, and flushes no buffer of the parent.
+    except BaseException:
+        os.close(reader)
+        raise
+    finally:
+        os.close(writer)
+        if collects:
+            gc.enable()
+        signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
+
+
+def _save_in_child(machine, file, parent, pipe):
+    import fcntl  # Not on Windows, where the client must work.
+
+    # Among them are the pipes of the protocol, and the lock that the program has inherited.
+    for descriptor in set(map(int, os.listdir("/proc/self/fd"))) - {0, 1, 2, pipe}:
+        with contextlib.suppress(OSError):
+            os.close(descriptor)
+    # When the parent ends, the pipe loses its reader. Then SIGIO ends the child.
+    signal.signal(signal.SIGIO, signal.SIG_DFL)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGIO])
+    fcntl.fcntl(pipe, fcntl.F_SETOWN, os.getpid())
+    fcntl.fcntl(pipe, fcntl.F_SETFL, os.O_ASYNC)
+    if os.getppid() != parent:
+        return
+    with contextlib.suppress(OSError), open("/proc/self/oom_score_adj", "w") as score:
+        score.write("1000")  # If memory runs out, the kernel kills the child first.
+    try:
+        machine.save(file)
+        report = {"file": True}, ""
+    except Exception as error:
+        report = {"error": f"{type(error).__name__}: {error}"}, traceback.format_exc()
+    fcntl.fcntl(pipe, fcntl.F_SETFL, 0)  # A read from the pipe would send SIGIO, too.
+    with open(pipe, "w", closefd=False) as output:  # Stays open until the memory is free.
+        json.dump(report, output)
 
 
 def _may_have_cache(machine):

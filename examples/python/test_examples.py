@@ -5,6 +5,7 @@ import http.server
 import json
 import os
 import pickle
+import py_compile
 import signal
 import socket
 import sqlite3
@@ -12,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import unittest
 import unittest.mock
 import warnings
@@ -34,17 +36,23 @@ class Program:
         )
         self.hello = self.ask("hello", protocol=[1, 1], cluster="c1", node="n1", dir=directory)
 
-    def ask(self, operation, **fields):
+    def send(self, operation, **fields):
         self.id += 1
         request = {"id": self.id, "op": operation, "field-of-a-later-version": 1, **fields}
         self.process.stdin.write(json.dumps(request).encode() + b"\n")
         self.process.stdin.flush()
+        return self.id
+
+    def receive(self, request):
         line = self.process.stdout.readline()
         if not line:
             raise EOFError
         answer = json.loads(line)
-        assert answer.pop("id") == self.id
+        assert answer.pop("id") == request
         return answer
+
+    def ask(self, operation, **fields):
+        return self.receive(self.send(operation, **fields))
 
     def apply(self, *commands, time_ms=1_735_689_600_000):
         entries = []
@@ -340,6 +348,189 @@ class State(ProgramTest):
     def test_nan_in_a_result_is_null(self) -> None:
         result = self.evaluator().query("[float('nan'), -1e999, 'NaN']")
         self.assertEqual(result, '[null, null, "NaN"]')
+
+
+class Modules(ProgramTest):
+    def write(self, name, text=""):
+        path = os.path.join(os.path.realpath(self.directory), name)
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        with open(path, "w") as source:
+            source.write(text)
+        return path
+
+    def test_hello_lists_loaded_files_that_are_not_installed(self):
+        own = [self.write(name) for name in ("app/rules/__init__.py", "app/rules/é.py", "lib/a.py")]
+        for name in ("app/unused.py", "app/site-packages/b.py", "app/\udcff/c.py"):
+            self.write(name)
+        main = self.write("app/main.py", """if True:
+            import sys, sqlite3, outrigger
+            sys.path += [sys.path[0] + end for end in ("/../lib", "/site-packages", "/\\udcff")]
+            import rules.é, a, b, c
+            sys.modules.update(blocked=None, strange=7)
+            sys.prefix = sys.path[0]  # As after `python3 -m venv .`
+            outrigger.run(outrigger.Machine())
+        """)
+        expected = sorted([main, *own, os.path.join(HERE, "outrigger.py")])
+        self.assertEqual(self.start(main).hello["modules"], expected)
+
+    def test_edit_that_keeps_size_and_time_of_a_module_takes_effect(self):
+        main = self.write("main.py", """if True:
+            import outrigger, rules
+            class Shop(outrigger.Machine):
+                def query(self, query): return rules.PRICE
+            outrigger.run(Shop())
+        """)
+        modes = py_compile.PycInvalidationMode
+        for mode in (modes.TIMESTAMP, modes.UNCHECKED_HASH):
+            for price in "12":
+                rules = self.write("rules.py", f"PRICE = {price}")
+                os.utime(rules, (1, 1))
+                if price == "1":
+                    py_compile.compile(rules, invalidation_mode=mode)
+                program = self.start(main)
+                self.assertEqual(program.query(""), price)
+                self.assertEqual("is out of date" in program.end()[1], price == "2")
+
+
+class LargeSnapshot(ProgramTest):
+    """A snapshot into a named pipe does not end until the test reads the pipe."""
+
+    def large(self, methods=""):
+        program = self.probe("""
+            state = {"a": [0] * 20_000}
+            def apply(self, command, entry):
+                exec(command, {"s": self.state, "os": os})
+            def query(self, query):
+                return eval(query, {"s": self.state, "os": os})
+            """ + methods)
+        watchdog = threading.Timer(30, program.process.kill)
+        watchdog.start()
+        self.addCleanup(watchdog.cancel)
+        self.file = os.path.join(self.directory, "snapshot")
+        return program
+
+    def hold(self, program):
+        """Begins a snapshot. Returns the id of the request, the pipe and the child."""
+        pipe = os.path.join(self.directory, f"pipe{program.id}")
+        os.mkfifo(pipe)
+        request = program.send("snapshot", file=pipe)
+        self.assertEqual(program.query("1"), "1")
+        (child,) = self.children(program)
+        return request, pipe, child
+
+    def status(self, process):
+        """Returns state and parent of a process. One that is gone counts as a zombie."""
+        with contextlib.suppress(OSError), open(f"/proc/{process}/stat", "rb") as stat:
+            state, parent = stat.read().rpartition(b")")[2].split()[:2]
+            return state, int(parent)
+        return b"Z", 0
+
+    def children(self, program):
+        processes = map(int, filter(str.isdigit, os.listdir("/proc")))
+        return [each for each in processes if self.status(each)[1] == program.process.pid]
+
+    def wait_until(self, condition):
+        deadline = time.monotonic() + 30
+        while not condition():
+            self.assertLess(time.monotonic(), deadline)
+            os.sched_yield()
+
+    def wait_until_ready(self, child):
+        def is_first_to_be_killed():
+            with open(f"/proc/{child}/oom_score_adj") as score:
+                return int(score.read()) == 1000
+        self.wait_until(is_first_to_be_killed)
+
+    def test_commands_continue_and_are_not_in_the_snapshot(self):
+        program = self.large()
+        program.apply("import atexit; atexit.register(print, 'at exit')")
+        settings = "(gc := __import__('gc')).isenabled(), gc.get_threshold(), os.listdir('/dev/fd')"
+        before = program.query(settings)
+        request, pipe, _ = self.hold(program)
+        self.assertEqual(program.apply(f"s['b'] = '{'x' * 200_000}'"), ["null"])
+        with open(pipe) as saved:
+            self.assertEqual(json.load(saved), {"a": [0] * 20_000})
+        self.assertEqual(program.receive(request), {"file": True})
+        self.assertEqual(self.children(program), [])
+        self.assertEqual(program.query(settings), before)
+        self.assertEqual(program.end(), (0, "at exit\n"))
+
+    def test_few_long_values_are_a_large_state(self):
+        program = self.large()
+        program.apply("s['a'] = ['x' * 2_000_000]")
+        self.hold(program)
+
+    def test_child_keeps_no_file_and_runs_no_handler_of_the_program(self):
+        program = self.large()
+        program.apply("import signal; signal.signal(signal.SIGUSR1, lambda *_: os._exit(1))",
+                      "os.open('/dev/zero', os.O_RDONLY)")
+        request, pipe, child = self.hold(program)
+        self.wait_until_ready(child)
+        # The standard streams, and the pipe for the report.
+        self.wait_until(lambda: len(os.listdir(f"/proc/{child}/fd")) == 4)
+        os.kill(child, signal.SIGUSR1)
+        with open(pipe) as saved:
+            saved.read()
+        self.assertEqual(program.receive(request), {"file": True})
+
+    def test_error_of_the_child_is_the_answer(self):
+        program = self.large()
+        program.apply("s['tags'] = set()")
+        request = program.send("snapshot", file=self.file)
+        error = program.receive(request)["error"]
+        self.assertRegex(error, "^TypeError: set in self.state at the key 'tags'")
+        program.apply("del s['tags']")
+        self.hold(program)
+        self.assertEqual(program.end()[1].splitlines()[-1], error)
+
+    def test_killed_child_fails_the_snapshot_and_the_next_one_needs_no_child(self):
+        program = self.large()
+        request, _, child = self.hold(program)
+        os.kill(child, signal.SIGKILL)
+        self.assertIn("signal 9; it may have lacked memory", program.receive(request)["error"])
+        self.assertEqual(self.children(program), [])
+        program.apply("os.fork = lambda: os._exit(1)")
+        self.assertEqual(program.ask("snapshot", file=self.file), {"file": True})
+
+    def test_newer_snapshot_ends_the_older_one(self):
+        program = self.large()
+        older, _, _ = self.hold(program)
+        newer = program.send("snapshot", file=self.file)
+        self.assertIn("error", program.receive(older))
+        self.assertEqual(program.receive(newer), {"file": True})
+        self.assertEqual(self.children(program), [])
+
+    def test_end_of_input_ends_program_and_child(self):
+        program = self.large()
+        _, _, child = self.hold(program)
+        self.assertEqual(program.end(), (0, ""))
+        self.assertFalse(os.path.exists(f"/proc/{child}"))
+
+    def test_child_ends_when_the_program_is_killed(self):
+        program = self.large()
+        _, _, child = self.hold(program)
+        self.wait_until_ready(child)
+        program.process.kill()
+        self.wait_until(lambda: self.status(child)[0] == b"Z")
+
+    def test_program_saves_the_state_itself_if_fork_fails(self):
+        program = self.large()
+        program.apply("def fail(): raise OSError(12, 'no memory')\nos.fork = fail")
+        self.assertEqual(program.ask("snapshot", file=self.file), {"file": True})
+        self.assertEqual(program.query("__import__('gc').isenabled()"), "true")
+        self.assertIn("no memory", program.end()[1])
+
+    def test_no_child_if_the_program_could_notice_it_or_the_state_is_small(self):
+        for methods, command in [
+            ("def snapshot(self): return 1", ""),
+            ("def save(self, file): super().save(file)", ""),
+            ("", "import _thread, signal; _thread.start_new_thread(signal.pause, ())"),
+            ("", "import signal; signal.signal(signal.SIGCHLD, print)"),
+            ("", "s['a'] = [0] * 999"),
+        ]:
+            program = self.large(methods)
+            program.apply(command, "os.fork = lambda: os._exit(1)")
+            self.assertEqual(program.ask("snapshot", file=self.file), {"file": True})
 
 
 class Sqlite(ProgramTest):
