@@ -2,18 +2,19 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back, 8 raise the level |
+//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back, 8 raise the level, 9 switch the program |
 //! | 1 | 8 | the cluster's time in milliseconds since 1970, big-endian |
 //! | 9 | 8 | session, big-endian; 0 = none. 2: a random number for the id of the new session |
 //! | 17 | 8 | sequence number, big-endian. 6, for `kv`: the index that keys of format 1 get |
 //! | 25 | 8 | `acked_below`: the client has all answers with a lower sequence number, big-endian |
-//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; else nothing |
+//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; 9: the version, and the first entry that it applies or 0 for the next one, both big-endian; else nothing |
 //!
 //! The time never goes back along the log, except at kind 7.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use protocol::client::MAX_COMMAND_BYTES;
 use protocol::level::Level;
+use protocol::machine::versions::Version;
 
 use crate::consensus::Index;
 
@@ -42,6 +43,7 @@ pub struct Command {
     /// - `Quarantine`: the entry ([`Command::quarantine_body`])
     /// - `Machine`: the type
     /// - `Level`: the level ([`Command::level_body`])
+    /// - `Switch`: the version and its first entry ([`Command::switch_body`])
     /// - others: empty
     pub body: Bytes,
 }
@@ -68,6 +70,9 @@ pub enum Kind {
     SetTime = 7,
     /// Raises the cluster's level for all later entries. Not sent to the state machine.
     Level = 8,
+    /// Names the version of the program for the entries from some index on. Not sent to the state
+    /// machine.
+    Switch = 9,
 }
 
 impl Kind {
@@ -87,6 +92,7 @@ impl Kind {
             6 => Some(Self::Machine),
             7 => Some(Self::SetTime),
             8 => Some(Self::Level),
+            9 => Some(Self::Switch),
             _ => None,
         }
     }
@@ -100,6 +106,7 @@ impl Kind {
             Self::Quarantine => body_bytes == size_of::<u64>(),
             Self::Machine => (1..=MAX_MACHINE_BYTES).contains(&body_bytes),
             Self::Level => body_bytes == size_of::<Level>(),
+            Self::Switch => body_bytes == 2 * size_of::<u64>(),
         }
     }
 }
@@ -152,6 +159,18 @@ impl Command {
         self.body.as_ref().try_into().map_or(0, Level::from_be_bytes)
     }
 
+    /// Encodes a `Switch`. Without `from`, the version begins with the next entry.
+    pub fn switch_body(version: Version, from: Option<Index>) -> Bytes {
+        [version.0, from.unwrap_or_default().0].map(u64::to_be_bytes).concat().into()
+    }
+
+    /// The new version, and its first entry if that is not the next one.
+    pub fn switch(&self) -> (Version, Option<Index>) {
+        let mut body = self.body.as_ref();
+        let [version, from] = [(); 2].map(|()| body.try_get_u64().unwrap_or_default());
+        (Version(version), (from > 0).then_some(Index(from)))
+    }
+
     fn number_in_body(&self) -> u64 {
         self.body.as_ref().try_into().map_or(0, u64::from_be_bytes)
     }
@@ -191,6 +210,7 @@ mod tests {
             (6, 256),
             (7, 1),
             (8, 0),
+            (9, 8),
             (255, 0),
         ] {
             let payload = vec![kind; HEADER_BYTES + body_bytes];

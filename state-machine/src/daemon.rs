@@ -20,7 +20,7 @@ use protocol::wire::{Io, Listener};
 use protocol::{machine, shortage};
 use serde::Serialize;
 use thiserror::Error;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -28,7 +28,7 @@ use tracing::{debug, info, warn};
 
 use crate::attachment::AttachmentFile;
 use crate::bindings::process::CommandLine;
-use crate::bindings::program::Program;
+use crate::bindings::program::{Launcher, Program};
 use crate::bindings::socket::SocketLauncher;
 use crate::files::{create_directory, replace_file};
 use crate::host::Host;
@@ -38,6 +38,8 @@ use crate::register::Register;
 use crate::repair::{self, Repairs};
 use crate::server::Connection;
 use crate::settings::{Config, MachineKind, ProcessConfig};
+use crate::versions::choice::Choice;
+use crate::versions::service::Keeper;
 use crate::worker::{self, Ended, MachineHandle, Panic};
 
 /// Maximum number of connections at a time. Raft needs two.
@@ -148,26 +150,31 @@ impl DaemonError {
 /// # Errors
 /// [`DaemonError`]. Acknowledged entries are not affected.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
-    let Config { process, machine, program, frames, answer_timeout } = config;
+    run_with(config, true, stop).await
+}
+
+/// Like [`run`]. `versions`: the flag of that name.
+pub(crate) async fn run_with(
+    config: Config,
+    versions: bool,
+    stop: impl Future<Output = ()>,
+) -> Result<(), DaemonError> {
+    let Config { process, machine, program: command, frames, answer_timeout } = config;
     if frames {
-        let has_own_supervisor = program.is_empty();
-        let open = |directory: &Path| {
-            let program = (!program.is_empty()).then(|| command_line(program, directory));
-            let launcher = SocketLauncher::listen(directory, program, answer_timeout)
-                .map_err(DaemonError::Listen)?;
-            Ok(Program::new(launcher, directory, answer_timeout)?)
+        let launcher = |program: CommandLine, directory: &Path, limit| {
+            let program = Some(program).filter(|program| !program.command.is_empty());
+            SocketLauncher::listen(directory, program, limit)
         };
-        if has_own_supervisor {
-            // Its files cannot be moved: it may be running.
-            return run_machine(process, open, stop).await;
+        let runner = Runner { command, answer_timeout, launcher };
+        if runner.command.is_empty() {
+            // It has a supervisor of its own. Its files cannot be moved: it may be running.
+            return run_machine(process, |directory| runner.open(directory, None), stop).await;
         }
-        return run_with_files(process, open, stop).await;
+        return run_program(process, runner, versions, stop).await;
     }
-    if !program.is_empty() {
-        let open = |directory: &Path| {
-            Ok(Program::new(command_line(program, directory), directory, answer_timeout)?)
-        };
-        return run_with_files(process, open, stop).await;
+    if !command.is_empty() {
+        let runner = Runner { command, answer_timeout, launcher: |program, _, _| Ok(program) };
+        return run_program(process, runner, versions, stop).await;
     }
     match machine {
         MachineKind::Kv => run_kv(process, stop).await,
@@ -178,8 +185,53 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), D
     }
 }
 
-fn command_line(command: Vec<OsString>, directory: &Path) -> CommandLine {
-    CommandLine { command, lock: directory.join("program.lock") }
+/// How this process runs a program.
+pub(crate) struct Runner<L> {
+    pub(crate) command: Vec<OsString>,
+    answer_timeout: Duration,
+    launcher: fn(CommandLine, &Path, Duration) -> io::Result<L>,
+}
+
+impl<L: Launcher> Runner<L> {
+    /// Prepares the program in the directory of a state machine.
+    pub(crate) fn open(
+        &self,
+        directory: &Path,
+        versions: Option<Choice>,
+    ) -> Result<Program<L>, DaemonError> {
+        create_directory(directory).map_err(MachineError::storage("creating a directory"))?;
+        let (command, lock) = (self.command.clone(), directory.join("program.lock"));
+        let launcher =
+            (self.launcher)(CommandLine { command, lock }, directory, self.answer_timeout);
+        let launcher = launcher.map_err(DaemonError::Listen)?;
+        Ok(Program::new(launcher, directory, self.answer_timeout)?.with_versions(versions))
+    }
+}
+
+/// Runs a program that this process starts, and beside it the service for its versions.
+async fn run_program<L: Launcher>(
+    config: ProcessConfig,
+    runner: Runner<L>,
+    has_versions: bool,
+    stop: impl Future<Output = ()>,
+) -> Result<(), DaemonError> {
+    let (runner, (locked, is_locked)) = (Arc::new(runner), oneshot::channel());
+    let keeper = if has_versions { Keeper::new(Arc::clone(&runner), &config) } else { Ok(None) };
+    let keeper = keeper
+        .map_err(|source| DaemonError::Directory { path: config.data_dir.clone(), source })?;
+    let choice = keeper.as_ref().map(|keeper| keeper.choice.clone());
+    let open = |directory: &Path| {
+        let _ = locked.send(());
+        runner.open(directory, choice)
+    };
+    let versions = async {
+        is_locked.await.ok()?;
+        keeper?.run().await.err()
+    };
+    tokio::select! {
+        end = run_with_files(config, open, stop) => end,
+        Some(error) = versions => Err(DaemonError::Listen(error)),
+    }
 }
 
 /// Creates the directory and locks it until the returned file is closed.

@@ -14,6 +14,7 @@
 //! | `repair` | sets damaged data aside, so that raft rebuilds it |
 //! | [`kv`], [`register`] | two state machines |
 //! | [`bindings`] | programs in other languages |
+//! | `versions` | the copies of a program's versions, and their trials |
 //! | [`worker`], [`server`], [`daemon`], [`settings`], `process` | the process |
 //!
 //! The contract with raft is in [`protocol::machine`].
@@ -37,6 +38,7 @@ pub mod settings;
 pub mod state;
 #[cfg(test)]
 mod test_support;
+mod versions;
 pub mod worker;
 
 pub use process::{main, open_and_serve, serve};

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 pub use bytes::Bytes;
 pub use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
+use protocol::machine::versions::Version;
 pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
 use thiserror::Error;
 
@@ -39,6 +40,11 @@ pub trait Machine: Send + 'static {
     /// [level](protocol::level) of the store.
     fn version(&self) -> &'static str {
         env!("CARGO_PKG_VERSION")
+    }
+
+    /// Checksum of the running program, if its node keeps versions of it.
+    fn program_version(&self) -> Option<Version> {
+        None
     }
 
     /// Prepares the state machine when `raft` attaches. A state machine without a separate program

@@ -20,7 +20,7 @@ use crate::settings::{Flags, ProcessFlags};
 
 /// Runs the program `state-machine`.
 pub fn main() -> ExitCode {
-    start::<Flags, _>(daemon::run)
+    start(|it: Loaded<Flags>, stop| daemon::run_with(it.config, it.settings.versions, stop))
 }
 
 /// Runs a process that takes the place of `state-machine`, with your state machine.
@@ -34,7 +34,7 @@ pub fn main() -> ExitCode {
 /// }
 /// ```
 pub fn serve(machine: impl Machine) -> ExitCode {
-    start::<ProcessFlags, _>(|config, stop| daemon::run_machine(config, |_| Ok(machine), stop))
+    start(|it: Loaded<ProcessFlags>, stop| daemon::run_machine(it.config, |_| Ok(machine), stop))
 }
 
 /// Like [`serve`], for a state machine with files. `open` gets the directory for them.
@@ -43,12 +43,12 @@ pub fn serve(machine: impl Machine) -> ExitCode {
 /// the next start, raft rebuilds the state. A second time within ten minutes, the code is 11.
 pub fn open_and_serve<M: Machine>(open: impl FnOnce(&Path) -> Result<M, MachineError>) -> ExitCode {
     let open = |directory: &Path| Ok(open(directory)?);
-    start::<ProcessFlags, _>(|config, stop| daemon::run_with_files(config, open, stop))
+    start(|it: Loaded<ProcessFlags>, stop| daemon::run_with_files(it.config, open, stop))
 }
 
 /// Reads the settings and runs the process, unless it was started in place of a program.
 fn start<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonError>>>(
-    process: impl FnOnce(S::Config, BoxFuture<'static, ()>) -> P,
+    process: impl FnOnce(Loaded<S>, BoxFuture<'static, ()>) -> P,
 ) -> ExitCode {
     if env::var_os(PROGRAM_VARIABLE).is_some() && env::var_os(SUPERVISOR_VARIABLE).is_none() {
         let file = env::args_os().next().unwrap_or_default();
@@ -67,7 +67,7 @@ fn start<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonError>
 /// Runs a process until SIGTERM or SIGINT. Returns its exit code.
 async fn run<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonError>>>(
     loaded: Loaded<S>,
-    process: impl FnOnce(S::Config, BoxFuture<'static, ()>) -> P,
+    process: impl FnOnce(Loaded<S>, BoxFuture<'static, ()>) -> P,
 ) -> u8 {
     let (stop, hangups) = match (stop_signal(), loaded.reload_on_sighup()) {
         (Ok(stop), Ok(hangups)) => (stop, hangups),
@@ -77,7 +77,7 @@ async fn run<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonEr
         }
     };
     tokio::spawn(hangups);
-    match process(loaded.config, stop).await {
+    match process(loaded, stop).await {
         Ok(()) => 0,
         Err(error) => {
             error!("{}", error.explain());

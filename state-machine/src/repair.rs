@@ -14,12 +14,20 @@ use std::time::{Duration, Instant};
 use crate::attachment::{ATTACHMENT_FILE, AttachmentFile, AttachmentStore};
 use crate::files::sync_directory;
 use crate::machine::{Machine, MachineError};
+use crate::versions;
 
 const DAMAGED: &str = "damaged";
 /// Name of that directory until all files are in it.
 const UNFINISHED: &str = "damaged.new";
-const STAYING: [&str; 6] =
-    [DAMAGED, UNFINISHED, ATTACHMENT_FILE, "lock", "program.lock", "lost+found"];
+const STAYING: [&str; 7] = [
+    DAMAGED,
+    UNFINISHED,
+    ATTACHMENT_FILE,
+    "lock",
+    "program.lock",
+    "lost+found",
+    versions::DIRECTORY,
+];
 const DOING: &str = "moving damaged files aside";
 
 /// With more repairs than this in [`REPAIR_WINDOW`], the disk is probably broken.

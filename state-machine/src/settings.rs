@@ -78,6 +78,12 @@ pub struct Flags {
     #[arg(long, env = "OUTRIGGER_MACHINE_FRAMES", default_value_t = false, value_parser = BoolishValueParser::new(), num_args = 0..=1, default_missing_value = "true", require_equals = true, requires = "verb")]
     frames: bool,
 
+    /// Keep a copy of each version of the program's files, so that changed files never run old
+    /// commands. `false` on all nodes: for a program that writes to a file that its command names,
+    /// or cannot run twice on a machine
+    #[arg(long, env = "OUTRIGGER_MACHINE_VERSIONS", default_value_t = true, value_parser = BoolishValueParser::new(), num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    pub(crate) versions: bool,
+
     /// Timeout for an answer of the program, 100 to 600000 ms. Then the program is restarted. A
     /// snapshot or a restore may be without progress for 12 times as long
     #[arg(long, value_name = "MS", env = "OUTRIGGER_MACHINE_ANSWER_TIMEOUT_MS", default_value_t = 10_000, value_parser = within::<u64>(100..=600_000))]

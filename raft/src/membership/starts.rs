@@ -55,6 +55,9 @@ pub enum Proof {
     /// An earlier start of this node is still alive.
     #[error("this node is already running from another copy of its data directory")]
     RunsTwice,
+    /// The node has entries before a switch of the program, and no version that can apply them.
+    #[error("this node cannot run the earlier version of the program that its log still needs")]
+    LeftBehind,
 }
 
 /// What one node knows about another.
@@ -148,6 +151,11 @@ impl Starts {
     /// Why this node is refused. A refusal is final for its directory.
     pub(crate) fn refusal(&self) -> Option<Proof> {
         self.remembered.borrow().refusal
+    }
+
+    /// Refuses this node for a reason that no peer has to tell it.
+    pub(crate) fn refuse(&mut self, proof: Proof) {
+        self.remembered.send_modify(|all| all.refusal = all.refusal.or(Some(proof)));
     }
 
     pub(crate) fn testimony(&self, peer: NodeId) -> Testimony {

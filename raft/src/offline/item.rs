@@ -103,6 +103,9 @@ fn describe(command: &Command) -> (String, Value) {
     let Command { kind, time_ms, session, sequence, acked_below, body } = command;
     let shown = if *kind == Kind::Level {
         command.level().to_string()
+    } else if *kind == Kind::Switch {
+        let (version, from) = command.switch();
+        from.map_or_else(|| version.to_string(), |from| format!("{version} from entry {from}"))
     } else {
         printable(&body[..shown_bytes(body)])
     };
@@ -137,6 +140,7 @@ fn kind_name(kind: Kind) -> &'static str {
         Kind::Machine => "state-machine",
         Kind::SetTime => "set-time",
         Kind::Level => "level",
+        Kind::Switch => "switch",
     }
 }
 

@@ -13,6 +13,7 @@ mod leadership;
 mod level;
 mod log_reads;
 mod snapshots;
+mod switch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +28,7 @@ use self::condition::Pace;
 pub use self::condition::{Condition, Majority};
 pub use self::greetings::{Greeted, Greeting, Heard, Turn};
 use self::log_reads::LogReads;
+use self::switch::Programs;
 use super::clock::Clock;
 use super::digest_commits::{DigestCommits, Read};
 use super::leadership_transfer::Transfers;
@@ -78,6 +80,7 @@ pub struct DigestEntries {
     clock: Clock,
     /// The last raise of the level that this node has proposed.
     raised: Option<(ProposalId, Term, Level)>,
+    programs: Programs,
     pace: Pace,
     starts: Starts,
     /// Tick since which this node is refused, and has a peer to ask for the majority.
@@ -117,6 +120,7 @@ impl DigestEntries {
             received: None,
             clock: Clock::new(id, membership),
             raised: None,
+            programs: Programs::default(),
             pace: Pace::default(),
             starts: Starts::default(),
             refused_at: None,
@@ -235,6 +239,7 @@ impl DigestEntries {
                 drop(reply.send(self.greet(peer, heard.map(|heard| *heard))));
             }
             EntriesEvent::Condition(reply) => drop(reply.send(self.condition())),
+            EntriesEvent::OwnFiles(own) => self.programs.own = own.map(|own| *own),
             EntriesEvent::Submit(submission) => self.admit(submission, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
                 let expires = self.now.saturating_add(timeout_ticks);
@@ -318,6 +323,8 @@ impl DigestEntries {
             if !self.is_refused() {
                 self.run_autopilot(actions);
                 proposals.extend(self.raise_level(&status));
+                proposals.extend(self.switch_program(&status));
+                self.start_over_if_left_behind(&status);
             }
         }
     }
@@ -396,6 +403,20 @@ impl DigestEntries {
         self.next_id
     }
 
+    /// Whether this node leads, and has seen all entries of earlier terms.
+    fn leads_and_is_current(&self, status: &Status) -> bool {
+        status.role == RoleName::Leader
+            && self.raft().term_at(self.commits.last_seen()) == Some(status.term)
+    }
+
+    /// Returns an entry that the leader writes by itself.
+    fn own_command(&mut self, kind: Kind, body: Bytes) -> Proposal {
+        let (id, time_ms) = (ProposalId(self.fresh_id()), self.clock.next_stamp_ms());
+        self.clock.note_stamp(time_ms);
+        let command = Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body };
+        Proposal { id, command: command.encode() }
+    }
+
     /// Returns the entry that sets the time back, if this node leads a log that is far ahead.
     fn set_time_back(&mut self) -> Option<Proposal> {
         let time_ms = self.clock.due_set_back_ms()?;
@@ -442,6 +463,7 @@ impl DigestEntries {
         }
         for (id, refusal) in output.refused {
             self.raised.take_if(|(raise, ..)| *raise == id);
+            self.programs.proposed.take_if(|(switch, ..)| *switch == id);
             if let Some(waiting) = self.proposed.remove(&id) {
                 waiting.answer(Err(stage_error(refusal, SubmitError::Busy)));
             }

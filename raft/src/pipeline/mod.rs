@@ -28,6 +28,7 @@ pub mod machine_link;
 mod outbox;
 pub mod pending;
 pub mod snapshot_capture;
+pub mod switches;
 
 use protocol::client::{Answer, Outcome, QueryError, SubmitError};
 use tokio::sync::oneshot;

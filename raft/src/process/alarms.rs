@@ -30,7 +30,7 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
     let (mut writes, mut clocks) = (Alarm::new(REPEAT_ERROR), Alarm::new(REPEAT_WARNING));
     let mut voters = Alarm::new(REPEAT_WARNING);
     let mut set_back_at = server.condition().await.and_then(|first| first.time_set_back_at);
-    let mut logged_halt = None;
+    let (mut logged_halt, mut logged_version) = (None, None);
     while let Some(Readiness { condition, health, .. }) = server.readiness().await {
         let (node, now) = (&server.shared.node, Instant::now());
         node.is_refused.store(condition.refusal.is_some(), Ordering::Relaxed);
@@ -50,6 +50,11 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
             // The other alarms would only repeat it.
             sleep(INTERVAL).await;
             continue;
+        }
+        if let Some(version) = condition.program.running
+            && logged_version.replace(version) != Some(version)
+        {
+            tracing::info!(%version, "this version of the program runs now");
         }
         let reason = health.failure.as_deref().filter(|_| node.cluster().is_some());
         let (missing, working) = (condition.missing.join(", "), condition.working_voters);

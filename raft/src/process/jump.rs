@@ -106,6 +106,7 @@ pub(super) fn attempt(
         );
     }
     let mut sessions = Sessions::from_table(session_table);
+    sessions.forget_switches();
     sessions.advance(index);
     sessions.compacted(index);
     let state = store.read(&whole)?;

@@ -124,7 +124,7 @@ async fn keep_others_out(
                 drop(reply.send(Err(QueryError::Unavailable { reason }.into())));
             }
             EntriesEvent::ReadLog { from, .. } if from > last => {}
-            EntriesEvent::GossipMembers(_) => {}
+            EntriesEvent::GossipMembers(_) | EntriesEvent::OwnFiles(_) => {}
             event => drop(stage.send(event).await),
         }
     }

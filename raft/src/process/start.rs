@@ -36,6 +36,7 @@ use crate::network::snapshot_transfer::{Receiver, Senders, SendersContext};
 use crate::pipeline::digest_commits::{self, CommitsEvent, DigestCommits, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
+use crate::pipeline::machine_link::versions::VersionLink;
 use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices, record};
 use crate::pipeline::snapshot_capture::{MAX_SNAPSHOT_REQUESTS, Snapshotter};
 use crate::process::other_cluster;
@@ -189,6 +190,8 @@ impl Opened {
         let (remembered, to_store) = watch::channel(self.remembered);
         let second_stage = DigestCommits::new(first, session_table)
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick));
+        let second_stage =
+            if self.jump.is_some() { second_stage.without_versions() } else { second_stage };
         let stage = entries_stage(&config, &node, restored, second_stage)
             .with_starts(Starts::new(remembered))
             .after_time(log_time_ms);
@@ -282,7 +285,7 @@ impl Opened {
         tasks.spawn(snapshotter.run());
         tasks.spawn(feed_machine(
             config.state_machine.clone(),
-            Arc::clone(&node),
+            shared.clone(),
             empty.then(|| shared.committed.clone()),
             local_snapshots,
             machine_info,
@@ -426,7 +429,7 @@ fn entries_stage(
 /// a loaded cluster begins with a snapshot.
 async fn feed_machine(
     machine: Endpoint,
-    node: Arc<Node>,
+    Shared { node, inbox, snapshot_requests, commits: status, .. }: Shared,
     first_commit: Option<watch::Receiver<Index>>,
     local_snapshots: LocalSnapshots,
     machine_info: watch::Sender<KnownMachine>,
@@ -441,8 +444,25 @@ async fn feed_machine(
     }
     let cluster = local_snapshots.store().origin().unwrap_or(ours);
     let feeder = RaftIdentity { cluster, node: node.id, boot: node.boot };
-    machine_link::run(machine, feeder, Arc::new(local_snapshots), machine_info, commits, calls)
-        .await;
+    let (store, snapshots) = (local_snapshots.store().clone(), Arc::new(local_snapshots));
+    let (own, mut own_seen) = watch::channel(None);
+    let versions = VersionLink {
+        machine: machine.clone(),
+        identity: feeder,
+        snapshots: Arc::<LocalSnapshots>::clone(&snapshots),
+        newest_snapshot: Box::new(move || store.newest()),
+        snapshot_requests,
+        status,
+        own,
+    };
+    let pass_on = async {
+        while own_seen.changed().await.is_ok() {
+            let own = own_seen.borrow_and_update().clone().map(Box::new);
+            drop(inbox.send(EntriesEvent::OwnFiles(own)).await);
+        }
+    };
+    let link = machine_link::run(machine, feeder, snapshots, machine_info, commits, calls);
+    tokio::join!(link, versions.run(), pass_on);
 }
 
 /// Logs the addresses, and writes them to the ready file.

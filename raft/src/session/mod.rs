@@ -20,6 +20,7 @@
 //! Snapshots contain the table as a [`SessionTable`].
 
 mod results;
+mod switches;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -31,8 +32,10 @@ use std::sync::Arc;
 pub use protocol::client::CommandId;
 use protocol::client::{Outcome, SubmitError};
 use protocol::level::Level;
+use protocol::machine::versions::Version;
 use ring::digest;
 
+pub(crate) use self::switches::{Switch, Switches};
 pub use self::table::{SessionTable, SessionTableError, SessionTableHeader};
 
 use self::results::ResultSizes;
@@ -117,6 +120,8 @@ pub enum Verdict {
     TimeSet,
     /// The cluster has at least this level now. Nothing to apply.
     LevelRaised,
+    /// The program has another version. Nothing to apply.
+    Switched,
     /// Not applied, for this reason.
     Refused(SubmitError),
 }
@@ -187,6 +192,20 @@ impl Sessions {
         self.table.level_at(index)
     }
 
+    /// The version of the program that applies the entry `index`, as far as the table knows.
+    pub fn version_at(&self, index: Index) -> Option<Version> {
+        self.table.version_at(index)
+    }
+
+    pub(crate) fn switches(&self) -> &Switches {
+        &self.table.switches
+    }
+
+    /// Forgets the versions of the program, for a new cluster that records its own.
+    pub(crate) fn forget_switches(&mut self) {
+        self.table.switches = Switches::default();
+    }
+
     /// Whether the state machine must skip the command at `index`.
     pub fn skips(&self, index: Index) -> bool {
         self.table.skipped.contains(&index)
@@ -196,6 +215,7 @@ impl Sessions {
     pub fn compacted(&mut self, base: Index) {
         self.table.skipped = self.table.skipped.split_off(&base.next());
         self.table.skips_known_after = self.table.skips_known_after.max(base);
+        self.table.switches.compacted(base);
     }
 
     /// Records that the table contains the committed entry `index`. An entry without a command has
@@ -243,6 +263,12 @@ impl Sessions {
             Kind::Level => {
                 self.table.raises.resize(command.level().max(self.level()).into(), index);
                 Verdict::LevelRaised
+            }
+            Kind::Switch => {
+                let (version, from) = command.switch();
+                let from = from.filter(|from| *from <= index).unwrap_or(index.next());
+                self.table.switches.add(Switch { from, version });
+                Verdict::Switched
             }
             Kind::Apply if command.session == 0 => Verdict::Apply,
             Kind::Apply => self.fold_numbered(index, command),

@@ -2,18 +2,20 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 2 | version: 3 at level 0, else 4 |
+//! | 0 | 2 | version: 3 at level 0, 5 with versions of a program, else 4 |
 //! | 2 | 8 | last entry in the table |
 //! | 10 | 8 | log time, milliseconds since 1970 |
 //! | 18 | 4 | number of sessions |
 //! | 22 | 4 | number of commands that must not be applied |
 //! | 26 | 8 | index up to which the list of those commands may be incomplete |
-//! | 34 | 2 | the cluster's level; only in version 4 |
+//! | 34 | 2 | the cluster's level; from version 4 on |
 //! | 36 | 8 each | for each level from 1 on, the entry that raised the cluster to it |
 //! | … | … | the sessions, by number ascending |
 //! | … | 8 each | indexes of the commands that must not be applied, ascending |
 //! | … | 1 | length of the type of the cluster's state machine; not in version 1 |
 //! | … | … | this type |
+//! | … | 4 | number of versions of the program; only in version 5 |
+//! | … | 16 each | the first entry of a version, ascending, and its checksum |
 //!
 //! A session:
 //!
@@ -47,12 +49,15 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 use protocol::client::{Outcome, SESSION_WINDOW};
 use protocol::level::Level;
+use protocol::machine::versions::Version;
 
+use super::switches::{Switch, Switches};
 use super::window::{Applied, Session};
 use super::{MAX_REMEMBERED_COMMANDS, MAX_SESSIONS, MAX_TTL_MS};
 use crate::consensus::{Index, SnapshotMeta};
 
-const VERSION: u16 = 4;
+const VERSION: u16 = 5;
+const WITHOUT_SWITCHES: u16 = 4;
 const WITHOUT_LEVEL: u16 = 3;
 
 const NOT_KEPT: u8 = 0;
@@ -77,6 +82,7 @@ pub struct SessionTable {
     pub(super) machine: Arc<str>,
     /// For each level from 1 on, the entry that raised the cluster to it.
     pub(super) raises: Vec<Index>,
+    pub(super) switches: Switches,
 }
 
 /// Summary of a session table, from its first bytes.
@@ -138,6 +144,11 @@ impl SessionTable {
         Level::try_from(raises).expect("one raise for each level")
     }
 
+    /// The version of the program that applies the entry `index`, as far as the table knows.
+    pub fn version_at(&self, index: Index) -> Option<Version> {
+        self.switches.version_at(index)
+    }
+
     /// Returns a table up to this entry. Only log time, level and state machine stay.
     pub(crate) fn without_sessions(self, last_index: Index) -> Self {
         let Self { time_ms, machine, raises, .. } = self.up_to(last_index);
@@ -151,6 +162,7 @@ impl SessionTable {
             self.skipped.split_off(&last.next());
             self.open.clear();
             self.raises.retain(|raise| *raise <= last);
+            self.switches.0.retain(|switch| switch.from <= last.next());
             self.last_index = last;
             self.skips_known_after = self.skips_known_after.min(last);
         }
@@ -182,7 +194,11 @@ impl SessionTable {
     pub fn encode(&self) -> Vec<u8> {
         let mut buffer = Vec::new();
         // The level decides, not this program: every member must be able to install the snapshot.
-        let version = if self.level() == 0 { WITHOUT_LEVEL } else { VERSION };
+        let version = match (self.level(), self.switches.newest()) {
+            (0, _) => WITHOUT_LEVEL,
+            (_, None) => WITHOUT_SWITCHES,
+            (_, Some(_)) => VERSION,
+        };
         buffer.put_u16_le(version);
         buffer.put_u64_le(self.last_index.0);
         buffer.put_u64_le(self.time_ms);
@@ -199,6 +215,13 @@ impl SessionTable {
         self.skipped.iter().for_each(|index| buffer.put_u64_le(index.0));
         buffer.put_u8(u8::try_from(self.machine.len()).expect("the length is limited"));
         buffer.put_slice(self.machine.as_bytes());
+        if version > WITHOUT_SWITCHES {
+            put_count(&mut buffer, self.switches.0.len());
+            for Switch { from, version } in &self.switches.0 {
+                buffer.put_u64_le(from.0);
+                buffer.put_u64_le(version.0);
+            }
+        }
         buffer
     }
 
@@ -355,6 +378,9 @@ impl Decoder<'_> {
                 machine.map_err(|_not_utf8| self.reader.malformed("not the type of a machine"))?;
             self.table.machine = machine.into();
         }
+        if self.version > WITHOUT_SWITCHES {
+            self.read_switches()?;
+        }
         let at_end = self.reader.offset == self.reader.bytes.len();
         self.reader.require(at_end, "there is data after the end")?;
         Ok(self.table)
@@ -367,6 +393,17 @@ impl Decoder<'_> {
         let SessionTable { raises, last_index, .. } = &self.table;
         let fits = raises.is_sorted() && raises.last().is_some_and(|raise| raise <= last_index);
         self.reader.require(fits, "raises of the level out of order")
+    }
+
+    fn read_switches(&mut self) -> Result<(), SessionTableError> {
+        for _ in 0..self.reader.count()? {
+            let (from, version) = (Index(self.reader.u64()?), Version(self.reader.u64()?));
+            let before = self.table.switches.newest().map_or(Index(0), |switch| switch.from);
+            let fits = before < from && from.prev() <= self.table.last_index;
+            self.reader.require(fits, "versions of the program out of order")?;
+            self.table.switches.add(Switch { from, version });
+        }
+        self.reader.require(self.table.switches.newest().is_some(), "no version of the program")
     }
 
     fn read_session(&mut self) -> Result<(), SessionTableError> {

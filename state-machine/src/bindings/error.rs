@@ -78,6 +78,9 @@ pub enum ProgramError {
         /// Why the answer is invalid.
         reason: String,
     },
+    /// The version that the log names cannot be started.
+    #[error("{0}")]
+    Version(String),
     /// An earlier copy of the program was still running.
     #[error("an earlier copy of the program was still running, and was killed")]
     Leftover,

@@ -290,6 +290,8 @@ pub struct Answer {
     pub(super) name: Option<String>,
     pub(super) version: Option<AnyText>,
     pub(super) can: Vec<String>,
+    /// Any value: a released program may use this name for something else.
+    pub(super) modules: serde_json::Value,
     pub(super) max_line_bytes: Option<usize>,
     /// Body of a frame. `results`, `result` and `state` are in it.
     #[serde(skip)]

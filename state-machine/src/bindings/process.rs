@@ -8,6 +8,7 @@
 //!
 //! A thread always reads the answers, so neither side can block the other with full buffers.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IoSlice, Read, Write};
 use std::iter;
@@ -45,6 +46,10 @@ impl Launcher for CommandLine {
 
     fn launch(&mut self) -> Result<Process, ProgramError> {
         Process::start(self.start(None)?)
+    }
+
+    fn set_command(&mut self, command: Vec<OsString>) {
+        self.command = command;
     }
 }
 

@@ -1,6 +1,7 @@
 //! A program as a [`Machine`]: sends it the entries, and starts it again when it fails.
 
 use std::cell::{Cell, RefCell};
+use std::ffi::OsString;
 use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use protocol::machine::entries::{Entry, EntryKind};
+use protocol::machine::versions::Version;
 use protocol::machine::{CommandResult, LogId, Notice, PROGRAM_TYPE, ValidationResult, failure};
 use tracing::{error, info, warn};
 
@@ -21,6 +23,8 @@ use super::timing::{CHECK_INTERVAL, Timing};
 use crate::attachment::Attachment;
 use crate::files::create_directory;
 use crate::machine::{Machine, MachineError, RestoreFailure};
+use crate::versions::Introduction;
+use crate::versions::choice::Choice;
 
 /// A snapshot that is being received.
 const RESTORE_FILE: &str = "restore";
@@ -80,6 +84,11 @@ pub trait Launcher: Send + 'static {
     /// It cannot be started.
     fn launch(&mut self) -> Result<Self::Running, ProgramError>;
 
+    /// Replaces the command, for another version of the program.
+    fn set_command(&mut self, command: Vec<OsString>) {
+        drop(command);
+    }
+
     /// How its programs encode messages.
     fn encoding(&self) -> Encoding {
         Encoding::Lines
@@ -96,6 +105,7 @@ struct Running<C> {
     conversation: RefCell<C>,
     last_id: Cell<u64>,
     started: Instant,
+    version: Option<Version>,
     is_durable: bool,
     can_validate: bool,
     wants_notices: bool,
@@ -148,6 +158,10 @@ pub struct Program<L: Launcher> {
     durable_index: u64,
     restoring: Option<ReceivedState>,
     failures: Failures,
+    /// `None`: whatever the launcher starts gets all entries.
+    versions: Option<Choice>,
+    /// The needed version at the last start. `failures` are its failures.
+    last_needed: Option<Version>,
 }
 
 impl<L: Launcher> Program<L> {
@@ -175,16 +189,40 @@ impl<L: Launcher> Program<L> {
             durable_index: 0,
             restoring: None,
             failures: Failures::default(),
+            versions: None,
+            last_needed: None,
         })
     }
 
+    pub(crate) fn with_versions(self, versions: Option<Choice>) -> Self {
+        Self { versions, ..self }
+    }
+
+    fn needed(&self) -> Option<Version> {
+        self.versions.as_ref()?.needed()
+    }
+
+    /// Forgets the running program, and returns it. Dropping it tells it to stop.
+    fn take_running(&mut self) -> Option<Running<L::Running>> {
+        let running = self.running.take()?;
+        (self.applied, self.durable_index, self.restoring) = (LogId::default(), 0, None);
+        Some(running)
+    }
+
     fn launch(&mut self, owner: &Attachment) -> Result<(), ProgramError> {
+        let failed = |error| ProgramError::Version(format!("{error}"));
+        let plan = self.versions.as_ref().map(Choice::plan).transpose().map_err(failed)?;
+        let plan = plan.map(|(command, plan)| {
+            self.launcher.set_command(command);
+            plan
+        });
         let conversation = RefCell::new(self.launcher.launch()?);
         let encoding = self.launcher.encoding();
         let mut running = Running {
             conversation,
             last_id: Cell::new(0),
             started: self.launcher.now(),
+            version: None,
             is_durable: false,
             can_validate: false,
             wants_notices: false,
@@ -220,6 +258,12 @@ impl<L: Launcher> Program<L> {
             }
             running.max_line_bytes = bytes;
         }
+        if let Some((choice, plan)) = self.versions.as_ref().zip(plan) {
+            let modules = answer.modules.as_array().into_iter().flatten();
+            let modules = modules.filter_map(|module| Some(module.as_str()?.into())).collect();
+            let introduction = Introduction { name: answer.name.clone(), modules };
+            running.version = choice.started(plan, &introduction).map_err(failed)?;
+        }
         running.is_durable = answer.applied.is_some();
         running.can_validate = answer.can.iter().any(|name| name == "validate");
         running.wants_notices = answer.can.iter().any(|name| name == "notice");
@@ -244,6 +288,7 @@ impl<L: Launcher> Program<L> {
 
     fn note_failure(&mut self, started: Option<Instant>, reason: &str) {
         let pause = self.failures.add(self.launcher.now(), started, reason);
+        self.versions.iter().for_each(|choice| choice.failed(started.is_none()));
         let pause_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
         warn!(reason, pause_ms, "program failed");
         if let Some(entry) = self.failures.new_poison() {
@@ -345,9 +390,18 @@ impl<L: Launcher> Machine for Program<L> {
         PROGRAM_TYPE
     }
 
+    fn program_version(&self) -> Option<Version> {
+        self.running.as_ref()?.version
+    }
+
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
         if self.running.is_some() {
             return Ok(());
+        }
+        let needed = self.needed();
+        if std::mem::replace(&mut self.last_needed, needed).is_some_and(|last| Some(last) != needed)
+        {
+            self.failures = Failures::default();
         }
         if let Some(reason) = self.failures.waits(self.launcher.now()) {
             return Err(MachineError::Program(reason));
@@ -362,6 +416,11 @@ impl<L: Launcher> Machine for Program<L> {
 
     fn check(&mut self) -> Result<Option<Duration>, MachineError> {
         let Some(running) = &self.running else { return Ok(None) };
+        if let Some(needed) = self.needed().filter(|needed| running.version != Some(*needed)) {
+            info!(%needed, "stopping the program for another version");
+            drop(self.take_running());
+            return Err(MachineError::Program(format!("{}{needed}", failure::SWITCHING)));
+        }
         running.conversation.borrow_mut().check()?;
         Ok(Some(CHECK_INTERVAL))
     }
@@ -369,9 +428,8 @@ impl<L: Launcher> Machine for Program<L> {
     fn recover(&mut self, error: MachineError) -> Result<(), MachineError> {
         let MachineError::Program(reason) = error else { return Err(error) };
         // Without a running program, the failure was noted before.
-        if let Some(running) = self.running.take() {
+        if let Some(running) = self.take_running() {
             running.conversation.borrow_mut().kill();
-            (self.applied, self.durable_index, self.restoring) = (LogId::default(), 0, None);
             self.note_failure(Some(running.started), &reason);
         }
         Ok(())

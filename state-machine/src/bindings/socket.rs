@@ -1,5 +1,6 @@
 //! Programs that connect to a Unix socket and read frames.
 
+use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::os::fd::AsFd;
@@ -108,6 +109,12 @@ impl Launcher for SocketLauncher {
             self.listener.try_clone().map_err(ProgramError::system("share the socket"))?;
         info!("program connected");
         Process::connected(socket, child, listener)
+    }
+
+    fn set_command(&mut self, command: Vec<OsString>) {
+        if let Some(program) = &mut self.program {
+            program.command = command;
+        }
     }
 
     fn encoding(&self) -> Encoding {

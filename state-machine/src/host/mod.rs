@@ -157,10 +157,11 @@ impl<M: Machine, T> Host<M, T> {
     }
 
     fn info(&self) -> Info {
-        let applied = self.machine.applied();
+        let (applied, version) = (self.machine.applied(), self.machine.version());
+        let program = self.machine.program_version();
         Info {
             name: self.machine.name().to_owned(),
-            version: self.machine.version().to_owned(),
+            version: program.map_or_else(|| version.to_owned(), |it| it.added_to(version)),
             contract: CONTRACT_VERSION,
             applied_term: applied.term,
             applied_index: applied.index,

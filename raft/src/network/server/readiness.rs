@@ -13,6 +13,7 @@ use std::time::Duration;
 use protocol::client::health::{Health, HealthService, MonitorService};
 use protocol::client::{ClientService, NodeStatus};
 use protocol::level::LevelStatus;
+use protocol::machine::versions::ProgramStatus;
 use tarpc::context::{self, Context};
 
 use super::client_service::ClientServer;
@@ -71,6 +72,7 @@ impl ClientServer {
         }
         let mut warnings = condition.clock_warnings();
         warnings.extend(condition.level_warning());
+        warnings.extend(condition.program_warning());
         let snapshot = metrics.snapshot_failure.borrow().clone();
         warnings.extend(snapshot.map(|reason| format!("the last snapshot failed: {reason}")));
         if let seconds @ SLOW_SNAPSHOT_S.. = metrics.snapshot_running_s.load(Ordering::Relaxed) {
@@ -113,6 +115,10 @@ impl MonitorService for ClientServer {
 
     async fn level(self, _: Context) -> LevelStatus {
         self.condition().await.unwrap_or_default().level
+    }
+
+    async fn program(self, _: Context) -> ProgramStatus {
+        self.condition().await.unwrap_or_default().program
     }
 }
 

@@ -65,6 +65,7 @@ impl Sessions {
                     | Verdict::Closed
                     | Verdict::MachineRecorded
                     | Verdict::LevelRaised
+                    | Verdict::Switched
                     | Verdict::TimeSet => settled(index),
                     Verdict::Refused(error) => refused(error),
                 }
@@ -83,6 +84,7 @@ impl Sessions {
             | Kind::Quarantine
             | Kind::Machine
             | Kind::Level
+            | Kind::Switch
             | Kind::SetTime => settled(index),
             Kind::RenewSession if self.is_open(command.session) => settled(index),
             Kind::RenewSession => refused(SubmitError::SessionExpired { session: command.session }),

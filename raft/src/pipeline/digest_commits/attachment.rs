@@ -4,7 +4,7 @@
 //!             Attached                begin_feeding
 //!  Detached ───────────▶ Attaching ──────────────────▶ Attached
 //!     ▲                   │     ▲                         │ it is behind the log,
-//!     │                   │     │                         │ or an entry was quarantined
+//!     │                   │     │                         │ or at a quarantine or a switch
 //!     │            restore│     │Restored     none left   ▼
 //!     │                   ▼     │         ┌─────────── Draining: waits for the batches in flight
 //!  (from any            Restoring         ▼
@@ -52,12 +52,13 @@ impl DigestCommits {
     /// Accepts the state machine, which fits the log. It gets the entries after `applied`.
     pub fn begin_feeding(&mut self, applied: LogId) {
         if let Some(entry) = self.applied_quarantined(applied.index) {
-            return self.discard(entry);
+            return self.discard(&format!("entry {entry}, which was quarantined"));
         }
         self.next = applied.index.min(self.sessions.last_index()).next();
         self.machine = Machine::Attached;
         self.reason = Arc::from(ATTACHED);
         self.maybe_applied.clear();
+        self.switching.has_withheld = false;
         self.batches
             .begin(applied.index, Pace::new(&self.machine_name, self.health.timeout_ticks()));
         self.caught_up_at = self.sessions.last_index();

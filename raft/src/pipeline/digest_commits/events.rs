@@ -7,6 +7,7 @@ use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryBlob;
 
 use super::super::Reply;
+use super::Versions;
 use crate::consensus::{Index, LogId, SnapshotMeta};
 use crate::session::SessionTable;
 
@@ -58,7 +59,7 @@ pub enum MachineEvent {
         applied: LogId,
         /// Its type, for example `kv`.
         name: String,
-        /// Its version. That of the key-value store names a level.
+        /// Its version. That of the key-value store names a level, that of a program its checksum.
         version: String,
     },
     /// The state machine is disconnected, hangs or refuses this node. The link reconnects.
@@ -141,6 +142,8 @@ pub struct CommitsStatus {
     pub highest_applied: Index,
     /// Type of the cluster's state machine; empty until it is recorded.
     pub cluster_machine: Arc<str>,
+    /// Versions of the program.
+    pub versions: Versions,
 }
 
 pub(super) const ATTACHED: &str = "attached";

@@ -16,6 +16,7 @@ mod pace;
 mod quarantine;
 mod reads;
 mod stall;
+mod switch;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use protocol::client::{Outcome, SubmitError};
 use protocol::level::{self, Level};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
+use protocol::machine::versions::Version;
 
 pub use self::batches::MAX_QUEUED_BYTES;
 pub use self::events::{
@@ -32,6 +34,7 @@ pub use self::events::{
 };
 pub use self::health::MACHINE_TIMEOUT;
 pub use self::reads::{Read, Reads};
+pub use self::switch::Versions;
 
 use self::answers::CallerAnswer;
 use self::attachment::Machine;
@@ -40,6 +43,7 @@ use self::callers::Callers;
 use self::captures::Captures;
 use self::health::Health;
 use self::stall::Unanswered;
+use self::switch::Switching;
 use super::HOUSEKEEPING_TICKS;
 use super::levels::Levels;
 use super::pending::{NO_RESPONSE, Waiting};
@@ -75,6 +79,7 @@ pub struct DigestCommits {
     pub reads: Reads,
     captures: Captures,
     health: Health,
+    switching: Switching,
     /// Whether the state machine cannot continue, because an entry breaks it each time.
     is_stuck: bool,
     /// The last entry that broke the state machine each time.
@@ -119,6 +124,7 @@ impl DigestCommits {
             reads: Reads::default(),
             captures: Captures::default(),
             health: Health::new(MACHINE_TIMEOUT_TICKS),
+            switching: Switching::default(),
             is_stuck: false,
             poison: None,
             poison_reason: Arc::default(),
@@ -185,7 +191,7 @@ impl DigestCommits {
                 self.answer(index, waiting, answer);
             }
         }
-        if self.is_attached() && index > self.last_given() {
+        if self.is_attached() && index > self.last_given() && self.is_before_switch(index) {
             let mut prepared = self.sessions.prepare(entry.id, command);
             if prepared.header.kind == EntryKind::Command
                 && let Some(reason) =
@@ -202,6 +208,7 @@ impl DigestCommits {
     /// has changed.
     pub fn flush(&mut self) -> Option<MachineState> {
         self.refuse_wrong_machine();
+        self.follow_switches();
         while let Some((first, entries)) = self.batches.next_batch(self.now) {
             self.call(MachineTask::Apply { first, entries });
         }
@@ -250,6 +257,11 @@ impl DigestCommits {
         self.check_behind_log(base);
     }
 
+    /// Last entry in the session table.
+    pub(super) fn last_seen(&self) -> Index {
+        self.sessions.last_index()
+    }
+
     /// Last entry that the state machine has applied.
     pub fn applied(&self) -> Index {
         self.applied.index
@@ -264,6 +276,7 @@ impl DigestCommits {
             stall: self.stall(),
             highest_applied: self.highest_applied,
             cluster_machine: Arc::clone(self.sessions.machine()),
+            versions: self.versions(),
         }
     }
 
@@ -279,6 +292,7 @@ impl DigestCommits {
                 self.levels.note_machine(&name, &version);
                 self.detach("attaching");
                 self.machine_name = name;
+                self.switching.running = Version::named_in(&version);
                 self.attachment = attachment;
                 self.machine = Machine::Attaching { applied };
             }
@@ -350,6 +364,7 @@ impl DigestCommits {
         let is_idle = applied >= self.sessions.last_index() && self.reads.are_answered();
         let is_well =
             self.is_attached() && (is_idle || has_answered && applied >= self.caught_up_at);
+        let is_well = is_well || self.is_excused_by_switch();
         let news = self.health.observe(self.now, is_well, self.batches.given());
         if let Some(leader) = self.other_leader.filter(|_| self.health.is_broken()) {
             self.callers.give_up(&self.no_result_reason(), false, |_| true);

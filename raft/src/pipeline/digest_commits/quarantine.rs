@@ -26,7 +26,7 @@ impl DigestCommits {
     }
 
     /// Returns the entry that breaks the state machine each time, if it was never applied.
-    pub(super) fn poison(&self) -> Option<Index> {
+    pub(in crate::pipeline) fn poison(&self) -> Option<Index> {
         let is_open = |entry: &Index| *entry > self.highest_applied && !self.sessions.skips(*entry);
         self.poison.filter(is_open)
     }
@@ -54,11 +54,11 @@ impl DigestCommits {
         found.map(|(entry, _)| *entry)
     }
 
-    /// Disconnects a state machine that has applied a quarantined entry, and lets it be rebuilt.
-    pub(super) fn discard(&mut self, entry: Index) {
+    /// Disconnects a state machine that has applied `what` no other has, and lets it be rebuilt.
+    pub(super) fn discard(&mut self, what: &str) {
         let reason = format!(
-            "the state machine has applied entry {entry}, which was quarantined. Its state differs \
-             from the other nodes, and must be rebuilt"
+            "the state machine has applied {what}. Its state differs from the other nodes, and must \
+             be rebuilt"
         );
         self.call(MachineTask::Discard(reason.clone()));
         self.detach(&reason);

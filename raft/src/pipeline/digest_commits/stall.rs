@@ -35,11 +35,14 @@ impl DigestCommits {
         if self.poison().is_some() && !has_reason {
             return Some(Arc::clone(&self.poison_reason));
         }
-        let Unanswered { first, last, since } = self.unanswered.as_ref()?;
-        let timeouts = self.now.saturating_sub(*since) / self.health.timeout_ticks().max(1);
-        (self.is_attached() && timeouts >= SHOWN_AFTER).then(|| {
-            let seconds = timeouts * MACHINE_TIMEOUT.as_secs();
-            format!("{BUSY}{} for {seconds} s", name_entries(&(first.0..=last.0))).into()
-        })
+        let timeouts = |since| self.now.saturating_sub(since) / self.health.timeout_ticks().max(1);
+        let is_shown = |since| self.is_attached() && timeouts(since) >= SHOWN_AFTER;
+        let (busy, since) = self.switch_stall().or_else(|| {
+            let Unanswered { first, last, since } = self.unanswered.as_ref()?;
+            is_shown(*since)
+                .then(|| (format!("{BUSY}{}", name_entries(&(first.0..=last.0))), *since))
+        })?;
+        let seconds = timeouts(since) * MACHINE_TIMEOUT.as_secs();
+        is_shown(since).then(|| format!("{busy} for {seconds} s").into())
     }
 }

@@ -13,6 +13,9 @@ impl DigestEntries {
     pub fn digest_commits(&mut self, events: &mut Vec<CommitsEvent>) -> EntriesActions {
         let applied_before = self.commits.applied();
         self.commits.handle(events);
+        if let Some(last) = self.raft().snapshot().map(|snapshot| snapshot.last.index) {
+            self.commits.note_snapshot(last);
+        }
         if let Some(applied) = self.commits.attaching() {
             self.attach(applied);
         }
@@ -88,8 +91,12 @@ impl DigestEntries {
     /// entries.
     fn attach(&mut self, applied: LogId) {
         if let Some(reason) = self.mismatch_reason(applied) {
-            self.commits.refuse(&reason);
-        } else if let Some(snapshot) = self.raft().snapshot()
+            return self.commits.refuse(&reason);
+        }
+        if !self.commits.has_needed_version(applied.index) {
+            return;
+        }
+        if let Some(snapshot) = self.raft().snapshot()
             && applied.index < snapshot.last.index
         {
             // Even if the log still has the older entries: they can take long, and a changed

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use protocol::level::{Level, LevelStatus};
+use protocol::machine::versions::{ProgramStatus, Stage};
 use serde::{Deserialize, Serialize};
 
 use super::{DigestEntries, role_name};
@@ -62,6 +63,8 @@ pub struct Condition {
     pub level_waits_for: Vec<(String, Option<Level>)>,
     /// Why this node applies nothing until it is upgraded.
     pub halt: Option<String>,
+    /// The versions of the program.
+    pub program: ProgramStatus,
 }
 
 impl Condition {
@@ -78,6 +81,30 @@ impl Condition {
         });
         let members = members.reduce(|all, next| format!("{all}, {next}"))?;
         Some(format!("the cluster stays at level {} because of {members}", self.level.cluster))
+    }
+
+    /// Returns a sentence about files of the program that the cluster does not run.
+    pub fn program_warning(&self) -> Option<String> {
+        let ProgramStatus { cluster, offer, stage, .. } = &self.program;
+        let (ready, missing) = match stage {
+            Stage::Refused(reason) => {
+                return Some(format!("the program's files are not used: {reason}"));
+            }
+            Stage::Waits { ready, missing } if !missing.is_empty() => (ready, missing),
+            Stage::Waits { .. } | Stage::Unversioned | Stage::Trying | Stage::Current => {
+                return None;
+            }
+        };
+        let meanwhile = cluster.map_or_else(
+            || "Until all have the same files, a changed program runs old commands".to_owned(),
+            |version| format!("The cluster runs version {version}"),
+        );
+        Some(format!(
+            "{ready} of {} voters have version {} of the program; missing: {}. {meanwhile}",
+            ready + missing.len(),
+            offer.as_ref()?.version,
+            missing.join(", ")
+        ))
     }
 
     /// Returns a sentence for each wrong clock.
@@ -191,6 +218,7 @@ impl DigestEntries {
             level: self.commits.levels.status(),
             level_waits_for: waits.iter().map(|(id, known)| (name(&status, *id), *known)).collect(),
             halt: self.commits.levels.halt(),
+            program: self.program_status(&status),
             failure: self.failure(&status, &majority, &missing.join(", ")),
             is_leader_behind: majority.is_behind,
             refusal: self.starts.refusal(),
@@ -238,7 +266,7 @@ fn way_out(status: &Status, majority: &Majority) -> String {
     )
 }
 
-fn name(status: &Status, node: NodeId) -> String {
+pub(super) fn name(status: &Status, node: NodeId) -> String {
     let known = status.membership.nodes.get(&node).filter(|info| !info.name.is_empty());
     known.map_or_else(|| node.to_string(), |info| info.name.clone())
 }

@@ -15,6 +15,7 @@ use crate::consensus::{
 use crate::membership::autopilot::{GossipMember, LeaveAnswer};
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::leadership_transfer::TransferOutcome;
+use crate::pipeline::machine_link::versions::OwnFiles;
 use crate::session::SessionTable;
 
 /// A client's command, or a request to open, renew or close its session.
@@ -160,6 +161,8 @@ pub enum EntriesEvent {
     },
     /// Asks whether writes through this node can be committed.
     Condition(Reply<Condition>),
+    /// The files of the program on this node; `None` if it keeps no versions.
+    OwnFiles(Option<Box<OwnFiles>>),
 }
 
 /// Purpose of a read from the log.

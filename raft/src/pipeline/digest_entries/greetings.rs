@@ -8,6 +8,7 @@ use super::DigestEntries;
 use super::condition::Majority;
 use crate::consensus::{Index, LogId, NodeId, Status};
 use crate::membership::starts::{Opener, Start, Testimony};
+use crate::pipeline::switches::Standing;
 
 /// A leader that needed a refused node has resigned, and its followers know it, after this many
 /// shortest election timeouts.
@@ -32,6 +33,8 @@ pub struct Greeting {
     pub majority: Majority,
     /// The cluster's level, and the highest one that the sender knows.
     pub level: LevelStatus,
+    /// The versions of the sender's program.
+    pub program: Standing,
 }
 
 /// A greeting from a peer.
@@ -82,6 +85,7 @@ impl DigestEntries {
             clock_ms: self.clock.wall_ms(),
             majority: self.majority(&status),
             level: self.commits.levels.for_greeting(),
+            program: self.standing(),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }
@@ -111,6 +115,7 @@ impl DigestEntries {
         }
         self.autopilot.note_refused(peer, false);
         self.commits.levels.note_peer(peer, greeting.level, &status.membership);
+        self.programs.note_peer(peer, greeting.program, &status.membership);
         self.starts.note_acknowledged(peer, greeting.acknowledged);
         for (node, start) in greeting.starts {
             if node != status.id && status.membership.contains(node) {

@@ -2,16 +2,14 @@
 
 use super::DigestEntries;
 use crate::command::{Command, Kind};
-use crate::consensus::{Proposal, ProposalId, RoleName, Status};
+use crate::consensus::{Proposal, Status};
 use crate::pipeline::levels::Raise;
 
 impl DigestEntries {
-    /// `None` unless this node leads and has seen all entries of earlier terms: one may be a raise.
     pub(super) fn next_level(&self, status: &Status) -> Option<Raise> {
-        let is_current = self.raft().term_at(self.commits.wanted().0.prev()) == Some(status.term);
         let answers = |node| self.answers(node);
         let is_dead = |node| self.autopilot.is_dead(node, self.now);
-        (status.role == RoleName::Leader && is_current)
+        self.leads_and_is_current(status)
             .then(|| self.commits.levels.raise(status.id, &status.membership, answers, is_dead))
     }
 
@@ -22,11 +20,8 @@ impl DigestEntries {
         {
             return None;
         }
-        let (id, time_ms) = (ProposalId(self.fresh_id()), self.clock.next_stamp_ms());
-        self.raised = Some((id, status.term, level));
-        self.clock.note_stamp(time_ms);
-        let (kind, body) = (Kind::Level, Command::level_body(level));
-        let command = Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body };
-        Some(Proposal { id, command: command.encode() })
+        let proposal = self.own_command(Kind::Level, Command::level_body(level));
+        self.raised = Some((proposal.id, status.term, level));
+        Some(proposal)
     }
 }

@@ -8,6 +8,7 @@ pub mod notices;
 mod ping;
 pub mod record;
 mod restore;
+pub mod versions;
 
 use std::convert::Infallible;
 use std::pin::pin;

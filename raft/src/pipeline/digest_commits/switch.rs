@@ -1,0 +1,149 @@
+//! Lets no version of the program get an entry of another version.
+//!
+//! The node needs the version of the first entry after its newest snapshot. That version gets the
+//! entries up to the next switch. There, the node takes a snapshot, and so needs the next version.
+//! Nothing else is stored, so a crash in the middle of a switch needs no code of its own.
+
+use std::sync::Arc;
+
+use protocol::machine::failure::{BUSY, SWITCHING};
+use protocol::machine::versions::Version;
+
+use super::DigestCommits;
+use crate::consensus::Index;
+use crate::session::Switch;
+
+/// A switch is no failure of the state machine for this many of its timeouts.
+const PATIENCE: u64 = 10;
+
+/// Where this node is among the switches.
+#[derive(Debug, Default)]
+pub(super) struct Switching {
+    /// No version before this entry is needed again.
+    saved: Index,
+    /// Version of the connected state machine. `None` if its node keeps no versions.
+    pub(super) running: Option<Version>,
+    /// Whether the attached state machine has missed an entry after the next switch.
+    pub(super) has_withheld: bool,
+    /// Tick at which the present switch has begun.
+    since: Option<u64>,
+    is_ignored: bool,
+}
+
+/// The versions of the program on this node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Versions {
+    /// The version that must run now.
+    pub needed: Option<Version>,
+    /// The version that a new one would replace: that of an entry that breaks the program, or the
+    /// newest.
+    pub current: Option<Version>,
+    /// The running version has applied its last entry. A snapshot lets the next one begin.
+    pub needs_snapshot: bool,
+}
+
+impl DigestCommits {
+    /// Gives all entries to whichever program runs: the log is that of another cluster.
+    #[must_use]
+    pub fn without_versions(mut self) -> Self {
+        self.switching.is_ignored = true;
+        self
+    }
+
+    /// Records the last entry of the newest snapshot.
+    pub fn note_snapshot(&mut self, last: Index) {
+        self.switching.saved = self.switching.saved.max(last);
+    }
+
+    pub(in crate::pipeline) fn versions(&self) -> Versions {
+        let current = self.sessions.version_at(self.poison().unwrap_or(Index(u64::MAX)));
+        let current = current.filter(|_| !self.switching.is_ignored);
+        Versions { needed: self.needed(), current, needs_snapshot: self.needs_snapshot() }
+    }
+
+    pub(in crate::pipeline) fn newest_switch(&self) -> Option<Switch> {
+        self.sessions.switches().newest()
+    }
+
+    /// The version that gets entries.
+    pub(in crate::pipeline) fn running(&self) -> Option<Version> {
+        self.switching.running.filter(|_| self.is_attached() && self.wrong_version().is_none())
+    }
+
+    /// No state machine of this node is known to have applied a later entry.
+    pub(in crate::pipeline) fn ever_applied(&self) -> Index {
+        self.highest_applied.max(self.switching.saved)
+    }
+
+    fn needed(&self) -> Option<Version> {
+        self.sessions.version_at(self.switching.saved.next()).filter(|_| !self.switching.is_ignored)
+    }
+
+    fn next_switch(&self) -> Option<Switch> {
+        let next = self.sessions.switches().after(self.switching.saved.next());
+        next.filter(|_| !self.switching.is_ignored)
+    }
+
+    fn needs_snapshot(&self) -> bool {
+        let is_next = |switch: Switch| switch.from == self.applied.index.next();
+        self.is_attached() && self.next_switch().is_some_and(is_next)
+    }
+
+    /// Returns the needed version, if another one is connected.
+    fn wrong_version(&self) -> Option<Version> {
+        self.needed().filter(|needed| self.switching.running.is_some_and(|runs| runs != *needed))
+    }
+
+    /// Returns whether the attached state machine gets this entry.
+    pub(super) fn is_before_switch(&mut self, index: Index) -> bool {
+        self.switching.has_withheld |= self.next_switch().is_some_and(|next| next.from <= index);
+        !self.switching.has_withheld
+    }
+
+    /// Returns whether the connected state machine, which has applied `applied`, can be attached.
+    pub fn has_needed_version(&mut self, applied: Index) -> bool {
+        while let Some(Switch { from, .. }) = self.next_switch().filter(|next| next.from <= applied)
+        {
+            if self.switching.running.is_some() && self.wrong_version().is_none() {
+                // The switch reached back to an entry that broke the other copies.
+                self.discard(&format!("entry {from} with an older version"));
+                return false;
+            }
+            // A durable program has passed the switch, and the snapshot from there is lost.
+            self.switching.saved = from.prev();
+        }
+        let Some(needed) = self.wrong_version() else { return true };
+        self.reason = Arc::from(format!("{SWITCHING}{needed}"));
+        self.switching.since.get_or_insert(self.now);
+        false
+    }
+
+    /// Stops feeding a state machine if a snapshot or a switch has changed what it must get.
+    pub(super) fn follow_switches(&mut self) {
+        let Some(needed) = self.needed().filter(|_| self.is_attached()) else { return };
+        let (given, has_withheld) = (self.last_given(), self.switching.has_withheld);
+        let is_fed_wrongly = match self.next_switch() {
+            Some(Switch { from, .. }) => from <= given || has_withheld && given.next() < from,
+            None => has_withheld,
+        };
+        if is_fed_wrongly || self.wrong_version().is_some() {
+            self.drain(&format!("{SWITCHING}{needed}"));
+        } else if self.needs_snapshot() {
+            self.switching.since.get_or_insert(self.now);
+        } else {
+            self.switching.since = None;
+        }
+    }
+
+    /// All nodes switch at the same entry, so another leader would not help.
+    pub(super) fn is_excused_by_switch(&self) -> bool {
+        let patience = PATIENCE * self.health.timeout_ticks();
+        !self.health.is_broken() && self.switching.since.is_some_and(|at| self.now < at + patience)
+    }
+
+    /// Returns for what an attached state machine waits at a switch, and since which tick.
+    pub(super) fn switch_stall(&self) -> Option<(String, u64)> {
+        let next = self.next_switch().filter(|_| self.needs_snapshot())?;
+        Some((format!("{BUSY}the snapshot for version {}", next.version), self.switching.since?))
+    }
+}

@@ -1,0 +1,131 @@
+//! Versions of the program in the first stage: what this node wishes, and the entry that switches.
+
+use std::collections::BTreeMap;
+
+use protocol::machine::versions::{ProgramStatus, Stage};
+
+use super::DigestEntries;
+use super::condition::name;
+use crate::command::{Command, Kind};
+use crate::consensus::{Membership, NodeId, Proposal, ProposalId, Status, Term};
+use crate::membership::starts::Proof;
+use crate::pipeline::machine_link::versions::OwnFiles;
+use crate::pipeline::switches::{self, Begin, Standing, Wish};
+use crate::session::Switch;
+
+/// What the first stage knows about the program on all nodes.
+#[derive(Debug, Default)]
+pub(super) struct Programs {
+    /// `None` if this node keeps no versions.
+    pub(super) own: Option<OwnFiles>,
+    peers: BTreeMap<NodeId, Standing>,
+    /// The last switch that this node has proposed, and the newest one that was committed then.
+    pub(super) proposed: Option<(ProposalId, Term, Option<Switch>)>,
+}
+
+impl Programs {
+    pub(super) fn note_peer(&mut self, peer: NodeId, theirs: Standing, members: &Membership) {
+        self.peers.insert(peer, theirs);
+        self.peers.retain(|node, _| members.contains(*node));
+    }
+}
+
+impl DigestEntries {
+    pub(super) fn standing(&self) -> Standing {
+        Standing {
+            running: self.commits.running(),
+            wish: self.wish().ok(),
+            poison: self.commits.poison(),
+            applied: self.commits.ever_applied(),
+        }
+    }
+
+    /// The error says why there is none.
+    fn wish(&self) -> Result<Wish, Stage> {
+        let OwnFiles { report, trial } = self.programs.own.as_ref().ok_or(Stage::Unversioned)?;
+        let refused = || report.problem.clone().map_or(Stage::Trying, Stage::Refused);
+        let (offer, replaces) =
+            (report.offer.ok_or_else(refused)?, self.commits.versions().current);
+        if replaces == Some(offer.version) {
+            return Err(Stage::Current);
+        }
+        if replaces.is_some() && !offer.recompute {
+            let trial =
+                trial.as_ref().filter(|it| (it.offer, Some(it.replaces)) == (offer, replaces));
+            trial.ok_or(Stage::Trying)?.outcome.clone().map_err(Stage::Refused)?;
+        }
+        Ok(Wish { version: offer.version, replaces, recompute: offer.recompute })
+    }
+
+    /// What a silent peer has said does not count: it may return with other files.
+    fn said(&self, node: NodeId, status: &Status) -> Option<Standing> {
+        if node == status.id {
+            return Some(self.standing());
+        }
+        self.programs.peers.get(&node).copied().filter(|_| self.answers(node))
+    }
+
+    pub(super) fn switch_program(&mut self, status: &Status) -> Option<Proposal> {
+        let (wish, newest) = (self.wish().ok()?, self.commits.newest_switch());
+        let is_proposed = |(_, term, before)| (term, before) == (status.term, newest);
+        if !self.leads_and_is_current(status)
+            || self.draining
+            || self.commits.levels.status().cluster == 0
+            || self.programs.proposed.is_some_and(is_proposed)
+        {
+            return None;
+        }
+        let begin = switches::due(
+            wish,
+            newest.map(|switch| switch.version),
+            &status.membership,
+            |node| self.said(node, status),
+            |node| self.autopilot.is_dead(node, self.now),
+        )?;
+        let from = if let Begin::At(index) = begin { Some(index) } else { None };
+        let proposal = self.own_command(Kind::Switch, Command::switch_body(wish.version, from));
+        self.programs.proposed = Some((proposal.id, status.term, newest));
+        Some(proposal)
+    }
+
+    /// A node that cannot get to the newest switch starts over, and so gets a snapshot from after it.
+    /// Only a minority can do so, because a majority must have passed the switch.
+    pub(super) fn start_over_if_left_behind(&mut self, status: &Status) {
+        let (Some(own), Some(Switch { version, .. })) =
+            (&self.programs.own, self.commits.newest_switch())
+        else {
+            return;
+        };
+        let (versions, newest) = (self.commits.versions(), Some(version));
+        let cannot_run = versions.needed != newest && own.report.cannot_run == versions.needed;
+        let is_ahead = |node| {
+            node != status.id && self.said(node, status).is_some_and(|peer| peer.running == newest)
+        };
+        if (cannot_run || versions.current != newest)
+            && own.report.offer.is_some_and(|offer| offer.version == version)
+            && status.leader.is_some_and(is_ahead)
+            && status.membership.is_quorum(is_ahead)
+        {
+            self.starts.refuse(Proof::LeftBehind);
+        }
+    }
+
+    pub(super) fn program_status(&self, status: &Status) -> ProgramStatus {
+        let waits = |wish| {
+            let shares = |voter: &&NodeId| {
+                self.said(**voter, status).is_some_and(|standing| standing.shares(wish))
+            };
+            let (ready, missing): (Vec<&NodeId>, Vec<&NodeId>) =
+                status.membership.voters.iter().partition(shares);
+            let mut missing: Vec<_> = missing.iter().map(|voter| name(status, **voter)).collect();
+            missing.sort();
+            Stage::Waits { ready: ready.len(), missing }
+        };
+        ProgramStatus {
+            cluster: self.commits.newest_switch().map(|switch| switch.version),
+            running: self.commits.running(),
+            offer: self.programs.own.as_ref().and_then(|own| own.report.offer),
+            stage: self.wish().map_or_else(|stage| stage, waits),
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! The tasks around [versions](protocol::machine::versions) of a program. They tell `state-machine`
+//! which version must run, take the snapshot at a switch, and try the version of changed files.
+
+use std::convert::Infallible;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::machine::versions::{self, Offer, Report, Version};
+use protocol::machine::{self as contract, Attach, AttachError, CONTRACT_VERSION, PROGRAM_TYPE};
+use protocol::wire::{Endpoint, MAX_DEADLINE};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::sleep;
+use tracing::Instrument;
+
+use super::{CONNECT_TIMEOUT, Down, RaftIdentity, SnapshotSource, restore};
+use crate::backoff::Backoff;
+use crate::consensus::SnapshotMeta;
+use crate::deadline;
+use crate::pipeline::digest_commits::CommitsStatus;
+use crate::snapshots::storage::StoredSnapshot;
+
+/// The status of the second stage changes with each batch, so these tasks poll it.
+const INTERVAL: Duration = Duration::from_millis(40);
+/// Pauses between the attempts at a snapshot that fails.
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_mins(1);
+const RECOMPUTE: &str = "If the new version gives old commands the same answers, let it run them: \
+                         outrigger upgrade --recompute";
+
+/// What this node knows about the files of its program.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OwnFiles {
+    /// From `state-machine`.
+    pub report: Report,
+    /// The last trial that has ended.
+    pub trial: Option<Trial>,
+}
+
+/// An attempt of a new version to load the state of the old one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Trial {
+    /// The new version.
+    pub offer: Offer,
+    /// The old version.
+    pub replaces: Version,
+    /// The error is text for operators.
+    pub outcome: Result<(), String>,
+}
+
+/// What the tasks use.
+pub(crate) struct VersionLink {
+    /// Endpoint of the state machine.
+    pub(crate) machine: Endpoint,
+    pub(crate) identity: RaftIdentity,
+    pub(crate) snapshots: Arc<dyn SnapshotSource>,
+    pub(crate) newest_snapshot: Box<dyn Fn() -> Option<StoredSnapshot> + Send + Sync>,
+    pub(crate) snapshot_requests: mpsc::Sender<oneshot::Sender<Result<StoredSnapshot, String>>>,
+    pub(crate) status: watch::Receiver<CommitsStatus>,
+    /// `None` while `state-machine` keeps no versions, or does not run.
+    pub(crate) own: watch::Sender<Option<OwnFiles>>,
+}
+
+impl VersionLink {
+    /// Runs until the cluster is known to have no program.
+    pub(crate) async fn run(self) {
+        let socket = match &self.machine {
+            Endpoint::Unix(path) => versions::socket_beside(path),
+            Endpoint::Tcp(_) => PathBuf::new(),
+        };
+        let is_other = |now: &CommitsStatus| !["", PROGRAM_TYPE].contains(&&*now.cluster_machine);
+        tokio::select! {
+            () = self.until(is_other) => {}
+            _ = self.follow(&socket) => {}
+            _ = self.save_at_switches() => {}
+            _ = self.try_offers(&socket) => {}
+        }
+    }
+
+    async fn until(&self, holds: impl Fn(&CommitsStatus) -> bool) {
+        while !holds(&self.status.borrow()) {
+            sleep(INTERVAL).await;
+        }
+    }
+
+    async fn follow(&self, socket: &Path) -> Infallible {
+        loop {
+            if let Ok(connection) = versions::connect(socket, CONNECT_TIMEOUT).await {
+                let needed = || self.status.borrow().versions.needed;
+                while let Ok(report) =
+                    connection.client.follow(deadline(MAX_DEADLINE), needed()).await
+                {
+                    self.own.send_if_modified(|own| {
+                        let is_new = own.as_ref().is_none_or(|own| own.report != report);
+                        own.get_or_insert_default().report = report;
+                        is_new
+                    });
+                    sleep(INTERVAL).await;
+                }
+            }
+            self.own.send_if_modified(|own| own.take().is_some());
+            sleep(INTERVAL).await;
+        }
+    }
+
+    async fn take_snapshot(&self) -> Result<SnapshotMeta, String> {
+        let (request, taken) = oneshot::channel();
+        drop(self.snapshot_requests.send(request).await);
+        let taken = taken.await.unwrap_or_else(|_| Err("this process is stopping".to_owned()));
+        Ok(taken?.meta)
+    }
+
+    async fn save_at_switches(&self) -> Infallible {
+        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
+        loop {
+            self.until(|now| now.versions.needs_snapshot).await;
+            // The task that takes snapshots reports a failure.
+            if self.take_snapshot().await.is_ok() {
+                backoff.reset();
+                sleep(INTERVAL).await;
+            } else {
+                sleep(backoff.next()).await;
+            }
+        }
+    }
+
+    /// Returns the offer that needs a trial, the version that it replaces, and whether an entry
+    /// breaks that one.
+    fn subject(&self, status: &CommitsStatus) -> Option<(Offer, Version, bool)> {
+        let (offer, current) =
+            (self.own.borrow().as_ref()?.report.offer?, status.versions.current?);
+        (offer.version != current && !offer.recompute).then_some((
+            offer,
+            current,
+            status.poison.is_some(),
+        ))
+    }
+
+    async fn try_offers(&self, socket: &Path) -> Infallible {
+        loop {
+            let subject = self.subject(&self.status.borrow());
+            let trying = async {
+                if let Some((offer, replaces, is_stuck)) = subject {
+                    self.try_offer(socket, offer, replaces, is_stuck).await;
+                }
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                () = self.until(|now| self.subject(now) != subject) => {}
+                () = trying => {}
+            }
+            self.set_trial(None);
+        }
+    }
+
+    fn set_trial(&self, trial: Option<Trial>) {
+        self.own.send_modify(|own| {
+            if let Some(own) = own {
+                own.trial = trial;
+            }
+        });
+    }
+
+    async fn try_offer(&self, socket: &Path, offer: Offer, replaces: Version, is_stuck: bool) {
+        let report = |outcome| self.set_trial(Some(Trial { offer, replaces, outcome }));
+        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
+        let snapshot = loop {
+            if is_stuck {
+                break (self.newest_snapshot)().map(|stored| stored.meta);
+            }
+            // A new snapshot also shows that the one at the switch can be taken.
+            match self.save_state().await {
+                Ok(meta) => break Some(meta),
+                Err(reason) => report(Err(format!("{reason}. {RECOMPUTE}"))),
+            }
+            sleep(backoff.next()).await;
+        };
+        let version = offer.version;
+        let loading = self.load(socket, version, snapshot);
+        let outcome = loading.instrument(tracing::info_span!("trial", %version)).await;
+        match &outcome {
+            Ok(()) => tracing::info!(%version, "the new version has passed its trial"),
+            Err(reason) => tracing::warn!(%version, reason, "the new version has failed its trial"),
+        }
+        report(
+            outcome.map_err(|reason| format!("version {version} cannot load the state: {reason}")),
+        );
+    }
+
+    async fn save_state(&self) -> Result<SnapshotMeta, String> {
+        let cannot_run =
+            || self.own.borrow().as_ref().is_some_and(|own| own.report.cannot_run.is_some());
+        self.until(|now| now.is_attached() && now.applied.0 > 0 || cannot_run()).await;
+        if cannot_run() {
+            return Err(format!("the old version does not run: {}", self.status.borrow().machine));
+        }
+        let taken = self.take_snapshot().await;
+        taken.map_err(|reason| format!("the old version cannot save its state: {reason}"))
+    }
+
+    async fn load(
+        &self,
+        socket: &Path,
+        version: Version,
+        snapshot: Option<SnapshotMeta>,
+    ) -> Result<(), String> {
+        let text = |error: &dyn std::fmt::Display| error.to_string();
+        let RaftIdentity { cluster, node, boot } = self.identity;
+        let owner = versions::connect(socket, CONNECT_TIMEOUT).await.map_err(|it| text(&it))?;
+        let opened = owner.client.open_trial(deadline(MAX_DEADLINE), version).await;
+        let endpoint = Endpoint::Unix(opened.map_err(|it| text(&it))??);
+        let trial = contract::connect(&endpoint, cluster, node.0, boot, CONNECT_TIMEOUT).await;
+        let client = trial.map_err(|it| text(&it))?.client;
+        let attach = async || {
+            let request = Attach { contract: CONTRACT_VERSION, cluster, node: node.0, boot };
+            match client.attach(deadline(MAX_DEADLINE), request).await.map_err(|it| text(&it))? {
+                Ok(_) => Ok(()),
+                Err(AttachError::NotRunning { reason, .. }) => Err(reason),
+                Err(refused) => Err(text(&refused)),
+            }
+        };
+        attach().await?;
+        let Some(meta) = snapshot else { return Ok(()) };
+        match restore::restore(client.clone(), boot, meta, Arc::clone(&self.snapshots)).await {
+            Ok(_) => Ok(()),
+            Err(Down::Broken(reason) | Down::Refused(reason)) => Err(reason),
+            Err(_ended) => attach().await.and(Err(contract::failure::ENDED.to_owned())),
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Which version a start of the program gets, and whether it has really got it.
+//!
+//! Until `raft` names a version, the program's files run as they are. From then on only that
+//! version runs, also after a restart of this process: `raft` may need a while to read its log.
+
+use std::ffi::OsString;
+use std::sync::Arc;
+
+use protocol::machine::versions::Version;
+use tokio::sync::watch;
+
+use super::shelf::{Introduction, Shelf, ShelfError};
+
+/// What the program's thread and the service tell each other.
+#[derive(Debug, Default)]
+pub(super) struct Situation {
+    pub(super) needed: Option<Version>,
+    /// What became of the files, when they last ran without a needed version.
+    pub(super) first: Option<Result<Version, String>>,
+    /// Starts of the needed version that have failed in a row.
+    pub(super) failed_starts: u32,
+    /// Failures of any kind.
+    pub(super) failures: u64,
+}
+
+/// Chooses the version for each start.
+#[derive(Clone, Debug)]
+pub(crate) struct Choice {
+    pub(super) shelf: Arc<Shelf>,
+    pub(super) situation: watch::Sender<Situation>,
+}
+
+/// How a start gets its version.
+#[derive(Debug)]
+pub(crate) enum Plan {
+    /// The files run, and are copied then. Has the checksum of those that the command names.
+    Unknown(Result<Version, ShelfError>),
+    /// The files have the needed version.
+    Present(Version),
+    /// The copy of the needed version runs.
+    Copy(Version),
+}
+
+impl Choice {
+    pub(super) fn new(shelf: Arc<Shelf>, needed: Option<Version>) -> Self {
+        Self { shelf, situation: watch::Sender::new(Situation { needed, ..Situation::default() }) }
+    }
+
+    pub(crate) fn needed(&self) -> Option<Version> {
+        self.situation.borrow().needed
+    }
+
+    /// Returns the command for the next start.
+    pub(crate) fn plan(&self) -> Result<(Vec<OsString>, Plan), ShelfError> {
+        let plan = match self.needed() {
+            Some(needed) if self.shelf.is_present(needed) && self.shelf.is_intact(needed) => {
+                Plan::Present(needed)
+            }
+            // Other files must not open the data of a durable program. A new node has none.
+            Some(needed) if !self.shelf.is_present(needed) && !self.shelf.versions().is_empty() => {
+                return Ok((self.shelf.command_of_copy(needed)?, Plan::Copy(needed)));
+            }
+            Some(_) | None => Plan::Unknown(self.shelf.named_checksum()),
+        };
+        Ok((self.shelf.command.clone(), plan))
+    }
+
+    /// Returns the version that has answered `hello`. `None` if it cannot have one, and need not.
+    pub(crate) fn started(
+        &self,
+        plan: Plan,
+        it: &Introduction,
+    ) -> Result<Option<Version>, ShelfError> {
+        let version = match plan {
+            Plan::Present(version) if !self.shelf.is_present(version) => Err(ShelfError::Changed),
+            Plan::Present(version) => Ok(self.shelf.note_command(version).map(|()| version)?),
+            Plan::Copy(version) => self.shelf.check_copy(version, it).map(|()| version),
+            Plan::Unknown(before) => {
+                let kept = before.and_then(|before| self.shelf.keep(before, it));
+                let first = kept.as_ref().copied().map_err(ToString::to_string);
+                self.situation.send_modify(|now| now.first = Some(first));
+                match (kept, self.needed()) {
+                    (Ok(kept), Some(needed)) if kept != needed => Err(ShelfError::Missing(needed)),
+                    (Err(_), None) => return Ok(None),
+                    (kept, _) => kept,
+                }
+            }
+        }?;
+        self.situation.send_modify(|now| now.failed_starts = 0);
+        Ok(Some(version))
+    }
+
+    /// Records that the program has failed; `at_start`: before it was ready.
+    pub(crate) fn failed(&self, at_start: bool) {
+        self.situation.send_modify(|now| {
+            now.failures += 1;
+            now.failed_starts = now.failed_starts.saturating_add(at_start.into());
+        });
+    }
+}

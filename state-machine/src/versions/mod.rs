@@ -1,0 +1,15 @@
+//! Versions of a program: the node runs the one that the log names, whatever its files are now.
+//!
+//! | module | content |
+//! |---|---|
+//! | `own_files` | which files belong to the program, and their checksum |
+//! | `shelf` | a copy of each version, and the command that runs it |
+//! | `choice` | the version that the next start of the program gets |
+//! | `service` | the calls of `raft` and `outrigger upgrade`; trials beside the running program |
+
+pub(crate) mod choice;
+mod own_files;
+pub(crate) mod service;
+mod shelf;
+
+pub(crate) use shelf::{DIRECTORY, Introduction};

@@ -1,0 +1,298 @@
+//! Serves [`VersionService`], and offers changed files: at the start, and while the program fails.
+//!
+//! A trial is a second copy of the program, in `trialN` in the directory of the node. It never sees
+//! the data of the running one.
+
+use std::convert::Infallible;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, UNIX_EPOCH};
+
+use futures_util::FutureExt;
+use protocol::machine::versions::{self, Offer, Report, Version, VersionService};
+use protocol::wire::Listener;
+use tarpc::context::Context;
+use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::task::{JoinSet, spawn_blocking};
+use tracing::{info, warn};
+
+use super::choice::Choice;
+use super::own_files::Named;
+use super::shelf::Shelf;
+use crate::attachment::Attachment;
+use crate::bindings::program::Launcher;
+use crate::daemon::{Runner, run_machine};
+use crate::machine::Machine;
+use crate::settings::ProcessConfig;
+
+const MAX_TRIALS: usize = 4;
+const MAX_CONNECTIONS: usize = 16;
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const TRIAL_INTERVAL: Duration = Duration::from_millis(5);
+/// After this many failed starts in a row, a version cannot run.
+const FAILED_STARTS: u32 = 3;
+/// A program that is only asked for its modules belongs to no cluster.
+const NO_OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
+
+/// The versions of a node.
+pub(crate) struct Keeper<L> {
+    runner: Arc<Runner<L>>,
+    /// Settings of the node, with an absolute directory.
+    process: ProcessConfig,
+    pub(crate) choice: Choice,
+    files: Mutex<Files>,
+    /// Locked while the files are read.
+    reading: AsyncMutex<()>,
+    trials: [Arc<Semaphore>; MAX_TRIALS],
+}
+
+/// What is known about the program's files.
+#[derive(Debug, Default)]
+struct Files {
+    /// `None` until they were read.
+    offer: Option<Result<Offer, String>>,
+    /// The version that they last had, and their stamp when they were last read.
+    kept: Option<Version>,
+    stamp: u64,
+}
+
+impl<L: Launcher> Keeper<L> {
+    /// Returns `None` if the command names no file of the program, and never has.
+    pub(crate) fn new(
+        runner: Arc<Runner<L>>,
+        node: &ProcessConfig,
+    ) -> io::Result<Option<Arc<Self>>> {
+        let data_dir = std::path::absolute(&node.data_dir)?;
+        let shelf = Arc::new(Shelf::new(&data_dir.join("machine"), runner.command.clone()));
+        let process = ProcessConfig { data_dir, listen: None, ready_file: None, ..*node };
+        let needed = shelf.needed();
+        if needed.is_none() && Named::by(&shelf.command).files.is_empty() {
+            return Ok(None);
+        }
+        let (choice, reading) = (Choice::new(shelf, needed), AsyncMutex::default());
+        let trials = std::array::from_fn(|_| Arc::new(Semaphore::new(1)));
+        Ok(Some(Arc::new(Self {
+            runner,
+            process,
+            choice,
+            files: Mutex::default(),
+            reading,
+            trials,
+        })))
+    }
+
+    /// Call it once this process has locked its directory. Ends only with an error.
+    pub(crate) async fn run(self: Arc<Self>) -> io::Result<Infallible> {
+        let listener =
+            Listener::unix(&versions::socket_beside(&self.process.data_dir.join("_"))).await?;
+        let mut connections = JoinSet::new();
+        let accepting = async {
+            loop {
+                match listener.accept().await {
+                    Ok(io) => {
+                        while connections.try_join_next().is_some() {}
+                        if connections.len() < MAX_CONNECTIONS {
+                            let caller =
+                                Caller { keeper: Arc::clone(&self), trial: Arc::default() };
+                            connections.spawn(versions::serve(io, caller));
+                        }
+                    }
+                    Err(_shortage) => tokio::time::sleep(ACCEPT_PAUSE).await,
+                }
+            }
+        };
+        tokio::select! {
+            never = accepting => never,
+            never = self.offer_changes() => Ok(never),
+        }
+    }
+
+    async fn offer_changes(&self) -> Infallible {
+        let (mut situation, mut failures) = (self.choice.situation.subscribe(), 0);
+        if self.choice.needed().is_some() {
+            self.offer_files().await;
+        }
+        loop {
+            // `self` has the sender.
+            drop(situation.changed().await);
+            let mut first = None;
+            self.choice.situation.send_if_modified(|now| {
+                first = now.first.take();
+                false
+            });
+            let before = std::mem::replace(&mut failures, situation.borrow().failures);
+            if let Some(first) = first {
+                self.note_kept(first.as_ref().ok().copied());
+                self.files().offer = Some(first.map(|version| new_offer(version, false)));
+            } else if failures > before && self.choice.needed().is_some() && self.has_changed() {
+                self.offer_files().await;
+            }
+        }
+    }
+
+    /// Only an operator may replace the program by one with another name.
+    async fn offer_files(&self) {
+        let shelf = &self.choice.shelf;
+        let offer = self.keep().await.and_then(|version| {
+            let names = self.choice.needed().and_then(|old| shelf.name(old).zip(shelf.name(version)));
+            match names.filter(|(old, new)| old != new) {
+                Some((old, new)) => Err(format!(
+                    "the cluster runs the program {old:?}, but this is {new:?}. Start the right \
+                     program, or use another data directory. If it was only renamed: outrigger upgrade"
+                )),
+                None => Ok(new_offer(version, false)),
+            }
+        });
+        if let Err(reason) = &offer {
+            warn!(reason, "the program's files are not used");
+        }
+        self.files().offer = Some(offer);
+    }
+
+    async fn keep(&self) -> Result<Version, String> {
+        let _reading = self.reading.lock().await;
+        self.note_kept(None);
+        let (shelf, runner) = (Arc::clone(&self.choice.shelf), Arc::clone(&self.runner));
+        let (directory, slot) = self.begin_trial()?;
+        let (answer, kept) = oneshot::channel();
+        // Not a blocking task: the process would wait for it at its end.
+        let thread = std::thread::Builder::new().spawn(move || {
+            let kept = keep_files(shelf, &runner, &directory.join("machine"));
+            drop((fs::remove_dir_all(directory), slot, answer.send(kept)));
+        });
+        thread.map_err(|error| format!("cannot start a thread: {error}"))?;
+        let version = kept.await.map_err(|_panic| "the copy has failed".to_owned())??;
+        if self.choice.shelf.is_present(version) {
+            self.note_kept(Some(version));
+        }
+        Ok(version)
+    }
+
+    fn note_kept(&self, version: Option<Version>) {
+        let mut files = self.files();
+        files.kept = version.or(files.kept).or(self.choice.needed());
+        files.stamp = self.choice.shelf.stamp(files.kept);
+    }
+
+    fn has_changed(&self) -> bool {
+        let files = self.files();
+        files.stamp != self.choice.shelf.stamp(files.kept)
+    }
+
+    /// Returns an empty directory, which is free again when the permit is dropped.
+    fn begin_trial(&self) -> Result<(PathBuf, OwnedSemaphorePermit), String> {
+        let mut slots = self.trials.iter().enumerate();
+        let free =
+            slots.find_map(|(at, slot)| Some((at, Arc::clone(slot).try_acquire_owned().ok()?)));
+        let (number, slot) = free.ok_or(format!("{MAX_TRIALS} trials are running; try again"))?;
+        let directory = self.process.data_dir.join(format!("trial{number}"));
+        // An earlier process may have left it.
+        drop(fs::remove_dir_all(&directory));
+        Ok((directory, slot))
+    }
+
+    fn files(&self) -> MutexGuard<'_, Files> {
+        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the version of the files. If they are new, the program must list its modules.
+fn keep_files(
+    shelf: Arc<Shelf>,
+    runner: &Runner<impl Launcher>,
+    directory: &Path,
+) -> Result<Version, String> {
+    let mut known = shelf.needed().into_iter().chain(shelf.versions());
+    if let Some(version) = known.find(|known| shelf.is_present(*known) && shelf.is_intact(*known)) {
+        return Ok(version);
+    }
+    info!("the program's files have changed; starting them beside the running version");
+    let choice = Choice::new(shelf, None);
+    let opened = runner.open(directory, Some(choice.clone()));
+    let started = opened.and_then(|mut program| Ok(program.start(&NO_OWNER)?));
+    started.map_err(|error| format!("the new version does not start: {error}"))?;
+    choice.situation.borrow().first.clone().expect("a start without a needed version copies")
+}
+
+fn new_offer(version: Version, recompute: bool) -> Offer {
+    let number = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_nanos());
+    Offer { version, recompute, number: u64::try_from(number).unwrap_or_default() }
+}
+
+/// One connection.
+struct Caller<L> {
+    keeper: Arc<Keeper<L>>,
+    /// Dropping it ends the trial.
+    trial: Arc<Mutex<Option<oneshot::Sender<()>>>>,
+}
+
+impl<L> Clone for Caller<L> {
+    fn clone(&self) -> Self {
+        Self { keeper: Arc::clone(&self.keeper), trial: Arc::clone(&self.trial) }
+    }
+}
+
+impl<L: Launcher> VersionService for Caller<L> {
+    async fn follow(self, _: Context, needed: Option<Version>) -> Report {
+        let Keeper { choice, .. } = &*self.keeper;
+        if let Some(version) = needed.filter(|needed| choice.needed() != Some(*needed)) {
+            info!(%version, "raft needs this version of the program");
+            let shelf = Arc::clone(&choice.shelf);
+            if let Ok(Err(error)) = spawn_blocking(move || shelf.set_needed(version)).await {
+                warn!(%error, "cannot store the needed version; raft names it again after a restart");
+            }
+            choice.situation.send_modify(|now| (now.needed, now.failed_starts) = (needed, 0));
+        }
+        let offer = self.keeper.files().offer.clone();
+        let now = choice.situation.borrow();
+        Report {
+            cannot_run: now.needed.filter(|_| now.failed_starts >= FAILED_STARTS),
+            problem: offer.clone().and_then(Result::err),
+            offer: offer.and_then(Result::ok),
+        }
+    }
+
+    async fn keep(self, _: Context) -> Result<Version, String> {
+        self.keeper.keep().await
+    }
+
+    async fn offer(self, _: Context, version: Version, recompute: bool) -> Result<Offer, String> {
+        if !self.keeper.choice.shelf.versions().contains(&version) {
+            return Err(format!("this node has no copy of version {version}"));
+        }
+        let offer = new_offer(version, recompute);
+        self.keeper.files().offer = Some(Ok(offer));
+        Ok(offer)
+    }
+
+    async fn has_changed(self, _: Context) -> bool {
+        spawn_blocking(move || self.keeper.has_changed()).await.unwrap_or_default()
+    }
+
+    async fn open_trial(self, _: Context, version: Version) -> Result<PathBuf, String> {
+        let (directory, slot) = self.keeper.begin_trial()?;
+        let runner = Arc::clone(&self.keeper.runner);
+        info!(%version, path = %directory.display(), "starting a trial");
+        let (stop, stopped) = oneshot::channel();
+        *self.trial.lock().unwrap_or_else(PoisonError::into_inner) = Some(stop);
+        let choice = Choice::new(Arc::clone(&self.keeper.choice.shelf), Some(version));
+        let socket = directory.join("machine.sock");
+        let process = ProcessConfig { data_dir: directory.clone(), ..self.keeper.process.clone() };
+        let trial = tokio::spawn(async move {
+            let open = |directory: &Path| runner.open(directory, Some(choice));
+            let end = run_machine(process, open, stopped.map(drop)).await;
+            drop((spawn_blocking(|| fs::remove_dir_all(directory)).await, slot));
+            end
+        });
+        while !socket.exists() {
+            if trial.is_finished() {
+                let reason = trial.await.ok().and_then(Result::err).map(|error| error.explain());
+                return Err(format!("cannot start a trial: {}", reason.unwrap_or_default()));
+            }
+            tokio::time::sleep(TRIAL_INTERVAL).await;
+        }
+        Ok(socket)
+    }
+}
