@@ -63,9 +63,14 @@ enum Verb {
     Logs(Logs),
     /// List the processes on this machine
     Ps(ClusterArgs),
-    /// Restart the nodes on this machine, one after the other, with a new program or version
+    /// Switch to the changed files of your program, or restart the nodes one after the other
     ///
-    /// The new program gets old commands again, and must answer them as before.
+    /// First shows which old commands the new version would answer differently. Then all nodes
+    /// switch at the same entry, and old commands keep their answers. On several machines, run it
+    /// on each: the last one switches.
+    ///
+    /// If the files have not changed, or Outrigger keeps no versions of the state machine, the nodes
+    /// on this machine are restarted. That brings in a new Outrigger, or a new package.
     Upgrade(Upgrade),
     /// Write the state of a running cluster to a file
     Save(Save),

@@ -56,7 +56,7 @@ pub(crate) struct ClusterArgs {
 
 impl ClusterArgs {
     /// Returns ` --data DIR` if the user gave it, for hints that can be copied.
-    fn as_flag(&self) -> String {
+    pub(crate) fn as_flag(&self) -> String {
         self.data.as_ref().map(|data| format!(" --data {}", data.display())).unwrap_or_default()
     }
 

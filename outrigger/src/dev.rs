@@ -8,6 +8,8 @@
 //! The supervisor is a separate process. So the cluster continues after `outrigger dev --detach`
 //! has returned.
 
+mod versions;
+
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -19,6 +21,7 @@ use clap::Args;
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use tokio::time::sleep;
 
+use self::versions::{FirstSwitch, upgrade_when_saved};
 use crate::cluster::{Cluster, LOG_FILE};
 use crate::commands::{self, CommandError, print};
 use crate::control::{self, ControlError, Request, RunningSupervisor};
@@ -180,15 +183,21 @@ impl Foreground {
         if self.detach {
             return Ok(());
         }
-        self.show_logs().await
+        let found = self.found.clone();
+        tokio::select! {
+            outcome = self.show_logs() => outcome,
+            never = upgrade_when_saved(found) => match never {},
+        }
     }
 
     /// Returns the name of the leader.
     async fn wait_until_ready(&mut self, limit: Duration) -> Result<String, CommandError> {
         let (mut readiness, started) = (Readiness::new(), Instant::now());
+        let mut switch = FirstSwitch::default();
         loop {
             self.found.ask(&Request::Describe)?;
-            let reason = match readiness.look(&self.found.description).await {
+            let state = readiness.look(&self.found.description).await;
+            let reason = match switch.look(&self.found.description, state).await? {
                 State::Ready { leader } => return Ok(leader),
                 State::Starting(reason) => reason,
                 State::Stuck(machine) => {

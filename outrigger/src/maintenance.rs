@@ -1,217 +1,169 @@
-//! `upgrade`, and the snapshots that it and `save` take: work on a running cluster, node by node.
+//! `upgrade`: brings a changed program, or a new Outrigger, into a running cluster.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`nodes`] | asks the nodes of this machine about the versions of their program |
+//! | [`history`], [`trial`], [`comparison`] | old commands; a version that runs them; what differs |
+//! | [`switch`] | offers a version, and waits until the cluster runs it |
+//! | [`restart`] | restarts the nodes, for everything that is not a version |
+//! | [`snapshot`] | the snapshots of a restart, and of `save` |
+
+mod comparison;
+mod history;
+pub(crate) mod nodes;
+mod restart;
+mod snapshot;
+mod switch;
+mod trial;
 
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
-use protocol::machine::KV_TYPE;
-use protocol::settings::Program;
-use protocol::wire::MAX_DEADLINE;
-use raft_client::{Client, Options};
+use protocol::machine::versions::Version;
 use tokio::runtime::Runtime;
 
+use self::nodes::Change;
+pub(crate) use self::snapshot::{commit_index, take_snapshot};
+use self::switch::Outcome;
 use crate::commands::{self, ClusterArgs, CommandError, print, runtime};
-use crate::control::{
-    Description, NodeDescription, ProcessState, Request, RunningSupervisor, pause,
-};
-use crate::logs;
-use crate::readiness::{self, CatchUp, PROGRAM_ENDED, PROGRAM_FAILS_AFTER, SHOWN_LINES};
+use crate::control::{Description, RunningSupervisor};
+use crate::readiness;
 
 /// Longest time to wait for a node whose state machine does not catch up.
 const STALL_LIMIT: Duration = Duration::from_mins(2);
 const INTERVAL: Duration = Duration::from_millis(50);
-const WITHOUT_SNAPSHOT: &str =
-    "If the new program gives old commands the same results, use `upgrade --no-snapshot`.";
 
 /// Arguments of `outrigger upgrade`.
 #[derive(Args, Debug)]
 pub(crate) struct Upgrade {
     #[command(flatten)]
     cluster: ClusterArgs,
+    /// Only show which old commands the new version would answer differently
+    #[arg(long, conflicts_with = "program")]
+    dry_run: bool,
     /// Do not save the state first. The new program then runs the commands since the last snapshot
-    /// again, and must give them the same results
-    #[arg(long)]
-    no_snapshot: bool,
+    /// again, and its rules decide their results. For an old program that cannot run
+    #[arg(long, visible_alias = "no-snapshot")]
+    recompute: bool,
     /// New program and arguments, for a cluster of `outrigger dev`. Omit them if only the files of
     /// the program have changed
     #[arg(last = true, value_name = "PROGRAM")]
     program: Vec<String>,
 }
 
-/// Returns the last committed entry that the leader knows. All acknowledged commands are at or
-/// before this index.
-pub(crate) async fn commit_index(cluster: &Description) -> Result<u64, CommandError> {
-    let leader = Client::new(cluster.client_options()).leader().await;
-    leader.map(|(_, status)| status.commit_index).ok_or_else(|| {
-        CommandError::Failed("no leader answers, so the newest state is not known".to_owned())
-    })
-}
-
-/// Returns a client that asks only this node.
-fn client_of(cluster: &Description, node: &NodeDescription) -> Client {
-    let endpoints = vec![node.endpoint()];
-    Client::new(Options { endpoints, discover: false, ..cluster.client_options() })
-}
-
-/// Takes a snapshot that contains at least the entry `wanted`. Returns its last index.
-pub(crate) async fn take_snapshot(
-    cluster: &Description,
-    node: &NodeDescription,
-    wanted: u64,
-) -> Result<u64, String> {
-    let text = |error: raft_client::Error| error.to_string();
-    let (client, mut catch_up) = (client_of(cluster, node), CatchUp::new());
-    loop {
-        let status = client.status().await.map_err(text)?;
-        if status.applied_index >= wanted {
-            let id = u64::from_str_radix(&status.id, 16).map_err(|error| error.to_string())?;
-            return Ok(client.snapshot(id, MAX_DEADLINE).await.map_err(text)?.index);
-        }
-        catch_up.observe(&status, wanted);
-        if catch_up.stalled() > STALL_LIMIT {
-            return Err(catch_up.explain(&format!("it has not applied entry {wanted}")));
-        }
-        tokio::time::sleep(INTERVAL).await;
-    }
-}
-
 pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode, CommandError> {
     let mut found = upgrade.cluster.find()?;
-    // The nodes may run in another directory than this command.
-    let program = commands::with_paths(&upgrade.program);
     let runtime = runtime()?;
     // Otherwise they would count as broken, and their state would not be saved.
     runtime.block_on(readiness::wait_for_starting(&found.description));
-    let problems = runtime.block_on(readiness::problems(&found.description, 0));
-    let voters: Vec<_> = problems.iter().filter(|problem| problem.votes).collect();
-    if voters.len() > 1 || voters.iter().any(|voter| voter.node.is_none()) {
-        let reasons: Vec<_> = voters.iter().map(|voter| voter.reason.as_str()).collect();
-        let reasons = reasons.join("\n");
-        return Err(CommandError::Failed(format!(
-            "the upgrade was not started, because other nodes do not work. A restart could stop the cluster:\n\
-             {reasons}"
-        )));
-    }
-    // These are upgraded first: perhaps that repairs them.
-    let broken: Vec<_> = problems.iter().filter_map(|problem| problem.node).collect();
-    let mut left: Vec<usize> = (1..=found.description.nodes.len()).collect();
-    while !left.is_empty() {
-        let node = left.remove(next(&left, &broken, &found.description));
-        if !upgrade.no_snapshot {
-            let cluster = &found.description;
-            runtime.block_on(save_state(
-                cluster,
-                &cluster.nodes[node - 1],
-                broken.contains(&node),
-            ))?;
-        }
-        if !program.is_empty() {
-            found.ask(&Request::Replace { node, program: program.clone() })?;
-        }
-        // The node must apply all old commands: one of them can break the new program.
-        let wanted = runtime.block_on(commit_index(&found.description)).unwrap_or_default();
-        commands::restart(&mut found, node)?;
-        let name = found.description.nodes[node - 1].name.clone();
-        if let Some(reason) = wait_until_ready(&runtime, &mut found, node, wanted)? {
-            let log = found.description.nodes[node - 1].log_file(Program::StateMachine);
-            let output = logs::last_output(&log, SHOWN_LINES);
-            return Err(CommandError::Failed(format!(
-                "{name} does not work with the new program, so the others were not restarted. Correct the \
-                 program, and run `upgrade` again.\n{reason}\n{output}"
-            )));
-        }
-        print(&format!("{name} was restarted, and works.\n"));
+    if upgrade.program.is_empty() {
+        upgrade.to_present_files(&runtime, &mut found)?;
+    } else {
+        upgrade.to_other_command(&runtime, &mut found)?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Lets the old program take a snapshot, so that the new one does not run the old commands.
-async fn save_state(
-    cluster: &Description,
-    node: &NodeDescription,
-    is_broken: bool,
-) -> Result<(), CommandError> {
-    let name = &node.name;
-    let own = client_of(cluster, node).status().await.ok();
-    let leader = match own {
-        Some(_) => None,
-        None => Client::new(cluster.client_options()).leader().await.map(|(_, status)| status),
+/// Upgrades after a file of the program was saved. Restarts no node.
+pub(crate) async fn upgrade_saved(cluster: &Description) -> Result<(), CommandError> {
+    let Some(change) = Change::read(cluster).await? else {
+        return Err(CommandError::Failed(
+            "the cluster has no version of the program yet. `outrigger status --all` says why"
+                .to_owned(),
+        ));
     };
-    // The key-value store continues from its own files.
-    if own.iter().chain(&leader).any(|status| status.machine_type == KV_TYPE) {
-        return Ok(());
+    if change.needs_switch() {
+        comparison::show(&change).await?;
+        return switch::run(cluster, &change, false, "restore the files").await.map(drop);
     }
-    if own.is_none() && (leader.is_some() || !node.program.is_empty()) {
-        return Err(CommandError::Failed(format!(
-            "{name} does not run, so its state cannot be saved. Start it with the old program \
-             first.\n{WITHOUT_SNAPSHOT}"
-        )));
+    // This withdraws the offer of other files.
+    for node in &change.nodes {
+        node.offer(change.new, false).await?;
     }
-    if is_broken {
-        print(&format!(
-            "{name} does not work, so its state cannot be saved. It runs the commands since its last \
-             snapshot again. If they get other results, the nodes will differ.\n"
-        ));
-        return Ok(());
-    }
-    print(&format!("{name} is saving its state…\n"));
-    let saved = take_snapshot(cluster, node, commit_index(cluster).await?).await;
-    let saved = saved.map_err(|reason| {
-        CommandError::Failed(format!(
-            "{name} was not restarted, because it cannot save its state: {reason}\n{WITHOUT_SNAPSHOT}"
-        ))
-    })?;
-    if commit_index(cluster).await.is_ok_and(|committed| committed > saved) {
-        print(&format!(
-            "The cluster is in use: both programs may run commands after entry {saved}. If their \
-             results differ, the nodes will differ.\n"
-        ));
-    }
+    print(&unchanged(change.old));
     Ok(())
 }
 
-/// Returns the position of the next node: a broken one first, and the leader last, so that
-/// leadership moves only once.
-fn next(left: &[usize], broken: &[usize], cluster: &Description) -> usize {
-    let leader = commands::find_node(cluster, "leader").ok();
-    let is_broken = left.iter().position(|node| broken.contains(node));
-    is_broken.or_else(|| left.iter().position(|node| Some(*node) != leader)).unwrap_or_default()
+impl Upgrade {
+    fn to_present_files(
+        &self,
+        runtime: &Runtime,
+        found: &mut RunningSupervisor,
+    ) -> Result<(), CommandError> {
+        match runtime.block_on(Change::read(&found.description))? {
+            Some(change) if change.needs_switch() => return self.switch(runtime, found, &change),
+            Some(change) => print(&unchanged(change.old)),
+            None if self.dry_run => {
+                print("No running node here keeps versions of a program. Nothing is compared.\n");
+            }
+            None => {}
+        }
+        if self.dry_run {
+            print("Without --dry-run, the nodes are restarted one after the other.\n");
+            return Ok(());
+        }
+        restart::one_by_one(runtime, found, &[], !self.recompute)
+    }
+
+    fn switch(
+        &self,
+        runtime: &Runtime,
+        found: &mut RunningSupervisor,
+        change: &Change,
+    ) -> Result<(), CommandError> {
+        if self.recompute {
+            runtime.block_on(comparison::show_recomputed(change))?;
+        } else if change.old != change.new {
+            runtime.block_on(comparison::show(change))?;
+        }
+        if self.dry_run {
+            print("Nothing was changed (--dry-run).\n");
+            return Ok(());
+        }
+        let way_back = format!("restore the files, and run `{}` again", self.as_command());
+        let switching = switch::run(&found.description, change, self.recompute, &way_back);
+        let outcome = runtime.block_on(switching)?;
+        if !restart::has_old_executable(&found.description) {
+            return Ok(());
+        }
+        // After a restart, the node would offer the version without `recompute`.
+        if outcome == Outcome::Waits && self.recompute {
+            print("Outrigger was replaced, too. After the switch, run `upgrade` here again.\n");
+            return Ok(());
+        }
+        print("Outrigger was replaced, too, so the nodes are restarted.\n");
+        restart::one_by_one(runtime, found, &[], !self.recompute)
+    }
+
+    fn to_other_command(
+        &self,
+        runtime: &Runtime,
+        found: &mut RunningSupervisor,
+    ) -> Result<(), CommandError> {
+        let before = runtime.block_on(nodes::ask_all(&found.description));
+        let old = before.iter().find_map(|node| node.program.cluster);
+        let old_command = found.description.nodes.first().map(|node| node.program.join(" "));
+        // The nodes may run in another directory than this command.
+        let program = commands::with_paths(&self.program);
+        restart::one_by_one(runtime, found, &program, !self.recompute)?;
+        let change = runtime.block_on(Change::read(&found.description))?;
+        // The nodes may have switched by themselves, when the last one started.
+        let change = change.map(|change| Change { old: old.unwrap_or(change.old), ..change });
+        let Some(change) = change.filter(Change::needs_switch) else { return Ok(()) };
+        if self.recompute {
+            runtime.block_on(comparison::show_recomputed(&change))?;
+        }
+        let way_back = format!("{} -- {}", self.as_command(), old_command.unwrap_or_default());
+        let switching = switch::run(&found.description, &change, self.recompute, &way_back);
+        runtime.block_on(switching).map(drop)
+    }
+
+    fn as_command(&self) -> String {
+        format!("{} upgrade{}", commands::invoked_as(), self.cluster.as_flag())
+    }
 }
 
-/// Waits until the node works. Returns the problem if the program fails, or if the node stops
-/// catching up. `wanted`: last entry that the node must apply.
-fn wait_until_ready(
-    runtime: &Runtime,
-    found: &mut RunningSupervisor,
-    node: usize,
-    wanted: u64,
-) -> Result<Option<String>, CommandError> {
-    let started = Instant::now();
-    let mut catch_up = CatchUp::new();
-    loop {
-        found.ask(&Request::Describe)?;
-        let own = &found.description.nodes[node - 1];
-        if let Some(failed) = own.processes.iter().find(|one| one.state == ProcessState::Failed) {
-            let log = logs::tail(&own.log_file(failed.program), 3);
-            return Ok(Some(format!("{}: {}\n{log}", failed.program, failed.last_exit)));
-        }
-        let problems = runtime.block_on(readiness::problems(&found.description, wanted));
-        let Some(readiness::Problem { reason, .. }) =
-            problems.into_iter().find(|problem| problem.node == Some(node))
-        else {
-            return Ok(None);
-        };
-        let cluster = &found.description;
-        let status = async { client_of(cluster, &cluster.nodes[node - 1]).status().await };
-        if let Ok(status) = runtime.block_on(status) {
-            catch_up.observe(&status, wanted);
-        }
-        let has_failed = reason.contains("cannot start")
-            || reason.contains("each time")
-            || reason.contains(PROGRAM_ENDED) && started.elapsed() > PROGRAM_FAILS_AFTER;
-        if has_failed || catch_up.stalled() > STALL_LIMIT {
-            return Ok(Some(catch_up.explain(&reason)));
-        }
-        pause(INTERVAL);
-    }
+fn unchanged(version: Version) -> String {
+    format!("The files of the program have the cluster's version, {version}.\n")
 }

@@ -8,8 +8,7 @@ use protocol::machine::failure::{self, NOT_A_PROGRAM};
 use protocol::settings::Program;
 use raft_client::{Client, Endpoint, NodeStatus, Options};
 
-pub(crate) use self::catch_up::CatchUp;
-use self::catch_up::is_normal;
+pub(crate) use self::catch_up::{CatchUp, is_normal};
 use crate::control::{Description, NodeDescription, ProcessState};
 use crate::logs;
 

@@ -6,7 +6,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use protocol::client::health::{self as contract, Health};
 use protocol::level::LevelStatus;
-use protocol::machine::failure::BUSY;
+use protocol::machine::failure::{BUSY, SWITCHING};
+use protocol::machine::versions::ProgramStatus;
 use tokio::time::timeout;
 
 use crate::{Client, Endpoint, Error, NodeStatus, Options};
@@ -18,6 +19,14 @@ const LIMIT: Duration = Duration::from_secs(2);
 /// Said of a node that tells its status, but not its health.
 pub(crate) const UNKNOWN: &str =
     "the node does not say whether writes work; it may be an older version";
+
+/// What a node says besides its status. Older nodes do not say all of it.
+#[derive(Default)]
+pub(crate) struct Details {
+    pub(crate) health: Option<Health>,
+    pub(crate) level: Option<LevelStatus>,
+    pub(crate) program: Option<ProgramStatus>,
+}
 
 /// Returns options that connect to this node only.
 pub(crate) fn options(endpoint: Endpoint, limit: Duration) -> Options {
@@ -53,8 +62,8 @@ pub(crate) async fn probe(
         return Ok(());
     }
     let left = options.timeout.saturating_sub(began.elapsed());
-    let health = timeout(left, ask(options, &options.endpoints, &status)).await;
-    health.ok().flatten().ok_or(UNKNOWN)?.0.failure.map_or(Ok(()), Err)
+    let details = timeout(left, ask(options, &options.endpoints, &status)).await;
+    details.unwrap_or_default().health.ok_or(UNKNOWN)?.failure.map_or(Ok(()), Err)
 }
 
 /// Gets an answer also from a node that accepts no more clients.
@@ -64,27 +73,28 @@ async fn status_for_health_checks(options: &Options) -> Option<NodeStatus> {
     node.client.node_status(tarpc::context::current()).await.ok()
 }
 
-/// Returns health and level of the node that has this status, and one of these endpoints.
-pub(crate) async fn ask(
-    options: &Options,
-    endpoints: &[Endpoint],
-    status: &NodeStatus,
-) -> Option<(Health, Option<LevelStatus>)> {
+/// Asks the node that has this status, and one of these endpoints.
+pub(crate) async fn ask(options: &Options, endpoints: &[Endpoint], status: &NodeStatus) -> Details {
     let ask = async |endpoint| {
         let node =
             contract::connect_monitor(endpoint, options.credentials.as_ref(), LIMIT).await.ok()?;
         let health = node.client.health(tarpc::context::current()).await.ok()?;
         let level = node.client.level(tarpc::context::current()).await.ok();
-        (format!("{:016x}", node.theirs.node) == status.id).then_some((health, level))
+        // The newest call is the last: an older node ends the connection at it.
+        let program = node.client.program(tarpc::context::current()).await.ok();
+        let details = Details { health: Some(health), level, program };
+        (format!("{:016x}", node.theirs.node) == status.id).then_some(details)
     };
     let answers: FuturesUnordered<_> = endpoints.iter().map(ask).collect();
-    timeout(LIMIT, answers.filter_map(std::future::ready).next()).await.ok()?
+    let first = timeout(LIMIT, answers.filter_map(std::future::ready).next()).await;
+    first.ok().flatten().unwrap_or_default()
 }
 
 /// Returns which process of the node does not work, and its state.
 fn failed_process(status: &NodeStatus) -> Option<String> {
-    // A restart does not help a slow command, or one that waits for a snapshot.
-    let runs = status.state_machine == "attached" || status.state_machine.starts_with(BUSY);
+    // A restart does not help a slow command, one that waits for a snapshot, or a switch.
+    let machine = &status.state_machine;
+    let runs = machine == "attached" || machine.starts_with(BUSY) || machine.starts_with(SWITCHING);
     // Raft attaches the state machine only after the node belongs to a cluster.
     if status.cluster.is_some() && !runs {
         Some(format!("state-machine: {}", status.state_machine))
@@ -117,6 +127,7 @@ mod tests {
             (true, "attached", "connected", None),
             (true, "attached", "not used", None),
             (true, "busy with entry 7 for 4 s", "connected", None),
+            (true, "switching to version 00000000000000ab", "connected", None),
             (false, "detached", "connected", None),
             (true, "detached", "connected", Some("state-machine: detached")),
             (true, "attached", "refused", Some("member: refused")),

@@ -11,6 +11,7 @@ mod measure;
 mod naming;
 mod operations;
 mod output;
+mod program;
 mod quoting;
 mod rotation;
 mod run;

@@ -5,12 +5,14 @@ use std::fmt::Write;
 use futures_util::future::join_all;
 use protocol::client::health::Health;
 use protocol::level::LevelStatus;
-use protocol::machine::failure::BUSY;
+use protocol::machine::failure::{BUSY, SWITCHING};
+use protocol::machine::versions::ProgramStatus;
 use serde_json::{Value, json};
 
 use super::error::CliError;
-use super::health::{self, UNKNOWN};
+use super::health::{self, Details, UNKNOWN};
 use super::output::{Report, row, table};
+use super::program;
 use crate::{Client, Endpoint, MemberStatus, NodeStatus, Options};
 
 /// What a node says about itself.
@@ -18,13 +20,23 @@ struct Told {
     status: NodeStatus,
     health: Option<Health>,
     level: Option<LevelStatus>,
+    program: Option<ProgramStatus>,
 }
 
 impl Told {
+    fn new(status: NodeStatus, Details { health, level, program }: Details) -> Self {
+        Self { status, health, level, program }
+    }
+
+    fn program_cell(&self) -> Option<String> {
+        self.program.as_ref().and_then(program::cell)
+    }
+
     fn to_json(&self) -> Value {
         let mut status = self.status.to_json();
         status["health"] = json!(self.health);
         status["level"] = json!(self.level);
+        status["program"] = json!(self.program.as_ref().and_then(program::to_json));
         status
     }
 
@@ -43,8 +55,8 @@ impl Told {
 
 pub(super) async fn of_one(client: &Client, options: &Options) -> Result<Report, CliError> {
     let status = client.status().await?;
-    let (health, level) = health::ask(options, &options.endpoints, &status).await.unzip();
-    let told = Told { status, health, level: level.flatten() };
+    let details = health::ask(options, &options.endpoints, &status).await;
+    let told = Told::new(status, details);
     Ok(Report::new(lines_of(&told, &members(client).await), told.to_json()))
 }
 
@@ -57,13 +69,11 @@ pub(super) async fn of_all(client: &Client, options: &Options) -> Result<Report,
         return Err(CliError::NoNodeAnswers { reasons: reasons.collect::<Vec<_>>().join("; ") });
     }
     let asking = statuses.into_iter().map(|(endpoint, status)| async move {
-        let (health, level) = match &status {
-            Ok(status) => {
-                health::ask(options, std::slice::from_ref(&endpoint), status).await.unzip()
-            }
-            Err(_) => (None, None),
+        let details = match &status {
+            Ok(status) => health::ask(options, std::slice::from_ref(&endpoint), status).await,
+            Err(_) => Details::default(),
         };
-        (endpoint, status.map(|status| Told { status, health, level: level.flatten() }))
+        (endpoint, status.map(|status| Told::new(status, details)))
     });
     let all = join_all(asking).await;
     let is_complete = all.iter().all(|(_, told)| told.is_ok());
@@ -132,6 +142,8 @@ fn lines_of(told: &Told, members: &[MemberStatus]) -> String {
     }
     rows.push(row(["http_address", &status.http_address]));
     rows.push(row(["state_machine", &status.state_machine]));
+    let program = told.program.as_ref().and_then(|told| program::line(told, &status.machine_type));
+    rows.extend(program.map(|program| row(["program", &program])));
     rows.push(row(["member", &status.member]));
     rows.push(row(["fsync", fsync]));
     rows.push(row(["version", &status.version]));
@@ -153,28 +165,37 @@ fn table_of_statuses(
     statuses: &[(Endpoint, Result<Told, String>)],
     members: &[MemberStatus],
 ) -> String {
-    let heads = [
-        "ENDPOINT", "NAME", "ROLE", "TERM", "COMMIT", "APPLIED", "PID", "ID", "VERSION", "MACHINE",
-    ];
+    let answers: Vec<_> = statuses.iter().filter_map(|(_, told)| told.as_ref().ok()).collect();
+    let has_program = answers.iter().any(|told| told.program_cell().is_some());
+    let mut heads =
+        row(["ENDPOINT", "NAME", "ROLE", "TERM", "COMMIT", "APPLIED", "PID", "ID", "VERSION"]);
+    heads.extend(has_program.then(|| "PROGRAM".to_owned()));
+    heads.push("MACHINE".to_owned());
     let rows = statuses.iter().map(|(endpoint, status)| match status {
-        Ok(Told { status, .. }) => vec![
-            endpoint.to_string(),
-            status.name.clone(),
-            status.role.clone(),
-            status.term.to_string(),
-            status.commit_index.to_string(),
-            applied(status),
-            status.pid.to_string(),
-            status.id.clone(),
-            status.version.clone(),
-            if has_long_text(status) { "fails" } else { &status.state_machine }.to_owned(),
-        ],
+        Ok(told @ Told { status, .. }) => {
+            let mut cells = vec![
+                endpoint.to_string(),
+                status.name.clone(),
+                status.role.clone(),
+                status.term.to_string(),
+                status.commit_index.to_string(),
+                applied(status),
+                status.pid.to_string(),
+                status.id.clone(),
+                status.version.clone(),
+            ];
+            cells
+                .extend(has_program.then(|| told.program_cell().unwrap_or_else(|| "-".to_owned())));
+            cells.push(
+                if has_long_text(status) { "fails" } else { &status.state_machine }.to_owned(),
+            );
+            cells
+        }
         Err(reason) => {
             row([&endpoint.to_string(), name_at(endpoint, members).unwrap_or_default(), reason])
         }
     });
-    let mut text = table(&[row(heads)].into_iter().chain(rows).collect::<Vec<_>>());
-    let answers: Vec<_> = statuses.iter().filter_map(|(_, told)| told.as_ref().ok()).collect();
+    let mut text = table(&[heads].into_iter().chain(rows).collect::<Vec<_>>());
     let summary = summary(&answers);
     for (note, names) in notes(&answers).iter().filter(|(note, _)| !summary.contains(note)) {
         // Writing to a string cannot fail.
@@ -228,7 +249,8 @@ fn working_voters(status: &NodeStatus, health: &Health) -> String {
 
 /// Whether the state of the state machine does not fit into a table.
 fn has_long_text(status: &NodeStatus) -> bool {
-    status.state_machine.len() > 40 && !status.state_machine.starts_with(BUSY)
+    let machine = &status.state_machine;
+    machine.len() > 40 && !machine.starts_with(BUSY) && !machine.starts_with(SWITCHING)
 }
 
 /// Returns the last applied index, or `-` while a program that keeps its state in memory does not
@@ -248,7 +270,7 @@ mod tests {
     fn slow_state_machine_is_not_shown_as_failing() {
         let busy = "busy with entries 1000001 to 1000009 for 4 s";
         let status = NodeStatus { state_machine: busy.to_owned(), ..NodeStatus::default() };
-        let told = ("h:1".parse().unwrap(), Ok(Told { status, health: None, level: None }));
+        let told = ("h:1".parse().unwrap(), Ok(Told::new(status, Details::default())));
         let text = table_of_statuses(&[told], &[]);
         assert!(text.contains(busy) && !text.contains("fails"), "{text}");
     }

@@ -6,14 +6,15 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-use protocol::machine::failure::BUSY;
+use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::wire::MAX_DEADLINE;
 use raft_client::NodeStatus;
 
 /// While a state machine starts normally, its status begins with one of these texts.
-const NORMAL_STATES: [&str; 7] = [
+const NORMAL_STATES: [&str; 8] = [
     "attached",
     BUSY,
+    SWITCHING,
     "not connected",
     "attaching",
     "cannot connect",

@@ -1,0 +1,119 @@
+//! What `outrigger dev` does when the files of the program change: before its start, or later.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use protocol::machine::versions::Stage;
+use tokio::time::sleep;
+
+use crate::commands::{CommandError, invoked_as, print};
+use crate::control::{Description, Request, RunningSupervisor};
+use crate::maintenance::nodes::{self, Node};
+use crate::maintenance::upgrade_saved;
+use crate::readiness::State;
+
+/// Time between two looks at the files, and for an editor to write all of them.
+const FILE_INTERVAL: Duration = Duration::from_millis(200);
+/// Begins the refusal of a program that has another name than the cluster's.
+const OTHER_PROGRAM: &str = "the cluster runs the program ";
+
+/// Upgrades the cluster each time a file of the program is saved.
+pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> Infallible {
+    if found.description.nodes.iter().all(|node| node.program.is_empty()) {
+        return std::future::pending().await;
+    }
+    loop {
+        sleep(FILE_INTERVAL).await;
+        if found.ask(&Request::Describe).is_ok() && nodes::has_changed(&found.description).await {
+            sleep(FILE_INTERVAL).await;
+            print("A file of the program was saved.\n");
+            if let Err(error) = upgrade_saved(&found.description).await {
+                print(&format!("The upgrade failed: {error}\n"));
+            }
+        }
+    }
+}
+
+/// The switch that nodes begin by themselves, if they start with changed files.
+#[derive(Debug, Default)]
+pub(super) struct FirstSwitch {
+    is_announced: bool,
+}
+
+impl FirstSwitch {
+    /// Returns the state of the cluster. It is still starting while a switch can change that state.
+    pub(super) async fn look(
+        &mut self,
+        cluster: &Description,
+        state: State,
+    ) -> Result<State, CommandError> {
+        let nodes = nodes::ask_all(cluster).await;
+        let refusal = nodes.iter().find_map(|node| {
+            let Stage::Refused(reason) = &node.program.stage else { return None };
+            Some(reason.trim_end())
+        });
+        if let Some(reason) = refusal.filter(|reason| reason.starts_with(OTHER_PROGRAM)) {
+            return Ok(State::Failed(reason.to_owned()));
+        }
+        let is_pending = refusal.is_none() && is_pending(&nodes);
+        let has_version = nodes.iter().any(|node| node.program.cluster.is_some());
+        let changed = nodes.iter().find_map(|node| {
+            let (old, new) = node.program.cluster.zip(node.program.offer)?;
+            (old != new.version).then_some((old, new.version))
+        });
+        if let Some((old, new)) = changed.filter(|_| is_pending && !self.is_announced) {
+            self.is_announced = true;
+            print(&format!("The program has changed. Switching from version {old} to {new}…\n"));
+        }
+        let is_ready = matches!(state, State::Ready { .. });
+        if is_ready && (is_pending || nodes::is_any_missing(cluster, &nodes).await) {
+            return Ok(State::Starting(
+                "the nodes have not agreed on a version of the program".to_owned(),
+            ));
+        }
+        match (&state, refusal) {
+            // The new version may repair that.
+            (State::Stuck(failure) | State::Failed(failure), _) if is_pending && has_version => {
+                return Ok(State::Starting(failure.clone()));
+            }
+            // `upgrade` needs a cluster that runs.
+            (State::Failed(failure), Some(reason)) if reason.contains("--recompute") => {
+                return Err(CommandError::KeepsRunning(format!("{failure}\n{reason}")));
+            }
+            (State::Ready { .. } | State::Stuck(_), Some(reason)) if has_version => {
+                print(&format!(
+                    "The files of the program are refused, so the cluster keeps its version:\n{reason}\n"
+                ));
+            }
+            (State::Ready { .. }, None) => self.conclude(&nodes, changed.is_some()),
+            _ => {}
+        }
+        Ok(state)
+    }
+
+    fn conclude(&self, nodes: &[Node], has_other_offer: bool) {
+        let Some(version) = nodes.iter().find_map(|node| node.program.cluster) else { return };
+        if has_other_offer {
+            print(&format!(
+                "Only some nodes have read the changed program, so the cluster keeps version \
+                 {version}. To switch: {} upgrade\n",
+                invoked_as()
+            ));
+        } else if self.is_announced {
+            print(&format!(
+                "The cluster runs version {version}. Old commands keep their answers.\n"
+            ));
+        }
+    }
+}
+
+/// Whether the nodes are on their way to a version. With different offers, they wait for the user.
+fn is_pending(nodes: &[Node]) -> bool {
+    let offered = |node: &Node| node.program.offer.map(|offer| offer.version);
+    let agree = nodes.windows(2).all(|pair| offered(&pair[0]) == offered(&pair[1]));
+    nodes.iter().any(|node| match node.program.stage {
+        Stage::Trying => true,
+        Stage::Waits { .. } => agree,
+        Stage::Current | Stage::Refused(_) | Stage::Unversioned => node.is_switching(),
+    })
+}

@@ -1,0 +1,267 @@
+//! Reads a snapshot, and the commands after it, from the directory of a running node.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
+use protocol::machine::versions::Version;
+use raft::command::{Command, Kind};
+use raft::consensus::{self, Index, LogId, Payload};
+use raft::session::{SessionTable, SessionTableError, Sessions, public_session_id};
+use raft::snapshots::storage::{SnapshotError, SnapshotReader, Store, StoredSnapshot};
+use raft::wal::{self, Disk, DiskError, DiskFile, Item, RealDisk};
+use raft_client::NodeStatus;
+
+/// Most bytes of entries that are read into memory.
+const MAX_ENTRY_BYTES: usize = 64 << 20;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HistoryError {
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    #[error(transparent)]
+    SessionTable(#[from] SessionTableError),
+    #[error(transparent)]
+    Log(#[from] DiskError),
+}
+
+/// Where the history begins.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Since {
+    /// As early as possible, if only this version has applied the later entries.
+    OldestOf(Version),
+    NewestSnapshot,
+}
+
+/// A state, and the committed entries after it.
+pub(super) struct History {
+    store: Store,
+    /// `None`: the state is empty.
+    snapshot: Option<StoredSnapshot>,
+    /// The cluster id that state machines get.
+    pub(super) origin: u128,
+    /// As the state machine gets them.
+    pub(super) entries: Vec<Entry>,
+    /// Whether `entries` reaches the commit index.
+    pub(super) is_complete: bool,
+}
+
+impl History {
+    pub(super) fn read(
+        node: &Path,
+        status: &NodeStatus,
+        since: Since,
+    ) -> Result<Self, HistoryError> {
+        let snapshots = node.join("raft/snapshots");
+        let (store, _damaged) = Store::open(Arc::new(Untouched), &snapshots, None, usize::MAX)?;
+        let snapshot = match since {
+            Since::OldestOf(version) => oldest_of(&store, version, status.first_index)?,
+            Since::NewestSnapshot => store.newest(),
+        };
+        let sessions = sessions_of(&store, snapshot.as_ref())?;
+        let mut log = Log::between(last_of(snapshot.as_ref()).index, Index(status.commit_index));
+        // The end of a log in use can look damaged. Then the history is only shorter.
+        wal::inspect(&Untouched, &node.join("raft/wal"), &mut |item| log.add(item))?;
+        let cluster = status.cluster.as_ref().and_then(|id| u128::from_str_radix(id, 16).ok());
+        let origin = store.origin().or(cluster).unwrap_or_default();
+        let is_complete = log.next() > log.commit;
+        Ok(Self { store, snapshot, origin, entries: log.prepare(sessions), is_complete })
+    }
+
+    /// The last entry before `entries`.
+    pub(super) fn start(&self) -> LogId {
+        last_of(self.snapshot.as_ref())
+    }
+
+    /// Opens the state before `entries`, unless it is empty.
+    pub(super) fn state(&self) -> Result<Option<SnapshotReader>, HistoryError> {
+        Ok(self.snapshot.as_ref().map(|snapshot| self.store.read(snapshot)).transpose()?)
+    }
+
+    pub(super) fn commands(&self) -> usize {
+        self.entries.iter().filter(|entry| entry.header.kind == EntryKind::Command).count()
+    }
+}
+
+fn last_of(snapshot: Option<&StoredSnapshot>) -> LogId {
+    snapshot.map(|snapshot| snapshot.meta.last).unwrap_or_default()
+}
+
+fn sessions_of(store: &Store, snapshot: Option<&StoredSnapshot>) -> Result<Sessions, HistoryError> {
+    let Some(snapshot) = snapshot else { return Ok(Sessions::after(Index(0))) };
+    let table = SessionTable::beside(&snapshot.meta, &store.session_table(snapshot)?)?;
+    Ok(Sessions::from_table(table))
+}
+
+/// Returns the oldest snapshot after which the log has all entries, and none of another version.
+fn oldest_of(
+    store: &Store,
+    version: Version,
+    first_index: u64,
+) -> Result<Option<StoredSnapshot>, HistoryError> {
+    // Each switch ends with a snapshot, so the newest one knows all that matter.
+    let newest = store.newest();
+    let sessions = sessions_of(store, newest.as_ref())?;
+    let is_other = |index: &u64| sessions.version_at(Index(*index)).is_some_and(|at| at != version);
+    let last_other = (first_index..=sessions.last_index().0).rev().find(is_other);
+    let earliest = Index(last_other.unwrap_or(first_index.saturating_sub(1)));
+    if earliest == Index(0) {
+        return Ok(None);
+    }
+    Ok(store.all().into_iter().find(|snapshot| snapshot.meta.last.index >= earliest).or(newest))
+}
+
+/// The committed entries after a snapshot, collected from the records of the log.
+struct Log {
+    start: Index,
+    commit: Index,
+    entries: Vec<consensus::Entry>,
+    bytes: usize,
+    /// Quarantined entries, by the index of their quarantine. That can be beyond `entries`.
+    quarantines: BTreeMap<Index, Index>,
+}
+
+impl Log {
+    fn between(start: Index, commit: Index) -> Self {
+        Self { start, commit, entries: Vec::new(), bytes: 0, quarantines: BTreeMap::new() }
+    }
+
+    fn next(&self) -> Index {
+        self.entries.last().map_or(self.start, |entry| entry.id.index).next()
+    }
+
+    fn add(&mut self, item: Item) {
+        match item {
+            Item::Entry(entry) if entry.id.index <= self.commit => self.push(entry),
+            Item::Truncation(from) => self.truncate(from),
+            Item::Base { keeps_suffix: false, .. } => self.truncate(Index(0)),
+            Item::Entry(_)
+            | Item::Base { .. }
+            | Item::Segment { .. }
+            | Item::HardState(_)
+            | Item::CommitHint(_) => {}
+        }
+    }
+
+    fn push(&mut self, entry: consensus::Entry) {
+        if let Some(command) = command_of(&entry)
+            && command.kind == Kind::Quarantine
+            && command.quarantined() < entry.id.index
+        {
+            self.quarantines.insert(entry.id.index, command.quarantined());
+        }
+        if entry.id.index == self.next() && self.bytes < MAX_ENTRY_BYTES {
+            self.bytes += entry.weight_bytes();
+            self.entries.push(entry);
+        }
+    }
+
+    fn truncate(&mut self, from: Index) {
+        self.quarantines.split_off(&from);
+        while let Some(entry) = self.entries.pop_if(|entry| entry.id.index >= from) {
+            self.bytes -= entry.weight_bytes();
+        }
+    }
+
+    /// Skips what `raft` skips: duplicates, and refused and quarantined commands.
+    fn prepare(self, mut sessions: Sessions) -> Vec<Entry> {
+        let quarantined: Vec<_> = self.quarantines.into_values().collect();
+        let prepare = |entry: consensus::Entry| {
+            let (index, term, command) = (entry.id.index, entry.id.term.0, command_of(&entry));
+            if let Some(command) = command.as_ref().filter(|_| index > sessions.last_index()) {
+                sessions.fold(index, command);
+            }
+            let is_skipped = sessions.skips(index) || quarantined.contains(&index);
+            let command = command.filter(|command| command.kind == Kind::Apply && !is_skipped);
+            let Some(Command { time_ms, session, sequence, body, .. }) = command else {
+                let kind = EntryKind::Skip;
+                let header = EntryHeader { kind, term, time_ms: 0, session: 0, sequence: 0 };
+                return Entry { header, command: Bytes::new() };
+            };
+            let (kind, session) = (EntryKind::Command, public_session_id(session));
+            Entry { header: EntryHeader { kind, term, time_ms, session, sequence }, command: body }
+        };
+        self.entries.into_iter().map(prepare).collect()
+    }
+}
+
+fn command_of(entry: &consensus::Entry) -> Option<Command> {
+    let Payload::Command(payload) = &entry.payload else { return None };
+    Command::decode(payload)
+}
+
+/// The disk of a running node. Changes are ignored, because [`Store::open`] tidies its directory.
+#[derive(Debug)]
+struct Untouched;
+
+impl Disk for Untouched {
+    fn create_dir(&self, _dir: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        RealDisk.list(dir)
+    }
+
+    fn create(&self, _path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        Ok(Box::new(std::fs::File::open(path)?))
+    }
+
+    fn rename(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn remove(&self, _path: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn lock(&self, _path: &Path) -> io::Result<Box<dyn Send>> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::consensus::Term;
+
+    use super::*;
+
+    fn item(index: u64, kind: Kind, session: u64, body: impl Into<Bytes>) -> Item {
+        let command =
+            Command { kind, time_ms: 1, session, sequence: 1, acked_below: 1, body: body.into() };
+        let id = LogId::new(Term(1), Index(index));
+        Item::Entry(consensus::Entry { id, payload: Payload::Command(command.encode()) })
+    }
+
+    #[test]
+    fn only_commands_that_were_applied_are_run_again() {
+        let mut log = Log::between(Index(0), Index(6));
+        for item in [
+            item(1, Kind::OpenSession, 0, Command::ttl_body(0)),
+            item(2, Kind::Apply, 0, "truncated"),
+            Item::Truncation(Index(2)),
+            item(2, Kind::Apply, 1, "retried"),
+            item(3, Kind::Apply, 1, "retried"),
+            item(4, Kind::Apply, 0, "quarantined"),
+            item(5, Kind::Quarantine, 0, Command::quarantine_body(Index(4))),
+            item(6, Kind::Apply, 0, "last"),
+            item(7, Kind::Apply, 0, "not committed"),
+        ] {
+            log.add(item);
+        }
+        let entries = log.prepare(Sessions::after(Index(0)));
+        let commands: Vec<_> = entries.into_iter().map(|entry| entry.command).collect();
+        assert_eq!(commands, ["", "retried", "", "", "", "last"]);
+    }
+}

@@ -1,0 +1,195 @@
+//! Offers a version on the nodes of this machine, and waits until the cluster runs it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
+use protocol::settings::Program;
+use raft_client::DEFAULT_SNAPSHOT_TIMEOUT;
+
+use super::nodes::{self, Change, Node};
+use super::{INTERVAL, STALL_LIMIT};
+use crate::commands::{CommandError, print};
+use crate::control::Description;
+use crate::logs;
+use crate::readiness::{CatchUp, SHOWN_LINES, is_normal};
+
+/// Time in which the nodes hear of each other's offers, and the leader writes the switch.
+const NEWS_TIME: Duration = Duration::from_secs(2);
+/// Time after the switch from which a failure belongs to the new version.
+const FAILS_AFTER: Duration = Duration::from_secs(10);
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Switched,
+    /// Other machines do not have the version yet.
+    Waits,
+}
+
+/// Prints the result. `way_back`: what the user must do to get the old version again.
+pub(super) async fn run(
+    cluster: &Description,
+    change: &Change,
+    recompute: bool,
+    way_back: &str,
+) -> Result<Outcome, CommandError> {
+    let mut wait = Wait::new(change);
+    for node in &change.nodes {
+        wait.unseen.insert(node.name(), node.offer(change.new, recompute).await?);
+    }
+    for name in cluster.nodes.iter().map(|node| &node.name) {
+        if !wait.unseen.contains_key(name.as_str()) {
+            print(&format!(
+                "{name} does not run. If it votes, the switch waits until it counts as dead.\n"
+            ));
+        }
+    }
+    let Change { old, new, .. } = *change;
+    loop {
+        let mut nodes = nodes::ask_all(cluster).await;
+        nodes.retain(|node| change.nodes.iter().any(|offering| offering.name() == node.name()));
+        wait.observe(&nodes);
+        if wait.is_over(&nodes) {
+            let back = (old != new).then(|| format!(" To go back to {old}: {way_back}"));
+            print(&format!("The cluster runs version {new}.{}\n", back.unwrap_or_default()));
+            return Ok(Outcome::Switched);
+        }
+        if let Some(reason) = nodes.iter().find_map(|node| wait.failure_of(node, way_back)) {
+            return Err(CommandError::Failed(reason));
+        }
+        if !cluster.is_whole_cluster
+            && wait.changed.elapsed() > NEWS_TIME
+            && let Some(count) = nodes.iter().find_map(|node| wait.count_of(node))
+        {
+            print(&format!(
+                "Version {new}: {count}.\nThe cluster keeps version {old} until all have it. Run \
+                 `upgrade` on their machines.\n"
+            ));
+            return Ok(Outcome::Waits);
+        }
+        let is_trying = nodes.iter().any(|node| node.program.stage == Stage::Trying);
+        if wait.stalled() > if is_trying { DEFAULT_SNAPSHOT_TIMEOUT } else { STALL_LIMIT } {
+            return Err(CommandError::Failed(wait.explain(&nodes)));
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// What has become of the offers.
+struct Wait<'a> {
+    change: &'a Change,
+    /// Offers that `raft` has not seen. Its stage is still that of an earlier offer.
+    unseen: BTreeMap<&'a str, Offer>,
+    /// The commit index at the switch. A command up to it may break the new version, too.
+    wanted: Option<u64>,
+    stages: Vec<(Option<Version>, Stage)>,
+    /// When `stages` last changed.
+    changed: Instant,
+    catch_up: CatchUp,
+}
+
+impl<'a> Wait<'a> {
+    fn new(change: &'a Change) -> Self {
+        Self {
+            change,
+            unseen: BTreeMap::new(),
+            wanted: None,
+            stages: Vec::new(),
+            changed: Instant::now(),
+            catch_up: CatchUp::new(),
+        }
+    }
+
+    fn observe(&mut self, nodes: &[Node]) {
+        let stages = nodes.iter().map(|node| (node.program.cluster, node.program.stage.clone()));
+        let stages: Vec<_> = stages.collect();
+        if stages != self.stages {
+            (self.stages, self.changed) = (stages, Instant::now());
+        }
+        for node in nodes {
+            // Another `upgrade` can replace the offer before it is seen here.
+            let is_seen = self.unseen.get(node.name()) == node.program.offer.as_ref();
+            if is_seen || self.changed.elapsed() > FAILS_AFTER {
+                self.unseen.remove(node.name());
+            }
+            if node.program.cluster == Some(self.change.new) {
+                self.wanted.get_or_insert(node.status.commit_index);
+            }
+            self.catch_up.observe(&node.status, self.wanted.unwrap_or_default());
+        }
+    }
+
+    fn stalled(&self) -> Duration {
+        self.catch_up.stalled().min(self.changed.elapsed())
+    }
+
+    fn is_over(&self, nodes: &[Node]) -> bool {
+        let new = Some(self.change.new);
+        let runs = |Node { program, status, .. }: &Node| {
+            (program.cluster, program.running) == (new, new)
+                && self.wanted.is_some_and(|wanted| status.applied_index >= wanted)
+        };
+        !nodes.is_empty() && nodes.iter().all(runs)
+    }
+
+    fn failure_of(&self, node: &Node, way_back: &str) -> Option<String> {
+        let (Change { old, new, .. }, name) = (self.change, node.name());
+        let ProgramStatus { cluster, offer, stage, .. } = &node.program;
+        let machine = &node.status.state_machine;
+        if self.unseen.contains_key(name) {
+            return None;
+        }
+        if let Stage::Refused(reason) = stage {
+            let reason = reason.trim_end();
+            return Some(format!(
+                "{name} refuses version {new}: {reason}\nThe cluster keeps version {old}."
+            ));
+        }
+        if *cluster == Some(*new) {
+            return (!is_normal(machine) && self.stalled() > FAILS_AFTER).then(|| {
+                let log = node.description.log_file(Program::StateMachine);
+                let output = logs::last_output(&log, SHOWN_LINES);
+                format!(
+                    "the cluster has switched to version {new}, but {name} does not work: {machine}\n\
+                     {output}\nCorrect the program, and upgrade again. To go back: {way_back}"
+                )
+            });
+        }
+        let other = offer.map(|offer| offer.version).filter(|offered| offered != new)?;
+        Some(format!(
+            "the files have changed again: {name} now offers version {other}. Run `upgrade` again"
+        ))
+    }
+
+    /// Says how many nodes have the version, if this node only waits for others.
+    fn count_of(&self, node: &Node) -> Option<String> {
+        let Stage::Waits { ready, missing } = &node.program.stage else { return None };
+        (!missing.is_empty() && !self.unseen.contains_key(node.name()))
+            .then(|| count(*ready, missing))
+    }
+
+    fn explain(&self, nodes: &[Node]) -> String {
+        let lines = nodes.iter().map(|node| {
+            let state = match &node.program.stage {
+                _ if node.status.leader.is_none() => "no leader is known".to_owned(),
+                Stage::Trying => "the trial has not ended".to_owned(),
+                Stage::Waits { ready, missing } if !missing.is_empty() => count(*ready, missing),
+                Stage::Waits { .. } | Stage::Refused(_) | Stage::Current | Stage::Unversioned => {
+                    node.status.state_machine.clone()
+                }
+            };
+            format!("\n{}: {state}", node.name())
+        });
+        self.catch_up.explain(&format!(
+            "the switch to version {} makes no progress. It continues when the nodes work; \
+             `outrigger status --all` shows them.{}",
+            self.change.new,
+            lines.collect::<Vec<_>>().concat()
+        ))
+    }
+}
+
+fn count(ready: usize, missing: &[String]) -> String {
+    let has = if ready == 1 { "has" } else { "have" };
+    format!("{ready} of {} nodes {has} it; missing: {}", ready + missing.len(), missing.join(", "))
+}

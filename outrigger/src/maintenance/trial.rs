@@ -1,0 +1,107 @@
+//! A version of the program that runs beside the node's own. It gets the calls that `raft` would
+//! make. Errors are text for the user.
+
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+
+use protocol::machine::entries::{Entry, EntryBlobBuilder};
+use protocol::machine::failure::STARTING;
+use protocol::machine::versions::{Version, VersionServiceClient};
+use protocol::machine::{
+    self as contract, Apply, Attach, AttachError, BeginRestore, CONTRACT_VERSION, CommandResult,
+    FinishRestore, Info, MAX_CHUNK_BYTES, Restoring, StateMachineServiceClient, WriteRestore,
+};
+use protocol::wire::{Connection, Endpoint, MAX_DEADLINE};
+use raft::consensus::LogId;
+use raft::snapshots::storage::SnapshotReader;
+use tarpc::client::RpcError;
+
+use super::nodes::{ANSWER_LIMIT, Node, within};
+use super::{INTERVAL, STALL_LIMIT};
+
+/// Longest time for one command.
+const APPLY_LIMIT: Duration = Duration::from_secs(30);
+const NODE: u64 = 1;
+const BOOT: u64 = 1;
+
+/// The program ends when this is dropped.
+pub(super) struct Trial {
+    _owner: Connection<VersionServiceClient>,
+    machine: Connection<StateMachineServiceClient>,
+    origin: u128,
+}
+
+impl Trial {
+    /// Starts the version with an empty state.
+    pub(super) async fn start(node: &Node, version: Version, origin: u128) -> Result<Self, String> {
+        let (owner, socket) = node.open_trial(version).await?;
+        let machine =
+            contract::connect(&Endpoint::Unix(socket), origin, NODE, BOOT, APPLY_LIMIT).await;
+        let machine = machine.map_err(|error| error.to_string())?;
+        let (trial, since) = (Self { _owner: owner, machine, origin }, Instant::now());
+        loop {
+            match trial.attach(STALL_LIMIT).await.map_err(|error| error.to_string())? {
+                Ok(_) => return Ok(trial),
+                Err(AttachError::NotRunning { reason, .. })
+                    if reason == STARTING && since.elapsed() < STALL_LIMIT =>
+                {
+                    tokio::time::sleep(INTERVAL).await;
+                }
+                Err(error) => return Err(error.to_string()),
+            }
+        }
+    }
+
+    /// Loads a state whose last entry is `last`.
+    pub(super) async fn restore(
+        &self,
+        mut state: SnapshotReader,
+        last: LogId,
+    ) -> Result<(), String> {
+        let (client, in_time) = (&self.machine.client, || within(MAX_DEADLINE));
+        let begin =
+            BeginRestore { boot: BOOT, applied_term: last.term.0, applied_index: last.index.0 };
+        let Restoring { restore, mut offset } =
+            self.call(client.begin_restore(in_time(), begin)).await?;
+        while let Some(piece) = state.next_piece().map_err(|error| error.to_string())? {
+            for bytes in piece.chunks(MAX_CHUNK_BYTES).map(|chunk| piece.slice_ref(chunk)) {
+                let checksum = crc32c::crc32c(&bytes);
+                let write = WriteRestore { boot: BOOT, restore, offset, checksum, bytes };
+                offset = self.call(client.write_restore(in_time(), write)).await?.offset;
+            }
+        }
+        let finish = FinishRestore { boot: BOOT, restore, snapshot_bytes: offset };
+        self.call(client.finish_restore(in_time(), finish)).await.map(drop)
+    }
+
+    /// Applies one entry, so that a failure belongs to it.
+    pub(super) async fn apply(&self, index: u64, entry: &Entry) -> Result<CommandResult, String> {
+        let mut batch = EntryBlobBuilder::new();
+        batch.push(&entry.header, &entry.command);
+        let request = Apply { boot: BOOT, first_index: index, entries: batch.finish() };
+        let mut applied =
+            self.call(self.machine.client.apply(within(APPLY_LIMIT), request)).await?;
+        Ok(applied.results.pop().unwrap_or(CommandResult::Skipped))
+    }
+
+    async fn attach(&self, limit: Duration) -> Result<Result<Info, AttachError>, RpcError> {
+        let attach =
+            Attach { contract: CONTRACT_VERSION, cluster: self.origin, node: NODE, boot: BOOT };
+        self.machine.client.attach(within(limit), attach).await
+    }
+
+    async fn call<T, E: Display>(
+        &self,
+        call: impl Future<Output = Result<Result<T, E>, RpcError>>,
+    ) -> Result<T, String> {
+        let error = match call.await.map_err(|error| format!("no answer: {error}"))? {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error.to_string(),
+        };
+        // Only `attach` says why a program has ended.
+        match self.attach(ANSWER_LIMIT).await {
+            Ok(Err(AttachError::NotRunning { reason, .. })) => Err(reason),
+            Ok(_) | Err(_) => Err(error),
+        }
+    }
+}
