@@ -58,7 +58,12 @@ mod tests {
         let offering = |version| ProgramStatus {
             cluster: Some(Version(1)),
             running: Some(Version(1)),
-            offer: Some(Offer { version: Version(version), recompute: false, number: 0 }),
+            offer: Some(Offer {
+                version: Version(version),
+                recompute: false,
+                by_operator: true,
+                number: 0,
+            }),
             stage: Stage::Trying,
         };
         assert_eq!(cell(&offering(1)).unwrap(), "0000000000000001");

@@ -51,7 +51,8 @@ pub(super) async fn show(change: &Change) -> Result<(), CommandError> {
 pub(super) async fn show_recomputed(change: &Change) -> Result<(), CommandError> {
     let (_, history) = read(change, Since::NewestSnapshot).await?;
     print(&format!(
-        "Version {} runs {}{} again, from entry {} on. Their results can change.\n",
+        "Version {} runs {}{} again, from entry {} on. Unless it gives them the same results, \
+         acknowledged data changes, and copies with different snapshots differ.\n",
         change.new,
         if history.is_complete { "" } else { "at least " },
         commands(history.commands()),

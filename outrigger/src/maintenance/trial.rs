@@ -35,6 +35,7 @@ impl Trial {
     /// Starts the version with an empty state.
     pub(super) async fn start(node: &Node, version: Version, origin: u128) -> Result<Self, String> {
         let (owner, socket) = node.open_trial(version).await?;
+        let socket = node.description.directory.join(socket);
         let machine =
             contract::connect(&Endpoint::Unix(socket), origin, NODE, BOOT, APPLY_LIMIT).await;
         let machine = machine.map_err(|error| error.to_string())?;

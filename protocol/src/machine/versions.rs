@@ -60,7 +60,8 @@ pub trait VersionService {
     async fn has_changed() -> bool;
 
     /// Serves a version with an empty directory, beside the running program. Returns a socket for
-    /// [`connect`](super::connect). The trial ends with this connection, which can have one.
+    /// [`connect`](super::connect), relative to the directory of this one. The trial ends with this
+    /// connection, which can have one.
     async fn open_trial(version: Version) -> Result<PathBuf, String>;
 }
 
@@ -71,6 +72,8 @@ pub struct Offer {
     pub version: Version,
     /// The version also applies the commands since the last snapshot. It gets no trial.
     pub recompute: bool,
+    /// `false`: the node has found the changed files by itself.
+    pub by_operator: bool,
     /// Differs for each offer, so that a failed trial is repeated.
     pub number: u64,
 }

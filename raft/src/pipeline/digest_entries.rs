@@ -101,8 +101,14 @@ pub struct DigestEntries {
 
 impl DigestEntries {
     /// Starts with a restored core, its newest entries, and the second stage.
-    pub fn new(raft: Raft, tail: &[Entry], commits: DigestCommits, autopilot: Autopilot) -> Self {
-        let Status { id, membership, .. } = raft.status();
+    pub fn new(
+        raft: Raft,
+        tail: &[Entry],
+        mut commits: DigestCommits,
+        autopilot: Autopilot,
+    ) -> Self {
+        let Status { id, membership, last, .. } = raft.status();
+        commits.note_snapshot(raft.snapshot().map_or(Index(0), |snapshot| snapshot.last.index));
         let mut stage = Self {
             raft: Some(raft),
             now: 0,
@@ -120,7 +126,7 @@ impl DigestEntries {
             received: None,
             clock: Clock::new(id, membership),
             raised: None,
-            programs: Programs::default(),
+            programs: Programs::after(last.index),
             pace: Pace::default(),
             starts: Starts::default(),
             refused_at: None,

@@ -2,7 +2,7 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 2 | version: 3 at level 0, 5 with versions of a program, else 4 |
+//! | 0 | 2 | version: 5 with versions of a program, else 3 at level 0, else 4 |
 //! | 2 | 8 | last entry in the table |
 //! | 10 | 8 | log time, milliseconds since 1970 |
 //! | 18 | 4 | number of sessions |
@@ -195,7 +195,7 @@ impl SessionTable {
         let mut buffer = Vec::new();
         // The level decides, not this program: every member must be able to install the snapshot.
         let version = match (self.level(), self.switches.newest()) {
-            (0, _) => WITHOUT_LEVEL,
+            (0, None) => WITHOUT_LEVEL,
             (_, None) => WITHOUT_SWITCHES,
             (_, Some(_)) => VERSION,
         };
@@ -391,7 +391,8 @@ impl Decoder<'_> {
             self.table.raises.push(Index(self.reader.u64()?));
         }
         let SessionTable { raises, last_index, .. } = &self.table;
-        let fits = raises.is_sorted() && raises.last().is_some_and(|raise| raise <= last_index);
+        let fits = raises.is_sorted()
+            && raises.last().map_or(self.version > WITHOUT_SWITCHES, |raise| raise <= last_index);
         self.reader.require(fits, "raises of the level out of order")
     }
 

@@ -328,6 +328,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Kind::Machine),
         1 => Just(Kind::SetTime),
         1 => Just(Kind::Level),
+        1 => Just(Kind::Switch),
     ];
     let numbers = (0..24u64, 0..12u64, 0..8u64);
     (kind, numbers, 0..400u64, 1..60u64, 0..9usize).prop_map(
@@ -341,6 +342,9 @@ fn step() -> impl Strategy<Value = Step> {
                 }
                 Kind::Quarantine => command.body = Command::quarantine_body(Index(ttl_ms)),
                 Kind::Level => command.body = Command::level_body((ttl_ms % 4) as Level),
+                Kind::Switch => {
+                    command.body = Command::switch_body(Version(ttl_ms), Some(Index(ttl_ms / 2)));
+                }
                 Kind::Machine => command.body = Bytes::from(format!("m{ttl_ms}")),
                 Kind::Apply => command.body = Bytes::from((ttl_ms / 40).to_string()),
             }

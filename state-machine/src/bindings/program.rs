@@ -202,6 +202,15 @@ impl<L: Launcher> Program<L> {
         self.versions.as_ref()?.needed()
     }
 
+    /// Returns the needed version, if another one was running.
+    fn stop_if_outdated(&mut self) -> Option<Version> {
+        let running = self.running.as_ref()?.version;
+        let needed = self.needed().filter(|needed| running != Some(*needed))?;
+        info!(%needed, "stopping the program for another version");
+        drop(self.take_running());
+        Some(needed)
+    }
+
     /// Forgets the running program, and returns it. Dropping it tells it to stop.
     fn take_running(&mut self) -> Option<Running<L::Running>> {
         let running = self.running.take()?;
@@ -395,6 +404,7 @@ impl<L: Launcher> Machine for Program<L> {
     }
 
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
+        self.stop_if_outdated();
         if self.running.is_some() {
             return Ok(());
         }
@@ -415,12 +425,10 @@ impl<L: Launcher> Machine for Program<L> {
     }
 
     fn check(&mut self) -> Result<Option<Duration>, MachineError> {
-        let Some(running) = &self.running else { return Ok(None) };
-        if let Some(needed) = self.needed().filter(|needed| running.version != Some(*needed)) {
-            info!(%needed, "stopping the program for another version");
-            drop(self.take_running());
+        if let Some(needed) = self.stop_if_outdated() {
             return Err(MachineError::Program(format!("{}{needed}", failure::SWITCHING)));
         }
+        let Some(running) = &self.running else { return Ok(None) };
         running.conversation.borrow_mut().check()?;
         Ok(Some(CHECK_INTERVAL))
     }
@@ -536,6 +544,7 @@ impl<L: Launcher> Machine for Program<L> {
         let began = self.launcher.now();
         let answer = running.ask("restore", &request, self.timing.state_limit());
         self.timing.restore_ended(self.launcher.now() - began);
+        self.versions.iter().for_each(|choice| choice.restored(answer.is_ok()));
         answer.map_err(MachineError::from)?;
         if let RestoredState::File(path) = restored {
             // The program may have moved it.

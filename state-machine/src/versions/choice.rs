@@ -19,6 +19,8 @@ pub(super) struct Situation {
     pub(super) first: Option<Result<Version, String>>,
     /// Starts of the needed version that have failed in a row.
     pub(super) failed_starts: u32,
+    /// The same for restores.
+    pub(super) failed_restores: u32,
     /// Failures of any kind.
     pub(super) failures: u64,
 }
@@ -88,6 +90,13 @@ impl Choice {
         }?;
         self.situation.send_modify(|now| now.failed_starts = 0);
         Ok(Some(version))
+    }
+
+    pub(crate) fn restored(&self, has_worked: bool) {
+        self.situation.send_modify(|now| {
+            now.failed_restores =
+                if has_worked { 0 } else { now.failed_restores.saturating_add(1) };
+        });
     }
 
     /// Records that the program has failed; `at_start`: before it was ready.

@@ -31,7 +31,7 @@ const MAX_TRIALS: usize = 4;
 const MAX_CONNECTIONS: usize = 16;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const TRIAL_INTERVAL: Duration = Duration::from_millis(5);
-/// After this many failed starts in a row, a version cannot run.
+/// After this many failed starts or restores in a row, a version cannot run.
 const FAILED_STARTS: u32 = 3;
 /// A program that is only asked for its modules belongs to no cluster.
 const NO_OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
@@ -39,7 +39,7 @@ const NO_OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
 /// The versions of a node.
 pub(crate) struct Keeper<L> {
     runner: Arc<Runner<L>>,
-    /// Settings of the node, with an absolute directory.
+    /// Settings of the node. Its directory may be relative, because the path of a socket is short.
     process: ProcessConfig,
     pub(crate) choice: Choice,
     files: Mutex<Files>,
@@ -64,9 +64,9 @@ impl<L: Launcher> Keeper<L> {
         runner: Arc<Runner<L>>,
         node: &ProcessConfig,
     ) -> io::Result<Option<Arc<Self>>> {
-        let data_dir = std::path::absolute(&node.data_dir)?;
-        let shelf = Arc::new(Shelf::new(&data_dir.join("machine"), runner.command.clone()));
-        let process = ProcessConfig { data_dir, listen: None, ready_file: None, ..*node };
+        let machine = std::path::absolute(node.data_dir.join("machine"))?;
+        let shelf = Arc::new(Shelf::new(&machine, runner.command.clone()));
+        let process = ProcessConfig { listen: None, ready_file: None, ..node.clone() };
         let needed = shelf.needed();
         if needed.is_none() && Named::by(&shelf.command).files.is_empty() {
             return Ok(None);
@@ -125,7 +125,7 @@ impl<L: Launcher> Keeper<L> {
             let before = std::mem::replace(&mut failures, situation.borrow().failures);
             if let Some(first) = first {
                 self.note_kept(first.as_ref().ok().copied());
-                self.files().offer = Some(first.map(|version| new_offer(version, false)));
+                self.files().offer = Some(first.map(|version| new_offer(version)));
             } else if failures > before && self.choice.needed().is_some() && self.has_changed() {
                 self.offer_files().await;
             }
@@ -142,7 +142,7 @@ impl<L: Launcher> Keeper<L> {
                     "the cluster runs the program {old:?}, but this is {new:?}. Start the right \
                      program, or use another data directory. If it was only renamed: outrigger upgrade"
                 )),
-                None => Ok(new_offer(version, false)),
+                None => Ok(new_offer(version)),
             }
         });
         if let Err(reason) = &offer {
@@ -216,9 +216,10 @@ fn keep_files(
     choice.situation.borrow().first.clone().expect("a start without a needed version copies")
 }
 
-fn new_offer(version: Version, recompute: bool) -> Offer {
+fn new_offer(version: Version) -> Offer {
     let number = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_nanos());
-    Offer { version, recompute, number: u64::try_from(number).unwrap_or_default() }
+    let number = u64::try_from(number).unwrap_or_default();
+    Offer { version, recompute: false, by_operator: false, number }
 }
 
 /// One connection.
@@ -243,12 +244,16 @@ impl<L: Launcher> VersionService for Caller<L> {
             if let Ok(Err(error)) = spawn_blocking(move || shelf.set_needed(version)).await {
                 warn!(%error, "cannot store the needed version; raft names it again after a restart");
             }
-            choice.situation.send_modify(|now| (now.needed, now.failed_starts) = (needed, 0));
+            choice.situation.send_modify(|now| {
+                (now.needed, now.failed_starts, now.failed_restores) = (needed, 0, 0)
+            });
         }
         let offer = self.keeper.files().offer.clone();
         let now = choice.situation.borrow();
         Report {
-            cannot_run: now.needed.filter(|_| now.failed_starts >= FAILED_STARTS),
+            cannot_run: now
+                .needed
+                .filter(|_| now.failed_starts.max(now.failed_restores) >= FAILED_STARTS),
             problem: offer.clone().and_then(Result::err),
             offer: offer.and_then(Result::ok),
         }
@@ -262,7 +267,7 @@ impl<L: Launcher> VersionService for Caller<L> {
         if !self.keeper.choice.shelf.versions().contains(&version) {
             return Err(format!("this node has no copy of version {version}"));
         }
-        let offer = new_offer(version, recompute);
+        let offer = Offer { recompute, by_operator: true, ..new_offer(version) };
         self.keeper.files().offer = Some(Ok(offer));
         Ok(offer)
     }
@@ -293,6 +298,6 @@ impl<L: Launcher> VersionService for Caller<L> {
             }
             tokio::time::sleep(TRIAL_INTERVAL).await;
         }
-        Ok(socket)
+        Ok(socket.strip_prefix(&self.keeper.process.data_dir).unwrap_or(&socket).to_owned())
     }
 }

@@ -158,6 +158,7 @@ impl Shelf {
             drop(fs::remove_dir_all(self.path(version)));
             fs::rename(unfinished, self.path(version))?;
             sync_directory(&self.directory)?;
+            tracing::info!(%version, files = manifest.files.len(), "kept a copy of the program");
         }
         self.write_manifest(version, &manifest)?;
         self.remove_oldest();

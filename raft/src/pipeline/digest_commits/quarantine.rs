@@ -27,7 +27,7 @@ impl DigestCommits {
 
     /// Returns the entry that breaks the state machine each time, if it was never applied.
     pub(in crate::pipeline) fn poison(&self) -> Option<Index> {
-        let is_open = |entry: &Index| *entry > self.highest_applied && !self.sessions.skips(*entry);
+        let is_open = |entry: &Index| *entry > self.ever_applied() && !self.sessions.skips(*entry);
         self.poison.filter(is_open)
     }
 

@@ -4,8 +4,6 @@
 //! entries up to the next switch. There, the node takes a snapshot, and so needs the next version.
 //! Nothing else is stored, so a crash in the middle of a switch needs no code of its own.
 
-use std::sync::Arc;
-
 use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::Version;
 
@@ -19,7 +17,7 @@ const PATIENCE: u64 = 10;
 /// Where this node is among the switches.
 #[derive(Debug, Default)]
 pub(super) struct Switching {
-    /// No version before this entry is needed again.
+    /// Last entry of the newest snapshot.
     saved: Index,
     /// Version of the connected state machine. `None` if its node keeps no versions.
     pub(super) running: Option<Version>,
@@ -52,7 +50,7 @@ impl DigestCommits {
 
     /// Records the last entry of the newest snapshot.
     pub fn note_snapshot(&mut self, last: Index) {
-        self.switching.saved = self.switching.saved.max(last);
+        self.switching.saved = last;
     }
 
     pub(in crate::pipeline) fn versions(&self) -> Versions {
@@ -102,18 +100,15 @@ impl DigestCommits {
 
     /// Returns whether the connected state machine, which has applied `applied`, can be attached.
     pub fn has_needed_version(&mut self, applied: Index) -> bool {
-        while let Some(Switch { from, .. }) = self.next_switch().filter(|next| next.from <= applied)
-        {
-            if self.switching.running.is_some() && self.wrong_version().is_none() {
-                // The switch reached back to an entry that broke the other copies.
-                self.discard(&format!("entry {from} with an older version"));
-                return false;
+        if let Some(Switch { from, .. }) = self.next_switch().filter(|next| next.from <= applied) {
+            // The switch has reached back, or its snapshot is lost. Or a later one replaces it.
+            if applied <= self.sessions.last_index() {
+                self.discard(&format!("entry {from}, and has no snapshot from the switch there"));
             }
-            // A durable program has passed the switch, and the snapshot from there is lost.
-            self.switching.saved = from.prev();
+            return false;
         }
         let Some(needed) = self.wrong_version() else { return true };
-        self.reason = Arc::from(format!("{SWITCHING}{needed}"));
+        self.refuse(&format!("{SWITCHING}{needed}"));
         self.switching.since.get_or_insert(self.now);
         false
     }

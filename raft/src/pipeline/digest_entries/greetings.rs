@@ -85,7 +85,7 @@ impl DigestEntries {
             clock_ms: self.clock.wall_ms(),
             majority: self.majority(&status),
             level: self.commits.levels.for_greeting(),
-            program: self.standing(),
+            program: self.standing(&status),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use protocol::machine::versions::{ProgramStatus, Stage};
+use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
 
 use super::DigestEntries;
 use super::condition::name;
 use crate::command::{Command, Kind};
-use crate::consensus::{Membership, NodeId, Proposal, ProposalId, Status, Term};
+use crate::consensus::{Index, Membership, NodeId, Proposal, ProposalId, Status, Term};
 use crate::membership::starts::Proof;
-use crate::pipeline::machine_link::versions::OwnFiles;
+use crate::pipeline::digest_commits::Versions;
+use crate::pipeline::machine_link::versions::{OwnFiles, Trial};
 use crate::pipeline::switches::{self, Begin, Standing, Wish};
 use crate::session::Switch;
 
@@ -19,11 +20,17 @@ pub(super) struct Programs {
     /// `None` if this node keeps no versions.
     pub(super) own: Option<OwnFiles>,
     peers: BTreeMap<NodeId, Standing>,
+    /// End of the log at the start. This process does not know which of these entries were applied.
+    inherited: Index,
     /// The last switch that this node has proposed, and the newest one that was committed then.
     pub(super) proposed: Option<(ProposalId, Term, Option<Switch>)>,
 }
 
 impl Programs {
+    pub(super) fn after(inherited: Index) -> Self {
+        Self { inherited, ..Self::default() }
+    }
+
     pub(super) fn note_peer(&mut self, peer: NodeId, theirs: Standing, members: &Membership) {
         self.peers.insert(peer, theirs);
         self.peers.retain(|node, _| members.contains(*node));
@@ -31,42 +38,65 @@ impl Programs {
 }
 
 impl DigestEntries {
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn standing(&self, status: &Status) -> Standing {
         Standing {
             running: self.commits.running(),
-            wish: self.wish().ok(),
+            wish: self.wish(status).ok(),
             poison: self.commits.poison(),
             applied: self.commits.ever_applied(),
         }
     }
 
     /// The error says why there is none.
-    fn wish(&self) -> Result<Wish, Stage> {
+    fn wish(&self, status: &Status) -> Result<Wish, Stage> {
         let OwnFiles { report, trial } = self.programs.own.as_ref().ok_or(Stage::Unversioned)?;
         let refused = || report.problem.clone().map_or(Stage::Trying, Stage::Refused);
-        let (offer, replaces) =
-            (report.offer.ok_or_else(refused)?, self.commits.versions().current);
-        if replaces == Some(offer.version) {
+        let Offer { version, recompute, by_operator, .. } = report.offer.ok_or_else(refused)?;
+        let Versions { needed, current: replaces, .. } = self.commits.versions();
+        // An operator can also end a switch that the old version cannot finish.
+        if replaces == Some(version) && (!recompute || needed == replaces) {
             return Err(Stage::Current);
         }
-        if replaces.is_some() && !offer.recompute {
-            let trial =
-                trial.as_ref().filter(|it| (it.offer, Some(it.replaces)) == (offer, replaces));
-            trial.ok_or(Stage::Trying)?.outcome.clone().map_err(Stage::Refused)?;
+        if let Some(entry) = self.commits.poison().filter(|at| *at <= self.programs.inherited)
+            && replaces.is_some()
+            && !by_operator
+            && !self.others_run(replaces, status)
+        {
+            return Err(Stage::Refused(format!(
+                "entry {entry} breaks the old version, but may have been applied before this node \
+                 was restarted. If so, repair what the old version needs. If not, let the new one \
+                 continue there: outrigger upgrade"
+            )));
         }
-        Ok(Wish { version: offer.version, replaces, recompute: offer.recompute })
+        // Such a node must not hold up the others. It starts over after their switch.
+        let is_left_out = report.cannot_run.is_some() && self.others_run(replaces, status);
+        if replaces.is_some() && !recompute && !is_left_out {
+            let is_ours =
+                |it: &&Trial| (Some(it.offer), Some(it.replaces)) == (report.offer, replaces);
+            let trial = trial.as_ref().filter(is_ours).ok_or(Stage::Trying)?;
+            trial.outcome.clone().map_err(Stage::Refused)?;
+        }
+        Ok(Wish { version, replaces, recompute })
+    }
+
+    /// Whether the leader runs this version, and a majority without this node.
+    fn others_run(&self, version: Option<Version>, status: &Status) -> bool {
+        let runs = |node| {
+            node != status.id && self.said(node, status).is_some_and(|it| it.running == version)
+        };
+        status.leader.is_some_and(runs) && status.membership.is_quorum(runs)
     }
 
     /// What a silent peer has said does not count: it may return with other files.
     fn said(&self, node: NodeId, status: &Status) -> Option<Standing> {
         if node == status.id {
-            return Some(self.standing());
+            return Some(self.standing(status));
         }
         self.programs.peers.get(&node).copied().filter(|_| self.answers(node))
     }
 
     pub(super) fn switch_program(&mut self, status: &Status) -> Option<Proposal> {
-        let (wish, newest) = (self.wish().ok()?, self.commits.newest_switch());
+        let (wish, newest) = (self.wish(status).ok()?, self.commits.newest_switch());
         let is_proposed = |(_, term, before)| (term, before) == (status.term, newest);
         if !self.leads_and_is_current(status)
             || self.draining
@@ -98,13 +128,9 @@ impl DigestEntries {
         };
         let (versions, newest) = (self.commits.versions(), Some(version));
         let cannot_run = versions.needed != newest && own.report.cannot_run == versions.needed;
-        let is_ahead = |node| {
-            node != status.id && self.said(node, status).is_some_and(|peer| peer.running == newest)
-        };
         if (cannot_run || versions.current != newest)
             && own.report.offer.is_some_and(|offer| offer.version == version)
-            && status.leader.is_some_and(is_ahead)
-            && status.membership.is_quorum(is_ahead)
+            && self.others_run(newest, status)
         {
             self.starts.refuse(Proof::LeftBehind);
         }
@@ -125,7 +151,7 @@ impl DigestEntries {
             cluster: self.commits.newest_switch().map(|switch| switch.version),
             running: self.commits.running(),
             offer: self.programs.own.as_ref().and_then(|own| own.report.offer),
-            stage: self.wish().map_or_else(|stage| stage, waits),
+            stage: self.wish(status).map_or_else(|stage| stage, waits),
         }
     }
 }

@@ -18,7 +18,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
-use protocol::machine::failure::{ENDED, PANICKED, STARTING};
+use protocol::machine::failure::{ENDED, PANICKED, STARTING, SWITCHING};
 use protocol::machine::{
     self as contract, AccessError, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION,
     CommandResult, Discard, PROGRAM_TYPE, Query, StateMachineServiceClient,
@@ -114,6 +114,7 @@ pub async fn run(
         let had_ended = std::mem::replace(&mut has_ended, matches!(down, Down::Ended));
         link.was_refused = matches!(down, Down::Refused(_));
         let mut poison = None;
+        let is_switch = matches!(&down, Down::Refused(reason) if reason.starts_with(SWITCHING));
         let (reason, pause) = match down {
             Down::Unreachable(reason) => (reason, CONNECT_PAUSE),
             Down::Broken(reason) => (reason, link.backoff.next()),
@@ -123,11 +124,13 @@ pub async fn run(
                 poison = entry;
                 (reason, link.backoff.next())
             }
+            // The next `attach` starts the other version, once `state-machine` has heard of it.
+            Down::Refused(reason) if is_switch => (reason, link.backoff.next()),
             Down::Refused(reason) => (reason, REFUSED_PAUSE),
             Down::Closed => return,
         };
         // Logged only once for each reason, because it may last for days.
-        if reason != last_reason && !pause.is_zero() && quiet_until.is_none() {
+        if reason != last_reason && !pause.is_zero() && !is_switch && quiet_until.is_none() {
             tracing::warn!(endpoint = %link.endpoint, reason, "state machine detached; retrying");
             last_reason.clone_from(&reason);
         }

@@ -208,7 +208,7 @@ impl VersionLink {
         let RaftIdentity { cluster, node, boot } = self.identity;
         let owner = versions::connect(socket, CONNECT_TIMEOUT).await.map_err(|it| text(&it))?;
         let opened = owner.client.open_trial(deadline(MAX_DEADLINE), version).await;
-        let endpoint = Endpoint::Unix(opened.map_err(|it| text(&it))??);
+        let endpoint = Endpoint::Unix(socket.with_file_name(opened.map_err(|it| text(&it))??));
         let trial = contract::connect(&endpoint, cluster, node.0, boot, CONNECT_TIMEOUT).await;
         let client = trial.map_err(|it| text(&it))?.client;
         let attach = async || {
