@@ -23,7 +23,7 @@ else
   export SEEDS=${SEEDS:-50}
   # Parts of the names of tests that compute or wait for long.
   slow=(
-    {check,members,middle,programs,restore,snapshots}::slow_
+    {check,members,middle,programs,restore,snapshots,versions}::slow_
     simulation_detects_ same_seed_gives simulated_clusters_survive size:: safety::
     kv::crash_tests damage::flips damage::images
   )

@@ -49,4 +49,5 @@ mod command {
     mod signs;
     mod stopping;
     mod typing;
+    mod versions;
 }

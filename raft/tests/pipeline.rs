@@ -7,3 +7,4 @@ mod levels;
 mod machine;
 mod quarantine;
 mod snapshots;
+mod switches;

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::hex::{from_hex, to_hex};
+use protocol::machine::versions::Version;
 use raft::command::{Command, HEADER_BYTES, Kind};
 use raft::consensus::{Entry, Index, LogId, Membership, NodeId, NodeInfo, Payload, Term};
 use raft::pipeline::entries;
@@ -15,7 +16,7 @@ fn recorded(name: &str) -> Bytes {
 }
 
 /// A log from index 1 on. It also records the rules: the tables follow from it.
-fn commands() -> [(&'static str, Command); 11] {
+fn commands() -> [(&'static str, Command); 12] {
     let session = session_id(9, Index(2));
     let of = |kind, session, sequence, body| {
         let acked_below = u64::from(kind == Kind::Apply);
@@ -33,6 +34,7 @@ fn commands() -> [(&'static str, Command); 11] {
         ("quarantine", of(Kind::Quarantine, 0, 0, Command::quarantine_body(Index(6)))),
         ("set time", of(Kind::SetTime, 0, 0, Bytes::new())),
         ("level", of(Kind::Level, 0, 0, Command::level_body(1))),
+        ("switch", of(Kind::Switch, 0, 0, Command::switch_body(Version(0xab), Some(Index(1))))),
     ]
 }
 
@@ -76,7 +78,9 @@ fn session_table_keeps_its_old_format_until_the_level_is_raised() {
         sessions.keep_result(command_id, Index(4), &Outcome::Done("1".into()));
         tables.push(sessions.session_table());
     }
-    for (name, table, level) in [("table 3", &tables[9], 0), ("table 4", &tables[10], 1)] {
+    for ((name, level), table) in
+        [("table 3", 0), ("table 4", 1), ("table 5", 1)].into_iter().zip(&tables[9..])
+    {
         assert_eq!(to_hex(&table.encode()), to_hex(&recorded(name)), "{name}");
         assert_eq!(SessionTable::decode(&recorded(name)).as_ref(), Ok(table), "{name}");
         assert_eq!(SessionTable::header(&recorded(name)).map(|header| header.level), Some(level));

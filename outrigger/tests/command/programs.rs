@@ -8,11 +8,11 @@ use crate::harness::wait::wait_until;
 
 pub(crate) const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/seats.sh");
 
-/// Changes the program from its next start on. Returns the path of its settings.
+/// Changes the program from its next start on, but not its version. Returns its argument.
 pub(crate) fn edit(cluster: &Cluster, settings: &str) -> String {
     let path = cluster.path("settings");
     fs::write(&path, settings).unwrap();
-    path
+    format!("--settings={path}")
 }
 
 pub(crate) fn cluster_that_sold(seats: usize, nodes: &str, settings: &str) -> Cluster {

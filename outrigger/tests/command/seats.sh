@@ -1,5 +1,7 @@
 # shellcheck shell=sh
 # Sells a seat for each command. The file $1 can replace the settings below; it is read at the start.
+# As --settings=FILE, it is no file of the program.
+set -- "${1#--settings=}"
 seats=1000
 before_command() { :; }
 before_restore() { :; }

@@ -1,0 +1,114 @@
+//! No version of a program gets an entry of another version.
+
+use protocol::machine::versions::Version;
+use raft::command::{Command, Kind};
+use raft::consensus::{Entry, Index, MachineState};
+use raft::pipeline::digest_commits::MachineEvent;
+use rand::rngs::ChaCha8Rng;
+use rand::{RngExt, SeedableRng};
+
+use super::commits::{World, command, entry_of, id};
+
+fn switch(index: u64, version: u64, from: Option<u64>) -> Entry {
+    let body = Command::switch_body(Version(version), from.map(Index));
+    entry_of(index, Kind::Switch, (0, 0), body)
+}
+
+/// Connects a version that has applied `applied`. Returns whether it gets entries.
+fn connect(world: &mut World, version: u64, applied: u64) -> bool {
+    world.attachment += 1;
+    world.unanswered.clear();
+    let (attachment, name) = (world.attachment, "program".to_owned());
+    let version = Version(version).added_to("1");
+    world.machine(MachineEvent::Attached { attachment, applied: id(applied), name, version });
+    accept(world)
+}
+
+/// Decides about a state machine that waits, as the first stage does.
+fn accept(world: &mut World) -> bool {
+    let Some(applied) = world.stage.attaching() else { return false };
+    let mut is_needed = false;
+    world.run(|stage| is_needed = stage.has_needed_version(applied.index));
+    is_needed && world.start_feed() > 0
+}
+
+/// Gives the stage the entries that it wants, up to `committed`.
+fn feed(world: &mut World, log: &[Entry], committed: usize) {
+    let next = usize::try_from(world.stage.wanted().0.0).unwrap();
+    world.feed(log.get(next - 1..committed).unwrap_or_default());
+}
+
+#[test]
+fn each_entry_is_applied_by_its_version_whenever_the_program_or_raft_restarts() {
+    for seed in 0..300 {
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        // The version of each entry. Versions return, and switches can follow each other.
+        let (mut log, mut versions) = (vec![switch(1, 1, Some(1))], vec![1, 1]);
+        for index in 2..=40 {
+            let now = *versions.last().unwrap();
+            let next = if random.random_ratio(1, 6) { now % 3 + 1 } else { now };
+            log.push(if next == now { command(index, 0, 0) } else { switch(index, next, None) });
+            versions.push(next);
+        }
+        let (mut world, mut running, mut saved, mut committed) = (World::new(), 0, 0, 1);
+        for step in 0.. {
+            assert!(step < 5_000, "seed {seed}: no progress");
+            let status = world.stage.status();
+            match random.random_range(0..12) {
+                _ if status.applied == Index(40) => break,
+                0 => world = World::new(),
+                1 | 2 => committed = log.len().min(committed + random.random_range(1..9)),
+                3 if status.is_attached() => saved = status.applied.0.max(saved),
+                4..=6 if status.versions.needs_snapshot => saved = status.applied.0,
+                // It may be any version, and it is restored from the snapshot.
+                7 | 8 if !status.is_attached() && status.versions.needed.is_some() => {
+                    running = random.random_range(1..=3);
+                    connect(&mut world, running, saved);
+                }
+                9 => drop(accept(&mut world)),
+                _ => world.answer_all(),
+            }
+            world.run(|stage| stage.note_snapshot(Index(saved)));
+            feed(&mut world, &log, committed);
+            for (index, _) in world.applied.drain(..) {
+                let needed = versions[usize::try_from(index).unwrap() - 1];
+                assert_eq!(running, needed, "seed {seed}: entry {index}");
+            }
+            assert_eq!(world.discarded, [] as [String; 0], "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn copy_that_applied_an_entry_before_a_switch_reached_back_to_it_is_discarded() {
+    let log = [switch(1, 1, Some(1)), command(2, 0, 0), command(3, 0, 0), switch(4, 2, Some(3))];
+    let mut world = World::new();
+    connect(&mut world, 1, 0);
+    world.apply(&log[..3]);
+    world.apply(&log[3..]);
+    assert!(!accept(&mut world));
+    assert!(world.discarded[0].contains("entry 3, and has no snapshot"), "{:?}", world.discarded);
+
+    world.applied.clear();
+    assert!(connect(&mut world, 1, 0));
+    world.apply(&log);
+    assert!(world.stage.status().versions.needs_snapshot);
+    world.run(|stage| stage.note_snapshot(Index(2)));
+    assert!(!accept(&mut world) && connect(&mut world, 2, 2));
+    world.apply(&log[2..]);
+    assert_eq!(world.applied_indexes(), [2, 3]);
+}
+
+#[test]
+fn switch_is_no_failure_until_it_takes_long() {
+    let mut world = World::new();
+    connect(&mut world, 1, 0);
+    world.apply(&[switch(1, 1, Some(1)), switch(2, 2, None), command(3, 0, 0)]);
+    world.states.clear();
+    (1..1_000).for_each(|now| world.tick(now));
+    assert_eq!(world.states, []);
+    let stall = world.stage.status().stall.unwrap();
+    assert_eq!(&*stall, "busy with the snapshot for version 0000000000000002 for 9 s");
+    (1_000..1_200).for_each(|now| world.tick(now));
+    assert_eq!(world.states, [MachineState::Broken { given: Index(2) }]);
+}
