@@ -81,7 +81,7 @@ mod tests {
     const WISH: Wish = Wish { version: Version(2), replaces: OLD, recompute: false };
 
     /// Three voters, and a learner. `None` is a node that is silent; the third voter may be dead.
-    fn decide(said: [Option<Standing>; 4], newest: Option<Version>, dies: bool) -> Option<Begin> {
+    fn decide(said: &[Option<Standing>; 4], newest: Option<Version>, dies: bool) -> Option<Begin> {
         let membership = Membership {
             voters: [0, 1, 2].map(NodeId).into(),
             learners: [NodeId(3)].into(),
@@ -112,7 +112,7 @@ mod tests {
             ([again, again, again, None], OLD, false, all),
             ([ready, ready, ready, None], Some(WISH.version), false, None),
         ] {
-            assert_eq!(decide(said, newest, dies), expected, "{said:?} {newest:?} {dies}");
+            assert_eq!(decide(&said, newest, dies), expected, "{said:?} {newest:?} {dies}");
         }
     }
 
@@ -129,7 +129,7 @@ mod tests {
             ([stuck, stuck, stuck, at(7, None)], Some(Begin::AfterSwitch)),
             ([at(9, None), at(9, None), stuck, None], Some(Begin::AfterSwitch)),
         ] {
-            assert_eq!(decide(said, OLD, false), expected, "{said:?}");
+            assert_eq!(decide(&said, OLD, false), expected, "{said:?}");
         }
     }
 }

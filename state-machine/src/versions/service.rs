@@ -125,7 +125,7 @@ impl<L: Launcher> Keeper<L> {
             let before = std::mem::replace(&mut failures, situation.borrow().failures);
             if let Some(first) = first {
                 self.note_kept(first.as_ref().ok().copied());
-                self.files().offer = Some(first.map(|version| new_offer(version)));
+                self.files().offer = Some(first.map(new_offer));
             } else if failures > before && self.choice.needed().is_some() && self.has_changed() {
                 self.offer_files().await;
             }
@@ -245,7 +245,7 @@ impl<L: Launcher> VersionService for Caller<L> {
                 warn!(%error, "cannot store the needed version; raft names it again after a restart");
             }
             choice.situation.send_modify(|now| {
-                (now.needed, now.failed_starts, now.failed_restores) = (needed, 0, 0)
+                (now.needed, now.failed_starts, now.failed_restores) = (needed, 0, 0);
             });
         }
         let offer = self.keeper.files().offer.clone();
