@@ -229,7 +229,7 @@ fn durable_program_that_is_rebuilt_runs_old_commands_with_the_old_version() {
         .unwrap();
     cluster.start(&[]);
     fail(&["--data", &cluster.data(), "submit", "DELETE FROM seats"], "not authorized");
-    assert_all(&cluster, 1, "SELECT name FROM seats", r#"[["ann"]]"#);
+    assert_all(&cluster, 1, "SELECT name FROM seats", r#"[{"name": "ann"}]"#);
 }
 
 #[test]
