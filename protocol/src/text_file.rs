@@ -46,6 +46,10 @@ fn normalize(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes)?,
         _ => bytes,
     };
+    let is_zero_from = |first| bytes.iter().skip(first).step_by(2).all(|byte| *byte == 0);
+    if bytes.len().is_multiple_of(2) && bytes.len() > 2 && (is_zero_from(0) || is_zero_from(1)) {
+        return Err(wrong_encoding("it is UTF-32, or UTF-16 without a byte order mark"));
+    }
     let line_end = if bytes.contains(&b'\n') { b'\n' } else { b'\r' };
     let lines = bytes.split(|byte| *byte == line_end).map(|mut line| {
         // Files that were joined with `cat` have marks in the middle.
@@ -111,6 +115,10 @@ mod tests {
             (&b"a\nZ\xfcrich"[..], "line 2 is not UTF-8 text; save the file as UTF-8"),
             (b"a\nb\0\r\0\n\0", "line 2 is not UTF-8 text; save the file as UTF-8"),
             (b"\xff\xfea\0b", "only a part of it is UTF-16; save the file as UTF-8"),
+            (
+                b"5\0\n\0",
+                "it is UTF-32, or UTF-16 without a byte order mark; save the file as UTF-8",
+            ),
             (&[b'a'; 41], "it is longer than 40 bytes"),
         ] {
             assert_eq!(saved(bytes).unwrap_err().to_string(), reason);

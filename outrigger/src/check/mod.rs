@@ -98,7 +98,13 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode, CommandError> {
         print_line(&format!("ok    {trial}"))?;
     }
     let refused = expected[..commands.len()].iter().filter(|answer| answer.starts_with(REFUSED));
-    let (refused, commands) = (refused.count(), commands.len());
+    let (refused, first, commands) = (refused.count(), shown(&commands[0]), commands.len());
+    if refused == commands {
+        print_line(&format!(
+            "No command was accepted, so little was checked. {first:?} was {}",
+            expected[0]
+        ))?;
+    }
     let states = if expected.last().is_some_and(|state| state == NOT_JSON) {
         " (their states were compared only by --queries)"
     } else {
@@ -203,6 +209,13 @@ fn read_lines(path: &Path) -> Result<Vec<Bytes>, CommandError> {
     let lines = || text.split(|byte| *byte == b'\n');
     if let Some(index) = lines().position(|line| line.len() > MAX_COMMAND_BYTES) {
         return Err(failed(format!("line {} has more than {MAX_COMMAND_BYTES} bytes", index + 1)));
+    }
+    if let Some(index) = lines().position(|line| str::from_utf8(line).is_err()) {
+        print_line(&format!(
+            "Line {} of {} is not UTF-8, and is sent as bytes. If it is text, save the file as UTF-8.",
+            index + 1,
+            path.display()
+        ))?;
     }
     Ok(lines().filter(|line| !line.is_empty()).map(Bytes::copy_from_slice).collect())
 }

@@ -130,6 +130,15 @@ fn commands_are_read_however_the_file_was_saved() {
     {
         let (_, text) = check_with(file, &["--", "sh", PROGRAM, &settings]);
         assert!(text.contains(&format!("fails at the command \"{command}\".")), "{text}");
+        assert_eq!(text.contains("Line 2 of"), command != "five", "{text}");
+    }
+}
+
+#[test]
+fn slow_check_says_if_all_commands_were_refused() {
+    if is_installed("python3") {
+        let (passed, text) = check("5 \n", &["python3", "examples/python/counter.py"]);
+        assert!(passed && text.contains(r#""5 " was refused: not a number"#), "{text}");
     }
 }
 

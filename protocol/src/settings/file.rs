@@ -47,6 +47,10 @@ impl File {
                 let content = text.lines().nth(line - 1).unwrap_or_default();
                 if content.contains(['\u{a0}', '“', '”', '‘', '’']) {
                     reason += ". The line has a no-break space or a curved quote; type it again";
+                } else if content.trim_end().ends_with("True")
+                    || content.trim_end().ends_with("False")
+                {
+                    reason += ". Write true and false in lower case";
                 } else if content.contains('=') && !content.contains(['"', '\'']) {
                     reason += ". Write text, paths and addresses in quotes";
                 }
@@ -100,15 +104,15 @@ impl File {
             | Value::Datetime(_)
             | Value::Table(_) => text(value).map(|text| vec![text]),
         };
-        Some(match texts {
-            Some(texts) => Ok((source, texts)),
-            None => Err(SettingError::Value {
-                key: key.to_owned(),
-                value: value.to_string(),
-                reason: "must be a string, a number, true, false, or a list of these".to_owned(),
-                source_of_value: source,
-            }),
-        })
+        let reason = match texts {
+            Some(texts) if texts.iter().any(|text| text.starts_with("~/")) => {
+                "only a shell knows ~. Write the whole path"
+            }
+            Some(texts) => return Some(Ok((source, texts))),
+            None => "must be a string, a number, true, false, or a list of these",
+        };
+        let (key, value, reason) = (key.to_owned(), value.to_string(), reason.to_owned());
+        Some(Err(SettingError::Value { key, value, reason, source_of_value: source }))
     }
 
     /// Returns the line number of a key, from 1.
