@@ -170,6 +170,11 @@ fn healthy_start_does_not_log_a_broken_state_machine() {
 }
 
 #[test]
+fn python_needs_no_second_start_for_the_order_of_its_sets() {
+    assert_eq!(sold(&cluster_that_sold(1, "1", "seats=${PYTHONHASHSEED:-1}")), 0);
+}
+
+#[test]
 fn long_snapshot_is_shown() {
     let settings = r#"file=$1; can_save() { while [ -s "$file" ]; do sleep 0.1; done; }"#;
     let cluster = cluster_that_sold(1, "1", settings);

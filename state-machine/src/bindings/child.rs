@@ -82,6 +82,8 @@ impl ChildProcess {
             .args(arguments)
             .envs(socket.map(|path| (SOCKET_VARIABLE, path)))
             .env(PROGRAM_VARIABLE, "1")
+            // Sets have the same order on all nodes. The helper file would start Python again for it.
+            .env("PYTHONHASHSEED", std::env::var_os("PYTHONHASHSEED").unwrap_or_else(|| "0".into()))
             .env_remove(SUPERVISOR_VARIABLE)
             .stdin(if socket.is_some() { Stdio::null() } else { Stdio::piped() })
             .stdout(Stdio::piped())
