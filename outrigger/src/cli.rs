@@ -6,6 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{self, ExitCode};
 
+use clap::error::{ContextKind, ErrorKind};
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use protocol::settings::{Program, environment};
@@ -116,7 +117,13 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
         variables::warn_of_misspelt(definition);
     }
     let definition = definition().mut_subcommands(environment::without_irregular);
-    let matches = with_grouped_help(definition).get_matches_from(arguments);
+    let matches = match with_grouped_help(definition).try_get_matches_from(arguments) {
+        Ok(matches) => matches,
+        Err(error) => match flag_of_a_process(&error).filter(|_| ["dev", "node"].contains(&verb)) {
+            Some(advice) => return fail(&CommandError::Usage(advice)),
+            None => error.exit(),
+        },
+    };
     let outcome = match Cli::from_arg_matches(&matches) {
         Ok(cli) => run(cli.verb, arguments),
         Err(error) => error.exit(),
@@ -126,6 +133,21 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
         Err(CommandError::Interrupted) => ExitCode::SUCCESS,
         Err(error) => fail(&error),
     }
+}
+
+/// The parser would advise to write such a flag after `--`, where it becomes the program.
+fn flag_of_a_process(error: &clap::Error) -> Option<String> {
+    let flag = error.get(ContextKind::InvalidArg)?.to_string();
+    let name = flag.strip_prefix("--").filter(|_| error.kind() == ErrorKind::UnknownArgument)?;
+    let processes = [
+        ("raft", raft::settings::Settings::command()),
+        ("member", member::settings::Flags::command()),
+        ("state-machine", state_machine::settings::Flags::command()),
+    ];
+    let has_it = |flags: &Command| flags.get_arguments().any(|own| own.get_long() == Some(name));
+    // The parser suggests --data for --data-dir.
+    let (process, _) = processes.iter().find(|(_, flags)| has_it(flags) && name != "data-dir")?;
+    Some(format!("{flag} is a flag of {process}: write --{process}-flags='{flag} …'"))
 }
 
 fn fail(error: &CommandError) -> ExitCode {

@@ -1,6 +1,7 @@
 //! Finds the cluster on this machine for a command of `raft-client`.
 
 use std::ffi::OsString;
+use std::io::{self, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
@@ -55,6 +56,17 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
     let endpoints: Vec<_> = nodes.map(|node| node.endpoint().to_string()).collect();
     let mut cluster: Vec<OsString> = vec!["--endpoints".into(), endpoints.join(",").into()];
     let key_file = found.description.nodes.first().map(|node| node.key_file.clone());
+    if let Some(file) = key_file.as_ref().filter(|file| matches!(file.try_exists(), Ok(false)))
+        && !makes_token
+    {
+        // A node that has just started gets it in a moment, so the command is still sent.
+        let advice = "Start it with OUTRIGGER_JOIN_TOKEN, or copy the key of another node to";
+        drop(writeln!(
+            io::stderr(),
+            "warning: the node waits for the cluster key. {advice} {}",
+            file.display()
+        ));
+    }
     let wants_key = !has_credentials && (data.is_some() || !is_set("OUTRIGGER_KEY_FILE"));
     if let Some(key_file) = key_file.filter(|_| wants_key) {
         cluster.extend(["--key-file".into(), key_file.into()]);

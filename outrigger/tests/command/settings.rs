@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
 
-use crate::harness::command::{expect_outputs, shell};
+use crate::harness::command::{Cluster, expect_outputs, run, shell};
 use crate::harness::nodes::Nodes;
 use crate::harness::wait::wait_until;
 
@@ -57,6 +57,8 @@ fn nothing_in_the_file_is_ignored() {
         ("load = 'a'\njoin = 'b'", "cannot be combined with --"),
         ("join = 'http://b:6003'", "without http://"),
         ("log_files = 'maybe'", "must be true or false"),
+        ("log_files = True", "in lower case"),
+        ("key_file = '~/key'", "only a shell knows ~"),
         ("program = 'sh a.sh'", r#"write a list: ["sh", "a.sh"]"#),
     ] {
         fs::write(root.path().join("f"), text).unwrap();
@@ -65,6 +67,16 @@ fn nothing_in_the_file_is_ignored() {
             &[("outrigger node d --name n --config f --print-config", expected)],
         );
     }
+}
+
+#[test]
+fn flag_of_a_process_and_a_missing_key_get_the_right_advice() {
+    let (cluster, advice) = (Cluster::new(), "write --raft-flags='--heartbeat-ms …'");
+    expect_outputs(cluster.directory.path(), &[("outrigger node d --heartbeat-ms=40", advice)]);
+    let _node =
+        cluster.start_node("d", 2, &["--join", &format!("127.0.0.1:{}", cluster.port_base)]);
+    let status = ["--data", &cluster.path("d"), "status", "--timeout-ms=100"];
+    wait_until("status names the cause", || run(&status).1.contains("waits for the cluster key"));
 }
 
 #[test]

@@ -51,7 +51,8 @@ pub enum RunError {
     /// The data of another node cannot be loaded.
     #[error(
         "cannot load the data in {}. Keep this directory, whatever the following cause advises: it can be \
-         the last copy. Try another node, or a saved file. Cause: {source}",
+         the last copy. If its node runs, stop that. Otherwise try another node, or a saved file. \
+         Cause: {source}",
         directory.display()
     )]
     LoadNode {

@@ -31,6 +31,8 @@ pub(crate) fn load<'p>(
     let chain = chain.map_err(|error| (certificate, error))?;
     let private = sections::<PrivateKeyDer<'_>>(key, "private key without a passphrase");
     let private = private.map_err(|error| (key, error))?.swap_remove(0);
+    let usable = provider().key_provider.load_private_key(private.clone_key());
+    usable.map_err(|error| (key, io::Error::other(error)))?;
     let config = ServerConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, private));
@@ -72,5 +74,8 @@ mod tests {
             assert_eq!(sections::<CertificateDer<'_>>(file.path(), "").unwrap().len(), 2);
             read(file.path(), file.path()).unwrap();
         }
+        let damaged = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&damaged, key.to_uppercase()).unwrap();
+        assert_eq!(load(file.path(), damaged.path()).unwrap_err().0, damaged.path());
     }
 }
