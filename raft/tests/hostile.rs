@@ -12,6 +12,7 @@ use raft::consensus::{
     ProposalId, ReadId, SnapshotMeta, SnapshotResponse, Term, Token, VoteRequest, VoteResponse,
 };
 
+use crate::support::membership;
 use crate::support::victim::{ME, Victim};
 
 /// One event for the replica.
@@ -111,6 +112,7 @@ fn snapshot() -> impl Strategy<Value = SnapshotMeta> {
     })
 }
 
+/// Boxed, like `input`: without optimisation, the strategies would overflow the stack.
 fn message() -> impl Strategy<Value = Message> {
     let request =
         || (log_id(), any::<bool>()).prop_map(|(last, transfer)| VoteRequest { last, transfer });
@@ -133,6 +135,7 @@ fn message() -> impl Strategy<Value = Message> {
         1 => installed.prop_map(Message::SnapshotResponse),
         1 => Just(Message::TimeoutNow),
     ]
+    .boxed()
 }
 
 fn envelope() -> impl Strategy<Value = Envelope> {
@@ -171,6 +174,7 @@ fn input() -> impl Strategy<Value = Input> {
         1 => index().prop_map(|given| Input::Machine(MachineState::Broken { given })),
         1 => Just(Input::Machine(MachineState::Recovering)),
     ]
+    .boxed()
 }
 
 fn act() -> impl Strategy<Value = Act> {
@@ -195,6 +199,28 @@ fn carry_out(victim: &mut Victim, act: Act) {
         Act::TakeSnapshot(compact_to) => victim.take_snapshot(Index(compact_to)),
         Act::SnapshotArrives => victim.receive_snapshot(),
     }
+}
+
+/// Found by the test below, whose disk kept both.
+#[test]
+fn forged_snapshot_that_was_ignored_contradicts_no_later_one() {
+    let mut victim = Victim::default();
+    for (from, term, last_term) in [(ME, 3, 2), (NodeId(2), 8, 1)] {
+        let (last, membership) = (LogId::new(Term(last_term), Index(3)), membership(&[1], &[]));
+        let body =
+            Message::InstallSnapshot(SnapshotMeta { last, membership, membership_index: Index(0) });
+        victim.step(Input::Message(Envelope {
+            from,
+            to: ME,
+            term: Term(term),
+            token: Token(3),
+            body,
+        }));
+        victim.receive_snapshot();
+    }
+    victim.sync(2);
+    victim.crash(2);
+    assert_eq!(victim.node.raft().last(), LogId::new(Term(1), Index(3)));
 }
 
 proptest! {

@@ -49,7 +49,8 @@ impl Victim {
     }
 
     /// Completes the last offered snapshot. Snapshots that contradict committed entries are
-    /// skipped, because a node that stored one would refuse to restart.
+    /// skipped, because a node that stored one would refuse to restart. One that the core ignores is
+    /// not stored either: later forged entries could contradict it.
     pub fn receive_snapshot(&mut self) {
         let raft = self.node.raft();
         let fits = |meta: &SnapshotMeta| {
@@ -57,7 +58,6 @@ impl Victim {
                 || raft.term_at(meta.last.index).is_none_or(|term| term == meta.last.term)
         };
         if let Some(meta) = self.offered.take().filter(fits) {
-            self.node.disk.store_snapshot(meta.clone());
             self.step(Input::SnapshotReceived(meta));
         }
     }
