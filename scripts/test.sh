@@ -15,6 +15,7 @@ esac
 
 target=${CARGO_TARGET_DIR:-target}
 bin=$target/debug
+export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 if [[ -n $all ]]; then
   # The build takes twice as long, but simulations run eight times as fast.
   export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
@@ -25,7 +26,8 @@ else
   slow=(
     {check,members,middle,programs,restore,snapshots,versions}::slow_
     simulation_detects_ same_seed_gives simulated_clusters_survive size:: safety::
-    kv::crash_tests damage::flips damage::images
+    kv::crash_tests damage::flips damage::images wal_crash::crash::power_cut_loses
+    simultaneous_joins_ releases::{dev_opens_three,node_opens,directory_of}_
   )
 fi
 
@@ -173,6 +175,7 @@ if [[ -n $all ]]; then
   stage release scripts/smoke.sh
   meanwhile beside_release
   stage mishaps scripts/mishaps.py 0 --outrigger "$target/release/outrigger"
+  stage upgrades scripts/upgrades.py 4 --outrigger "$target/release/outrigger"
   stage web-service web_service
   stage containers containers
   wait_for_background

@@ -416,7 +416,8 @@ fn forged_datagrams_with_valid_checksum_are_harmless() {
 fn protocol_does_no_io() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let swim = std::fs::read_dir(source.join("swim")).unwrap().map(|file| file.unwrap().path());
-    let files: Vec<_> = swim.chain([source.join("codec.rs"), source.join("key.rs")]).collect();
+    let files: Vec<_> =
+        swim.chain([source.join("codec.rs"), source.join("encryption.rs")]).collect();
     assert!(files.len() > 10);
     for path in files {
         let text = std::fs::read_to_string(&path).unwrap();

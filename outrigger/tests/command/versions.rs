@@ -104,7 +104,7 @@ fn upgrade_shows_the_differences_switches_and_goes_back() {
 }
 
 #[test]
-fn files_that_change_while_all_nodes_are_killed_run_no_old_command() {
+fn slow_files_that_change_while_all_nodes_are_killed_run_no_old_command() {
     let Some(cluster) = cinema_that_sold_five(&[]) else { return };
     for (seats, sold) in [(2, 5), (6, 5), (0, 6)] {
         for node in ["1", "2", "3"] {
@@ -118,7 +118,7 @@ fn files_that_change_while_all_nodes_are_killed_run_no_old_command() {
 }
 
 #[test]
-fn node_that_restarts_with_changed_files_runs_the_copy_and_says_who_is_missing() {
+fn slow_node_that_restarts_with_changed_files_runs_the_copy_and_says_who_is_missing() {
     let Some(cluster) = cinema_that_sold_five(&[]) else { return };
     set_rules(&cluster, 2, "");
     cluster.control(&["kill", "2", "state-machine"]);
@@ -158,7 +158,7 @@ fn slow_node_that_never_had_the_old_version_does_not_hold_up_the_switch() {
 }
 
 #[test]
-fn version_that_does_not_start_or_cannot_read_the_state_changes_nothing() {
+fn slow_version_that_does_not_start_or_cannot_read_the_state_changes_nothing() {
     let Some(cluster) = cinema_that_sold_five(&["--nodes", "1"]) else { return };
     fs::write(cluster.path("rules.py"), "SEATS = (").unwrap();
     fail(&["upgrade", "--data", &cluster.data()], "SyntaxError");
@@ -173,7 +173,7 @@ fn version_that_does_not_start_or_cannot_read_the_state_changes_nothing() {
 }
 
 #[test]
-fn corrected_program_continues_at_the_command_that_broke_the_old_one() {
+fn slow_corrected_program_continues_at_the_command_that_broke_the_old_one() {
     let Some(cluster) = cinema_that_sold_five(&[]) else { return };
     set_rules(&cluster, 100, "odd");
     cluster.control(&["upgrade"]);
@@ -187,7 +187,7 @@ fn corrected_program_continues_at_the_command_that_broke_the_old_one() {
 
 /// Found by a review: the new version got the acknowledged commands after that entry.
 #[test]
-fn old_version_that_fails_at_an_old_command_after_a_restart_is_replaced_only_by_an_operator() {
+fn slow_old_version_that_fails_at_an_old_command_after_a_restart_is_replaced_only_by_an_operator() {
     let Some((cluster, file)) = cinema() else { return };
     let prices = cluster.path("prices");
     fs::write(&prices, "").unwrap();
@@ -215,7 +215,7 @@ fn data_is_not_opened_by_another_program() {
 }
 
 #[test]
-fn durable_program_that_is_rebuilt_runs_old_commands_with_the_old_version() {
+fn slow_durable_program_that_is_rebuilt_runs_old_commands_with_the_old_version() {
     let Some((cluster, _)) = cinema() else { return };
     let (file, source) = (cluster.path("sqlite.py"), format!("{EXAMPLES}/sqlite.py"));
     fs::copy(&source, &file).unwrap();
@@ -233,7 +233,7 @@ fn durable_program_that_is_rebuilt_runs_old_commands_with_the_old_version() {
 }
 
 #[test]
-fn version_whose_interpreter_is_gone_is_replaced_only_with_recompute() {
+fn slow_version_whose_interpreter_is_gone_is_replaced_only_with_recompute() {
     let cluster = Cluster::new();
     let (shell, settings) = (cluster.path("sh"), cluster.path("settings"));
     symlink("/bin/sh", &shell).unwrap();
@@ -251,7 +251,7 @@ fn version_whose_interpreter_is_gone_is_replaced_only_with_recompute() {
 }
 
 #[test]
-fn last_of_several_machines_switches() {
+fn slow_last_of_several_machines_switches() {
     let cluster = Cluster::new();
     let settings = |node: u16| cluster.path(&format!("program{node}/settings"));
     let start = |node, flags: &[&str]| {
