@@ -29,7 +29,7 @@ PROGRAM = """import zlib
 from outrigger import Machine, run
 
 class Chain(Machine):
-    state = {"count": 0, "sum": 0, "ballast": [{"id": n, "text": f"{n:080}"} for n in range(RECORDS)]}
+    state = {"count": 0, "sum": 0, "rest": [{"id": n, "text": f"{n:080}"} for n in range(RECORDS)]}
 
     def apply(self, command, entry):
         before = self.state["sum"]
@@ -131,7 +131,9 @@ class Cluster:
 def run(cluster: Cluster, upgrades: int, faults: list[str]) -> None:
     cluster.save(0)
     cluster.start()
-    clients = [threading.Thread(target=cluster.write, args=(n,), daemon=True) for n in range(CLIENTS)]
+    clients = [
+        threading.Thread(target=cluster.write, args=(n,), daemon=True) for n in range(CLIENTS)
+    ]
     for client in clients:
         client.start()
     began = time.monotonic()
@@ -142,10 +144,9 @@ def run(cluster: Cluster, upgrades: int, faults: list[str]) -> None:
     for client in clients:
         client.join()
     answers = sorted(cluster.answers)
-    pairs = list(itertools.pairwise(answers))
     wrong = [
-        (one, other) for one, other in pairs
-        if one[0] == other[0] or one[1] > other[1] or (one[0] + 1 == other[0] and one[3] != other[2])
+        (one, two) for one, two in itertools.pairwise(answers)
+        if one[0] == two[0] or one[1] > two[1] or (one[0] + 1 == two[0] and one[3] != two[2])
     ]
     states = {cluster.state_of(node) for node in NODES}
     times = sorted(answer[4] for answer in answers)
