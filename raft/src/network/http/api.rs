@@ -1,5 +1,6 @@
 //! Translates HTTP requests of clients into RPC requests, and their results back.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -111,7 +112,7 @@ impl Api {
 
     /// Returns a server with its own backlog. A connection carries one request at a time.
     fn one_request(&self) -> ClientServer {
-        ClientServer::of_connection(self.shared().clone())
+        ClientServer::of_connection(Arc::clone(&self.server.shared))
     }
 
     /// Reads the common headers and parameters.

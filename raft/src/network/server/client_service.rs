@@ -32,9 +32,12 @@ use crate::session::{granted_ttl_ms, session_id};
 const ANSWER_MARGIN: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(200));
 
 /// Serves clients, and requests that peers forward.
+///
+/// Each call clones it, and moves a future of the size of the largest call several times. So it is
+/// small, and the calls box their rare and large parts.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientServer {
-    pub(crate) shared: Shared,
+    pub(crate) shared: Arc<Shared>,
     pub(super) backlog: Backlog,
     role: Role,
     /// Address of the client, for the log.
@@ -44,12 +47,14 @@ pub(crate) struct ClientServer {
 impl ClientServer {
     /// Creates a server without a limit on its backlog. Use it only for requests with small
     /// answers.
-    pub(crate) fn new(shared: Shared) -> Self {
+    pub(crate) fn new(shared: impl Into<Arc<Shared>>) -> Self {
+        let shared = shared.into();
         Self { shared, backlog: Backlog::default(), role: Role::Write, client: Arc::from("HTTP") }
     }
 
     /// Creates a server for a connection of a client or a peer, with a limited backlog.
-    pub(crate) fn of_connection(shared: Shared) -> Self {
+    pub(crate) fn of_connection(shared: impl Into<Arc<Shared>>) -> Self {
+        let shared = shared.into();
         let backlog = Backlog::new(Arc::clone(&shared.metrics.backlog_bytes));
         Self { backlog, ..Self::new(shared) }
     }
@@ -209,7 +214,7 @@ impl ClientService for ClientServer {
         request: Operate,
     ) -> Result<OperationOutcome, OperationError> {
         let outcome = match self.role.require(Role::Admin) {
-            Ok(()) => self.operate_until(answer_deadline(context), request).await,
+            Ok(()) => Box::pin(self.operate_until(answer_deadline(context), request)).await,
             Err(denied) => Err(denied.into()),
         };
         audit::operation(&self.shared.node, &self.client, request.operation, &outcome);

@@ -249,7 +249,7 @@ impl PeerService for PeerServer {
             return Err(SnapshotRefusal::Storage { reason });
         }
         let (receiver, from) = (Arc::clone(&self.shared.receiver), self.peer);
-        uncancelled(async move { receiver.offer(from, offer).await }).await
+        uncancelled(async move { Box::pin(receiver.offer(from, offer)).await }).await
     }
 
     async fn write_snapshot(
@@ -258,7 +258,7 @@ impl PeerService for PeerServer {
         piece: SnapshotPiece,
     ) -> Result<u64, SnapshotRefusal> {
         let (receiver, from) = (Arc::clone(&self.shared.receiver), self.peer);
-        uncancelled(async move { receiver.write(from, piece).await }).await
+        uncancelled(async move { Box::pin(receiver.write(from, piece)).await }).await
     }
 
     async fn install_snapshot(self, _: Context, request: InstallSnapshot) -> InstallReply {

@@ -146,7 +146,7 @@ impl ClientServer {
             }
             if self.shared.machine.borrow().validates(&request.command) {
                 let machine = self.shared.machine.borrow().clone();
-                machine.validate(request.command.clone()).await?;
+                Box::pin(machine.validate(request.command.clone())).await?;
             }
         }
         let (reply, outcome) = oneshot::channel();

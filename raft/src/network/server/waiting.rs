@@ -47,7 +47,7 @@ impl ClientServer {
             return None;
         }
         let _turn = timeout_at(due.into(), ONE_AT_A_TIME.acquire()).await.ok()?;
-        let last = timeout_at(due.into(), self.last_index_of_leader(due)).await.ok()?;
+        let last = timeout_at(due.into(), Box::pin(self.last_index_of_leader(due))).await.ok()?;
         last.filter(|last| *last < seen)
     }
 
