@@ -53,7 +53,10 @@ impl FirstSwitch {
             Some(reason.trim_end())
         });
         if let Some(reason) = refusal.filter(|reason| reason.starts_with(OTHER_PROGRAM)) {
-            return Ok(State::Failed(reason.to_owned()));
+            return Err(CommandError::KeepsRunning(format!(
+                "{reason}\nThe nodes run the cluster's program from its copy. To end them: {} stop",
+                invoked_as()
+            )));
         }
         let is_pending = refusal.is_none() && is_pending(&nodes);
         let has_version = nodes.iter().any(|node| node.program.cluster.is_some());
@@ -80,7 +83,11 @@ impl FirstSwitch {
             (State::Failed(failure), Some(reason)) if reason.contains("--recompute") => {
                 return Err(CommandError::KeepsRunning(format!("{failure}\n{reason}")));
             }
-            (State::Ready { .. } | State::Stuck(_), Some(reason)) if has_version => {
+            (State::Stuck(failure), Some(reason)) if has_version => {
+                let text = format!("{failure}\nThe changed files are not used yet: {reason}");
+                return Err(CommandError::KeepsRunning(text));
+            }
+            (State::Ready { .. }, Some(reason)) if has_version => {
                 print(&format!(
                     "The files of the program are refused, so the cluster keeps its version:\n{reason}\n"
                 ));

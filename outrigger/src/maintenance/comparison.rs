@@ -27,7 +27,7 @@ type Answer = Result<CommandResult, String>;
 /// Prints the differences.
 ///
 /// # Errors
-/// The new version does not start, or cannot read the state.
+/// The new version does not start, cannot read the state, or fails where the old one answers.
 pub(super) async fn show(change: &Change) -> Result<(), CommandError> {
     let Change { old, new, .. } = *change;
     print(&format!("Comparing the new version {new} with the cluster's version {old}…\n"));
@@ -39,7 +39,17 @@ pub(super) async fn show(change: &Change) -> Result<(), CommandError> {
     let new_trial = new_trial
         .map_err(|(what, reason)| unusable(&format!("the new version {what}"), &reason, old))?;
     match old_trial {
-        Ok(old_trial) => print(&compare(&old_trial, &new_trial, &history).await.to_string()),
+        Ok(old_trial) => {
+            let comparison = compare(&old_trial, &new_trial, &history).await;
+            print(&comparison.to_string());
+            if let End::NewFails(index) = comparison.end {
+                let what = format!("the new version fails at entry {index}");
+                return Err(unusable(&what, "It must answer or refuse every command.", old));
+            }
+            if comparison.different == 0 {
+                print(&compare_states(&old_trial, &new_trial).await.unwrap_or_default());
+            }
+        }
         Err((what, reason)) => {
             print(&format!("Nothing is compared, because the old version {what}:\n{reason}\n"));
         }
@@ -106,10 +116,24 @@ async fn compare(old: &Trial, new: &Trial, history: &History) -> Comparison {
             comparison.add(index, &entry.command, &old, &new);
         }
         if has_failed {
-            return Comparison { end: End::Failure(index), ..comparison };
+            let end = if old.is_ok() { End::NewFails(index) } else { End::OldFails(index) };
+            return Comparison { end, ..comparison };
         }
     }
     Comparison { end: if history.is_complete { End::Complete } else { End::Limit }, ..comparison }
+}
+
+/// A version that misreads the state can still give a few commands the same answers.
+async fn compare_states(old: &Trial, new: &Trial) -> Option<String> {
+    let (old, new) = tokio::join!(old.query(), new.query());
+    (matches!(old, Ok(CommandResult::Done(_))) && old != new).then(|| {
+        format!(
+            "An empty query differs. Check that the new version understands the state.\n    old: \
+             {}\n    new: {}\n",
+            text_of(&old),
+            text_of(&new)
+        )
+    })
 }
 
 #[derive(Debug, Default)]
@@ -127,7 +151,8 @@ enum End {
     #[default]
     Complete,
     Limit,
-    Failure(u64),
+    OldFails(u64),
+    NewFails(u64),
 }
 
 impl Comparison {
@@ -150,7 +175,7 @@ impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (different, compared) = (self.different, commands(self.compared));
         match different {
-            0 if self.compared == 0 => writeln!(f, "There are no old commands to compare.")?,
+            0 if self.compared == 0 => writeln!(f, "There are no recent commands to compare.")?,
             0 => writeln!(f, "Compared {compared}: no answer differs.")?,
             1 => writeln!(f, "Compared {compared}: 1 answer differs.")?,
             _ => writeln!(f, "Compared {compared}: {different} answers differ.")?,
@@ -162,7 +187,9 @@ impl fmt::Display for Comparison {
         match self.end {
             End::Complete => {}
             End::Limit => writeln!(f, "Later commands were not compared, to save time.")?,
-            End::Failure(index) => writeln!(f, "The comparison ends at entry {index}.")?,
+            End::OldFails(index) | End::NewFails(index) => {
+                return writeln!(f, "The comparison ends at entry {index}.");
+            }
         }
         if different > 0 {
             f.write_str(

@@ -4,12 +4,14 @@
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use protocol::machine::entries::{Entry, EntryBlobBuilder};
 use protocol::machine::failure::STARTING;
 use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
     self as contract, Apply, Attach, AttachError, BeginRestore, CONTRACT_VERSION, CommandResult,
-    FinishRestore, Info, MAX_CHUNK_BYTES, Restoring, StateMachineServiceClient, WriteRestore,
+    FinishRestore, Info, MAX_CHUNK_BYTES, Query, Restoring, StateMachineServiceClient,
+    WriteRestore,
 };
 use protocol::wire::{Connection, Endpoint, MAX_DEADLINE};
 use raft::consensus::LogId;
@@ -83,6 +85,12 @@ impl Trial {
         let mut applied =
             self.call(self.machine.client.apply(within(APPLY_LIMIT), request)).await?;
         Ok(applied.results.pop().unwrap_or(CommandResult::Skipped))
+    }
+
+    /// Asks the empty query, which many programs answer with a summary of their state.
+    pub(super) async fn query(&self) -> Result<CommandResult, String> {
+        let request = Query { boot: BOOT, min_applied_index: 0, query: Bytes::new() };
+        self.call(self.machine.client.query(within(APPLY_LIMIT), request)).await
     }
 
     async fn attach(&self, limit: Duration) -> Result<Result<Info, AttachError>, RpcError> {

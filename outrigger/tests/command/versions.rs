@@ -98,6 +98,8 @@ fn upgrade_shows_the_differences_switches_and_goes_back() {
     fail(&["--data", &cluster.data(), "submit", "sell"], "sold out");
     set_rules(&cluster, 100, "");
     cluster.control(&["upgrade"]);
+    set_rules(&cluster, 99, "");
+    assert!(cluster.control(&["upgrade", "--dry-run"]).contains("new: 5 of 99"));
     assert_all(&cluster, 3, "", "5 of 100");
     assert_eq!(status(&cluster, 1)["program"]["running"], first);
     assert_eq!(cluster.pids(), processes, "only the programs were restarted");
@@ -162,6 +164,8 @@ fn slow_version_that_does_not_start_or_cannot_read_the_state_changes_nothing() {
     let Some(cluster) = cinema_that_sold_five(&["--nodes", "1"]) else { return };
     fs::write(cluster.path("rules.py"), "SEATS = (").unwrap();
     fail(&["upgrade", "--data", &cluster.data()], "SyntaxError");
+    set_rules(&cluster, 2, "sell");
+    fail(&["upgrade", "--data", &cluster.data()], "the new version fails at entry");
     set_rules(&cluster, 2, "restore");
     fail(&["upgrade", "--data", &cluster.data()], "a bug");
     assert_eq!(cluster.client(&["submit", "sell"]), "6\n");
@@ -210,7 +214,6 @@ fn data_is_not_opened_by_another_program() {
     let (data, counter) = (cluster.data(), format!("{EXAMPLES}/counter.py"));
     let other = ["dev", "--detach", "--data", &data, "--", "python3", &counter];
     fail(&other, r#"the cluster runs the program "Cinema", but this is "Counter""#);
-    cluster.start(&["--", "python3", &cluster.path("cinema.py")]);
     assert_eq!(cluster.client(&["query"]), "5 of 100\n");
 }
 

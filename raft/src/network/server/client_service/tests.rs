@@ -195,7 +195,7 @@ async fn refused_command_waits_for_the_new_leader() {
 #[tokio::test]
 async fn full_backlog_refuses_further_reads() {
     let mut follower = Follower::new(TIMEOUT);
-    follower.server = ClientServer::of_connection(follower.server.shared.clone());
+    follower.server = ClientServer::of_connection(Arc::clone(&follower.server.shared));
     let answer = |item: ForwardItem| {
         let outcome = Outcome::Done(vec![7; 1024 * 1024].into());
         item.answer(Ok(ForwardResponse::Query(Ok(Answer { read_index: 1, outcome }))));
