@@ -19,7 +19,7 @@ pub struct Disk {
     pending: VecDeque<Write>,
     /// The durable log after all pending writes, as the running process sees it.
     written: LogContent,
-    snapshot: Option<SnapshotMeta>,
+    pub(super) snapshot: Option<SnapshotMeta>,
 }
 
 #[derive(Clone, Debug)]

@@ -50,7 +50,7 @@ impl Victim {
 
     /// Completes the last offered snapshot. Snapshots that contradict committed entries are
     /// skipped, because a node that stored one would refuse to restart. One that the core ignores is
-    /// not stored either: later forged entries could contradict it.
+    /// not kept either: later forged entries could contradict it.
     pub fn receive_snapshot(&mut self) {
         let raft = self.node.raft();
         let fits = |meta: &SnapshotMeta| {
@@ -58,7 +58,9 @@ impl Victim {
                 || raft.term_at(meta.last.index).is_none_or(|term| term == meta.last.term)
         };
         if let Some(meta) = self.offered.take().filter(fits) {
+            self.node.disk.store_snapshot(meta.clone());
             self.step(Input::SnapshotReceived(meta));
+            self.node.disk.snapshot = self.node.raft().snapshot().cloned();
         }
     }
 
