@@ -86,6 +86,8 @@ const MAX_LEAVE_REQUESTS: usize = 256;
 struct LeaveTicks {
     first: u64,
     latest: u64,
+    /// The node was told that it must stay, so this request removes nobody until it is repeated.
+    is_refused: bool,
 }
 
 /// Proposes changes of the configuration. Remembers learners to promote, leave requests, and
@@ -138,18 +140,18 @@ impl Autopilot {
     pub fn leave(&mut self, node: NodeId, status: &Status, now: u64) -> LeaveAnswer {
         if self.leave_requests.len() < MAX_LEAVE_REQUESTS || self.leave_requests.contains_key(&node)
         {
-            let request =
-                self.leave_requests.entry(node).or_insert(LeaveTicks { first: now, latest: now });
-            request.latest = now;
+            let first = self.leave_requests.get(&node).map_or(now, |request| request.first);
+            self.leave_requests.insert(node, LeaveTicks { first, latest: now, is_refused: false });
         }
         let is_settled = status.leader_ready && status.membership_committed;
         if is_settled && !status.membership.contains(node) {
             return LeaveAnswer::Out { index: status.membership_index.0 };
         }
-        match self.situation(status, now).refusal(node) {
-            Some(reason) => LeaveAnswer::Refused { reason },
-            None => LeaveAnswer::Pending,
-        }
+        let Some(reason) = self.situation(status, now).refusal(node) else {
+            return LeaveAnswer::Pending;
+        };
+        self.leave_requests.entry(node).and_modify(|request| request.is_refused = true);
+        LeaveAnswer::Refused { reason }
     }
 
     /// Whether the leader no longer waits for this member. `now` is in ticks.
@@ -197,7 +199,9 @@ impl Autopilot {
         }
         self.update_promotable(status, now);
         self.update_unreachable(status, now);
-        next_change(&self.situation(status, now))
+        let mut situation = self.situation(status, now);
+        situation.leaving.retain(|id| self.leave_requests.get(id).is_some_and(|r| !r.is_refused));
+        next_change(&situation)
     }
 
     fn situation<'a>(&'a self, status: &'a Status, now: u64) -> Situation<'a> {
@@ -561,6 +565,20 @@ mod tests {
         assert!(matches!(answer, LeaveAnswer::Refused { .. }), "{answer:?}");
         autopilot.gossip_members(&alive(&[1, 2, 3, 4]));
         assert_eq!(autopilot.leave(NodeId(3), &status, 0), LeaveAnswer::Pending, "4 replaces 3");
+    }
+
+    #[test]
+    fn node_that_was_told_to_stay_is_removed_only_if_it_asks_again() {
+        let mut autopilot = Autopilot::new(POLICY);
+        autopilot.gossip_members(&alive(&[1, 2, 3]));
+        let answer = autopilot.leave(NodeId(3), &status(membership(&[1, 2, 3], &[]), &[]), 0);
+        assert!(matches!(answer, LeaveAnswer::Refused { .. }), "{answer:?}");
+        autopilot.gossip_members(&alive(&[1, 2, 3, 4]));
+        let joined = status(membership(&[1, 2, 3], &[4]), &[]);
+        assert_eq!(autopilot.next_change(&joined, 1), None);
+        assert_eq!(autopilot.next_change(&joined, 11), None, "4 could replace 3 now");
+        assert_eq!(autopilot.leave(NodeId(3), &joined, 12), LeaveAnswer::Pending);
+        assert_eq!(autopilot.next_change(&joined, 12), Some(membership(&[1, 2, 4], &[])));
     }
 
     #[test]
