@@ -6,7 +6,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Returns the process that has this lock file open. Processes of other users or in other
-/// containers are not visible.
+/// containers are not visible. A child has the files of its parent until it starts its program,
+/// and does not count.
 pub(super) fn of(lock: &Path) -> Option<u32> {
     let wanted = fs::metadata(lock).ok()?;
     let is_lock = |file: &Path| {
@@ -14,11 +15,18 @@ pub(super) fn of(lock: &Path) -> Option<u32> {
             .is_ok_and(|found| (found.dev(), found.ino()) == (wanted.dev(), wanted.ino()))
     };
     let processes = fs::read_dir("/proc").ok()?.flatten();
-    let mut ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    ids.find(|id: &u32| {
+    let ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let has_lock = |id: &u32| {
         let files = fs::read_dir(format!("/proc/{id}/fd")).into_iter().flatten().flatten();
         files.map(|file| file.path()).any(|file| is_lock(&file))
-    })
+    };
+    ids.filter(has_lock).find(|id| parent(*id).is_some_and(|parent| !has_lock(&parent)))
+}
+
+/// Returns `None` if the process has ended.
+fn parent(id: u32) -> Option<u32> {
+    let status = fs::read_to_string(format!("/proc/{id}/status")).ok()?;
+    status.lines().find_map(|line| line.strip_prefix("PPid:")?.trim().parse().ok())
 }
 
 #[cfg(test)]
