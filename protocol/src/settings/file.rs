@@ -105,7 +105,10 @@ impl File {
             | Value::Table(_) => text(value).map(|text| vec![text]),
         };
         let reason = match texts {
-            Some(texts) if texts.iter().any(|text| text.starts_with("~/")) => {
+            // An earlier release may have created a directory with that name.
+            Some(texts)
+                if texts.iter().any(|text| text.starts_with("~/") && !Path::new(text).exists()) =>
+            {
                 "only a shell knows ~. Write the whole path"
             }
             Some(texts) => return Some(Ok((source, texts))),
