@@ -4,10 +4,10 @@
 //! |---|---|
 //! | `needed` | the version that `raft` has named last |
 //! | `VERSION/manifest.json` | command and files; written last |
-//! | `VERSION/0`, `VERSION/1` | the files below each directory of the program, in their layout |
+//! | `VERSION/0/…`, `VERSION/1/…` | each directory of the program with its parents, and its files in their layout |
 //!
 //! A copy runs only while the files differ from it. It then gets links to everything else in these
-//! directories, so that the program finds its packages and data files.
+//! directories and their parents, so that the program finds its packages and data files.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -30,6 +30,8 @@ const MANIFEST: &str = "manifest.json";
 const UNFINISHED: &str = "new";
 /// Number of copies that stay, besides the needed one.
 const KEPT_VERSIONS: usize = 16;
+/// Number of directories above that of the program which a copy has, too.
+const PARENTS: usize = 3;
 /// Most links in one directory of a copy.
 const MAX_LINKS: usize = 10_000;
 
@@ -48,6 +50,8 @@ struct Manifest {
     command: Vec<OsString>,
     named: Named,
     files: BTreeSet<Place>,
+    /// The end of the path of each directory, as the copy has it.
+    tails: Vec<PathBuf>,
 }
 
 /// Why a version cannot be kept, or run.
@@ -148,8 +152,12 @@ impl Shelf {
         }
         let first_file = || named.files[0].1.1.to_string_lossy().into_owned();
         let name = it.name.clone().unwrap_or_else(first_file);
-        let manifest = Manifest { name, command: self.command.clone(), named, files };
-        if !self.is_intact(version) {
+        let intact = self.manifest(version).filter(|_| self.is_intact(version));
+        let is_new = intact.is_none();
+        let tails = intact
+            .map_or_else(|| named.roots.iter().map(|root| tail(root)).collect(), |it| it.tails);
+        let manifest = Manifest { name, command: self.command.clone(), named, files, tails };
+        if is_new {
             drop(fs::remove_dir_all(&unfinished));
             copy(&manifest, &unfinished)?;
             if checksum(&copy_roots(&manifest, &unfinished), &manifest.files)? != version {
@@ -183,14 +191,11 @@ impl Shelf {
         let kept = kept.ok_or(ShelfError::Missing(version))?;
         let (roots, mut command) = (copy_roots(&kept, &self.path(version)), kept.command.clone());
         for (number, path) in directories(&kept) {
-            let (original, copy) = (kept.named.roots[number].join(path), roots[number].join(path));
-            for item in fs::read_dir(original).into_iter().flatten().flatten().take(MAX_LINKS) {
-                // Python would take the cached code of the changed files.
-                if item.file_name() != "__pycache__" {
-                    // Fails where the copy has its own file.
-                    drop(symlink(item.path(), copy.join(item.file_name())));
-                }
-            }
+            link_all(&kept.named.roots[number].join(path), &roots[number].join(path));
+        }
+        for ((original, copy), tail) in kept.named.roots.iter().zip(&roots).zip(&kept.tails) {
+            let parents = original.ancestors().zip(copy.ancestors()).take(tail.iter().count());
+            parents.skip(1).for_each(|(original, copy)| link_all(original, copy));
         }
         for (position, (number, path)) in &kept.named.files {
             command[*position] = roots[*number].join(path).into();
@@ -229,7 +234,7 @@ impl Shelf {
         let fits =
             files.iter().all(|(at, place)| *at < kept.command.len() && kept.files.contains(place))
                 && kept.files.iter().all(|(number, _)| *number < roots.len());
-        fits.then_some(kept)
+        (fits && kept.tails.len() == roots.len()).then_some(kept)
     }
 
     fn write_manifest(&self, version: Version, manifest: &Manifest) -> io::Result<()> {
@@ -250,7 +255,23 @@ impl Shelf {
 }
 
 fn copy_roots(manifest: &Manifest, copy: &Path) -> Vec<PathBuf> {
-    (0..manifest.named.roots.len()).map(|number| copy.join(number.to_string())).collect()
+    let tails = manifest.tails.iter().enumerate();
+    tails.map(|(number, tail)| copy.join(number.to_string()).join(tail)).collect()
+}
+
+/// Returns the names of an absolute directory and of its [`PARENTS`].
+fn tail(root: &Path) -> PathBuf {
+    root.iter().skip(root.iter().count().saturating_sub(PARENTS + 1).max(1)).collect()
+}
+
+fn link_all(original: &Path, copy: &Path) {
+    for item in fs::read_dir(original).into_iter().flatten().flatten().take(MAX_LINKS) {
+        // Python would take the cached code of the changed files.
+        if item.file_name() != "__pycache__" {
+            // Fails where the copy has its own file.
+            drop(symlink(item.path(), copy.join(item.file_name())));
+        }
+    }
 }
 
 /// Returns all directories of a copy.
@@ -285,7 +306,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
         fs::create_dir_all(path("app/lib")).unwrap();
-        for file in ["app/main.sh", "app/lib/rules.sh", "app/lib/prices"] {
+        for file in ["app/main.sh", "app/lib/rules.sh", "app/lib/prices", "package.json"] {
             fs::write(path(file), "old").unwrap();
         }
         let command = vec!["sh".into(), path("app/main.sh").into(), "-x".into()];
@@ -305,6 +326,7 @@ mod tests {
         let beside = |name| Path::new(&command[1]).with_file_name("lib").join(name);
         let read = |name| fs::read_to_string(beside(name)).unwrap();
         assert_eq!([read("rules.sh"), read("prices")], ["old", "new"]);
+        assert_eq!([read("../../package.json"), read("../../app/lib/rules.sh")], ["old", "old"]);
 
         fs::remove_file(beside("rules.sh")).unwrap();
         assert!(matches!(shelf.command_of_copy(old), Err(ShelfError::Missing(_))));
