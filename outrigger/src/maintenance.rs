@@ -92,7 +92,9 @@ impl Upgrade {
         found: &mut RunningSupervisor,
     ) -> Result<(), CommandError> {
         match runtime.block_on(Change::read(&found.description))? {
-            Some(change) if change.needs_switch() => return self.switch(runtime, found, &change),
+            Some(change) if change.needs_switch() || self.recompute && change.is_any_down() => {
+                return self.switch(runtime, found, &change);
+            }
             Some(change) => print(&unchanged(change.old)),
             None if self.dry_run => {
                 print("No running node here keeps versions of a program. Nothing is compared.\n");

@@ -98,6 +98,11 @@ impl Change {
     pub(super) fn needs_switch(&self) -> bool {
         self.old != self.new || self.nodes.iter().any(Node::is_switching)
     }
+
+    /// Whether a node runs no version. It may be unable to start the one before the last switch.
+    pub(super) fn is_any_down(&self) -> bool {
+        self.nodes.iter().any(|node| node.program.running.is_none())
+    }
 }
 
 impl Node {

@@ -253,6 +253,23 @@ fn slow_version_whose_interpreter_is_gone_is_replaced_only_with_recompute() {
     assert_eq!(cluster.client(&["query"]), "2\n");
 }
 
+/// Found by a review: the files have the newest version, so `upgrade` made no offer.
+#[test]
+fn slow_switch_that_the_old_version_cannot_finish_ends_with_recompute() {
+    let cluster = Cluster::new();
+    let (settings, mark, data) = (cluster.path("settings"), cluster.path("mark"), cluster.data());
+    // It saves its state for the trial, ends at the switch, and never starts again.
+    let old = format!("[ ! -e {mark} ] || exit 1\ncan_save() {{ mkdir {mark} || exit 1; }}");
+    fs::write(&settings, old).unwrap();
+    cluster.start(&["--nodes", "1", "--", "sh", PROGRAM, &settings]);
+    cluster.client(&["submit", "sell"]);
+    fs::write(&settings, "seats=2").unwrap();
+    fail(&["upgrade", "--data", &data], "does not work");
+    cluster.control(&["upgrade", "--recompute"]);
+    assert_eq!(cluster.client(&["submit", "sell"]), "2\n");
+    assert_eq!(cluster.client(&["submit", "sell"]), "2\n");
+}
+
 #[test]
 fn slow_last_of_several_machines_switches() {
     let cluster = Cluster::new();
