@@ -1,5 +1,6 @@
 //! No version of a program gets an entry of another version.
 
+use protocol::machine::failure::STARTING;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, MachineState};
@@ -111,4 +112,20 @@ fn switch_is_no_failure_until_it_takes_long() {
     assert_eq!(&*stall, "busy with the snapshot for version 0000000000000002 for 9 s");
     (1_000..1_200).for_each(|now| world.tick(now));
     assert_eq!(world.states, [MachineState::Broken { given: Index(2) }]);
+}
+
+/// Else a leader without a copy of the next version would answer nobody for 10 s.
+#[test]
+fn next_version_that_cannot_run_is_a_failure_at_once() {
+    let broken = [MachineState::Broken { given: Index(2) }];
+    for (reason, expected) in [(STARTING, &[][..]), ("this node has no copy of it", &broken)] {
+        let mut world = World::new();
+        connect(&mut world, 1, 0);
+        world.apply(&[switch(1, 1, Some(1)), switch(2, 2, None), command(3, 0, 0)]);
+        world.tick(1);
+        world.states.clear();
+        world.machine(MachineEvent::Detached { reason: reason.to_owned(), poison: None });
+        (2..200).for_each(|now| world.tick(now));
+        assert_eq!(world.states, expected, "{reason}");
+    }
 }

@@ -4,10 +4,11 @@
 //! entries up to the next switch. There, the node takes a snapshot, and so needs the next version.
 //! Nothing else is stored, so a crash in the middle of a switch needs no code of its own.
 
-use protocol::machine::failure::{BUSY, SWITCHING};
+use protocol::machine::failure::{BUSY, STARTING, SWITCHING};
 use protocol::machine::versions::Version;
 
 use super::DigestCommits;
+use super::attachment::Machine;
 use crate::consensus::Index;
 use crate::session::Switch;
 
@@ -130,10 +131,17 @@ impl DigestCommits {
         }
     }
 
-    /// All nodes switch at the same entry, so another leader would not help.
+    /// All nodes switch at the same entry, so another leader would not help, unless the program
+    /// of this node fails.
     pub(super) fn is_excused_by_switch(&self) -> bool {
         let patience = PATIENCE * self.health.timeout_ticks();
-        !self.health.is_broken() && self.switching.since.is_some_and(|at| self.now < at + patience)
+        let has_failed = || {
+            matches!(self.machine, Machine::Detached)
+                && !self.reason.starts_with(SWITCHING)
+                && *self.reason != *STARTING
+        };
+        self.switching.since.is_some_and(|at| self.now < at + patience && !has_failed())
+            && !self.health.is_broken()
     }
 
     /// Returns for what an attached state machine waits at a switch, and since which tick.
