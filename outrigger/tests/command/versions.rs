@@ -72,8 +72,10 @@ fn assert_all(cluster: &Cluster, nodes: u16, query: &str, expected: &str) {
         wait_until(&format!("node {node} leads and answers"), || {
             let id = status(cluster, node)["id"].as_str().unwrap_or_default().to_owned();
             (leads() || run(&["--data", &cluster.data(), "transfer", &id]).0) && {
-                answer = cluster.client(&["query", query]);
-                leads()
+                // The program of this node may not work yet.
+                let has_answered;
+                (has_answered, answer) = run(&["--data", &cluster.data(), "query", query]);
+                has_answered && leads()
             }
         });
         assert_eq!(answer.trim(), expected, "node {node}");
