@@ -1,4 +1,4 @@
-//! The tasks around [versions](protocol::machine::versions) of a program. They tell `state-machine`
+//! The tasks around [versions] of a program. They tell `state-machine`
 //! which version must run, take the snapshot at a switch, and try the version of changed files.
 
 use std::convert::Infallible;
