@@ -184,5 +184,5 @@ fi
 printf '\n'
 cat "$work/times"
 [[ ! -s $SKIPPED_TESTS ]] || sort -u "$SKIPPED_TESTS" | sed 's/^/SKIPPED /'
-awk -v seconds="$SECONDS" '/^test result:/ { passed += $4; ignored += $8; slow += $10 }
+awk -v seconds="$SECONDS" '/^test result:/ { passed += $4; ignored += $8; slow += $12 }
   END { printf "scripts/test.sh: passed in %d s: %d tests passed, %d ignored, %d left to --all\n", seconds, passed, ignored, slow }' "$work/tests"
