@@ -8,7 +8,7 @@ use super::leader::Leader;
 use super::message::{Message, VoteRequest, VoteResponse};
 use super::quorum::{Tally, VoteResult};
 use super::replica::{Origin, Replica, Role};
-use super::types::{HardState, NodeId};
+use super::types::{HardState, NodeId, Payload};
 
 /// Data of a pre-candidate.
 #[derive(Clone, Debug)]
@@ -216,13 +216,21 @@ impl Replica<Candidate> {
 
     fn decide(self) -> Raft {
         match self.role.votes.result(self.common.membership()) {
-            VoteResult::Won => Leader::begin(self),
+            VoteResult::Won => self.lead(),
             VoteResult::Pending => self.into(),
             VoteResult::Lost => {
                 let term = self.common.term();
                 self.into_follower(term, None, "the election was lost").into()
             }
         }
+    }
+
+    /// Begins a term as its leader, with a no-op entry (paper §5.2, §8).
+    fn lead(self) -> Raft {
+        let (id, role) = (self.common.id(), Leader::new(&self.common));
+        let mut leader = self.with_role(role, Some(id), "the election was won");
+        leader.append(Payload::Noop);
+        leader.into()
     }
 
     fn follow(self, leader: NodeId) -> Replica<Follower> {

@@ -4,13 +4,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Raft;
-use super::candidate::Candidate;
 use super::io::{Output, PeerStatus, Proposal, ProposalError, RoleName};
 use super::message::Message;
 use super::progress::Progress;
 use super::quorum;
 use super::read_index::ReadQueue;
-use super::replica::{Origin, Replica, Role};
+use super::replica::{Common, Origin, Replica, Role};
 use super::replication::Fetches;
 use super::types::{Entry, Index, LogId, NodeId, Payload, ReadId};
 
@@ -70,11 +69,11 @@ impl Uncommitted {
 }
 
 impl Leader {
-    /// Begins a term (paper §5.2, §8). Assumes that all logs match, and appends a no-op entry.
-    pub(super) fn begin(replica: Replica<Candidate>) -> Raft {
-        let (id, last) = (replica.common.id(), replica.common.log.last().index);
-        let peers = replica.common.membership().members().into_iter().filter(|&peer| peer != id);
-        let role = Self {
+    /// Assumes that all logs match.
+    pub(super) fn new(common: &Common) -> Self {
+        let (id, last) = (common.id(), common.log.last().index);
+        let peers = common.membership().members().into_iter().filter(|&peer| peer != id);
+        Self {
             progress: peers.map(|peer| (peer, Progress::optimistic(last))).collect(),
             reads: ReadQueue::default(),
             fetches: Fetches::default(),
@@ -82,10 +81,7 @@ impl Leader {
             uncommitted: Uncommitted::default(),
             heartbeat_elapsed_ticks: 0,
             transfer: None,
-        };
-        let mut replica = replica.with_role(role, Some(id), "the election was won");
-        replica.append(Payload::Noop);
-        replica.into()
+        }
     }
 }
 
