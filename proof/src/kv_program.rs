@@ -16,17 +16,34 @@ use state_machine::machine::Machine as _;
 /// The longest line that a program can read, so that large states fit.
 const MAX_LINE_BYTES: usize = 16 << 20;
 
+/// Returns whether a program with this rule refuses the command of this entry.
+pub fn refuses(rule: u64, index: u64) -> bool {
+    index % 8 == rule
+}
+
 /// Answers requests, without any input or output of its own.
 #[derive(Debug)]
 pub struct KvProgram<E> {
     kv: Kv<E>,
     is_durable: bool,
+    rule: Option<u64>,
 }
 
 impl<E: Engine> KvProgram<E> {
     /// Takes an opened engine. A durable program continues after a restart.
     pub fn new(engine: E, is_durable: bool) -> Self {
-        Self { kv: Kv::new(engine), is_durable }
+        Self { kv: Kv::new(engine), is_durable, rule: None }
+    }
+
+    /// Gives the program a rule of its own, from 0 to 7. See [`refuses`].
+    #[must_use]
+    pub fn with_rule(self, rule: Option<u64>) -> Self {
+        Self { rule, ..self }
+    }
+
+    /// Returns the index of the last applied entry.
+    pub fn applied(&self) -> u64 {
+        self.kv.applied().index
     }
 
     /// Answers a request. Both are JSON lines, the answer without its end.
@@ -82,11 +99,14 @@ impl<E: Engine> KvProgram<E> {
         };
         let mut entries = vec![Entry { header, command: Bytes::new() }; new];
         for sent in request["entries"].as_array().context("no \"entries\"")? {
-            let place =
-                sent["index"].as_u64().and_then(place).and_then(|place| place.checked_sub(1));
-            let entry = place.and_then(|place| entries.get_mut(place));
+            let index = sent["index"].as_u64().context("no \"index\"")?;
+            let entry = place(index).and_then(|place| entries.get_mut(place.checked_sub(1)?));
             let entry = entry.context("an entry is already applied, or after \"upto\"")?;
             (entry.header.kind, entry.command) = (EntryKind::Command, to_bytes(&sent["command"])?);
+            if self.rule.is_some_and(|rule| refuses(rule, index)) {
+                // The store refuses an empty command.
+                entry.command.clear();
+            }
         }
         let results = self.kv.apply(&entries)?;
         let commands = entries.iter().zip(&results);

@@ -47,7 +47,8 @@ fn same_seed_gives_the_same_run() {
 fn find(plant: PlantedBug) -> String {
     let mut failures = (1..=60).filter_map(|seed| {
         let plan = Plan { plant: Some(plant), ..Plan::of(seed, CHAOS_SECONDS) };
-        run(seed, &plan, false).err()
+        let needs_versions = plant == PlantedBug::NewRulesForOldEntries;
+        run(seed, &if needs_versions { plan.with_versions() } else { plan }, false).err()
     });
     failures.next().expect("sixty seeds do not find the bug")
 }
@@ -77,4 +78,10 @@ fn simulation_detects_read_without_quorum() {
 fn simulation_detects_retry_applied_twice() {
     let what = find(PlantedBug::RetryUnderNewNumber);
     assert!(what.contains("not linearizable") || what.contains("not exactly once"), "{what}");
+}
+
+#[test]
+fn simulation_detects_old_entries_with_new_rules() {
+    let what = find(PlantedBug::NewRulesForOldEntries);
+    assert!(what.contains("slot 0 applies entry") && what.contains("another version"), "{what}");
 }

@@ -31,6 +31,9 @@ struct Options {
     /// Time with faults for each seed, in simulated seconds
     #[arg(long, default_value_t = 300)]
     chaos: u64,
+    /// Give every cluster a program with versions [default: one in six]
+    #[arg(long)]
+    versions: bool,
     /// Print all events
     #[arg(long)]
     trace: bool,
@@ -77,13 +80,15 @@ fn main() -> ExitCode {
                         return;
                     }
                     let seed = first + number;
-                    let end = run(seed, &Plan::of(seed, options.chaos), options.trace);
+                    let plan = Plan::of(seed, options.chaos);
+                    let plan = if options.versions { plan.with_versions() } else { plan };
+                    let end = run(seed, &plan, options.trace);
                     let mut tally = tally.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
                     match end {
                         Ok(report) => tally.add(&report),
                         Err(failure) => {
                             println!("seed {seed} failed: {failure}");
-                            println!("repeat it: {}", repeat(seed, options.chaos));
+                            println!("repeat it: {}", repeat(seed, &options));
                             tally.failed.push(seed);
                             stop.store(tally.failed.len() >= 10, Ordering::Relaxed);
                         }
@@ -97,8 +102,11 @@ fn main() -> ExitCode {
     tally.verdict(&options)
 }
 
-fn repeat(seed: u64, chaos: u64) -> String {
-    format!("cargo run --release -p proof --bin simulate -- --seed {seed} --chaos {chaos}")
+fn repeat(seed: u64, options: &Options) -> String {
+    let (chaos, versions) = (options.chaos, if options.versions { " --versions" } else { "" });
+    format!(
+        "cargo run --release -p proof --bin simulate -- --seed {seed} --chaos {chaos}{versions}"
+    )
 }
 
 impl Tally {

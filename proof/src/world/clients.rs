@@ -274,6 +274,12 @@ impl World {
                 self.next(number);
             }
             (Task::Open, None) => {}
+            (Task::Operation { .. }, Some(index))
+                if self.plan.has_versions && self.invariants.committed.is_refused(index, said) =>
+            {
+                self.clients.answered += 1;
+                self.end(number, Outcome::Refused { at });
+            }
             (Task::Operation { call, .. }, _) => {
                 let answer = match said {
                     CommandOutcome::Done(answer) => decode(call, answer),

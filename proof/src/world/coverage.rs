@@ -20,7 +20,7 @@ pub struct Coverage {
 }
 
 /// Counters that must be above zero after a long run.
-const EXPECTED: [&str; 22] = [
+const EXPECTED: [&str; 27] = [
     "role changes",
     "configuration changes",
     "power cuts",
@@ -43,7 +43,16 @@ const EXPECTED: [&str; 22] = [
     "exits of a state machine after a disk error",
     "ends of a state machine during a restore",
     "refused attach requests of other nodes",
+    "power cuts during a switch",
+    "switches at an entry that breaks the program",
+    "nodes that missed two upgrades",
+    "nodes that started over for lack of a version",
+    "upgrades to a version that cannot load the state",
 ];
+
+// Switches count as faults, so that short runs require them too.
+pub(super) const SWITCHES: &str = "switches to a new version";
+pub(super) const SWITCHES_BACK: &str = "switches back to an earlier version";
 
 impl Coverage {
     /// Increments a counter in `seen`.
@@ -80,7 +89,8 @@ impl Coverage {
 
     /// Returns the kinds of faults that never took effect.
     pub fn missing_faults(&self) -> Vec<&'static str> {
-        fault_names().chain(PROGRAM_FAULTS).filter(|what| !self.faults.contains_key(what)).collect()
+        let all = fault_names().chain(PROGRAM_FAULTS).chain([SWITCHES, SWITCHES_BACK]);
+        all.filter(|what| !self.faults.contains_key(what)).collect()
     }
 }
 

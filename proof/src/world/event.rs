@@ -9,7 +9,7 @@ use raft::network::peer_contract::{
     InstallReply, LeaveAnswer, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
 use raft::pipeline::digest_commits::{MachineCall, MachineEvent};
-use raft::pipeline::digest_entries::EntriesEvent;
+use raft::pipeline::digest_entries::{EntriesEvent, Greeting};
 
 /// One of a machine's three processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,6 +99,12 @@ pub enum Event {
     Nemesis,
     /// A fault ends.
     FaultEnd(FaultEnd),
+    /// Raft greets its peers.
+    Greet(Process),
+    /// Raft and the state machine compare their versions of the program.
+    FollowVersions(Process),
+    /// An operator continues to upgrade the program.
+    Upgrade,
 }
 
 impl Event {
@@ -119,12 +125,15 @@ impl Event {
             | Self::GossipLink(process)
             | Self::SendLate(process, ..)
             | Self::Gossip(process)
+            | Self::Greet(process)
+            | Self::FollowVersions(process)
             | Self::End(process) => Some(*process),
             Self::Packet(_)
             | Self::Client(..)
             | Self::Start(..)
             | Self::Replace(..)
             | Self::Nemesis
+            | Self::Upgrade
             | Self::FaultEnd(_) => None,
         }
     }
@@ -156,6 +165,10 @@ pub enum Body {
     Snapshot(u64, u64, SnapshotStep),
     /// The answer to a step. The node is the receiver of the snapshot.
     SnapshotReply(u64, u64, NodeId, SnapshotReply),
+    /// A greeting: start number, steady clock of the sender, sender and receiver.
+    Greet(u64, u64, [NodeId; 2], Box<Greeting>),
+    /// The answer to a greeting: start number, that steady clock, the node that answers.
+    Greeted(u64, u64, NodeId, Box<Greeting>),
     /// Gossip.
     Datagram(Vec<u8>),
     /// A client's request: client, attempt, request.

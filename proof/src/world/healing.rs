@@ -74,6 +74,7 @@ impl World {
         self.require("leader", LEADER, |world| {
             world.leader().is_some_and(|slot| world.is_ready(slot))
         });
+        self.require("switch to the installed version", PROGRESS, Self::is_upgraded);
         let goal = self.clients.answered + OPERATIONS;
         self.require("progress", PROGRESS, |world| world.clients.answered >= goal);
         self.check_leader_change();
@@ -192,6 +193,9 @@ impl World {
         for (number, slot) in self.slots.iter().enumerate() {
             let machine = slot.machine.as_ref().map(|machine| machine.place().0);
             let _ = write!(text, "\n  slot {number} {} machine {machine:?}", slot.node);
+            if let Some(shelf) = self.shelf(number, |shelf| format!(" {shelf:?}")) {
+                text += &shelf;
+            }
             match &slot.raft {
                 Some(raft) => {
                     let status = raft.entries.raft().status();

@@ -33,6 +33,7 @@ impl World {
     /// Starts a process, unless it runs or must not start.
     pub fn start(&mut self, slot: usize, part: Part) {
         match part {
+            _ if self.upgrades.is_off(slot) => {}
             Part::Raft if self.slots[slot].raft.is_none() && !self.slots[slot].needs_new_disk => {
                 self.start_raft(slot);
             }
@@ -184,6 +185,7 @@ impl World {
             forwarded: BTreeMap::new(),
             last_forward: 0,
             link: super::link::Link::default(),
+            versions: super::versions::VersionLink::default(),
             taking: super::taking::Taking::default(),
             sendings: BTreeMap::new(),
             reception: None,
@@ -199,6 +201,10 @@ impl World {
         self.at(MS, Event::Connect(process));
         self.at(300 * MS, Event::CheckSnapshot(process));
         self.at(MS, Event::GossipLink(process));
+        if self.plan.has_versions {
+            self.at(MS, Event::Greet(process));
+            self.at(MS, Event::FollowVersions(process));
+        }
         if let Some(raft) = &mut self.slots[slot].raft {
             raft.link.tries = true;
         }
@@ -235,6 +241,7 @@ impl World {
         here.paused_until[Part::Machine as usize] = 0;
         let process = here.process(slot, Part::Machine);
         self.at(500 * MS, Event::MachineSync(process));
+        self.shelf(slot, |shelf| shelf.offer_files(false));
     }
 
     /// Kills the raft process. Writes that the operating system has accepted are kept. A write in

@@ -1,6 +1,7 @@
 //! The link from raft to its state machine: an ordered pipe between two processes of one machine.
 //! It breaks when either process ends.
 
+use protocol::machine::failure::SWITCHING;
 use protocol::machine::{
     Apply, Attach, AttachError, BeginSnapshot, CONTRACT_VERSION, Info, Query, ReadSnapshot,
 };
@@ -92,6 +93,10 @@ impl World {
             return;
         }
         match call.task {
+            MachineTask::Refuse(reason) if reason.starts_with(SWITCHING) => {
+                let pause = self.rng.random_range(20 * MS..300 * MS);
+                self.link_down(slot, &reason, pause);
+            }
             MachineTask::Refuse(reason) | MachineTask::Discard(reason) => {
                 self.coverage.count("state machines refused");
                 self.link_down(slot, &reason, 5 * SECOND);
@@ -243,8 +248,10 @@ impl World {
                 self.check_fed(slot, first, &entries);
                 let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
                 let request = Apply { boot, first_index: first.0, entries };
-                let answers = machine.host.apply(now, &request, ticket)?;
+                let answers = machine.host.apply(now, &request, ticket);
                 let place = machine.place();
+                self.check_versions(slot);
+                let answers = answers?;
                 self.check_state(slot, place);
                 self.answer_batches(slot, answers);
             }

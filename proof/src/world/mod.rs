@@ -20,6 +20,7 @@
 //! | `stages`, `log`, `peers`, `callers`, `link`, `restore`, `taking`, `sending`, `receiving`, `gossip_link` | the tasks around the stages, as events |
 //! | `clients` | clients and their operations |
 //! | `nemesis`, `atlas`, `lifecycle`, `replacing` | fault injection; which faults a cluster must tolerate; process starts and ends; disk replacement |
+//! | `versions` | upgrades of the program; the tasks around a switch |
 //! | `invariants` | checks after each step |
 //! | `healing`, `coverage` | end of a run: the cluster must recover, and enough must have happened |
 //!
@@ -32,6 +33,8 @@
 //! - Queues have no bounds.
 //! - Only append requests are encoded and decoded.
 //! - The identity file never fails.
+//! - Nodes greet each other only in runs with versions, and all starts of a node look alike.
+//! - The copies of a program and the trial of a version are modelled. No operator uses `--recompute`.
 //! - The store of a state machine never tears a write.
 //! - A snapshot for a program is received into a real file, which never fails.
 //! - Needless elections are not detected. The time without a leader is limited only after all
@@ -69,6 +72,7 @@ mod slot;
 mod stages;
 mod taking;
 mod trace;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::hash::{Hash as _, Hasher as _};
@@ -92,6 +96,7 @@ use self::random::Rng;
 use self::shadow::Lost;
 use self::slot::Slot;
 use self::trace::Fnv;
+use self::versions::Upgrades;
 
 /// ID of the cluster that every run creates.
 const CLUSTER: u128 = 0x000c_1a57_e4ed;
@@ -110,6 +115,7 @@ struct World {
     network: Network,
     clients: Clients,
     nemesis: Nemesis,
+    upgrades: Upgrades,
     atlas: Atlas,
     invariants: Invariants,
     coverage: Coverage,
@@ -175,6 +181,9 @@ impl World {
             Event::End(process) => self.end_raft_early(process.slot),
             Event::Nemesis => self.inject_fault(),
             Event::FaultEnd(end) => self.end_fault(end),
+            Event::Greet(process) => self.greet_peers(process.slot),
+            Event::FollowVersions(process) => self.follow_versions(process.slot),
+            Event::Upgrade => self.upgrade(),
         }
     }
 

@@ -1,8 +1,9 @@
-//! Messages between the raft cores of different nodes.
+//! Messages between the raft cores of different nodes, and their greetings.
 
-use raft::consensus::{AppendRequest, Envelope, Index, Message};
+use raft::consensus::{AppendRequest, Envelope, Index, Message, NodeId};
+use raft::membership::starts::Proof;
 use raft::network::peer_contract::{AppendEntries, InstallReply};
-use raft::pipeline::digest_entries::EntriesEvent;
+use raft::pipeline::digest_entries::{EntriesEvent, Greeted, Greeting, Heard, Turn};
 use raft::pipeline::entries;
 use rand::RngExt;
 use tokio::sync::oneshot;
@@ -89,10 +90,62 @@ impl World {
             (Body::SnapshotReply(asker, attempt, peer, reply), _) if asker == start => {
                 self.on_transfer_reply(slot, peer, attempt, &reply);
             }
+            (Body::Greet(asker, asked_ms, [peer, node], greeting), Some(from))
+                if node == self.slots[slot].node =>
+            {
+                if let Some(ours) = self.greet(slot, peer, Some((*greeting, Turn::Later))) {
+                    let answer = Body::Greeted(asker, asked_ms, node, Box::new(ours.greeting));
+                    self.send(slot, from, answer);
+                }
+            }
+            (Body::Greeted(asker, asked_ms, peer, greeting), _) if asker == start => {
+                let ours = self.greet(slot, peer, Some((*greeting, Turn::Answer(asked_ms))));
+                if ours.is_some_and(|ours| ours.greeting.is_refused) {
+                    self.start_over(slot);
+                }
+            }
             (Body::Request(client, attempt, call), None) => {
                 self.serve(slot, Origin::Client { client, attempt }, call);
             }
             _ => {}
+        }
+    }
+
+    /// Sends a greeting to each member.
+    pub fn greet_peers(&mut self, slot: usize) {
+        let (process, node) = (self.raft_of(slot), self.slots[slot].node);
+        let pause = self.rng.random_range(250 * MS..700 * MS);
+        self.at(pause, Event::Greet(process));
+        let Some(raft) = &self.slots[slot].raft else { return };
+        for peer in raft.membership.members().into_iter().filter(|peer| *peer != node) {
+            if let Some(&to) = self.places.get(&peer)
+                && let Some(Greeted { greeting, steady_ms, .. }) = self.greet(slot, peer, None)
+            {
+                let body = Body::Greet(process.start, steady_ms, [node, peer], Box::new(greeting));
+                self.send(slot, to, body);
+            }
+        }
+    }
+
+    /// Gives the first stage the greeting of a peer, if there is one. Returns its own.
+    fn greet(
+        &mut self,
+        slot: usize,
+        peer: NodeId,
+        heard: Option<(Greeting, Turn)>,
+    ) -> Option<Greeted> {
+        let heard = heard
+            .map(|(greeting, turn)| Box::new(Heard { greeting, turn, connection: <_>::default() }));
+        self.ask_stage(slot, |reply| EntriesEvent::Greet { peer, heard, reply })
+    }
+
+    /// Replaces a refused node by a new one, once the first stage allows it.
+    fn start_over(&mut self, slot: usize) {
+        let Some(condition) = self.ask_stage(slot, EntriesEvent::Condition) else { return };
+        assert_eq!(condition.refusal, Some(Proof::LeftBehind), "slot {slot} is refused");
+        if condition.may_start_over {
+            self.coverage.count("nodes that started over for lack of a version");
+            self.replace(slot);
         }
     }
 

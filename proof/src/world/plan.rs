@@ -20,6 +20,8 @@ pub enum PlantedBug {
     ReadWithoutAsking,
     /// A retry gets a new sequence number.
     RetryUnderNewNumber,
+    /// One node runs the changed files of its program, where it must run the copy of an old version.
+    NewRulesForOldEntries,
 }
 
 /// Settings of a run. Times are in microseconds.
@@ -59,6 +61,8 @@ pub struct Plan {
     pub fault_every: Time,
     /// Whether the state machines are programs that speak the machine protocol.
     pub has_programs: bool,
+    /// Whether the programs have versions, which an operator upgrades. Needs `has_programs`.
+    pub has_versions: bool,
     /// The planted violation, if any.
     pub plant: Option<PlantedBug>,
 }
@@ -70,7 +74,7 @@ impl Plan {
         let rng = &mut rng;
         let tick = 50 * MS;
         let election_ticks_min = 10;
-        Self {
+        let plan = Self {
             chaos: chaos_seconds * SECOND,
             slots: pick([3, 3, 4, 5, 5, 6], rng),
             clients: rng.random_range(8..=12),
@@ -109,7 +113,15 @@ impl Plan {
             piece_bytes: pick([200, 2_000, 20_000], rng),
             fault_every: pick([1_500 * MS, 2_500 * MS, 5 * SECOND], rng),
             has_programs: rng.random_ratio(1, 4),
+            has_versions: false,
             plant: None,
-        }
+        };
+        Self { has_versions: plan.has_programs && rng.random_ratio(2, 3), ..plan }
+    }
+
+    /// Returns this plan with programs that have versions.
+    #[must_use]
+    pub fn with_versions(self) -> Self {
+        Self { has_programs: true, has_versions: true, ..self }
     }
 }

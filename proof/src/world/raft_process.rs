@@ -20,6 +20,7 @@ use super::receiving::Reception;
 use super::sending::Sending;
 use super::shadow::Shadow;
 use super::taking::Taking;
+use super::versions::VersionLink;
 
 /// A request of a peer that waits for its answer.
 pub struct Asked {
@@ -80,6 +81,7 @@ pub struct RaftProcess {
     /// Number of the last forwarded request.
     pub last_forward: u64,
     pub link: Link,
+    pub versions: VersionLink,
     /// The snapshot that is being taken.
     pub taking: Taking,
     /// Snapshot transfers to peers.

@@ -25,6 +25,7 @@ impl World {
         self.end_raft(slot);
         self.kill_machine(slot);
         self.kill_member(slot);
+        self.erase_copies(slot);
         let old = self.slots[slot].node;
         self.places.remove(&old);
         let lost =

@@ -14,16 +14,17 @@ use super::clients::Clients;
 use super::coverage::Coverage;
 use super::event::{ClientTimer, Event, Part};
 use super::invariants::Invariants;
-use super::machine::{MachineDisk, Script};
+use super::machine::{FIRST_VERSION, MachineDisk, Script, Shelf};
 use super::nemesis::Nemesis;
 use super::network::Network;
-use super::plan::Plan;
+use super::plan::{Plan, PlantedBug};
 use super::queue::{MS, Queue, SECOND, Time};
 use super::random::stream;
 use super::replacing::node_id;
 use super::shadow::Shadow;
 use super::slot::Slot;
 use super::trace::Fnv;
+use super::versions::Upgrades;
 use crate::support::simulated_disk::SimulatedDisk;
 
 /// Result of a run without violations.
@@ -85,6 +86,7 @@ impl World {
             network: Network::new(stream(seed, "network")),
             clients: Clients::new(plan.clients, seed),
             nemesis: Nemesis::new(seed),
+            upgrades: Upgrades::new(seed),
             atlas: Atlas::default(),
             invariants: Invariants::default(),
             coverage: Coverage::default(),
@@ -125,13 +127,18 @@ impl World {
             self.at(pause, Event::Client(client, ClientTimer::Next));
         }
         self.at(8 * SECOND, Event::Nemesis);
+        if self.plan.has_versions {
+            self.at(4 * SECOND, Event::Upgrade);
+        }
     }
 }
 
 fn new_slot(seed: u64, slot: usize, plan: &Plan, epoch: Instant, rng: &mut super::Rng) -> Slot {
     // Clocks drift by up to 3 %.
     let drift = rng.random_range(970..=1_030);
-    let script = || Script::new(epoch, stream(seed, &format!("program {slot}")));
+    let ignores_copies = slot == 0 && plan.plant == Some(PlantedBug::NewRulesForOldEntries);
+    let shelf = plan.has_versions.then(|| Shelf::new(FIRST_VERSION, ignores_copies));
+    let script = || Script::new(epoch, stream(seed, &format!("program {slot}")), shelf);
     Slot {
         node: node_id(seed, slot, 0),
         generation: 0,

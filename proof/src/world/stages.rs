@@ -8,6 +8,7 @@ use raft::wal::{Question, Request};
 use rand::RngExt;
 use std::hash::Hasher;
 use std::sync::Arc;
+use tokio::sync::oneshot;
 
 use super::World;
 use super::event::{Event, Process};
@@ -62,6 +63,18 @@ impl World {
         self.answer_peers(slot);
         self.answer_callers(slot);
         self.continue_taking(slot);
+    }
+
+    /// Asks the first stage a question that it answers at once.
+    pub fn ask_stage<T>(
+        &mut self,
+        slot: usize,
+        question: impl FnOnce(oneshot::Sender<T>) -> EntriesEvent,
+    ) -> Option<T> {
+        let (wall_ms, (reply, mut answer)) =
+            (self.slots[slot].wall_ms(self.now), oneshot::channel());
+        self.run_stage(slot, |stage| stage.handle(&mut vec![question(reply)], wall_ms));
+        answer.try_recv().ok()
     }
 
     fn run_stage(&mut self, slot: usize, run: impl FnOnce(&mut DigestEntries) -> EntriesActions) {

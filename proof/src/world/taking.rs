@@ -69,7 +69,15 @@ impl World {
         let schedule = Schedule { floor_bytes: self.plan.snapshot_floor_bytes, ratio_percent: 100 };
         if status.is_attached() && status.applied.0 > taken && schedule.is_due(grown, bytes, leads)
         {
-            raft.taking.enter(State::Pin, now);
+            self.begin_snapshot(slot);
+        }
+    }
+
+    /// Starts a snapshot, unless one is being taken.
+    pub fn begin_snapshot(&mut self, slot: usize) {
+        let Some(raft) = &mut self.slots[slot].raft else { return };
+        if matches!(raft.taking.state, State::Idle) {
+            raft.taking.enter(State::Pin, self.now);
             self.send_to_machine(slot, MachineWork::Pin);
         }
     }

@@ -1,10 +1,15 @@
 //! Checks that committed entries never change and are the same on every node.
 
+use protocol::client::Outcome;
+use protocol::machine::versions::Version;
 use raft::consensus::{Entry, Index, LogId, Membership, Payload, RoleName, Term};
 use raft::pipeline::digest_entries::EntriesActions;
 
+use super::super::coverage::{SWITCHES, SWITCHES_BACK};
+use super::super::machine::{FIRST_VERSION, UNFIT_VERSION};
 use super::log_matching::{Written, digest_of};
 use super::{Before, World};
+use crate::kv_program::refuses;
 use crate::support::invariants::{Durable, check_overlap};
 
 /// All committed entries, in log order.
@@ -12,6 +17,8 @@ use crate::support::invariants::{Durable, check_overlap};
 pub struct Committed {
     entries: Vec<One>,
     newest_membership: Option<Membership>,
+    /// The first entry and the version of each switch. Where two overlap, the later one counts.
+    switches: Vec<(Index, Version)>,
 }
 
 /// A committed entry.
@@ -39,6 +46,40 @@ impl Committed {
         self.newest_membership.as_ref()
     }
 
+    /// Returns the number of switches.
+    pub fn switches(&self) -> usize {
+        self.switches.len()
+    }
+
+    /// Returns the version of the last switch.
+    pub fn newest_version(&self) -> Option<Version> {
+        self.switches.last().map(|(_, version)| *version)
+    }
+
+    /// Returns the version that must apply an entry.
+    pub fn version_at(&self, index: Index) -> Version {
+        let switch = self.switches.iter().rfind(|(from, _)| *from <= index);
+        switch.map_or(FIRST_VERSION, |(_, version)| *version)
+    }
+
+    /// Returns the versions that apply the entries after `index`.
+    pub fn versions_after(&self, index: Index) -> impl Iterator<Item = Version> {
+        let later = self.switches.iter().filter(move |(from, _)| *from > index);
+        later.map(|(_, version)| *version).chain([self.version_at(index.next())])
+    }
+
+    /// Returns whether the version of an entry refuses its command. Checks that the client's answer
+    /// says the same.
+    pub fn is_refused(&self, index: u64, answer: &Outcome) -> bool {
+        let is_refused = refuses(self.version_at(Index(index)).0, index);
+        assert!(
+            *answer == Outcome::AlreadyApplied
+                || matches!(answer, Outcome::Refused(_)) == is_refused,
+            "entry {index} has the answer of another version: {answer:?}"
+        );
+        is_refused
+    }
+
     /// Returns the last `count` entries, each with the term of the leader that first committed it.
     pub fn newest(&self, count: usize) -> impl Iterator<Item = (LogId, Term)> {
         let numbered = (1..).map(Index).zip(&self.entries);
@@ -58,6 +99,10 @@ impl Committed {
                 check_overlap(before, membership);
             }
             self.newest_membership = Some((**membership).clone());
+        }
+        if let Some((version, from)) = one.written.switch {
+            assert_ne!(version, UNFIT_VERSION, "the cluster switches without a trial");
+            self.switches.push((from.unwrap_or(self.last().next().next()), version));
         }
         self.entries.push(one);
     }
@@ -84,6 +129,14 @@ impl World {
             assert!(knew, "slot {slot} commits {id} before a leader does");
             let written =
                 self.invariants.logs.get(id).expect("a node has written the entry").clone();
+            let earlier = &self.invariants.committed.switches;
+            if let Some((version, from)) = written.switch.filter(|_| !earlier.is_empty()) {
+                let goes_back = earlier.iter().any(|(_, known)| *known == version);
+                self.coverage.fault(if goes_back { SWITCHES_BACK } else { SWITCHES });
+                if from.is_some() {
+                    self.coverage.count("switches at an entry that breaks the program");
+                }
+            }
             self.invariants.committed.push(One { term, written, committed_in });
         }
         if let Some(membership) = self.invariants.committed.newest_membership() {

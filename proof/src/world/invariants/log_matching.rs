@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::hash::Hasher;
 
-use raft::consensus::{Entry, LogId, Membership, Payload, RoleName, Term};
+use protocol::machine::versions::Version;
+use raft::command::{Command, Kind};
+use raft::consensus::{Entry, Index, LogId, Membership, Payload, RoleName, Term};
 use raft::pipeline::digest_entries::EntriesActions;
 
 use super::super::trace::{Fnv, digest};
@@ -20,6 +22,8 @@ pub struct Written {
     pub command: Option<u64>,
     /// The configuration, if the entry has one.
     pub membership: Option<Box<Membership>>,
+    /// The version of a switch, and its first entry if that is not the next one.
+    pub switch: Option<(Version, Option<Index>)>,
 }
 
 /// Every entry that any node has written, with the term of the entry before it.
@@ -51,6 +55,11 @@ pub fn digest_of(payload: &Payload) -> u64 {
     }
 }
 
+fn switch_in(payload: &Payload) -> Option<(Version, Option<Index>)> {
+    let Payload::Command(bytes) = payload else { return None };
+    Command::decode(bytes).filter(|command| command.kind == Kind::Switch).map(|it| it.switch())
+}
+
 impl World {
     pub(super) fn check_logs(&mut self, slot: usize, before: &Before, actions: &EntriesActions) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
@@ -74,8 +83,8 @@ impl World {
                     Payload::Membership(membership) => Some(membership.clone()),
                     Payload::Noop | Payload::Command(_) => None,
                 };
-                let command = Self::command(payload);
-                let written = Written { digest: digest_of(payload), command, membership };
+                let (command, switch) = (Self::command(payload), switch_in(payload));
+                let written = Written { digest: digest_of(payload), command, membership, switch };
                 let written = (term_before.unwrap_or_default(), written);
                 let known = self.invariants.logs.0.entry(*id).or_insert_with(|| written.clone());
                 assert_eq!(*known, written, "slot {slot} writes another entry {id}");

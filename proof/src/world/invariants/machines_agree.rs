@@ -1,9 +1,11 @@
-//! Checks that every state machine receives the committed entries in order, and that all have the
-//! same state at the same index.
+//! Checks that every state machine receives the committed entries in order, that the version which
+//! the log names applies them, and that all have the same state at the same index.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use protocol::machine::entries::{EntryBlob, EntryKind};
+use protocol::machine::versions::Version;
 use raft::consensus::{Index, Term};
 
 use super::super::trace::digest;
@@ -17,6 +19,18 @@ impl States {
     pub(super) fn check(&mut self, slot: usize, (applied, digest): (u64, u64)) {
         let known = *self.0.entry(applied).or_insert(digest);
         assert_eq!(known, digest, "the machine in slot {slot} has another state at {applied}");
+    }
+}
+
+pub(super) fn check_version(
+    committed: &Committed,
+    slot: usize,
+    version: Version,
+    entries: RangeInclusive<u64>,
+) {
+    for index in entries.map(Index) {
+        let named = committed.version_at(index);
+        assert_eq!(named, version, "slot {slot} applies entry {index} with another version");
     }
 }
 

@@ -7,7 +7,7 @@
 //! | `committed_stays` | committed entries never change, on any node; acknowledged entries are committed |
 //! | `committed_entries_are_durable` | committed entries are on a majority of disks |
 //! | `log_matching` | logs that share an entry are equal before it; no leader truncates its log |
-//! | `machines_agree` | every state machine gets the committed entries in order and reaches the same state |
+//! | `machines_agree` | every state machine gets the committed entries in order and reaches the same state; each entry is applied by the version that the log names |
 //! | `nothing_goes_back` | disks never lose durable data, also across restarts; the log is dropped only up to a durable snapshot |
 
 mod committed_entries_are_durable;
@@ -102,6 +102,14 @@ impl World {
     /// Checks a batch that a state machine receives.
     pub fn check_fed(&self, slot: usize, first: Index, entries: &EntryBlob) {
         machines_agree::check_fed(&self.invariants.committed, slot, first, entries);
+    }
+
+    /// Checks the entries that a program has applied since the last call, also if it then failed.
+    pub fn check_versions(&self, slot: usize) {
+        let applied = self.shelf(slot, |shelf| std::mem::take(&mut shelf.applied));
+        for (version, entries) in applied.into_iter().flatten() {
+            machines_agree::check_version(&self.invariants.committed, slot, version, entries);
+        }
     }
 
     /// Checks the state of a state machine.

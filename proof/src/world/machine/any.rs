@@ -6,23 +6,52 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::Entry;
+use protocol::machine::failure::SWITCHING;
+use protocol::machine::versions::Version;
 use state_machine::attachment::Attachment;
 use state_machine::machine::{LogId, Machine, MachineError, RestoreFailure};
 
-/// Passes all calls on.
-pub struct AnyMachine(pub Box<dyn Machine>);
+use super::{MachineDisk, Script, SharedState, Shelf, new_program};
+
+/// Passes all calls on. A program also has what is needed to start another version of it.
+pub struct AnyMachine(pub Box<dyn Machine>, pub Option<(Script, MachineDisk, SharedState)>);
+
+impl AnyMachine {
+    fn shelf<T>(&self, with: impl FnOnce(&mut Shelf) -> T) -> Option<T> {
+        self.1.as_ref()?.0.shelf(with)
+    }
+
+    /// Returns the needed version, if another one was running.
+    fn stop_if_outdated(&mut self) -> Result<Option<Version>, MachineError> {
+        let needed = self.shelf(|shelf| shelf.replacement()).flatten();
+        if let (Some(_), Some((script, disk, view))) = (needed, &self.1) {
+            self.0 = Box::new(new_program(script, disk, view)?);
+        }
+        Ok(needed)
+    }
+}
 
 impl Machine for AnyMachine {
     fn name(&self) -> &'static str {
         self.0.name()
     }
 
+    fn program_version(&self) -> Option<Version> {
+        self.shelf(|shelf| shelf.running)?
+    }
+
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
-        self.0.start(owner)
+        self.stop_if_outdated()?;
+        self.0.start(owner)?;
+        self.shelf(|shelf| shelf.failed_starts = 0);
+        Ok(())
     }
 
     fn check(&mut self) -> Result<Option<Duration>, MachineError> {
-        self.0.check()
+        match self.stop_if_outdated()? {
+            Some(needed) => Err(MachineError::Program(format!("{SWITCHING}{needed}"))),
+            None => self.0.check(),
+        }
     }
 
     fn recover(&mut self, error: MachineError) -> Result<(), MachineError> {

@@ -5,6 +5,7 @@ mod any;
 mod disk;
 mod engine;
 mod program;
+mod shelf;
 
 use std::sync::Arc;
 
@@ -19,7 +20,9 @@ use state_machine::machine::{Machine as _, MachineError};
 use self::any::AnyMachine;
 pub use self::disk::{MachineDisk, MachineFault};
 pub use self::engine::{MachineState, SharedState, WorldEngine};
+use self::program::new_program;
 pub use self::program::{PROGRAM_FAULTS, Script};
+pub use self::shelf::{BREAKING_VERSION, FIRST_VERSION, Shelf, UNFIT_VERSION};
 
 /// Identifies the receiver of an answer: start number of raft, and attachment.
 pub type Ticket = (u64, u64);
@@ -39,9 +42,12 @@ impl MachineProcess {
     /// The disk returns an error.
     pub fn start(disk: &MachineDisk, script: Option<&Script>) -> Result<Self, MachineError> {
         let view = SharedState::default();
+        let setting = script.map(|script| (script.clone(), disk.clone(), view.clone()));
         let machine = match script {
-            Some(script) => AnyMachine(Box::new(program::new_program(script, disk, &view)?)),
-            None => AnyMachine(Box::new(Kv::new(WorldEngine::open(disk.clone(), view.clone())?))),
+            Some(script) => AnyMachine(Box::new(new_program(script, disk, &view)?), setting),
+            None => {
+                AnyMachine(Box::new(Kv::new(WorldEngine::open(disk.clone(), view.clone())?)), None)
+            }
         };
         let host = Host::new(machine, Box::new(disk.clone()))?;
         Ok(Self { host, pinned: None, view, disk: disk.clone() })

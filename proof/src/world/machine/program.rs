@@ -5,8 +5,9 @@ use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use protocol::machine::versions::Version;
 use rand::RngExt;
-use serde_json::json;
+use serde_json::{Value, json};
 use state_machine::bindings::error::ProgramError;
 use state_machine::bindings::program::{Conversation, Launcher, Program};
 use state_machine::bindings::{Answer, Message};
@@ -16,6 +17,7 @@ use tempfile::TempDir;
 use super::super::random::{Rng, pick};
 use super::disk::MachineDisk;
 use super::engine::{SharedState, WorldEngine};
+use super::shelf::{BREAKING_VERSION, Shelf};
 use crate::kv_program::KvProgram;
 
 /// Time that a program has for an answer.
@@ -36,7 +38,7 @@ const LACKS_RESULTS: &str = "answers of a program without results";
 pub const PROGRAM_FAULTS: [&str; 7] =
     [ENDS_BEFORE, ENDS_AFTER, ENDS_IDLE, HANGS, IS_LATE, BREAKS_OFF, LACKS_RESULTS];
 
-/// Clock and faults of the programs on one machine. Clones share them.
+/// Clock, faults and versions of the programs on one machine. Clones share them.
 #[derive(Clone)]
 pub struct Script(Arc<Mutex<State>>);
 
@@ -49,16 +51,22 @@ struct State {
     faults_stopped: bool,
     /// Injected faults that were not counted yet.
     faults: Vec<&'static str>,
+    shelf: Option<Shelf>,
 }
 
 impl Script {
-    pub fn new(now: Instant, rng: Rng) -> Self {
-        let state = State { now, rng, risk: 0.0, faults_stopped: false, faults: Vec::new() };
+    pub fn new(now: Instant, rng: Rng, shelf: Option<Shelf>) -> Self {
+        let state = State { now, rng, risk: 0.0, faults_stopped: false, faults: Vec::new(), shelf };
         Self(Arc::new(Mutex::new(state)))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Uses the shelf, if the program has versions.
+    pub fn shelf<T>(&self, with: impl FnOnce(&mut Shelf) -> T) -> Option<T> {
+        self.state().shelf.as_mut().map(with)
     }
 
     /// Sets the clock before a call to the state machine.
@@ -125,9 +133,11 @@ impl Launcher for ScriptedLauncher {
     fn launch(&mut self) -> Result<RunningProgram, ProgramError> {
         let engine = WorldEngine::open(self.disk.clone(), self.view.clone());
         let engine = engine.map_err(|error| ProgramError::Reported(error.to_string()))?;
-        let program = KvProgram::new(engine, self.disk.keeps());
+        let missing = || ProgramError::Version("this node has no copy of the version".to_owned());
+        let rules = self.script.shelf(|shelf| shelf.launch().ok_or_else(missing)).transpose()?;
+        let program = KvProgram::new(engine, self.disk.keeps()).with_rule(rules.map(|it| it.0));
         let (script, disk, view) = (self.script.clone(), self.disk.clone(), self.view.clone());
-        Ok(RunningProgram { program, script, disk, view })
+        Ok(RunningProgram { program, rules, script, disk, view })
     }
 
     fn now(&self) -> Instant {
@@ -138,9 +148,17 @@ impl Launcher for ScriptedLauncher {
 /// A program. It is durable if the disk keeps data.
 pub struct RunningProgram {
     program: KvProgram<WorldEngine>,
+    rules: Option<Version>,
     script: Script,
     disk: MachineDisk,
     view: SharedState,
+}
+
+/// Returns whether a request has a command at which [`BREAKING_VERSION`] ends.
+fn breaks(message: &Message) -> bool {
+    let request: Value = serde_json::from_slice(&message.head).unwrap_or_default();
+    let mut entries = request["entries"].as_array().into_iter().flatten();
+    entries.any(|entry| entry["index"].as_u64().is_some_and(|index| index % 64 == 0))
 }
 
 impl Conversation for RunningProgram {
@@ -153,10 +171,14 @@ impl Conversation for RunningProgram {
     ) -> Result<Answer, ProgramError> {
         let mut script = self.script.state();
         let fault = script.draw();
-        if fault == Some(ENDS_BEFORE) {
+        if fault == Some(ENDS_BEFORE) || self.rules == Some(BREAKING_VERSION) && breaks(message) {
             return Err(ProgramError::Closed("output"));
         }
+        let first = self.program.applied() + 1;
         let mut answer = self.program.answer(&message.head).into_bytes();
+        if let (Some(shelf), Some(rules), "apply") = (&mut script.shelf, self.rules, op) {
+            shelf.applied.push((rules, first..=self.program.applied()));
+        }
         match fault {
             Some(ENDS_AFTER) => return Err(ProgramError::Closed("output")),
             Some(HANGS) => {
@@ -209,6 +231,7 @@ impl Conversation for RunningProgram {
 impl Drop for RunningProgram {
     fn drop(&mut self) {
         self.view.clear();
+        self.script.shelf(|shelf| shelf.running = None);
         // After a power failure, the whole machine ends soon.
         if !self.disk.is_dead() {
             self.disk.process_ends();

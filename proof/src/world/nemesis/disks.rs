@@ -59,7 +59,7 @@ impl World {
             .committed
             .newest_membership()
             .is_some_and(|membership| self.atlas.permits(node, membership));
-        if !permits || self.slots[slot].needs_new_disk {
+        if !permits || self.slots[slot].needs_new_disk || !self.can_lose_a_node() {
             return false;
         }
         let kind = self.nemesis.rng.random_range(0..4);
