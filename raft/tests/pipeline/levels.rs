@@ -25,11 +25,11 @@ fn store(level: Level, applied: LogId) -> MachineEvent {
     MachineEvent::Attached { attachment: 0, applied, name, version }
 }
 
-struct Node {
+pub(super) struct Node {
     stage: DigestEntries,
-    inbox: Vec<EntriesEvent>,
-    from_store: Vec<CommitsEvent>,
-    applied: LogId,
+    pub(super) inbox: Vec<EntriesEvent>,
+    pub(super) from_store: Vec<CommitsEvent>,
+    pub(super) applied: LogId,
     commands: Vec<Bytes>,
 }
 
@@ -75,13 +75,13 @@ impl Node {
         ask(&mut self.stage, event)
     }
 
-    fn condition(&mut self) -> Condition {
+    pub(super) fn condition(&mut self) -> Condition {
         self.ask(EntriesEvent::Condition)
     }
 }
 
 /// Runs the nodes, which have the ids from 1 on. Other members are silent.
-fn run(nodes: &mut [Node], ticks: usize) {
+pub(super) fn run(nodes: &mut [Node], ticks: usize) {
     let count = nodes.len();
     for from in (0..count).cycle().take(ticks * count) {
         let sent = nodes[from].tick();
@@ -103,7 +103,7 @@ fn run(nodes: &mut [Node], ticks: usize) {
 }
 
 /// Nodes 1 and 2 know level 2. Node 1 leads.
-fn cluster(third: (Level, Level)) -> [Node; 3] {
+pub(super) fn cluster(third: (Level, Level)) -> [Node; 3] {
     let mut nodes = [(1, (2, 2)), (2, (2, 2)), (3, third)]
         .map(|(id, known)| Node::new(NodeId(id), known, Restored::default(), LogId::default()));
     nodes[0].inbox.push(EntriesEvent::Bootstrap(membership(&[1, 2, 3], &[])));

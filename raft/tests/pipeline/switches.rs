@@ -1,14 +1,18 @@
 //! No version of a program gets an entry of another version.
 
 use protocol::machine::failure::STARTING;
-use protocol::machine::versions::Version;
+use protocol::machine::versions::{Offer, Report, Stage, Version};
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, MachineState};
-use raft::pipeline::digest_commits::MachineEvent;
+use raft::pipeline::digest_commits::{CommitsEvent, MachineEvent};
+use raft::pipeline::digest_entries::EntriesEvent;
+use raft::pipeline::machine_link::versions::{OwnFiles, Trial};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::commits::{World, command, entry_of, id};
+use super::entries::submission;
+use super::levels::{cluster, run};
 
 fn switch(index: u64, version: u64, from: Option<u64>) -> Entry {
     let body = Command::switch_body(Version(version), from.map(Index));
@@ -98,6 +102,43 @@ fn copy_that_applied_an_entry_before_a_switch_reached_back_to_it_is_discarded() 
     assert!(!accept(&mut world) && connect(&mut world, 2, 2));
     world.apply(&log[2..]);
     assert_eq!(world.applied_indexes(), [2, 3]);
+}
+
+/// Found by the simulator: a disk was replaced while all copies were stuck, and the cluster stayed so.
+#[test]
+fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
+    let (broken, corrected) = (Version(1), Version(2));
+    let files = |version, cannot_run: Option<Version>| {
+        let offer = Offer { version, recompute: false, by_operator: true, number: 0 };
+        let trial =
+            cannot_run.is_none().then_some(Trial { offer, replaces: broken, outcome: Ok(()) });
+        let report = Report { offer: Some(offer), cannot_run, ..Report::default() };
+        EntriesEvent::OwnFiles(Some(Box::new(OwnFiles { report, trial })))
+    };
+    // The leader, or a follower.
+    for lacking in [0, 2] {
+        let mut nodes = cluster((2, 2));
+        for node in &mut nodes {
+            node.inbox.push(files(broken, None));
+        }
+        run(&mut nodes, 100);
+        assert_eq!(nodes[0].condition().program.cluster, Some(broken));
+
+        nodes[0].inbox.push(submission("breaks it".into()).0);
+        for (place, node) in nodes.iter_mut().enumerate() {
+            let poison = (place != lacking).then_some(node.applied.index.next());
+            let failed = MachineEvent::Detached { reason: "it ended".to_owned(), poison };
+            node.from_store.push(CommitsEvent::Machine(failed));
+            node.inbox.push(files(corrected, (place == lacking).then_some(broken)));
+        }
+        run(&mut nodes, 100);
+        let program = nodes[1].condition().program;
+        assert_eq!(
+            (program.cluster, program.stage),
+            (Some(corrected), Stage::Current),
+            "{lacking}"
+        );
+    }
 }
 
 #[test]

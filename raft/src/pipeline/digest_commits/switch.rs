@@ -64,6 +64,10 @@ impl DigestCommits {
         self.sessions.switches().newest()
     }
 
+    pub(in crate::pipeline) fn version_at(&self, index: Index) -> Option<Version> {
+        self.sessions.version_at(index)
+    }
+
     /// The version that gets entries.
     pub(in crate::pipeline) fn running(&self) -> Option<Version> {
         self.switching.running.filter(|_| self.is_attached() && self.wrong_version().is_none())

@@ -42,7 +42,7 @@ impl DigestEntries {
         Standing {
             running: self.commits.running(),
             wish: self.wish(status).ok(),
-            poison: self.commits.poison(),
+            poison: self.commits.poison().or_else(|| self.stuck_with_others(status)),
             applied: self.commits.ever_applied(),
         }
     }
@@ -52,7 +52,9 @@ impl DigestEntries {
         let OwnFiles { report, trial } = self.programs.own.as_ref().ok_or(Stage::Unversioned)?;
         let refused = || report.problem.clone().map_or(Stage::Trying, Stage::Refused);
         let Offer { version, recompute, by_operator, .. } = report.offer.ok_or_else(refused)?;
-        let Versions { needed, current: replaces, .. } = self.commits.versions();
+        let Versions { needed, current, .. } = self.commits.versions();
+        let stuck = self.stuck_with_others(status);
+        let replaces = stuck.map_or(current, |entry| self.commits.version_at(entry));
         // An operator can also end a switch that the old version cannot finish.
         if replaces == Some(version) && (!recompute || needed == replaces) {
             return Err(Stage::Current);
@@ -70,7 +72,7 @@ impl DigestEntries {
         }
         // Such a node must not hold up the others. It starts over after their switch.
         let is_left_out = report.cannot_run.is_some() && self.others_run(replaces, status);
-        if replaces.is_some() && !recompute && !is_left_out {
+        if replaces.is_some() && !recompute && !is_left_out && stuck.is_none() {
             let is_ours =
                 |it: &&Trial| (Some(it.offer), Some(it.replaces)) == (report.offer, replaces);
             let trial = trial.as_ref().filter(is_ours).ok_or(Stage::Trying)?;
@@ -85,6 +87,17 @@ impl DigestEntries {
             node != status.id && self.said(node, status).is_some_and(|it| it.running == version)
         };
         status.leader.is_some_and(runs) && status.membership.is_quorum(runs)
+    }
+
+    /// The entry that breaks the program on a majority, if this node cannot even start its version.
+    /// It will not apply that entry either, so it must not hold up a corrected version.
+    fn stuck_with_others(&self, status: &Status) -> Option<Index> {
+        self.programs.own.as_ref()?.report.cannot_run?;
+        let poison = |node| self.programs.peers.get(&node).filter(|_| self.answers(node))?.poison;
+        let entries = status.membership.voters.iter().filter_map(|voter| poison(*voter));
+        entries
+            .filter(|entry| *entry > self.commits.ever_applied())
+            .find(|entry| status.membership.is_quorum(|voter| poison(voter) == Some(*entry)))
     }
 
     /// What a silent peer has said does not count: it may return with other files.
