@@ -56,6 +56,8 @@ func TestMain(m *testing.M) {
 		main()
 	case "echo":
 		outrigger.Run(&echo{Counts: map[string]int{}})
+	case "echo-without-map":
+		outrigger.Run(&echo{})
 	case "dice":
 		outrigger.Run(&dice{})
 	case "forgetful":
@@ -191,6 +193,19 @@ func TestPanicEndsTheProgram(t *testing.T) {
 		if status != 1 || !strings.HasSuffix(printed, message) || !strings.Contains(printed, ".go:") {
 			t.Errorf("status %d: %s", status, printed)
 		}
+	}
+}
+
+func TestPanicOfTheRuntimeNamesItsCommand(t *testing.T) {
+	program := start(t, "echo-without-map")
+	io.WriteString(program.stdin, `{"id":1,"op":"apply","entries":[{"index":7,"command":"a"}]}`+"\n")
+	var answer struct {
+		Entry int
+		Error string
+	}
+	err := program.answers.Decode(&answer)
+	if err != nil || answer.Entry != 7 || !strings.Contains(answer.Error, "nil map") || program.end() != 1 {
+		t.Errorf("%v, %+v", err, answer)
 	}
 }
 

@@ -42,11 +42,13 @@ class Unknown extends Error {
  *   stores anything else is undone and refused; in a state of more than 200 values, snapshots fail
  *   instead.
  * - `apply(command, entry)`: changes the state and returns the result: a string, bytes, or any JSON
- *   value. For a bad command, it throws `Refused` before it changes the state. Any other error ends
- *   the program, on every node.
+ *   value. For a bad command, it throws `Refused` before it changes the state. Any other error
+ *   restarts the program, on every node. The command is then skipped, and its client gets the error.
+ *   After an error of a system call, the command is repeated until it works.
  * - `query(query)` (optional): reads the state and returns a result. An error refuses the query.
  * - `binary` (optional): if true, commands and queries are Buffers. Otherwise they are strings, and
  *   bytes that are not UTF-8 text are refused.
+ * - `compareAs` (optional): how saved states are compared; see docs/copies.md.
  * - `snapshot()` and `restore(value)` (optional): convert the data to such values and back, for
  *   example if it has instances of your classes. If you keep a cache, build it again in `restore`.
  *
@@ -79,17 +81,23 @@ function serve(machine) {
   const write = process.stdout.write.bind(process.stdout);
   process.stdout.write = process.stderr.write.bind(process.stderr);
 
-  let cluster, guard;
+  let cluster, guard, applying;
   function answer(request) {
     guard ??= new Guard(machine); // Not earlier: the program can set fields after `run` returns.
     switch (request.op) {
       case 'hello':
         cluster = request.cluster;
-        return { max_line_bytes: 16 << 20, modules: ownModules() };
+        return {
+          max_line_bytes: 16 << 20,
+          modules: ownModules(),
+          compare: machine.compareAs ?? (machine.snapshot ? 'unordered' : 'json'),
+        };
       case 'apply':
         return {
-          results: request.entries.map((entry) => guard.apply(entry.index, () =>
-            machine.apply(decode(entry.command), new Entry(entry, cluster)))),
+          results: request.entries.map((entry) => guard.apply(entry.index, () => {
+            applying = entry.index;
+            return machine.apply(decode(entry.command), new Entry(entry, cluster));
+          })),
         };
       case 'query':
         try {
@@ -134,9 +142,13 @@ function serve(machine) {
     for (const start of starts) {
       const request = JSON.parse(parts.join(''));
       try {
+        applying = undefined;
         write(JSON.stringify({ id: request.id, ...answer(request) }) + '\n');
       } catch (error) {
-        report(error);
+        const text = report(error);
+        if (applying !== undefined && !isOfTheMachine(error)) {
+          write(JSON.stringify({ id: request.id, error: text, entry: applying }) + '\n');
+        }
         process.exit(1);
       }
       parts = [start];
@@ -205,6 +217,18 @@ function report(error) {
   console.error(error);
   console.error(String(error));
   return wellFormed(String(error));
+}
+
+/** Whether the error, or one behind it, may come from the disk, the memory or the setup. */
+function isOfTheMachine(error) {
+  const errors = new Set([error]);
+  for (const cause of errors) { // The set grows meanwhile.
+    const text = `${cause?.code} ${cause?.message}`;
+    if (cause?.syscall || /^\w*(SQLITE|MODULE_NOT_FOUND)|allocation.failed/i.test(text)) return true;
+    if (cause?.cause) errors.add(cause.cause);
+    if (cause instanceof AggregateError) cause.errors.forEach((other) => errors.add(other));
+  }
+  return false;
 }
 
 /** JSON would write a Set or a Map as `{}`, and fail at a BigInt. */

@@ -75,6 +75,20 @@ test('results keep sets, maps and big numbers', async (t) => {
   assert.deepEqual(await machine.apply('a'), ['[["a"],[[1,"2"]],99]']);
 });
 
+test('an error names its command, unless it comes from the machine', async (t) => {
+  const source = `{ state: 0, apply(command) {
+    if (command === 'bug') this.state.a.b;
+    if (command === 'disk') require('fs').writeFileSync('/dev/full', 'x');
+  } }`;
+  const entries = (last) => ['a', last].map((command, i) => ({ index: 5 + i, time_ms: 1, command }));
+  const [buggy, full] = [program(t, source), program(t, source)];
+  const { entry, error } = await buggy.ask('apply', { entries: entries('bug') });
+  assert.deepEqual([entry, error.slice(0, 9)], [6, 'TypeError']);
+  const answered = full.ask('apply', { entries: entries('disk') });
+  assert.equal(await Promise.race([answered, full.end()]), 1);
+  assert.match(full.stderr, /ENOSPC/);
+});
+
 test('hello lists the loaded modules of both kinds, without installed ones', async (t) => {
   const directory = fs.realpathSync(path.dirname(temporaryFile(t)));
   const own = {
@@ -100,7 +114,7 @@ test('hello lists the loaded modules of both kinds, without installed ones', asy
 test('counter applies commands and refuses bad ones', async (t) => {
   const counter = new Program(t, 'counter.js');
   const modules = ['counter.js', 'outrigger.js'].map((name) => path.join(__dirname, name));
-  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216, modules });
+  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216, modules, compare: 'json' });
   const refused = { refused: 'not a number' };
   const results = await counter.apply('5', '-2', 'x', '', '1.5', '9'.repeat(400), '1');
   assert.deepEqual(results, ['5', '3', refused, refused, refused, refused, '4']);

@@ -70,13 +70,15 @@ class Machine:
 
     state = None
     binary = False  # True: commands and queries are bytes. False: they are str; others are refused.
+    compare_as = None  # How saved states are compared; see docs/copies.md. None: by their type.
     cluster = ""  # Id of the cluster. Set by `run`.
 
     def apply(self, command, entry):
         """Changes the state. Returns the result: str, bytes, or any value for `json.dumps`.
 
-        Any exception except `Refused` stops the program with exit status 1. It then gets the same
-        command again, on every node, until you fix the program. So refuse invalid commands.
+        Any exception except `Refused` restarts the program, on every node. The command is then
+        skipped, and its client gets the error. That takes time, so refuse invalid commands. After
+        an error of the machine, such as `OSError`, the command is repeated until it works.
         """
         raise NotImplementedError(f"{type(self).__name__} has no method apply")
 
@@ -207,7 +209,13 @@ def run(machine):
             request = json.loads(line)
             if request["op"] == "snapshot" and saver.start(request):
                 continue
-            answer = _answer(machine, guard, request)
+            try:
+                answer = _answer(machine, guard, request)
+            except Exception as error:
+                if guard.applying is None or _is_of_the_machine(error):
+                    raise
+                send(request, {"error": _report(error), "entry": guard.applying})
+                sys.exit(1)
             if request["op"] == "apply":
                 machine.check(types=False)
             send(request, answer)
@@ -250,6 +258,10 @@ def _answer(machine, guard, request):
         if durable:
             position = machine.open(request["dir"])
             answer["applied"] = json.loads(position) if position else {"index": 0, "term": 0}
+        if machine.compare_as in ("bytes", "json", "unordered", "never"):
+            answer["compare"] = machine.compare_as
+        elif not durable and not _overrides(machine, "snapshot", "save"):
+            answer["compare"] = "json"  # No list stands for a set.
         answer["modules"] = []
         for path in sorted(_own_modules()):
             with contextlib.suppress(UnicodeError):  # JSON cannot name such a file.
@@ -291,6 +303,22 @@ def _report(error):
     """Logs an exception after which the program can continue. Returns its short text."""
     traceback.print_exc()
     return f"{type(error).__name__}: {error}"
+
+
+def _is_of_the_machine(error):
+    """Whether the error, or one behind it, may come from the disk, the memory or the setup."""
+    errors = [error]
+    for cause in errors:  # The list grows meanwhile.
+        # All drivers of databases use these names (PEP 249).
+        names = {kind.__name__ for kind in type(cause).__mro__}
+        if (isinstance(cause, (OSError, MemoryError, ImportError)) or "OperationalError" in names
+                or type(cause).__name__ in ("DatabaseError", "InternalError")):
+            return True
+        behind = [cause.__cause__, cause.__context__]
+        if "BaseExceptionGroup" in names:
+            behind += cause.exceptions
+        errors += [other for other in behind if other is not None and other not in errors]
+    return False
 
 
 def _check_json(value):
@@ -404,6 +432,7 @@ class _Guard:
 
     def __init__(self, machine):
         self.machine, self.first_attributes = machine, {**vars(machine), "state": None}
+        self.applying = None  # Index of the entry, while the program applies it.
         self.is_on = not _overrides(machine, "check", "snapshot", "save", "load") and (
             _overrides(machine, "restore") or not _may_have_cache(machine))
         self.remember()
@@ -413,8 +442,9 @@ class _Guard:
 
     def apply(self, command, entry):
         """Returns the result for the protocol."""
-        before = self.copies
+        before, self.applying = self.copies, entry.index
         result = _result(self.machine, self.machine.apply, command, entry)
+        self.applying = None
         self.remember()
         if before and not self.copies:
             try:

@@ -179,16 +179,28 @@ class Helper(ProgramTest):
         self.assertEqual(first, second)
         self.assertNotEqual(first[0], first[1])
 
-    def test_unexpected_exception_stops_the_program(self):
+    def test_unexpected_exception_names_its_command_and_stops_the_program(self):
         probe = self.probe("""
             def apply(self, command, entry):
-                return 1 // 0
+                return 1 // int(command)
         """)
-        with self.assertRaises(EOFError):
-            probe.apply("")
+        entries = [{"index": 5 + i, "time_ms": 1, "command": c} for i, c in enumerate("101")]
+        answer = probe.ask("apply", entries=entries, upto={"index": 7, "term": 1})
+        self.assertEqual((answer["entry"], answer["error"][:17]), (6, "ZeroDivisionError"))
         status, errors = probe.end()
         self.assertEqual(status, 1)
         self.assertIn("ZeroDivisionError", errors)
+
+    def test_error_of_the_machine_blames_no_command(self):
+        for cause in ("OSError(28, 'full')", "MemoryError()", "sqlite3.OperationalError('full')"):
+            probe = self.probe(f"""
+                def apply(self, command, entry):
+                    import sqlite3
+                    raise ValueError("cannot sell") from {cause}
+            """)
+            with self.assertRaises(EOFError):
+                probe.apply("")
+            self.assertEqual(probe.end()[0], 1)
 
     def test_unexpected_exception_in_a_query_only_refuses_the_query(self):
         probe = self.probe("""

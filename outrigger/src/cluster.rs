@@ -231,7 +231,7 @@ impl NodeProvider for Cluster {
             },
             programs: self.programs.clone(),
             variables: Vec::new(),
-            promotes_at_once: true,
+            is_for_dev: true,
             logs_to_stderr: false,
         })
     }

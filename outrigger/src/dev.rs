@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
+use raft::process::AUTHOR;
 use tokio::time::sleep;
 
 use self::versions::{FirstSwitch, upgrade_when_saved};
@@ -257,20 +258,24 @@ impl Foreground {
     /// supervisor ends.
     async fn show_logs(&mut self) -> Result<(), CommandError> {
         let mut supervisor = Follower::at_end(self.cluster.directory.join(LOG_FILE));
-        let mut programs: Vec<(String, Follower, ProgramOutput)> = Vec::new();
+        let mut programs: Vec<(String, [Follower; 2], ProgramOutput)> = Vec::new();
         while self.found.ask(&Request::Describe).is_ok() {
             for node in self.found.description.nodes.iter().skip(programs.len()) {
-                let log = node.log_file(Program::StateMachine);
-                programs.push((node.name.clone(), Follower::at_end(log), ProgramOutput::default()));
+                let logs = [Program::StateMachine, Program::Raft];
+                let logs = logs.map(|process| Follower::at_end(node.log_file(process)));
+                programs.push((node.name.clone(), logs, ProgramOutput::default()));
             }
             for line in supervisor.new_lines() {
                 if let Some(message) = message_of(&line, "outrigger::supervisor") {
                     print(&format!("{message}\n"));
                 }
             }
-            for (node, log, output) in &mut programs {
+            for (node, [log, raft], output) in &mut programs {
                 for text in log.new_lines().iter().filter_map(|line| output.look_at(line)) {
                     print(&format!("{node} | {text}\n"));
+                }
+                for text in raft.new_lines().iter().filter_map(|line| message_of(line, AUTHOR)) {
+                    print(&format!("{node}: {text}\n"));
                 }
             }
             // As process 1 of a container, this process gets its orphans.

@@ -181,7 +181,7 @@ fn settings(node: &mut Node, dir: PathBuf) -> NodeSettings {
         bootstrap: *node.bootstrap.get_or_insert(bootstrap),
         programs: node.programs.clone(),
         variables: Vec::new(),
-        promotes_at_once: false,
+        is_for_dev: false,
         logs_to_stderr: !node.log_files,
     }
 }

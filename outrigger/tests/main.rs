@@ -35,6 +35,7 @@ mod command {
     mod check;
     mod clocks;
     mod copies;
+    mod determinism;
     mod dev;
     mod levels;
     mod names;

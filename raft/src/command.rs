@@ -10,6 +10,9 @@
 //! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; 9: the version, and the first entry that it applies or 0 for the next one, both big-endian; else nothing |
 //!
 //! The time never goes back along the log, except at kind 7.
+//!
+//! Kind 6 with `acked_below` 1 makes all copies compute a checksum. It needs no level: for earlier
+//! releases, it is a second record of the type, which changes nothing.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use protocol::client::MAX_COMMAND_BYTES;
@@ -127,6 +130,17 @@ impl Command {
     /// Reads only the time stamp of a payload; zero if there is none.
     pub fn time_ms_of(payload: &[u8]) -> u64 {
         payload.get(1..9).map_or(0, |mut stamp| stamp.get_u64())
+    }
+
+    /// Turns a record of the state machine into the entry at which the copies are compared.
+    #[must_use]
+    pub fn into_comparison(self) -> Self {
+        Self { acked_below: 1, ..self }
+    }
+
+    /// Whether the copies are compared at this entry.
+    pub fn is_comparison(&self) -> bool {
+        self.kind == Kind::Machine && self.acked_below == 1
     }
 
     /// Encodes the time to live for `OpenSession`.

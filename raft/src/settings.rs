@@ -227,6 +227,10 @@ pub struct Settings {
     /// disables the limit
     #[arg(long, env = "OUTRIGGER_SNAPSHOT_RATE_MIB", value_name = "MIB", default_value_t = 64, value_parser = within::<u64>(0..=65_536))]
     pub snapshot_rate_mib: u64,
+    /// Compare the copies of a program after this time, if it has run meanwhile, 0–86400000 ms. 0:
+    /// only for `outrigger compare`. `outrigger dev` sets 3000
+    #[arg(long, env = "OUTRIGGER_COMPARE_INTERVAL_MS", value_name = "MS", default_value_t = 600_000, value_parser = within::<u32>(0..=86_400_000))]
+    pub compare_interval_ms: u32,
     /// Maximum time that a request waits at this node, 100–3600000 ms
     #[arg(long, env = "OUTRIGGER_REQUEST_TIMEOUT_MS", value_name = "MS", default_value_t = 10_000, value_parser = within::<u32>(100..=3_600_000))]
     pub request_timeout_ms: u32,
@@ -247,6 +251,6 @@ Exit codes:
   12  data directory of another cluster or node
   13  a write or sync of the log failed
   14  no space left on the disk
-  15  old or copied data directory: the node must start over as a new node
+  15  old or copied data directory, or a copy that differs: the node must start over as a new node
   16  no free file descriptor, memory or thread
 A restart does not help after 2, 11, 12 or 13.";

@@ -2,6 +2,7 @@
 
 mod commits;
 mod condition;
+mod copies;
 mod entries;
 mod levels;
 mod machine;

@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::machine::{self as contract, LogId, ValidationResult};
 use state_machine::attachment::Attachment;
-use state_machine::machine::{CommandResult, Entry, Machine, MachineError, RestoreFailure};
+use state_machine::machine::{
+    CommandResult, Comparable, Entry, Machine, MachineError, RestoreFailure,
+};
 use tokio::sync::broadcast;
 
 use crate::notice::Notice;
@@ -133,6 +135,10 @@ impl<M: Machine> Machine for Observed<M> {
 
     fn digest(&self) -> Option<[u8; 32]> {
         self.machine.digest()
+    }
+
+    fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
+        self.machine.comparable()
     }
 
     fn validate_from_bytes(&self) -> u64 {

@@ -10,6 +10,7 @@
 //! | [`state`] | the small trait `State`: apply, query, save, load |
 //! | [`machine`] | the full trait `Machine` |
 //! | [`host`] | order, gaps, fencing and snapshots: the same for every state machine |
+//! | `checksum` | the checksum of a state, by which copies are compared |
 //! | [`attachment`] | the owner of a state machine's data |
 //! | `repair` | sets damaged data aside, so that raft rebuilds it |
 //! | [`kv`], [`register`] | two state machines |
@@ -24,6 +25,7 @@
 
 pub mod attachment;
 pub mod bindings;
+mod checksum;
 mod crash_point;
 pub mod daemon;
 mod files;

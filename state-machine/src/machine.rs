@@ -11,6 +11,7 @@ pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
 use thiserror::Error;
 
 pub use crate::attachment::Attachment;
+pub use crate::checksum::{Comparable, Equality};
 
 /// A deterministic state machine with a copy on every node. For a state in memory,
 /// [`State`](crate::state::State) is simpler.
@@ -65,6 +66,12 @@ pub trait Machine: Send + 'static {
     /// Returns the index of the entry that breaks the state machine every time, if there is one.
     fn poison(&self) -> Option<u64> {
         None
+    }
+
+    /// Returns whether only a command can make `apply` panic, because it uses no file or network.
+    /// The cluster then skips such a command by itself.
+    fn panics_only_at_commands(&self) -> bool {
+        false
     }
 
     /// Checks the state machine while it is idle. Returns when to check again.
@@ -155,6 +162,17 @@ pub trait Machine: Send + 'static {
     /// applied index.
     fn digest(&self) -> Option<[u8; 32]> {
         None
+    }
+
+    /// Returns the present state for a comparison with the other copies; by default, its
+    /// [`digest`](Machine::digest). A node whose copy differs from the majority is rebuilt.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
+        let of =
+            |it| Comparable { saved: Box::new(io::Cursor::new(it)), equality: Equality::Bytes };
+        Ok(self.digest().map(of))
     }
 
     /// Commands of at least this length are checked with [`Machine::validate`] before they are

@@ -64,6 +64,18 @@ impl<M: Machine> Connection<M> {
         Err(if is_running { AccessError::NotAttached } else { AccessError::Stopping })
     }
 
+    /// Answers [`Query::for_checksum`]. Commands continue while another thread reads the state.
+    async fn checksum(&self, index: u64) -> Result<CommandResult, AccessError> {
+        let attached = *self.session.boot.lock().unwrap_or_else(PoisonError::into_inner);
+        attached.ok_or(AccessError::NotAttached)?;
+        let state = self.machine.ask(0, move |host| host.comparable(index)).await?;
+        let sum = task::spawn_blocking(move || state?.checksum()).await;
+        Ok(match sum.unwrap_or_else(|panic| Err(panic.to_string())) {
+            Ok(sum) => CommandResult::Done(sum.to_be_bytes().to_vec().into()),
+            Err(reason) => CommandResult::Refused(reason.into()),
+        })
+    }
+
     /// Reads a piece on a separate thread, because reading blocks.
     async fn read_piece(
         &self,
@@ -137,6 +149,9 @@ impl<M: Machine> StateMachineService for Connection<M> {
     }
 
     async fn query(self, _: Context, request: Query) -> Result<CommandResult, QueryError> {
+        if let Some(index) = request.checksum_at() {
+            return Ok(self.checksum(index).await?);
+        }
         self.check_attached(request.boot)?;
         self.machine.ask(request.query.len(), move |host| host.query(&request)).await?
     }

@@ -10,8 +10,8 @@ use serde::de::DeserializeOwned;
 
 use crate::bindings::timing::Timing;
 use crate::machine::{
-    Bytes, CommandResult, Entry, EntryKind, LogId, Machine, MachineError, NoSnapshot,
-    RestoreFailure,
+    Bytes, CommandResult, Comparable, Entry, EntryKind, Equality, LogId, Machine, MachineError,
+    NoSnapshot, RestoreFailure,
 };
 
 /// An answer, or the reason why there is none. `?` accepts any error, and text.
@@ -30,7 +30,8 @@ pub trait State: Serialize + DeserializeOwned + PartialEq + Send + 'static {
     /// state machines of another type.
     const NAME: &'static str;
 
-    /// Executes a command, and returns the answer for the client.
+    /// Executes a command, and returns the answer for the client. If it panics on a majority of the
+    /// nodes, the command is skipped, and the client gets the text.
     ///
     /// # Errors
     /// The command is refused with the text of the error. Changes are not undone, so check first.
@@ -140,6 +141,19 @@ impl<S: State> Machine for InMemory<S> {
             Ok(saved) => Box::new(Cursor::new(saved)),
             Err(reason) => Box::new(Unsaved(reason)),
         })
+    }
+
+    fn panics_only_at_commands(&self) -> bool {
+        true
+    }
+
+    fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
+        let saved: Box<dyn Read + Send> = match self.state.save() {
+            Ok(saved) => Box::new(Cursor::new(saved)),
+            Err(error) => Box::new(Unsaved(error.to_string())),
+        };
+        // A `HashSet` is saved as an array.
+        Ok(Some(Comparable { saved, equality: Equality::UnorderedJson }))
     }
 
     fn wants_snapshot(&self) -> bool {

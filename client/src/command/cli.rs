@@ -182,6 +182,11 @@ pub(crate) enum Verb {
         /// Name, id or address of a node, or a prefix of it [default: the node that answers]
         node: Option<String>,
     },
+    /// Check that all copies of the program have the same state
+    ///
+    /// Each node computes a checksum at the same entry. A node whose copy differs from the majority
+    /// is rebuilt. Exit code 1 unless all copies are equal.
+    Compare,
     /// Skip the entry at INDEX on all nodes, because it breaks the program
     ///
     /// Refused if a node has applied the entry, or does not answer.

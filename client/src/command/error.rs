@@ -10,7 +10,7 @@ use protocol::kv::command::MalformedAnswer;
 use super::quoting::quoted;
 use super::rotation::RotationError;
 use crate::endpoints::EndpointsError;
-use crate::{CommandId, Error, Refusal, bench};
+use crate::{CommandId, Endpoint, Error, NodeStatus, Refusal, bench};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
@@ -67,6 +67,9 @@ pub(crate) enum CliError {
     Election { text: String, terms: String, measured: serde_json::Value },
     #[error("unhealthy: {reason}")]
     Unhealthy { reason: String },
+    /// `compare` has not found all copies equal.
+    #[error("{0}")]
+    NotEqual(String),
     /// The runtime cannot start. Nothing was sent.
     #[error("cannot start: {0}")]
     Start(io::Error),
@@ -88,6 +91,13 @@ impl From<MalformedAnswer> for CliError {
 }
 
 impl CliError {
+    pub(crate) fn no_node_answers(statuses: Vec<(Endpoint, Result<NodeStatus, String>)>) -> Self {
+        let reasons = statuses.into_iter().filter_map(|(endpoint, status)| {
+            status.err().map(|reason| format!("{endpoint}: {reason}"))
+        });
+        Self::NoNodeAnswers { reasons: reasons.collect::<Vec<_>>().join("; ") }
+    }
+
     /// Exit code, as documented in `--help`.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
@@ -97,6 +107,7 @@ impl CliError {
             | Self::NoSuchEntry { .. }
             | Self::Mismatch { .. }
             | Self::Unhealthy { .. }
+            | Self::NotEqual(_)
             | Self::Name(_)
             | Self::Election { .. }
             | Self::Rotation(_)
@@ -136,6 +147,7 @@ impl CliError {
             Self::Bench(error) => error.kind.name(),
             Self::Election { .. } => "election",
             Self::Unhealthy { .. } => "unhealthy",
+            Self::NotEqual(_) => "not-equal",
             Self::Request(Error::Refused(Refusal::Busy { .. } | Refusal::WindowFull)) => "busy",
             Self::Name(_) => "no-such-node",
             Self::WithNames { failure, .. } => failure.kind(),

@@ -1,11 +1,83 @@
-//! How `status` shows the versions of a program.
+//! How `status` shows the versions of a program, and the command `compare`.
 
+use std::time::{Duration, Instant};
+
+use protocol::client::health::{self, Comparison};
 use protocol::machine::KV_TYPE;
 use protocol::machine::versions::{ProgramStatus, Stage, Version};
 use serde_json::{Value, json};
 
+use super::cli::Common;
+use super::error::CliError;
+use super::output::{Report, row, table};
+use crate::{Client, Options};
+
+/// Default time limit of `compare`. Each copy must save its whole state.
+const COMPARE_TIMEOUT: Duration = Duration::from_mins(2);
 const UNVERSIONED: &str =
     "Outrigger keeps no versions of it, so it must never change what an old command does";
+
+pub(super) async fn compare(
+    client: &Client,
+    options: &Options,
+    common: &Common,
+) -> Result<Report, CliError> {
+    let statuses = client.status_of_all().await;
+    let answering = statuses.iter().filter_map(|(at, status)| Some((at, status.as_ref().ok()?)));
+    let Some((endpoint, status)) = answering.max_by_key(|(_, it)| (it.role == "leader", it.term))
+    else {
+        return Err(CliError::no_node_answers(statuses));
+    };
+    let failed = |reason| CliError::NotEqual(format!("nothing was compared: {reason}"));
+    let silent = |error: &dyn std::fmt::Display| {
+        failed(format!("{} does not answer, or has an older release ({error})", status.name))
+    };
+    if status.machine_type == KV_TYPE {
+        return Err(failed(
+            "only programs have checksums, the key-value store has none".to_owned(),
+        ));
+    }
+    let node = health::connect_monitor(endpoint, options.credentials.as_ref(), options.timeout);
+    let node = node.await.map_err(|error| silent(&error))?;
+    let mut context = tarpc::context::current();
+    context.deadline = Instant::now() + common.timeout_or(COMPARE_TIMEOUT);
+    let answer = node.client.compare(context).await.map_err(|error| silent(&error))?;
+    let comparison = answer.map_err(failed)?;
+    let text = verdict(&comparison).map_err(CliError::NotEqual)?;
+    let checksum = comparison.majority.map(|sum| format!("{sum:016x}"));
+    let copies = comparison.copies.len();
+    Ok(Report::new(
+        text,
+        json!({ "index": comparison.index, "copies": copies, "checksum": checksum }),
+    ))
+}
+
+/// The error describes copies that are not all equal, or not all known.
+fn verdict(Comparison { index, copies, majority, problem }: &Comparison) -> Result<String, String> {
+    let sums = || copies.iter().filter_map(|(_, sum)| *sum);
+    let are_equal = sums().min() == sums().max();
+    let head = match (sums().count(), are_equal, majority) {
+        (0, ..) => {
+            let reason = problem.as_deref().unwrap_or("no state machine has reached the entry");
+            return Err(format!("nothing was compared: {reason}"));
+        }
+        (1, ..) if copies.len() == 1 => return Ok("There is only one copy".to_owned()),
+        (all, true, _) if all == copies.len() => {
+            return Ok(format!("All {all} copies are equal at entry {index}"));
+        }
+        (_, true, _) => "not all copies were compared; `outrigger status --all` shows which run",
+        (_, false, Some(_)) => "the copies differ. A node that is outvoted stops answering",
+        (_, false, None) => "the copies differ, and no majority agrees. See docs/copies.md",
+    };
+    let rows = copies.iter().map(|(name, sum)| match sum {
+        Some(own) => {
+            let differs = majority.is_some_and(|majority| majority != *own);
+            row([name, &format!("{own:016x}"), if differs { "DIFFERS" } else { "" }])
+        }
+        None => row([name, "no checksum"]),
+    });
+    Err(format!("at entry {index}, {head}\n{}", table(&rows.collect::<Vec<_>>())))
+}
 
 /// Returns the text for one node. The key-value store has none.
 pub(super) fn line(program: &ProgramStatus, machine_type: &str) -> Option<String> {

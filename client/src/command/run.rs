@@ -18,7 +18,7 @@ use super::cli::{Cli, Common, Verb};
 use super::error::CliError;
 use super::input::text_of;
 use super::output::{Format, Report, result_text};
-use super::{health, log, measure, naming, operations, rotation, status};
+use super::{health, log, measure, naming, operations, program, rotation, status};
 
 /// Default key file. `scripts/cluster.sh` and a node with default settings use it, too.
 const DEFAULT_KEY_FILE: &str = "data/cluster.key";
@@ -202,6 +202,7 @@ async fn ask(
         Verb::Campaign { node } => operations::campaign(client, node).await,
         Verb::Leave { node } => operations::leave(client, node, common).await,
         Verb::Snapshot { node } => operations::snapshot(client, node, common).await,
+        Verb::Compare => program::compare(client, &options, common).await,
         Verb::Quarantine { index } => {
             let quarantined_at = client.quarantine(index).await?;
             let text = format!(

@@ -63,10 +63,7 @@ pub(super) async fn of_one(client: &Client, options: &Options) -> Result<Report,
 pub(super) async fn of_all(client: &Client, options: &Options) -> Result<Report, CliError> {
     let statuses = client.status_of_all().await;
     if statuses.iter().all(|(_, status)| status.is_err()) {
-        let reasons = statuses.into_iter().filter_map(|(endpoint, status)| {
-            status.err().map(|reason| format!("{endpoint}: {reason}"))
-        });
-        return Err(CliError::NoNodeAnswers { reasons: reasons.collect::<Vec<_>>().join("; ") });
+        return Err(CliError::no_node_answers(statuses));
     }
     let asking = statuses.into_iter().map(|(endpoint, status)| async move {
         let details = match &status {

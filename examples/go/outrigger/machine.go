@@ -12,6 +12,7 @@ import (
 	"math/rand"
 	"os"
 	"reflect"
+	"runtime"
 	"runtime/debug"
 	"time"
 	"unicode/utf8"
@@ -29,7 +30,9 @@ import (
 // A result is a string, bytes, or any value for json.Marshal.
 type Machine interface {
 	// Apply changes the state. An error refuses the command, which must not have changed the state.
-	// A panic ends the program; for a bad command, this happens on every node.
+	// A panic restarts the program, on every node. If it comes from the runtime, as for a nil map,
+	// the command is then skipped, and its client gets the error. Any other panic may be caused by
+	// the machine, so the command is repeated until it works.
 	Apply(command []byte, entry *Entry) (result any, err error)
 	// Query reads the state and must not change it.
 	Query(query []byte) (result any, err error)
@@ -72,13 +75,17 @@ type request struct {
 // Run runs a machine until standard input ends. The machine must be a pointer. Text that the program
 // prints goes to standard error, because standard output is for answers only.
 func Run(machine Machine) {
+	requests, answers := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	var applying struct{ id, index uint64 } // The index is 0 outside of Apply.
 	defer func() {
 		if reason := recover(); reason != nil {
 			fmt.Fprintf(os.Stderr, "%s\npanic: %v\n", debug.Stack(), reason)
+			if bug, is := reason.(runtime.Error); is && applying.index > 0 {
+				_ = answers.Encode(map[string]any{"id": applying.id, "error": bug.Error(), "entry": applying.index})
+			}
 			os.Exit(1)
 		}
 	}()
-	requests, answers := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	os.Stdout = os.Stderr
 	state := reflect.ValueOf(machine).Elem()
 	Register(machine, false, "", 0, int8(0), int16(0), int32(0), int64(0), uint(0), uint8(0),
@@ -105,7 +112,9 @@ func Run(machine Machine) {
 			for i := range request.Entries {
 				entry := &request.Entries[i]
 				entry.cluster = cluster
+				applying.id, applying.index = request.ID, entry.Index
 				results[i] = encode(machine.Apply(entry.Command, &entry.Entry))
+				applying.index = 0
 				if err := guard.check(); err != nil {
 					fmt.Fprintf(os.Stderr, "entry %d is refused: %v\n", entry.Index, err)
 					results[i] = encode(nil, err)

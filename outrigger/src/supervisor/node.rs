@@ -18,8 +18,10 @@ use crate::commands::CommandError;
 use crate::logs;
 use crate::ports::RAFT_OFFSET;
 
-/// Variable for `raft --promote-after-ms`.
-const PROMOTE_AFTER: &str = "OUTRIGGER_PROMOTE_AFTER_MS";
+/// New nodes vote at once, because the nodes of one machine rarely fail alone. Copies are compared
+/// often, because mistakes are made here.
+const DEV_DEFAULTS: [(&str, &str); 2] =
+    [("OUTRIGGER_PROMOTE_AFTER_MS", "0"), ("OUTRIGGER_COMPARE_INTERVAL_MS", "3000")];
 
 /// The programs of a node, and their flags.
 #[derive(Args, Clone, Debug, Default, Serialize, Deserialize)]
@@ -163,9 +165,8 @@ pub(crate) struct NodeSettings {
     pub(crate) programs: Programs,
     /// More environment variables for all processes.
     pub(crate) variables: Vec<(&'static str, OsString)>,
-    /// New nodes vote as soon as they have caught up. The usual delay has no use on one machine,
-    /// because its nodes rarely fail alone.
-    pub(crate) promotes_at_once: bool,
+    /// `raft` gets [`DEV_DEFAULTS`].
+    pub(crate) is_for_dev: bool,
     /// The processes write to standard error, not to files.
     pub(crate) logs_to_stderr: bool,
 }
@@ -293,8 +294,10 @@ impl NodeSettings {
         if let Some(file) = &self.load {
             command.arg("--load").arg(file);
         }
-        if self.promotes_at_once && std::env::var_os(PROMOTE_AFTER).is_none() {
-            command.env(PROMOTE_AFTER, "0");
+        if self.is_for_dev {
+            command.envs(
+                DEV_DEFAULTS.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()),
+            );
         }
         command.args(self.programs.raft_flags.split_whitespace());
     }

@@ -43,22 +43,19 @@ fn use_cluster(cluster: &Cluster) {
     let ask = |words: &[&str]| run(&[&["--data", &cluster.data()], words].concat()).1;
     cluster.client(&["submit", "good"]);
     ask(&["submit", "bad"]);
-    let status = wait_for_status(cluster, "outrigger quarantine ");
-    let entry = status.split_once("outrigger quarantine ").unwrap().1.split('`').next().unwrap();
-    let reason = format!("the state machine panicked: no seat (at entry {entry})");
-    assert!(status.contains(&reason), "{status}");
+    let status = wait_for_status(cluster, "was skipped on all nodes");
+    assert!(
+        status.contains("the state machine panicked at a command: no seat (at entry"),
+        "{status}"
+    );
     assert!(DROP_SAW_PANIC.load(Ordering::SeqCst));
-    let error = ask(&["submit", "next"]);
-    assert!(error.contains(&reason), "{error}");
-    ask(&["quarantine", entry]);
-    wait_for_status(cluster, " attached");
-    assert_eq!(cluster.client(&["submit", "last"]), "next\n");
+    assert_eq!(cluster.client(&["submit", "last"]), "good\n");
     let error = ask(&["snapshot"]);
     assert!(error.contains("the state machine panicked: no paper"), "{error}");
 }
 
 #[tokio::test]
-async fn panic_is_named_with_its_entry_which_can_be_skipped() {
+async fn panic_is_named_with_its_entry_which_is_skipped() {
     let cluster = Cluster::started(&["--nodes", "1", "--state-machine-flags=--machine=register"]);
     cluster.control(&["stop", "1", "state-machine"]);
     let config = ProcessConfig {

@@ -181,7 +181,8 @@ fn slow_version_that_does_not_start_or_cannot_read_the_state_changes_nothing() {
 #[test]
 fn slow_corrected_program_continues_at_the_command_that_broke_the_old_one() {
     let Some(cluster) = cinema_that_sold_five(&[]) else { return };
-    set_rules(&cluster, 100, "odd");
+    let ends = "SEATS = 100\ndef check(command):\n    command != 'odd' or exit('a bug')\n";
+    fs::write(cluster.path("rules.py"), ends).unwrap();
     cluster.control(&["upgrade"]);
     cluster.client(&["submit", "sell"]);
     fail(&["--data", &cluster.data(), "submit", "odd"], "breaks the program");

@@ -23,6 +23,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Small files and short waiting times. With the slower ticks, an idle node needs half of the CPU.
 pub(crate) const SMALL: &str = "segment_mib = 16
     promote_after_ms = 0
+    compare_interval_ms = 600000
     tick_ms = 30
     heartbeat_ms = 150
     election_timeout_min_ms = 600

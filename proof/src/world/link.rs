@@ -102,6 +102,7 @@ impl World {
                 self.link_down(slot, &reason, 5 * SECOND);
             }
             MachineTask::Restore(meta) => self.begin_restore(slot, meta),
+            MachineTask::Checksum(_) => unreachable!("simulated nodes ask for no comparison"),
             MachineTask::Apply { .. } | MachineTask::Query { .. } => {
                 self.send_to_machine(slot, MachineWork::Task(call));
             }
@@ -266,7 +267,10 @@ impl World {
                 };
                 self.reply_from_machine(slot, ticket, event);
             }
-            MachineTask::Restore(_) | MachineTask::Refuse(_) | MachineTask::Discard(_) => {}
+            MachineTask::Restore(_)
+            | MachineTask::Refuse(_)
+            | MachineTask::Discard(_)
+            | MachineTask::Checksum(_) => {}
         }
         Ok(())
     }

@@ -92,8 +92,14 @@ impl Recording {
             self.unchecked.extract_if(.., |name, _| name.starts_with(&prefix))
         {
             let message: T = postcard::from_bytes(&from_hex(hex).unwrap()).expect(name);
-            assert_eq!(json(&message), value, "{name}");
-            assert_eq!(to_hex(&encode(&message)), hex, "{name}");
+            let (written, read) = (to_hex(&encode(&message)), json(&message));
+            if name.contains('@') {
+                let has_grown =
+                    written.starts_with(hex) && read.starts_with(value.trim_end_matches('}'));
+                assert!(has_grown, "{name}: {written} {read}");
+            } else {
+                assert_eq!((&*read, &*written), (value, hex), "{name}");
+            }
         }
     }
 

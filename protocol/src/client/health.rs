@@ -20,7 +20,8 @@ pub trait HealthService {
 }
 
 /// [`HealthService`] with more calls, on the same wire. A node of an earlier release answers the
-/// first two calls, and ends the connection at any other.
+/// first two calls, and ends the connection at any other. Only `raft` implements it: later releases
+/// add calls.
 #[tarpc::service]
 pub trait MonitorService {
     /// See [`HealthService::health`].
@@ -31,6 +32,22 @@ pub trait MonitorService {
     async fn level() -> LevelStatus;
     /// Returns the versions of the program.
     async fn program() -> ProgramStatus;
+    /// Lets all copies compute a checksum of their state at one entry. Returns when they have, or
+    /// shortly before the deadline. Needs the right to write. The error is text for operators.
+    async fn compare() -> Result<Comparison, String>;
+}
+
+/// The checksums of all copies at one entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Comparison {
+    /// The entry.
+    pub index: u64,
+    /// The name of each member, and its checksum if it has told one.
+    pub copies: Vec<(String, Option<u64>)>,
+    /// The checksum of a majority of the voters.
+    pub majority: Option<u64>,
+    /// Why the node that answers has no checksum.
+    pub problem: Option<String>,
 }
 
 /// Health of a node, as the node itself sees it.

@@ -11,10 +11,29 @@ pub const SWITCHING: &str = "switching to version ";
 pub const ENDED: &str = "the program ended";
 /// Begins the status of a state machine in Rust that has panicked.
 pub const PANICKED: &str = "the state machine panicked";
+/// Like [`PANICKED`], if the state machine has no files, and so only a command can be the cause.
+pub const PANICKED_AT_COMMAND: &str = "the state machine panicked at a command";
+/// Begins the status of a program that has named a command as the cause of its failure.
+pub const RAISED: &str = "the program raised an exception";
+/// Ends the status of a program that has failed.
+pub const RESTARTS: &str = ". The program restarts within 3 s";
 /// Begins the status of an attached state machine that has not answered for some seconds.
 pub const BUSY: &str = "busy with ";
 /// What a state machine in Rust prints if it was started as a program.
 pub const NOT_A_PROGRAM: &str = "a state machine in Rust is not run after `--`. Use: --executable";
+
+/// Longest text of a program in its status, in characters.
+const MAX_TEXT_CHARS: usize = 300;
+
+/// Whether a status blames a command, and not the machine on which the program runs.
+pub fn blames_command(status: &str) -> bool {
+    status.starts_with(RAISED) || status.starts_with(PANICKED_AT_COMMAND)
+}
+
+/// Returns the beginning of a program's text, as one line.
+pub fn one_line(text: &str) -> String {
+    text.chars().take(MAX_TEXT_CHARS).map(|it| if it.is_control() { ' ' } else { it }).collect()
+}
 
 /// Returns "entry 7", or "entries 7 to 9".
 pub fn name_entries(entries: &RangeInclusive<u64>) -> String {

@@ -191,6 +191,21 @@ pub struct Query {
     pub query: Bytes,
 }
 
+impl Query {
+    /// Asks for a checksum of the state after exactly this entry, which is at least 1. The answer
+    /// is `Done` with 8 bytes, big-endian, or `Refused` with the reason why there is none.
+    ///
+    /// No `raft` has boot 0, so a state machine without checksums refuses this query.
+    pub fn for_checksum(index: u64) -> Self {
+        Self { boot: 0, min_applied_index: index, query: Bytes::new() }
+    }
+
+    /// Returns the entry of [`Query::for_checksum`].
+    pub fn checksum_at(&self) -> Option<u64> {
+        Some(self.min_applied_index).filter(|index| self.boot == 0 && *index > 0)
+    }
+}
+
 /// Requests a snapshot of the current state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeginSnapshot {

@@ -18,6 +18,8 @@ pub const EXIT_CODE: u8 = 15;
 const MARK: &str = "start-over";
 /// In the new `member`, beside the addresses of the cluster.
 const STARTED_OVER: &str = "started-over";
+/// In `raft`, once the copy of the node differs from the majority. Contains a sentence about it.
+const DIFFERS: &str = "differs";
 const OUTDATED: &str = "outdated";
 /// `raft` is the last: it contains the mark, so an interrupted move is continued.
 const PARTS: [&str; 3] = ["machine", "member", "raft"];
@@ -25,6 +27,31 @@ const PARTS: [&str; 3] = ["machine", "member", "raft"];
 /// Marks the data of a node for [`move_aside`].
 pub(crate) fn mark(node: &Node) -> Result<(), IdentityError> {
     node.data_dir().replace_file(MARK, b"")
+}
+
+/// What a directory remembers of copies that differed from the majority.
+#[derive(Debug)]
+pub(crate) struct Differences {
+    /// The present copy differs.
+    pub(crate) present: Option<String>,
+    /// The one that was moved aside did, this many milliseconds ago.
+    pub(crate) last: Option<(String, u64)>,
+}
+
+/// Records that the copy of a node differs, so that it is not used after a restart.
+pub(crate) fn note_difference(node: &Node, text: &str) -> Result<(), IdentityError> {
+    node.data_dir().replace_file(DIFFERS, text.as_bytes())
+}
+
+/// Reads what [`note_difference`] has written.
+pub(crate) fn differences(directory: &Path) -> Differences {
+    let read = |base: &Path| {
+        let path = base.join("raft").join(DIFFERS);
+        let age = fs::metadata(&path).ok()?.modified().ok()?.elapsed().unwrap_or_default();
+        Some((fs::read_to_string(path).ok()?, age.as_millis().try_into().ok()?))
+    };
+    let present = read(directory).map(|(text, _)| text);
+    Differences { present, last: read(&directory.join(OUTDATED)) }
 }
 
 /// Whether the node in this directory has started over. It then never creates a cluster.

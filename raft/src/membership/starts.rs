@@ -58,6 +58,9 @@ pub enum Proof {
     /// The node has entries before a switch of the program, and no version that can apply them.
     #[error("this node cannot run the earlier version of the program that its log still needs")]
     LeftBehind,
+    /// The state of the node's program is not that of the majority.
+    #[error("the copy of this node differs from the majority")]
+    Differs,
 }
 
 /// What one node knows about another.

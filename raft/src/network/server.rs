@@ -157,7 +157,8 @@ impl Server {
             }
             None if theirs.service == Service::Health => {
                 close_if_unread(&io, WRITE_TIMEOUT_MS);
-                let service = health::MonitorService::serve(ClientServer::new(self.shared.clone()));
+                let server = ClientServer::new(self.shared.clone()).for_client(role, String::new());
+                let service = health::MonitorService::serve(server);
                 drop(wire::serve_connection(io, service).await);
             }
             None => self.serve_client(io, theirs, role, WRITE_TIMEOUT_MS).await,

@@ -109,7 +109,7 @@ fn describe(command: &Command) -> (String, Value) {
     } else {
         printable(&body[..shown_bytes(body)])
     };
-    let kind = kind_name(*kind);
+    let kind = if command.is_comparison() { "compare" } else { kind_name(*kind) };
     let more = if body.len() > BODY_BYTES { "…" } else { "" };
     let text = format!(
         "{kind}, session {session}, sequence {sequence}, acknowledged below {acked_below}, time {time_ms} ms, \

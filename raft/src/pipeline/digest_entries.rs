@@ -6,12 +6,14 @@
 //! callers get `Busy`, and the timers continue.
 
 mod committed;
+mod comparison;
 mod condition;
 mod events;
 mod greetings;
 mod leadership;
 mod level;
 mod log_reads;
+mod quarantine;
 mod snapshots;
 mod switch;
 
@@ -24,10 +26,13 @@ use tokio::sync::oneshot;
 
 pub use self::events::{EntriesActions, EntriesEvent, FetchFor, Submission};
 
+use self::comparison::Copies;
+pub use self::comparison::Verdicts;
 use self::condition::Pace;
 pub use self::condition::{Condition, Majority};
 pub use self::greetings::{Greeted, Greeting, Heard, Turn};
 use self::log_reads::LogReads;
+use self::quarantine::Exceptions;
 use self::switch::Programs;
 use super::clock::Clock;
 use super::digest_commits::{DigestCommits, Read};
@@ -81,6 +86,8 @@ pub struct DigestEntries {
     /// The last raise of the level that this node has proposed.
     raised: Option<(ProposalId, Term, Level)>,
     programs: Programs,
+    copies: Copies,
+    exceptions: Exceptions,
     pace: Pace,
     starts: Starts,
     /// Tick since which this node is refused, and has a peer to ask for the majority.
@@ -127,6 +134,8 @@ impl DigestEntries {
             clock: Clock::new(id, membership),
             raised: None,
             programs: Programs::after(last.index),
+            copies: Copies::default(),
+            exceptions: Exceptions::default(),
             pace: Pace::default(),
             starts: Starts::default(),
             refused_at: None,
@@ -245,6 +254,7 @@ impl DigestEntries {
                 drop(reply.send(self.greet(peer, heard.map(|heard| *heard))));
             }
             EntriesEvent::Condition(reply) => drop(reply.send(self.condition())),
+            EntriesEvent::Compare { asks, reply } => drop(reply.send(self.comparison(asks))),
             EntriesEvent::OwnFiles(own) => self.programs.own = own.map(|own| *own),
             EntriesEvent::Submit(submission) => self.admit(submission, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
@@ -327,9 +337,12 @@ impl DigestEntries {
             self.note_acknowledged(&status);
             self.expire();
             if !self.is_refused() {
+                self.judge_copy(&status);
                 self.run_autopilot(actions);
                 proposals.extend(self.raise_level(&status));
                 proposals.extend(self.switch_program(&status));
+                proposals.extend(self.skip_exception(&status));
+                proposals.extend(self.propose_comparison(&status));
                 self.start_over_if_left_behind(&status);
             }
         }
@@ -417,10 +430,18 @@ impl DigestEntries {
 
     /// Returns an entry that the leader writes by itself.
     fn own_command(&mut self, kind: Kind, body: Bytes) -> Proposal {
-        let (id, time_ms) = (ProposalId(self.fresh_id()), self.clock.next_stamp_ms());
+        let command = self.stamped(kind, body);
+        self.proposal(&command)
+    }
+
+    fn stamped(&mut self, kind: Kind, body: Bytes) -> Command {
+        let time_ms = self.clock.next_stamp_ms();
         self.clock.note_stamp(time_ms);
-        let command = Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body };
-        Proposal { id, command: command.encode() }
+        Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body }
+    }
+
+    fn proposal(&mut self, command: &Command) -> Proposal {
+        Proposal { id: ProposalId(self.fresh_id()), command: command.encode() }
     }
 
     /// Returns the entry that sets the time back, if this node leads a log that is far ahead.
@@ -431,7 +452,7 @@ impl DigestEntries {
         }
         let (kind, body) = (Kind::SetTime, Bytes::new());
         let command = Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body };
-        Some(Proposal { id: ProposalId(self.fresh_id()), command: command.encode() })
+        Some(self.proposal(&command))
     }
 
     /// Takes the log time of a snapshot that the core has installed.
@@ -470,6 +491,8 @@ impl DigestEntries {
         for (id, refusal) in output.refused {
             self.raised.take_if(|(raise, ..)| *raise == id);
             self.programs.proposed.take_if(|(switch, ..)| *switch == id);
+            self.copies.proposed.take_if(|(comparison, ..)| *comparison == id);
+            self.exceptions.proposed.take_if(|(quarantine, ..)| *quarantine == id);
             if let Some(waiting) = self.proposed.remove(&id) {
                 waiting.answer(Err(stage_error(refusal, SubmitError::Busy)));
             }

@@ -4,14 +4,18 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
+use super::AUTHOR;
 use super::tasks::FatalError;
+use crate::consensus::Index;
 use crate::membership::start_over;
 use crate::network::server::{ClientServer, Readiness};
+use crate::pipeline::digest_entries::{Condition, Verdicts};
 use crate::process::other_cluster;
 use crate::settings::Config;
+use crate::snapshots::storage::StoredSnapshot;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// A shorter failure, such as an election, is not logged.
@@ -31,9 +35,11 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
     let mut voters = Alarm::new(REPEAT_WARNING);
     let mut set_back_at = server.condition().await.and_then(|first| first.time_set_back_at);
     let (mut logged_halt, mut logged_version) = (None, None);
+    let mut program = ProgramNews::new();
     while let Some(Readiness { condition, health, .. }) = server.readiness().await {
         let (node, now) = (&server.shared.node, Instant::now());
         node.is_refused.store(condition.refusal.is_some(), Ordering::Relaxed);
+        program.observe(&condition, &server, now);
         if let Some(proof) = condition.refusal.filter(|_| condition.may_start_over) {
             let end =
                 start_over::mark(node).map_or_else(Into::into, |()| FatalError::Refused(proof));
@@ -86,6 +92,60 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
             tracing::warn!(index, "the cluster's time was ahead of the clocks, and is set back");
         }
         sleep(INTERVAL).await;
+    }
+}
+
+/// Logs what the author of the program must know. `outrigger dev` shows the lines of [`AUTHOR`].
+struct ProgramNews {
+    skipped: Option<String>,
+    is_difference_logged: bool,
+    is_difference_stored: bool,
+    split: Alarm,
+    /// The snapshot for a copy that is rebuilt. Without a receiver, it would not be taken.
+    snapshot: Option<(Index, oneshot::Receiver<Result<StoredSnapshot, String>>)>,
+}
+
+impl ProgramNews {
+    fn new() -> Self {
+        Self {
+            skipped: None,
+            is_difference_logged: false,
+            is_difference_stored: false,
+            split: Alarm::new(REPEAT_WARNING),
+            snapshot: None,
+        }
+    }
+
+    fn observe(&mut self, condition: &Condition, server: &ClientServer, now: Instant) {
+        let (node, Verdicts { difference, split, outvoted_at, .. }) =
+            (&server.shared.node, &condition.copies);
+        let leads = *server.shared.leader.borrow() == Some(node.id);
+        if self.skipped != condition.skipped {
+            self.skipped.clone_from(&condition.skipped);
+            if let Some(text) = self.skipped.as_ref().filter(|_| leads) {
+                tracing::warn!(target: AUTHOR, "{text}");
+            }
+        }
+        if let Some(text) = difference {
+            if !std::mem::replace(&mut self.is_difference_logged, true) {
+                tracing::error!(target: AUTHOR, "{text}. `outrigger status` says what follows");
+            }
+            self.is_difference_stored =
+                self.is_difference_stored || start_over::note_difference(node, text).is_ok();
+        }
+        if let (Some(News::Lasts(_)), Some(text)) =
+            (self.split.observe(leads && split.is_some(), now), split)
+        {
+            tracing::error!(target: AUTHOR, "{text}");
+        }
+        // From the log, the new copy might compute the same wrong state again.
+        if let Some(index) = *outvoted_at
+            && self.snapshot.as_ref().is_none_or(|(taken_for, _)| *taken_for != index)
+        {
+            let (request, taken) = oneshot::channel();
+            drop(server.shared.snapshot_requests.try_send(request));
+            self.snapshot = Some((index, taken));
+        }
     }
 }
 

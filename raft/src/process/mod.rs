@@ -38,6 +38,9 @@ use crate::settings::Config;
 /// Longest time to stop after a signal.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Target of the log lines that concern the author of a program.
+pub const AUTHOR: &str = "raft::program";
+
 /// Requested mode of the process. Signals change it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RunMode {

@@ -189,11 +189,13 @@ impl Opened {
         let log_time_ms = session_table.as_ref().map_or(0, SessionTable::time_ms);
         let (remembered, to_store) = watch::channel(self.remembered);
         let second_stage = DigestCommits::new(first, session_table)
-            .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick));
+            .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick))
+            .with_compare_interval(config.compare_interval.map(|time| in_ticks(time, config.tick)));
         let second_stage =
             if self.jump.is_some() { second_stage.without_versions() } else { second_stage };
         let stage = entries_stage(&config, &node, restored, second_stage)
             .with_starts(Starts::new(remembered))
+            .with_differences(start_over::differences(&config.data_dir))
             .after_time(log_time_ms);
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let mut tasks = JoinSet::new();

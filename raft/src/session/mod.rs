@@ -320,10 +320,17 @@ impl Sessions {
             let reason = format!("entry {entry} is not before entry {index}");
             return Verdict::Refused(SubmitError::Refused { reason });
         }
-        if let Some(command_id) = self.command_id_at(entry) {
-            self.keep_result(command_id, entry, &quarantined_outcome(entry));
+        if !self.skips(entry) {
+            self.replace_result(entry, &quarantined_outcome(entry));
         }
         Verdict::Quarantined(entry)
+    }
+
+    /// Keeps another result for the command at `index`.
+    pub(crate) fn replace_result(&mut self, index: Index, outcome: &Outcome) {
+        if let Some(command_id) = self.command_id_at(index) {
+            self.keep_result(command_id, index, outcome);
+        }
     }
 
     /// Finds the unacknowledged command at `index`. This is slow, but rarely needed.

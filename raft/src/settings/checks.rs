@@ -100,6 +100,8 @@ pub struct Config {
     pub keep_trailing_bytes: u64,
     /// Maximum rate for taking a snapshot, and for sending one; `None` = no limit.
     pub snapshot_bytes_per_s: Option<u64>,
+    /// Time between two comparisons of the copies; `None` = only on request.
+    pub compare_interval: Option<Duration>,
     /// Longest wait of a request at this node.
     pub request_timeout: Duration,
     /// Whether the log is synced. `false` can lose acknowledged writes.
@@ -216,6 +218,7 @@ impl DaemonSettings for Settings {
             keep_snapshots: self.keep_snapshots,
             keep_trailing_bytes: self.keep_trailing_mib << 20,
             snapshot_bytes_per_s: Some(self.snapshot_rate_mib << 20).filter(|rate| *rate > 0),
+            compare_interval: Some(millis(self.compare_interval_ms)).filter(|it| !it.is_zero()),
             request_timeout: millis(self.request_timeout_ms),
             fsync: !self.unsafe_no_fsync,
             data_dir: self.data_dir.clone(),

@@ -1,6 +1,6 @@
 //! What the first stage concludes from greetings, and from the progress of its log.
 
-use raft::consensus::{Index, LogId, NodeId, Term};
+use raft::consensus::{Envelope, Index, LogId, Message, NodeId, Term};
 use raft::membership::starts::{Proof, Start, Testimony};
 use raft::network::peer_contract::Greeting;
 use raft::pipeline::digest_entries::{Condition, DigestEntries, EntriesEvent, Heard, Turn};
@@ -20,17 +20,57 @@ pub(crate) fn greet(peer: u64, greeting: Greeting) -> EntriesEvent {
     }
 }
 
+/// A node with a simulated state machine.
+pub(crate) trait Member {
+    /// Its first stage, and the events for its next tick.
+    fn stage(&mut self) -> (&mut DigestEntries, &mut Vec<EntriesEvent>);
+
+    /// Returns the messages for the peers.
+    fn tick(&mut self) -> Vec<Envelope>;
+
+    fn ask<T>(&mut self, event: impl FnOnce(oneshot::Sender<T>) -> EntriesEvent) -> T {
+        ask(self.stage().0, event)
+    }
+
+    fn condition(&mut self) -> Condition {
+        self.ask(EntriesEvent::Condition)
+    }
+}
+
+/// Runs the nodes, which have the ids from 1 on. Other members are silent.
+pub(crate) fn run(nodes: &mut [impl Member], ticks: usize) {
+    let count = nodes.len();
+    for from in (0..count).cycle().take(ticks * count) {
+        let sent = nodes[from].tick();
+        for to in (0..count).filter(|to| *to != from) {
+            let peer = NodeId(to as u64 + 1);
+            let greeted = nodes[from].ask(|reply| EntriesEvent::Greet { peer, heard: None, reply });
+            nodes[to].stage().1.push(greet(from as u64 + 1, greeted.greeting));
+            for question in sent.iter().filter(|message| message.to == peer).cloned() {
+                if question.body == Message::TimeoutNow {
+                    nodes[to].stage().1.push(EntriesEvent::PeerMessage(question));
+                    continue;
+                }
+                let (reply, mut answer) = oneshot::channel();
+                let request = EntriesEvent::PeerRequest { question, reply };
+                settle(nodes[to].stage().0, vec![request]);
+                nodes[from].stage().1.extend(answer.try_recv().map(EntriesEvent::PeerMessage));
+            }
+        }
+    }
+}
+
 fn leader_of_three(tick_ms: u64) -> DigestEntries {
     let mut stage = stage(1 << 20).with_tick_ms(tick_ms);
     let mut voters = membership(&[1, 2, 3], &[]);
     voters.nodes.get_mut(&NodeId(3)).unwrap().name.clear();
     settle(&mut stage, vec![EntriesEvent::Bootstrap(voters)]);
-    assert_eq!(run(&mut stage, 300, Index(u64::MAX)).failure, None);
+    assert_eq!(pass(&mut stage, 300, Index(u64::MAX)).failure, None);
     stage
 }
 
 /// Runs a number of ticks. The peers answer everything, but store entries only up to `stored`.
-fn run(stage: &mut DigestEntries, ticks: usize, stored: Index) -> Condition {
+fn pass(stage: &mut DigestEntries, ticks: usize, stored: Index) -> Condition {
     let answer = |sent| agree_up_to(&sent, |last| (last.min(stored), None));
     let mut events = Vec::new();
     for _ in 0..ticks {
@@ -49,10 +89,10 @@ fn leader_whose_followers_answer_but_store_nothing_is_not_ready() {
     let (write, _answer) = submission("x".into());
     settle(&mut stage, vec![write]);
 
-    let failure = run(&mut stage, 110, stored).failure.unwrap();
+    let failure = pass(&mut stage, 110, stored).failure.unwrap();
     assert_eq!(stage.raft().leader(), Some(NodeId(1)), "reads still work");
     assert!(failure.ends_with("missing: 0000000000000003, n2"), "{failure}");
-    assert_eq!(run(&mut stage, 10, Index(u64::MAX)).failure, None);
+    assert_eq!(pass(&mut stage, 10, Index(u64::MAX)).failure, None);
 }
 
 #[test]
@@ -63,7 +103,7 @@ fn stray_copy_of_a_peer_cannot_accuse_this_node() {
     for (boot, expected) in [(1, None), (0, Some(Proof::LostEntry(acknowledged)))] {
         let start = Start { boot, number: 0 };
         settle(&mut stage, vec![greet(2, Greeting { start, about_you, ..Greeting::default() })]);
-        assert_eq!(run(&mut stage, 0, Index(0)).refusal, expected);
+        assert_eq!(pass(&mut stage, 0, Index(0)).refusal, expected);
     }
 }
 

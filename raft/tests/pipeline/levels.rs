@@ -5,18 +5,16 @@ use protocol::client::{Outcome, SubmitError};
 use protocol::level::{KNOWN, Level, LevelStatus};
 use protocol::machine::CommandResult;
 use raft::command::{Command, Kind};
-use raft::consensus::{
-    Config, Envelope, Index, LogId, Message, NodeId, Payload, Raft, Restored, Term,
-};
+use raft::consensus::{Config, Envelope, Index, LogId, NodeId, Payload, Raft, Restored, Term};
 use raft::pipeline::StageError::Final;
 use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
-use raft::pipeline::digest_entries::{Condition, DigestEntries, EntriesEvent, Greeting};
+use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent, Greeting};
 use raft::session::Sessions;
 use tokio::sync::oneshot;
 
 use crate::pipeline::commits::{World, command, entry, entry_of};
-use crate::pipeline::condition::greet;
-use crate::pipeline::entries::{ask, settle, stage_of, submission};
+use crate::pipeline::condition::{Member, greet, run};
+use crate::pipeline::entries::{settle, stage_of, submission};
 use crate::support::log::LogContent;
 use crate::support::membership;
 
@@ -52,6 +50,12 @@ impl Node {
             ..Self::new(status.id, (2, 2), log.restored(usize::MAX), self.applied)
         };
     }
+}
+
+impl Member for Node {
+    fn stage(&mut self) -> (&mut DigestEntries, &mut Vec<EntriesEvent>) {
+        (&mut self.stage, &mut self.inbox)
+    }
 
     fn tick(&mut self) -> Vec<Envelope> {
         self.inbox.push(EntriesEvent::Tick);
@@ -69,36 +73,6 @@ impl Node {
             self.from_store.push(CommitsEvent::Machine(MachineEvent::Applied { results }));
         }
         sent
-    }
-
-    fn ask<T>(&mut self, event: impl FnOnce(oneshot::Sender<T>) -> EntriesEvent) -> T {
-        ask(&mut self.stage, event)
-    }
-
-    pub(super) fn condition(&mut self) -> Condition {
-        self.ask(EntriesEvent::Condition)
-    }
-}
-
-/// Runs the nodes, which have the ids from 1 on. Other members are silent.
-pub(super) fn run(nodes: &mut [Node], ticks: usize) {
-    let count = nodes.len();
-    for from in (0..count).cycle().take(ticks * count) {
-        let sent = nodes[from].tick();
-        for to in (0..count).filter(|to| *to != from) {
-            let peer = NodeId(to as u64 + 1);
-            let greeted = nodes[from].ask(|reply| EntriesEvent::Greet { peer, heard: None, reply });
-            nodes[to].inbox.push(greet(from as u64 + 1, greeted.greeting));
-            for question in sent.iter().filter(|message| message.to == peer).cloned() {
-                if question.body == Message::TimeoutNow {
-                    nodes[to].inbox.push(EntriesEvent::PeerMessage(question));
-                } else {
-                    let answer =
-                        nodes[to].ask(|reply| EntriesEvent::PeerRequest { question, reply });
-                    nodes[from].inbox.push(EntriesEvent::PeerMessage(answer));
-                }
-            }
-        }
     }
 }
 

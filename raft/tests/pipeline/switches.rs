@@ -11,8 +11,9 @@ use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::commits::{World, command, entry_of, id};
+use super::condition::{Member, run};
 use super::entries::submission;
-use super::levels::{cluster, run};
+use super::levels::cluster;
 
 fn switch(index: u64, version: u64, from: Option<u64>) -> Entry {
     let body = Command::switch_body(Version(version), from.map(Index));

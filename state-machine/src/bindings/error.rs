@@ -4,6 +4,7 @@ use std::io;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use protocol::machine::failure;
 use thiserror::Error;
 
 /// Environment variable with the path of the socket.
@@ -56,6 +57,14 @@ pub enum ProgramError {
     /// The program reported an error.
     #[error("the program reported an error: {0}")]
     Reported(String),
+    /// The program has named a command as the cause of an error.
+    #[error("{}: {}", failure::RAISED, failure::one_line(text))]
+    Raised {
+        /// Index of the command.
+        entry: u64,
+        /// The error.
+        text: String,
+    },
     /// The program does not support a protocol version of this build.
     #[error("the program uses protocol version {0}; this release supports version 1")]
     Protocol(u64),

@@ -3,6 +3,10 @@
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
+use protocol::machine::failure::{RESTARTS, at_entries};
+
+use super::error::ProgramError;
+
 /// Pause after the first failure. Each further failure doubles the pause.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
@@ -22,12 +26,41 @@ pub(super) struct Failures {
     /// The entry at which the program failed last, and how often in a row.
     culprit: Option<(u64, u32)>,
     next_start: Option<Instant>,
+    /// Whether `waits` has given the last reason.
+    is_told: bool,
     reason: String,
 }
 
 impl Failures {
+    /// Records that a request with these commands has failed. Returns the reason.
+    pub(super) fn of_apply(
+        &mut self,
+        mut error: ProgramError,
+        commands: Option<RangeInclusive<u64>>,
+    ) -> String {
+        let culprit = if let ProgramError::Raised { entry, text } = &error {
+            let named =
+                Some(*entry).filter(|_| commands.as_ref().is_some_and(|it| it.contains(entry)));
+            if named.is_none() {
+                error = ProgramError::Reported(text.clone());
+            }
+            named
+        } else {
+            // Further attempts would take as long again.
+            let hangs = matches!(error, ProgramError::Silent { .. });
+            commands.as_ref().filter(|it| hangs && it.start() == it.end()).map(|it| *it.start())
+        };
+        if let Some(entry) = culprit {
+            self.convict(entry);
+            return at_entries(&error, Some(&(entry..=entry)));
+        }
+        let reason = at_entries(&error, commands.as_ref());
+        self.blame(commands);
+        reason
+    }
+
     /// Records that the program failed while it applied these entries.
-    pub(super) fn blame(&mut self, entries: Option<RangeInclusive<u64>>) {
+    fn blame(&mut self, entries: Option<RangeInclusive<u64>>) {
         let Some(entries) = entries else { return };
         self.culprit = self.culprit.filter(|(index, _)| entries.contains(index));
         if entries.start() == entries.end() {
@@ -36,6 +69,13 @@ impl Failures {
             self.culprit = Some((index, before.map_or(1, |(_, times)| times + 1)));
         }
         self.suspects = Some(entries);
+    }
+
+    /// Records that this entry breaks the program, without further attempts to make sure.
+    fn convict(&mut self, index: u64) {
+        let times = self.culprit.filter(|(it, _)| *it == index).map_or(0, |(_, times)| times);
+        self.culprit = Some((index, POISON_FAILURES.max(times + 1)));
+        self.suspects = Some(index..=index);
     }
 
     /// Records that the program has applied all entries up to this one.
@@ -70,7 +110,7 @@ impl Failures {
         }
         let pause = (FIRST_PAUSE * 2_u32.pow(self.in_a_row.min(10))).min(LONGEST_PAUSE);
         self.in_a_row += 1;
-        self.next_start = Some(now + pause);
+        (self.next_start, self.is_told) = (Some(now + pause), false);
         reason.clone_into(&mut self.reason);
         if started.is_none() {
             self.culprit = None;
@@ -78,10 +118,12 @@ impl Failures {
         pause
     }
 
-    /// Returns why the program must not start yet.
-    pub(super) fn waits(&self, now: Instant) -> Option<String> {
-        let is_over = self.next_start.is_none_or(|next_start| next_start <= now);
-        (!is_over).then(|| format!("{}. The program restarts within 3 s", self.reason))
+    /// Returns why the program must not start yet. Only this answer tells `raft` which entry breaks
+    /// the program, so it is given once even after the pause.
+    pub(super) fn waits(&mut self, now: Instant) -> Option<String> {
+        let is_told = std::mem::replace(&mut self.is_told, true) || self.poison().is_none();
+        let is_over = is_told && self.next_start.is_none_or(|next_start| next_start <= now);
+        (!is_over).then(|| format!("{}{RESTARTS}", self.reason))
     }
 }
 
@@ -132,6 +174,25 @@ mod tests {
             "a new program applied it"
         );
         assert_eq!(failures.add(now, None, "it ended"), FIRST_PAUSE, "another cause");
+    }
+
+    #[test]
+    fn named_entry_and_single_command_that_hangs_are_blamed_at_once() {
+        let raised = |entry| ProgramError::Raised { entry, text: "a\nbug".to_owned() };
+        let silent = || ProgramError::Silent { op: "apply", limit: Duration::from_secs(1) };
+        for (error, commands, poison, reason) in [
+            (raised(7), 5..=9, Some(7), "the program raised an exception: a bug (at entry 7)"),
+            (raised(4), 5..=9, None, "the program reported an error: a\nbug (at entries 5 to 9)"),
+            (silent(), 7..=7, Some(7), "no answer to apply within 1 s (at entry 7)"),
+            (silent(), 5..=9, None, "no answer to apply within 1 s (at entries 5 to 9)"),
+        ] {
+            let (now, mut failures) = (Instant::now(), Failures::default());
+            assert_eq!(failures.of_apply(error, Some(commands)), reason);
+            failures.add(now, Some(now), reason);
+            assert_eq!(failures.poison(), poison);
+            let waits = [(); 2].map(|()| failures.waits(now + LONGEST_PAUSE).is_some());
+            assert_eq!(waits, [poison.is_some(), false], "a slow raft must hear of it");
+        }
     }
 
     #[test]

@@ -292,6 +292,10 @@ pub struct Answer {
     pub(super) can: Vec<String>,
     /// Any value: a released program may use this name for something else.
     pub(super) modules: serde_json::Value,
+    /// Any value, for the same reason.
+    pub(super) compare: serde_json::Value,
+    /// With `error`: the command that is its cause. Any value, for the same reason.
+    pub(super) entry: serde_json::Value,
     pub(super) max_line_bytes: Option<usize>,
     /// Body of a frame. `results`, `result` and `state` are in it.
     #[serde(skip)]

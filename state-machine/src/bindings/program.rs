@@ -17,12 +17,14 @@ use tracing::{error, info, warn};
 use super::error::ProgramError;
 use super::failures::Failures;
 use super::frame::MAX_BODY_BYTES;
-use super::message::{Answer, ApplyRequest, Encoding, MAX_LINE_BYTES, Message, PROTOCOL, Request};
+use super::message::{
+    Answer, AnyText, ApplyRequest, Encoding, MAX_LINE_BYTES, Message, PROTOCOL, Request,
+};
 use super::snapshot::{ReceivedState, RestoredState, SnapshotStream};
 use super::timing::{CHECK_INTERVAL, Timing};
 use crate::attachment::Attachment;
 use crate::files::create_directory;
-use crate::machine::{Machine, MachineError, RestoreFailure};
+use crate::machine::{Comparable, Equality, Machine, MachineError, RestoreFailure};
 use crate::versions::Introduction;
 use crate::versions::choice::Choice;
 
@@ -107,6 +109,8 @@ struct Running<C> {
     started: Instant,
     version: Option<Version>,
     is_durable: bool,
+    /// `None`: its copies are not compared.
+    equality: Option<Equality>,
     can_validate: bool,
     wants_notices: bool,
     encoding: Encoding,
@@ -138,10 +142,11 @@ impl<C: Conversation> Running<C> {
         limit: Duration,
     ) -> Result<Answer, ProgramError> {
         let answer = self.conversation.borrow_mut().ask(op, id, message, limit)?;
-        match answer.error {
-            Some(error) => Err(ProgramError::Reported(error.0)),
-            None => Ok(answer),
-        }
+        let Some(AnyText(text)) = answer.error else { return Ok(answer) };
+        Err(match answer.entry.as_u64().filter(|_| op == "apply") {
+            Some(entry) => ProgramError::Raised { entry, text },
+            None => ProgramError::Reported(text),
+        })
     }
 }
 
@@ -233,6 +238,7 @@ impl<L: Launcher> Program<L> {
             started: self.launcher.now(),
             version: None,
             is_durable: false,
+            equality: None,
             can_validate: false,
             wants_notices: false,
             encoding,
@@ -274,6 +280,7 @@ impl<L: Launcher> Program<L> {
             running.version = choice.started(plan, &introduction).map_err(failed)?;
         }
         running.is_durable = answer.applied.is_some();
+        running.equality = Equality::from_hello(&answer.compare, running.is_durable);
         running.can_validate = answer.can.iter().any(|name| name == "validate");
         running.wants_notices = answer.can.iter().any(|name| name == "notice");
         if running.is_durable {
@@ -300,12 +307,35 @@ impl<L: Launcher> Program<L> {
         self.versions.iter().for_each(|choice| choice.failed(started.is_none()));
         let pause_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
         warn!(reason, pause_ms, "program failed");
-        if let Some(entry) = self.failures.new_poison() {
+        if let Some(entry) = self.failures.new_poison().filter(|_| !failure::blames_command(reason))
+        {
             error!(
                 "entry {entry} breaks the program each time. Fix the program, or skip the entry: \
                  outrigger quarantine {entry}"
             );
         }
+    }
+
+    /// Asks the program for its state. `has_kind`: see [`SnapshotStream`].
+    fn save(&self, has_kind: bool) -> Result<Box<dyn std::io::Read + Send>, MachineError> {
+        let running = self.running.as_ref().ok_or_else(not_running)?;
+        remove_temporary(&self.directory);
+        let id = running.new_id();
+        let file = self.directory.join(format!("snapshot-{id}.tmp"));
+        let request = Request::Snapshot { file: &file.to_string_lossy() };
+        let message = request.encode(running.encoding, id);
+        let mut conversation = running.conversation.borrow_mut();
+        let (asked, timing) = (Instant::now(), self.timing.clone());
+        let answer = conversation.ask_late("snapshot", id, &message, timing.state_limit())?;
+        let max_state_bytes = running.max_line_bytes - ENVELOPE_BYTES;
+        Ok(Box::new(SnapshotStream::Asked {
+            answer,
+            file,
+            max_state_bytes,
+            has_kind,
+            asked,
+            timing,
+        }))
     }
 
     /// Applies as many entries as fit into one request. Returns their results.
@@ -347,9 +377,7 @@ impl<L: Launcher> Program<L> {
                     if matches!(error, ProgramError::Silent { .. }) && !running.is_durable {
                         self.timing.apply_timed_out(expected);
                     }
-                    let reason = failure::at_entries(&error, commands.as_ref());
-                    self.failures.blame(commands);
-                    return Err(MachineError::Program(reason));
+                    return Err(MachineError::Program(self.failures.of_apply(error, commands)));
                 }
             };
         }
@@ -495,18 +523,14 @@ impl<L: Launcher> Machine for Program<L> {
     }
 
     fn snapshot(&self) -> Result<Box<dyn std::io::Read + Send>, MachineError> {
-        let running = self.running.as_ref().ok_or_else(not_running)?;
-        remove_temporary(&self.directory);
-        let id = running.new_id();
-        let file = self.directory.join(format!("snapshot-{id}.tmp"));
-        let request = Request::Snapshot { file: &file.to_string_lossy() };
-        let message = request.encode(running.encoding, id);
-        let mut conversation = running.conversation.borrow_mut();
-        let (asked, timing) = (Instant::now(), self.timing.clone());
-        let answer = conversation.ask_late("snapshot", id, &message, timing.state_limit())?;
-        timing.snapshot_began();
-        let max_state_bytes = running.max_line_bytes - ENVELOPE_BYTES;
-        Ok(Box::new(SnapshotStream::Asked { answer, file, max_state_bytes, asked, timing }))
+        let saved = self.save(true)?;
+        self.timing.snapshot_began();
+        Ok(saved)
+    }
+
+    fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
+        let equality = self.running.as_ref().ok_or_else(not_running)?.equality;
+        equality.map(|equality| Ok(Comparable { saved: self.save(false)?, equality })).transpose()
     }
 
     fn wants_snapshot(&self) -> bool {

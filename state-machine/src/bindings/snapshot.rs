@@ -28,6 +28,8 @@ pub(super) enum SnapshotStream {
         file: PathBuf,
         /// Longest state that can be restored later, in bytes.
         max_state_bytes: usize,
+        /// Whether the last byte is added.
+        has_kind: bool,
         asked: Instant,
         timing: Timing,
     },
@@ -37,12 +39,16 @@ pub(super) enum SnapshotStream {
 
 impl Read for SnapshotStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if let SnapshotStream::Asked { answer, file, max_state_bytes, asked, timing } = self {
+        if let SnapshotStream::Asked { answer, file, max_state_bytes, has_kind, asked, timing } =
+            self
+        {
             // The conversation watches the deadline.
             let answer = answer.recv();
             timing.snapshot_ended(asked.elapsed());
             let answer = answer.map_err(|_gone| no_snapshot("the program ended".to_owned()))?;
-            *self = SnapshotStream::Content(content(answer, file, *max_state_bytes)?);
+            let (state, kind) = content(answer, file, *max_state_bytes)?;
+            *self =
+                SnapshotStream::Content(Box::new(state.chain(if *has_kind { kind } else { &[] })));
         }
         match self {
             SnapshotStream::Content(content) => content.read(buffer),
@@ -55,7 +61,7 @@ fn content(
     answer: Answer,
     file: &Path,
     max_state_bytes: usize,
-) -> io::Result<Box<dyn Read + Send>> {
+) -> io::Result<(Box<dyn Read + Send>, &'static [u8])> {
     if let Some(error) = &answer.error {
         let source = if answer.id.is_some() { "the program reported an error: " } else { "" };
         return Err(no_snapshot(format!("{source}{}", error.0)));
@@ -72,7 +78,7 @@ fn content(
         }
         // The open file keeps its content. If this fails, the next snapshot removes it.
         drop(fs::remove_file(file));
-        return Ok(Box::new(opened.chain(FILE)));
+        return Ok((Box::new(opened), FILE));
     }
     let state = answer.into_state().ok_or_else(|| {
         no_snapshot("the answer has neither \"state\" nor \"file\": true".to_owned())
@@ -84,7 +90,7 @@ fn content(
              \"max_line_bytes\" in the answer to hello, or write the state to \"file\""
         )));
     }
-    Ok(Box::new(Cursor::new(state).chain(STATE)))
+    Ok((Box::new(Cursor::new(state)), STATE))
 }
 
 fn no_snapshot(reason: String) -> io::Error {

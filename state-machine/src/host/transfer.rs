@@ -10,7 +10,7 @@ use protocol::machine::{
 };
 
 use super::{Host, PinnedSnapshot};
-use crate::machine::{LogId, Machine, MachineError, RestoreFailure};
+use crate::machine::{Comparable, LogId, Machine, MachineError, RestoreFailure};
 
 /// Time without a read after which a pinned snapshot is released. Until then, the store keeps all
 /// values that were replaced since the snapshot began.
@@ -87,6 +87,23 @@ impl<M: Machine, T> Host<M, T> {
             applied_index: applied.index,
         };
         Ok(Ok((info, snapshot)))
+    }
+
+    /// Saves the state after the entry `index` for a comparison. The inner error says why not.
+    pub(crate) fn comparable(
+        &self,
+        index: u64,
+    ) -> Result<Result<Comparable, String>, MachineError> {
+        let applied = self.machine.applied().index;
+        if applied != index {
+            return Ok(Err(format!("the state machine is at entry {applied}")));
+        }
+        // A program saves one state at a time, and would give up the snapshot.
+        if self.snapshot.as_ref().is_some_and(|pinned| pinned.snapshot.strong_count() > 0) {
+            return Ok(Err("a snapshot is being taken".to_owned()));
+        }
+        let never = "this state machine offers no state to compare; see docs/copies.md";
+        Ok(self.machine.comparable()?.ok_or_else(|| never.to_owned()))
     }
 
     /// Returns the pinned snapshot, for reading a piece.

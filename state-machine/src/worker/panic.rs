@@ -8,13 +8,12 @@ use std::fs;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use protocol::machine::failure::{PANICKED, at_entries};
+use protocol::machine::failure::{PANICKED, PANICKED_AT_COMMAND, at_entries, one_line};
 
 use super::LiveHost;
 use crate::machine::Machine;
 
 const SUSPECTS_FILE: &str = "panicked-at";
-const MAX_TEXT_CHARS: usize = 300;
 
 #[derive(Debug)]
 pub(crate) struct Panic {
@@ -23,23 +22,32 @@ pub(crate) struct Panic {
     /// The entry that has also caused the panic of the process before.
     pub(crate) poison: Option<u64>,
     entries: Option<RangeInclusive<u64>>,
+    blames_command: bool,
 }
 
 impl Panic {
     pub(super) fn new<M: Machine>(payload: &(dyn Any + Send), host: &LiveHost<M>) -> Panic {
         let message = payload.downcast_ref::<String>().map(String::as_str);
         let message = message.or_else(|| payload.downcast_ref::<&str>().copied());
-        let message: String =
-            message.unwrap_or("no message").chars().take(MAX_TEXT_CHARS).collect();
         let entries = host.applying.clone();
-        let text = at_entries(&message.replace(char::is_control, " "), entries.as_ref());
+        let text = at_entries(&one_line(message.unwrap_or("no message")), entries.as_ref());
         let first = entries.as_ref().map(|entries| *entries.start());
-        Panic { text, poison: first.filter(|index| host.is_suspect(*index)), entries }
+        let blames_command = first.is_some() && host.machine().panics_only_at_commands();
+        Panic {
+            text,
+            poison: first.filter(|index| host.is_suspect(*index)),
+            entries,
+            blames_command,
+        }
     }
 
     /// Returns the status of the state machine.
     pub(crate) fn reason(&self) -> String {
-        format!("{PANICKED}: {}", self.text)
+        format!(
+            "{}: {}",
+            if self.blames_command { PANICKED_AT_COMMAND } else { PANICKED },
+            self.text
+        )
     }
 
     /// Notes the entries for the next process. If that fails, it only names the whole batch again.

@@ -39,7 +39,7 @@ const ANSWER_MARGIN: (Duration, Duration) = (Duration::from_millis(50), Duration
 pub(crate) struct ClientServer {
     pub(crate) shared: Arc<Shared>,
     pub(super) backlog: Backlog,
-    role: Role,
+    pub(super) role: Role,
     /// Address of the client, for the log.
     client: Arc<str>,
 }
@@ -284,7 +284,7 @@ fn log_filter(node: &str, wanted: Option<&str>) -> Result<LogFilter, String> {
 }
 
 /// Returns when the answer to a call must be sent.
-fn answer_deadline(context: Context) -> Instant {
+pub(super) fn answer_deadline(context: Context) -> Instant {
     let (least, most) = ANSWER_MARGIN;
     let margin = context.deadline.saturating_duration_since(Instant::now()) / 8;
     context.deadline.checked_sub(margin.clamp(least, most)).unwrap_or(context.deadline)

@@ -3,10 +3,11 @@
 
 use std::time::{Duration, Instant};
 
+use protocol::client::health::Comparison;
 use protocol::client::operation::{Operate, Operation, OperationError, OperationOutcome};
 use protocol::client::{LeaderHint, Submit, SubmitError};
 use tokio::sync::oneshot;
-use tokio::time::timeout_at;
+use tokio::time::{sleep, timeout_at};
 
 use super::client_service::ClientServer;
 use crate::command::{Command, Kind};
@@ -21,6 +22,8 @@ use crate::pipeline::leadership_transfer::TransferOutcome;
 const MAX_OPERATION_TIME: Duration = Duration::from_mins(10);
 /// Longest wait for a leadership transfer, as a multiple of the longest election timeout.
 const TRANSFER_TIMEOUTS: u32 = 3;
+/// Pause between two looks at a comparison of the copies.
+const COMPARISON_INTERVAL: Duration = Duration::from_millis(50);
 
 impl ClientServer {
     pub(super) async fn operate_until(&self, due: Instant, request: Operate) -> OperateResult {
@@ -40,6 +43,28 @@ impl ClientServer {
                     return Err(OperationError::UnknownNode { node });
                 }
                 self.forward_operation(NodeId(node), due, operation).await
+            }
+        }
+    }
+
+    /// Asks for a comparison of the copies, and returns it when it is complete or `due`.
+    pub(super) async fn compare_until(&self, due: Instant) -> Result<Comparison, String> {
+        let look = async |asks| {
+            let answer = self.ask(|reply| EntriesEvent::Compare { asks, reply }).await;
+            answer.map_err(|_stopping| "this node is stopping".to_owned())
+        };
+        let (before, _) = look(true).await?;
+        loop {
+            sleep(COMPARISON_INTERVAL).await;
+            let (newest, is_complete) = look(false).await?;
+            match (newest.index > before.index, Instant::now() >= due) {
+                (true, is_late) if is_complete || is_late => return Ok(newest),
+                (false, true) => {
+                    return Err("no leader has begun the comparison in time. `outrigger status \
+                                --all` shows whether writes work, and the release of the leader"
+                        .to_owned());
+                }
+                _ => {}
             }
         }
     }

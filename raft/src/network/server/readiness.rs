@@ -10,14 +10,15 @@ use std::fmt::Write;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use protocol::client::health::{Health, HealthService, MonitorService};
+use protocol::client::health::{Comparison, Health, HealthService, MonitorService};
 use protocol::client::{ClientService, NodeStatus};
 use protocol::level::LevelStatus;
 use protocol::machine::versions::ProgramStatus;
+use protocol::token::Role;
 use tarpc::context::{self, Context};
 
-use super::client_service::ClientServer;
-use crate::pipeline::digest_entries::Condition;
+use super::client_service::{ClientServer, answer_deadline};
+use crate::pipeline::digest_entries::{Condition, Verdicts};
 
 /// Longest time for a write to the log.
 const MAX_LOG_STALL: Duration = Duration::from_secs(2);
@@ -73,6 +74,8 @@ impl ClientServer {
         let mut warnings = condition.clock_warnings();
         warnings.extend(condition.level_warning());
         warnings.extend(condition.program_warning());
+        let Verdicts { rebuilt, split, .. } = &condition.copies;
+        warnings.extend([split, rebuilt, &condition.skipped].into_iter().flatten().cloned());
         let snapshot = metrics.snapshot_failure.borrow().clone();
         warnings.extend(snapshot.map(|reason| format!("the last snapshot failed: {reason}")));
         if let seconds @ SLOW_SNAPSHOT_S.. = metrics.snapshot_running_s.load(Ordering::Relaxed) {
@@ -119,6 +122,11 @@ impl MonitorService for ClientServer {
 
     async fn program(self, _: Context) -> ProgramStatus {
         self.condition().await.unwrap_or_default().program
+    }
+
+    async fn compare(self, context: Context) -> Result<Comparison, String> {
+        self.role.require(Role::Write).map_err(|denied| denied.to_string())?;
+        self.compare_until(answer_deadline(context)).await
     }
 }
 

@@ -81,14 +81,15 @@ impl DigestCommits {
         self.detach(reason);
     }
 
-    /// Disconnects a state machine of another type than that of the cluster, or on a node that
-    /// is too old for the log. It would give other results.
+    /// Disconnects a state machine of another type than that of the cluster, or whose state
+    /// differs, or on a node that is too old for the log. It would give other results.
     pub(super) fn refuse_wrong_machine(&mut self) {
         let (cluster, ours) = (self.sessions.machine(), &self.machine_name);
         if matches!(self.machine, Machine::Detached) {
             return;
         }
-        if let Some(reason) = self.levels.halt() {
+        let difference = || self.checksums.difference.as_deref().map(str::to_owned);
+        if let Some(reason) = self.levels.halt().or_else(difference) {
             self.refuse(&reason);
         } else if !cluster.is_empty() && **cluster != **ours {
             let reason = format!(
@@ -130,6 +131,7 @@ impl DigestCommits {
         self.reason = Arc::from(reason);
         self.batches.abandon();
         self.reads.ask_again();
+        self.checksums.answered(Index(0), Err(reason.to_owned()), self.now);
         self.health.detached();
     }
 }

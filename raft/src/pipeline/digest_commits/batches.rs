@@ -1,6 +1,7 @@
 //! Entries for the state machine: queued or in flight.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
 use protocol::machine::MAX_APPLIES_IN_FLIGHT;
 use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
@@ -82,8 +83,13 @@ impl Batches {
         self.in_flight.is_empty()
     }
 
-    /// Returns the next batch and its first index, unless too many are in flight.
-    pub(super) fn next_batch(&mut self, now: u64) -> Option<(Index, EntryBlob)> {
+    /// Returns the next batch and its indexes, unless too many are in flight. A batch ends at
+    /// `stop`.
+    pub(super) fn next_batch(
+        &mut self,
+        now: u64,
+        stop: Option<Index>,
+    ) -> Option<(RangeInclusive<Index>, EntryBlob)> {
         let first = self.unsent.front()?.id.index;
         if self.in_flight.len() >= MAX_APPLIES_IN_FLIGHT {
             return None;
@@ -102,11 +108,15 @@ impl Batches {
             blob.push(&EntryHeader { session, ..entry.header }, &entry.command);
             let command_id = CommandId::new(entry.header.session, entry.header.sequence);
             batch.push(Sent { id: entry.id, command_id, refusal: entry.refusal });
+            if stop == Some(entry.id.index) {
+                break;
+            }
         }
-        self.given = self.given.max(batch.last().map_or(first, |sent| sent.id.index));
+        let last = batch.last().map_or(first, |sent| sent.id.index);
+        self.given = self.given.max(last);
         self.pace.sent(commands, now);
         self.in_flight.push_back(batch);
-        Some((first, blob.finish()))
+        Some((first..=last, blob.finish()))
     }
 
     /// Removes the oldest batch, because it was answered.

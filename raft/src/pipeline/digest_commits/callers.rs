@@ -7,7 +7,7 @@ use protocol::client::{Outcome, SubmitError};
 use super::super::pending::Waiting;
 use super::answers::Source;
 use crate::consensus::Index;
-use crate::session::{Sessions, quarantined_outcome};
+use crate::session::Sessions;
 
 #[derive(Debug)]
 struct Applying {
@@ -36,10 +36,10 @@ impl Callers {
     }
 
     /// Answers the callers that wait for the result of a quarantined entry.
-    pub(super) fn quarantined(&mut self, entry: Index) {
+    pub(super) fn quarantined(&mut self, entry: Index, outcome: &Outcome) {
         let affected = self.applying.extract_if(.., |_, applying| applying.source.first == entry);
         for (_, Applying { waiting, .. }) in affected {
-            waiting.answer(Ok((entry, quarantined_outcome(entry))));
+            waiting.answer(Ok((entry, outcome.clone())));
         }
     }
 

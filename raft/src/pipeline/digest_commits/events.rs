@@ -83,6 +83,13 @@ pub enum MachineEvent {
         /// Its result.
         result: CommandResult,
     },
+    /// The state machine has answered [`MachineTask::Checksum`].
+    Checksum {
+        /// As in the task.
+        index: Index,
+        /// The error says why there is none.
+        checksum: Result<u64, String>,
+    },
     /// The state machine has loaded the snapshot.
     Restored {
         /// The snapshot's last entry.
@@ -118,6 +125,8 @@ pub enum MachineTask {
         /// The query.
         bytes: Bytes,
     },
+    /// Compute a checksum of the state after this entry, the last one of the batch before.
+    Checksum(Index),
     /// Load this snapshot. No batch is in flight, and none is sent before the answer.
     Restore(SnapshotMeta),
     /// Disconnect, because this state machine must not be used. Retry later. Contains the reason.

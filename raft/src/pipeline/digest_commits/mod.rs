@@ -10,6 +10,7 @@ mod attachment;
 mod batches;
 mod callers;
 mod captures;
+mod checksums;
 mod events;
 mod health;
 mod pace;
@@ -29,10 +30,12 @@ use protocol::machine::entries::EntryKind;
 use protocol::machine::versions::Version;
 
 pub use self::batches::MAX_QUEUED_BYTES;
+pub use self::checksums::Findings;
 pub use self::events::{
     Capture, CaptureRefused, CommitsEvent, CommitsStatus, MachineCall, MachineEvent, MachineTask,
 };
 pub use self::health::MACHINE_TIMEOUT;
+pub use self::quarantine::Raised;
 pub use self::reads::{Read, Reads};
 pub use self::switch::Versions;
 
@@ -41,13 +44,15 @@ use self::attachment::Machine;
 use self::batches::{Batches, Sent};
 use self::callers::Callers;
 use self::captures::Captures;
+use self::checksums::Checksums;
 use self::health::Health;
+use self::quarantine::Exception;
 use self::stall::Unanswered;
 use self::switch::Switching;
 use super::HOUSEKEEPING_TICKS;
 use super::levels::Levels;
 use super::pending::{NO_RESPONSE, Waiting};
-use crate::command::Command;
+use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload};
 use crate::session::{SessionTable, Sessions};
 
@@ -78,6 +83,8 @@ pub struct DigestCommits {
     /// The first stage adds reads, and tells whether a quorum confirms them.
     pub reads: Reads,
     captures: Captures,
+    /// The first stage compares them with those of the peers.
+    pub(super) checksums: Checksums,
     health: Health,
     switching: Switching,
     /// Whether the state machine cannot continue, because an entry breaks it each time.
@@ -86,6 +93,8 @@ pub struct DigestCommits {
     poison: Option<Index>,
     /// What `reason` was when that entry was reported.
     poison_reason: Arc<str>,
+    /// The last error for which the program has blamed a command.
+    exception: Option<Exception>,
     unanswered: Option<Unanswered>,
     /// Highest entry that a state machine has applied since the start of this process. `applied`
     /// can be lower: a program that keeps its state in memory loses it at each restart.
@@ -123,11 +132,13 @@ impl DigestCommits {
             callers: Callers::default(),
             reads: Reads::default(),
             captures: Captures::default(),
+            checksums: Checksums::default(),
             health: Health::new(MACHINE_TIMEOUT_TICKS),
             switching: Switching::default(),
             is_stuck: false,
             poison: None,
             poison_reason: Arc::default(),
+            exception: None,
             unanswered: None,
             highest_applied: Index(0),
             maybe_applied: BTreeMap::new(),
@@ -183,10 +194,7 @@ impl DigestCommits {
             return;
         }
         if index > self.sessions.last_index() || waiting.is_some() {
-            let answer = self.sessions.fold_entry(index, command.as_ref());
-            if let CallerAnswer::Quarantined(entry) = answer {
-                self.quarantine(entry, index);
-            }
+            let answer = self.fold(index, command.as_ref());
             if let Some(waiting) = waiting {
                 self.answer(index, waiting, answer);
             }
@@ -204,13 +212,34 @@ impl DigestCommits {
         }
     }
 
+    /// Adds an entry to the session table, and does what else it demands of this stage.
+    fn fold(&mut self, index: Index, command: Option<&Command>) -> CallerAnswer {
+        let mut is_skipped = false;
+        match command.filter(|_| index > self.sessions.last_index()) {
+            Some(it) if it.is_comparison() => self.checksums.note_comparison(index, self.now),
+            Some(it) if it.kind == Kind::Apply => self.checksums.is_touched = true,
+            Some(it) if it.kind == Kind::Switch && self.newest_switch().is_some() => {
+                self.checksums.note_switch();
+            }
+            Some(it) if it.kind == Kind::Quarantine => is_skipped = self.skips(it.quarantined()),
+            Some(_) | None => {}
+        }
+        let answer = self.sessions.fold_entry(index, command);
+        // After a second quarantine, a copy that has obeyed the first would look wrong.
+        if let (CallerAnswer::Quarantined(entry), false) = (&answer, is_skipped) {
+            self.quarantine(*entry, index);
+        }
+        answer
+    }
+
     /// Makes calls of the queued entries and reads. Returns the health of the state machine, if it
     /// has changed.
     pub fn flush(&mut self) -> Option<MachineState> {
         self.refuse_wrong_machine();
         self.follow_switches();
-        while let Some((first, entries)) = self.batches.next_batch(self.now) {
-            self.call(MachineTask::Apply { first, entries });
+        while let Some((sent, entries)) = self.batches.next_batch(self.now, self.checksums.wanted) {
+            self.call(MachineTask::Apply { first: *sent.start(), entries });
+            self.ask_checksum(*sent.end());
         }
         self.note_unanswered();
         self.ask_ready_reads();
@@ -262,6 +291,11 @@ impl DigestCommits {
         self.sessions.last_index()
     }
 
+    /// Type of the cluster's state machine; empty until it is recorded.
+    pub(super) fn cluster_machine(&self) -> &str {
+        self.sessions.machine()
+    }
+
     /// Last entry that the state machine has applied.
     pub fn applied(&self) -> Index {
         self.applied.index
@@ -306,8 +340,15 @@ impl DigestCommits {
                 }
             }
             MachineEvent::Applied { results } => self.digest_results(results),
-            MachineEvent::Answered { query, result } => self.reads.answer(query, outcome(result)),
+            MachineEvent::Answered { query, result } => {
+                self.checksums.is_touched = true;
+                self.reads.answer(query, outcome(result));
+            }
+            MachineEvent::Checksum { index, checksum } => {
+                self.checksums.answered(index, checksum, self.now);
+            }
             MachineEvent::Restored { applied } => {
+                self.checksums.is_touched = true;
                 if matches!(self.machine, Machine::Restoring) {
                     self.machine = Machine::Attaching { applied };
                 }
@@ -369,7 +410,8 @@ impl DigestCommits {
         if let Some(leader) = self.other_leader.filter(|_| self.health.is_broken()) {
             self.callers.give_up(&self.no_result_reason(), false, |_| true);
             self.reads.give_up(leader);
-        } else if self.is_stuck && self.health.is_broken_for_long(self.now) {
+        } else if self.is_stuck && self.health.is_broken_for_long(self.now) && !self.expects_skip()
+        {
             self.callers.give_up(&self.reason, true, |_| true);
             self.reads.refuse_all(&self.reason);
         }

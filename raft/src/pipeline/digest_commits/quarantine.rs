@@ -5,8 +5,38 @@
 //! rebuilt. This state machine gets neither the quarantine command nor later entries. So its last
 //! applied entry is the quarantined entry or a later one, but before the quarantine command.
 
+use std::sync::Arc;
+
+use protocol::client::Outcome;
+use protocol::machine::failure::{RESTARTS, blames_command};
+use protocol::machine::versions::Version;
+use serde::{Deserialize, Serialize};
+
 use super::{DigestCommits, Machine, MachineTask};
 use crate::consensus::Index;
+use crate::session::quarantined_outcome;
+
+/// After an exception, callers wait for the quarantine for this many timeouts of the state machine.
+const SKIP_PATIENCE: u64 = 5;
+
+/// A command that a version of the program has named as the cause of its failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Raised {
+    /// The command.
+    pub entry: Index,
+    /// `None` if the node keeps no versions.
+    pub version: Option<Version>,
+}
+
+#[derive(Debug)]
+pub(super) struct Exception {
+    raised: Raised,
+    text: Arc<str>,
+    /// `false`: a peer has told it. This copy may not get to the entry before it is skipped.
+    is_own: bool,
+    /// Tick of the first report.
+    since: u64,
+}
 
 impl DigestCommits {
     /// Records that the state machine is disconnected, because `entry` breaks it each time.
@@ -14,6 +44,12 @@ impl DigestCommits {
         self.poison = Some(entry);
         if self.sessions.skips(entry) {
             return self.detach(&skipped(entry, reason));
+        }
+        let raised = Raised { entry, version: self.switching.running };
+        if blames_command(reason) {
+            self.note_exception(raised, reason.trim_end_matches(RESTARTS), true);
+        } else {
+            self.exception.take_if(|it| it.is_own && !self.sessions.skips(it.raised.entry));
         }
         let advice = if entry <= self.highest_applied {
             ", although it was applied before. Fix the program".to_owned()
@@ -31,9 +67,54 @@ impl DigestCommits {
         self.poison.filter(is_open)
     }
 
+    pub(in crate::pipeline) fn note_exception(&mut self, raised: Raised, text: &str, is_own: bool) {
+        let known = self.exception.as_ref().filter(|it| it.raised == raised);
+        if is_own || known.is_none() && self.raised().is_none() && self.is_unresolved(raised) {
+            let since = known.map_or(self.now, |it| it.since);
+            self.exception = Some(Exception { raised, text: text.into(), is_own, since });
+        }
+    }
+
+    /// Like [`Self::poison`], if the program has blamed the entry, and no other version has it now.
+    /// Also returns the error.
+    pub(in crate::pipeline) fn raised(&self) -> Option<(Raised, &str)> {
+        let Exception { raised, text, is_own, .. } = self.exception.as_ref()?;
+        (*is_own && self.poison() == Some(raised.entry) && self.is_unresolved(*raised))
+            .then_some((*raised, text))
+    }
+
+    /// Whether neither a quarantine nor a switch has dealt with this exception.
+    pub(in crate::pipeline) fn is_unresolved(&self, Raised { entry, version }: Raised) -> bool {
+        let named = self.sessions.version_at(entry);
+        entry <= self.sessions.last_index()
+            && !self.skips(entry)
+            && version.zip(named).is_none_or(|(version, named)| version == named)
+    }
+
+    pub(super) fn skips(&self, entry: Index) -> bool {
+        self.sessions.skips(entry)
+    }
+
+    /// Whether the leader will probably skip the entry that breaks the program.
+    pub(super) fn expects_skip(&self) -> bool {
+        let patience = SKIP_PATIENCE * self.health.timeout_ticks();
+        self.raised().and(self.exception.as_ref()).is_some_and(|it| self.now < it.since + patience)
+    }
+
+    /// Returns the last command that was skipped after an exception, the error, and its tick.
+    pub(in crate::pipeline) fn last_skipped(&self) -> Option<(Index, &str, u64)> {
+        let Exception { raised, text, since, .. } = self.exception.as_ref()?;
+        self.skips(raised.entry).then_some((raised.entry, text, *since))
+    }
+
     /// Makes the state machine skip `entry`, because of the quarantine at `quarantined_at`.
     pub(super) fn quarantine(&mut self, entry: Index, quarantined_at: Index) {
-        self.callers.quarantined(entry);
+        let outcome = match self.last_skipped().filter(|(skipped, ..)| *skipped == entry) {
+            Some((_, text, _)) => Outcome::Refused(format!("not applied: {text}").into()),
+            None => quarantined_outcome(entry),
+        };
+        self.sessions.replace_result(entry, &outcome);
+        self.callers.quarantined(entry, &outcome);
         if self.is_stuck && self.poison == Some(entry) {
             self.detach(&skipped(entry, "the program ended"));
         }

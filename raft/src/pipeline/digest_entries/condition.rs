@@ -6,7 +6,7 @@ use protocol::level::{Level, LevelStatus};
 use protocol::machine::versions::{ProgramStatus, Stage};
 use serde::{Deserialize, Serialize};
 
-use super::{DigestEntries, role_name};
+use super::{DigestEntries, Verdicts, role_name};
 use crate::consensus::{Index, NodeId, RoleName, Status};
 use crate::membership::starts::Proof;
 use crate::pipeline::clock::TOLERANCE_MS;
@@ -65,6 +65,10 @@ pub struct Condition {
     pub halt: Option<String>,
     /// The versions of the program.
     pub program: ProgramStatus,
+    /// What the comparisons of the copies have found.
+    pub copies: Verdicts,
+    /// A sentence about the last command that was skipped after an exception.
+    pub skipped: Option<String>,
 }
 
 impl Condition {
@@ -219,6 +223,8 @@ impl DigestEntries {
             level_waits_for: waits.iter().map(|(id, known)| (name(&status, *id), *known)).collect(),
             halt: self.commits.levels.halt(),
             program: self.program_status(&status),
+            copies: self.verdicts(&status),
+            skipped: self.skipped(),
             failure: self.failure(&status, &majority, &missing.join(", ")),
             is_leader_behind: majority.is_behind,
             refusal: self.starts.refusal(),

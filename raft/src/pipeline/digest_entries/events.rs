@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use protocol::client::health::Comparison;
 use tokio::sync::oneshot;
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
@@ -161,6 +162,13 @@ pub enum EntriesEvent {
     },
     /// Asks whether writes through this node can be committed.
     Condition(Reply<Condition>),
+    /// An operator compares the copies.
+    Compare {
+        /// Whether to ask for a new comparison.
+        asks: bool,
+        /// Gets the newest comparison, and whether it is complete.
+        reply: Reply<(Comparison, bool)>,
+    },
     /// The files of the program on this node; `None` if it keeps no versions.
     OwnFiles(Option<Box<OwnFiles>>),
 }

@@ -1,6 +1,7 @@
 //! Greetings in the first stage: what this node tells a peer, and what it learns from the peer.
 
 use protocol::level::LevelStatus;
+use protocol::wire::or_default;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -8,6 +9,7 @@ use super::DigestEntries;
 use super::condition::Majority;
 use crate::consensus::{Index, LogId, NodeId, Status};
 use crate::membership::starts::{Opener, Start, Testimony};
+use crate::pipeline::digest_commits::{Findings, Raised};
 use crate::pipeline::switches::Standing;
 
 /// A leader that needed a refused node has resigned, and its followers know it, after this many
@@ -35,6 +37,12 @@ pub struct Greeting {
     pub level: LevelStatus,
     /// The versions of the sender's program.
     pub program: Standing,
+    /// The checksums of the sender's copy. `None` from a release that has none.
+    #[serde(deserialize_with = "or_default")]
+    pub findings: Option<Findings>,
+    /// The command that the sender's program has blamed for its failure, and the error.
+    #[serde(deserialize_with = "or_default")]
+    pub raised: Option<(Raised, String)>,
 }
 
 /// A greeting from a peer.
@@ -86,13 +94,15 @@ impl DigestEntries {
             majority: self.majority(&status),
             level: self.commits.levels.for_greeting(),
             program: self.standing(&status),
+            findings: Some(self.commits.findings()),
+            raised: self.raised().map(|(raised, text)| (raised, text.to_owned())),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }
 
     /// Returns whether both nodes accept each other.
     fn hear(&mut self, peer: NodeId, heard: Heard, status: &Status) -> bool {
-        let (Heard { greeting, turn, connection }, now_ms) = (heard, self.running_ms());
+        let (Heard { mut greeting, turn, connection }, now_ms) = (heard, self.running_ms());
         self.starts.trim(&status.membership);
         // A stray copy of the peer may know a stray copy of this node. Its word does not count.
         let is_stray = self.starts.of(peer) != Some(greeting.start)
@@ -100,6 +110,10 @@ impl DigestEntries {
         if !is_stray {
             let term_there = self.raft().term_at(greeting.about_you.acknowledged.index);
             self.starts.judge(greeting.about_you, status.last, term_there);
+            // Also from a refused peer: its checksum may be the reason.
+            if let Some(findings) = greeting.findings.take() {
+                self.copies.note_peer(peer, findings, &status.membership);
+            }
         }
         if greeting.is_refused {
             self.hear_refused(peer, &greeting, status);
@@ -116,6 +130,11 @@ impl DigestEntries {
         self.autopilot.note_refused(peer, false);
         self.commits.levels.note_peer(peer, greeting.level, &status.membership);
         self.programs.note_peer(peer, greeting.program, &status.membership);
+        if let Some((raised, text)) = &greeting.raised {
+            self.commits.note_exception(*raised, text, false);
+        }
+        let progress = (greeting.raised.map(|(raised, _)| raised), greeting.program.applied);
+        self.exceptions.note_peer(peer, progress, &status.membership);
         self.starts.note_acknowledged(peer, greeting.acknowledged);
         for (node, start) in greeting.starts {
             if node != status.id && status.membership.contains(node) {

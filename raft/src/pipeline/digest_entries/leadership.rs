@@ -22,7 +22,8 @@ impl DigestEntries {
     pub(super) fn run_autopilot(&mut self, actions: &mut EntriesActions) {
         let status = self.raft().status();
         let target = self.autopilot.next_change(&status, self.now);
-        let must_hand_over = self.draining || self.autopilot.is_leaving(status.id);
+        let must_hand_over =
+            self.draining || self.autopilot.is_leaving(status.id) || self.differs();
         let required = match status.machine {
             MachineState::Broken { given } => Some(given).filter(|_| !must_hand_over),
             MachineState::Works | MachineState::Recovering => None,

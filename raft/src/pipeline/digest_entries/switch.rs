@@ -21,7 +21,7 @@ pub(super) struct Programs {
     pub(super) own: Option<OwnFiles>,
     peers: BTreeMap<NodeId, Standing>,
     /// End of the log at the start. This process does not know which of these entries were applied.
-    inherited: Index,
+    pub(super) inherited: Index,
     /// The last switch that this node has proposed, and the newest one that was committed then.
     pub(super) proposed: Option<(ProposalId, Term, Option<Switch>)>,
 }
@@ -71,7 +71,7 @@ impl DigestEntries {
             )));
         }
         // Such a node must not hold up the others. It starts over after their switch.
-        let is_left_out = report.cannot_run.is_some() && self.others_run(replaces, status);
+        let is_left_out = self.is_out() && self.others_run(replaces, status);
         if replaces.is_some() && !recompute && !is_left_out && stuck.is_none() {
             let is_ours =
                 |it: &&Trial| (Some(it.offer), Some(it.replaces)) == (report.offer, replaces);
@@ -79,6 +79,12 @@ impl DigestEntries {
             trial.outcome.clone().map_err(Stage::Refused)?;
         }
         Ok(Wish { version, replaces, recompute })
+    }
+
+    /// Whether this node cannot start the version that it needs, or must not use its copy.
+    fn is_out(&self) -> bool {
+        self.differs()
+            || self.programs.own.as_ref().is_some_and(|own| own.report.cannot_run.is_some())
     }
 
     /// Whether the leader runs this version, and a majority without this node.
@@ -89,10 +95,10 @@ impl DigestEntries {
         status.leader.is_some_and(runs) && status.membership.is_quorum(runs)
     }
 
-    /// The entry that breaks the program on a majority, if this node cannot even start its version.
+    /// The entry that breaks the program on a majority, if this node [is out](Self::is_out).
     /// It will not apply that entry either, so it must not hold up a corrected version.
     fn stuck_with_others(&self, status: &Status) -> Option<Index> {
-        self.programs.own.as_ref()?.report.cannot_run?;
+        self.is_out().then_some(())?;
         let poison = |node| self.programs.peers.get(&node).filter(|_| self.answers(node))?.poison;
         let entries = status.membership.voters.iter().filter_map(|voter| poison(*voter));
         entries
@@ -108,13 +114,22 @@ impl DigestEntries {
         self.programs.peers.get(&node).copied().filter(|_| self.answers(node))
     }
 
+    /// Whether a switch of this leader is not committed yet.
+    pub(super) fn is_switching(&self, status: &Status) -> bool {
+        let newest = self.commits.newest_switch();
+        self.programs
+            .proposed
+            .is_some_and(|(_, term, before)| (term, before) == (status.term, newest))
+    }
+
     pub(super) fn switch_program(&mut self, status: &Status) -> Option<Proposal> {
         let (wish, newest) = (self.wish(status).ok()?, self.commits.newest_switch());
-        let is_proposed = |(_, term, before)| (term, before) == (status.term, newest);
         if !self.leads_and_is_current(status)
             || self.draining
             || self.commits.levels.status().cluster == 0
-            || self.programs.proposed.is_some_and(is_proposed)
+            || self.is_switching(status)
+            // The old version is about to pass the entry to which a switch would reach back.
+            || self.is_skipping(status)
         {
             return None;
         }

@@ -310,6 +310,10 @@ impl Link {
                 let call = send_now(ask(client, query, request, limit(QUERY_TIMEOUT))).await;
                 others.push(call);
             }
+            MachineTask::Checksum(index) => {
+                let call = send_now(checksum(client, index)).await;
+                others.push(call);
+            }
             MachineTask::Restore(meta) => {
                 let snapshots = Arc::clone(&self.snapshots);
                 others.push(restore::restore(client, boot, meta, snapshots).boxed());
@@ -387,6 +391,22 @@ async fn discard(client: StateMachineServiceClient, boot: u64, reason: String) -
     let request = Discard { boot, reason: reason.clone() };
     let _lost = client.discard(deadline(QUERY_TIMEOUT), request).await;
     Err(Down::Broken(reason))
+}
+
+/// No failure ends the connection: the other calls notice a broken one.
+async fn checksum(client: StateMachineServiceClient, index: Index) -> CallResult {
+    let checksum = match client.query(deadline(MAX_DEADLINE), Query::for_checksum(index.0)).await {
+        Ok(Ok(CommandResult::Done(sum))) if let Ok(sum) = sum[..].try_into() => {
+            Ok(u64::from_be_bytes(sum))
+        }
+        Ok(Ok(CommandResult::Refused(reason))) => Err(String::from_utf8_lossy(&reason).into()),
+        Ok(Ok(_) | Err(contract::QueryError::Access(AccessError::NotAttached))) => {
+            Err("the state machine was built with a release that has no checksums".to_owned())
+        }
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(error) => Err(error.to_string()),
+    };
+    Ok(MachineEvent::Checksum { index, checksum })
 }
 
 async fn ask(

@@ -213,6 +213,7 @@ fn entry_that_breaks_the_program_is_named() {
 
     script.lock().unwrap().poison = None;
     script.lock().unwrap().elapsed += Duration::from_secs(5);
+    assert!(program.start(&OWNER).unwrap_err().to_string().contains("(at entry 3)"));
     program.start(&OWNER).unwrap();
     assert_eq!(apply(&mut program, &commands).unwrap()[3], done("7"), "the program was fixed");
 }

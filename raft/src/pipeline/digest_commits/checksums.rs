@@ -1,0 +1,147 @@
+//! Asks the state machine for a checksum at the entries where the copies are compared, and decides
+//! when this node wants the next one.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use protocol::machine::KV_TYPE;
+use serde::{Deserialize, Serialize};
+
+use super::{DigestCommits, MachineTask};
+use crate::consensus::Index;
+
+/// A slow peer can still be compared at this many entries.
+const KEPT_CHECKSUMS: usize = 4;
+/// The pause between two comparisons is at least this many times as long as the last one took.
+const PAUSE_FACTOR: u64 = 10;
+/// The pause doubles with each attempt that gives no checksum, at most this often.
+const MAX_DOUBLINGS: u32 = 5;
+
+/// What a node tells its peers about the comparisons.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Findings {
+    /// The node knows of the comparisons up to this entry.
+    pub seen: Index,
+    /// Whether it wants another one.
+    pub is_due: bool,
+    /// Whether it will have another checksum.
+    pub is_busy: bool,
+    /// The newest checksums, each with its entry, oldest first.
+    pub checksums: Vec<(Index, u64)>,
+}
+
+/// Times are in ticks.
+#[derive(Debug, Default)]
+pub(in crate::pipeline) struct Checksums {
+    /// `None`: only when an operator asks.
+    pub(super) interval: Option<u64>,
+    /// The newest comparison in the log.
+    pub(in crate::pipeline) newest: Index,
+    newest_at: u64,
+    /// The same, until the state machine is asked. A replay computes no older checksum.
+    pub(super) wanted: Option<Index>,
+    /// When the state machine was asked, until it answers.
+    asked_at: Option<u64>,
+    took: u64,
+    failures: u32,
+    /// Whether the program has run since the last checksum. Even a query may change its state.
+    pub(super) is_touched: bool,
+    /// An operator has asked, or another version has begun.
+    pub(in crate::pipeline) is_urgent: bool,
+    found: VecDeque<(Index, u64)>,
+    /// Why the last attempt gave no checksum.
+    pub(in crate::pipeline) problem: Option<String>,
+    /// Why the state machine must not be used any more.
+    pub(in crate::pipeline) difference: Option<Arc<str>>,
+}
+
+impl Checksums {
+    pub(super) fn note_comparison(&mut self, index: Index, now: u64) {
+        (self.newest, self.newest_at, self.wanted) = (index, now, Some(index));
+        (self.is_urgent, self.problem) = (false, None);
+    }
+
+    pub(super) fn note_switch(&mut self) {
+        self.is_urgent |= self.interval.is_some();
+        self.failures = 0;
+    }
+
+    pub(super) fn answered(&mut self, index: Index, checksum: Result<u64, String>, now: u64) {
+        let Some(asked_at) = self.asked_at.take() else { return };
+        self.took = now - asked_at;
+        match checksum {
+            Ok(checksum) => {
+                self.failures = 0;
+                self.found.drain(..self.found.len().saturating_sub(KEPT_CHECKSUMS - 1));
+                self.found.push_back((index, checksum));
+            }
+            Err(reason) => {
+                self.failures = MAX_DOUBLINGS.min(self.failures + 1);
+                (self.problem, self.is_touched) = (Some(reason), true);
+            }
+        }
+    }
+
+    fn is_due(&self, now: u64) -> bool {
+        let pause = |interval: u64| (interval << self.failures).max(PAUSE_FACTOR * self.took);
+        let is_over = |interval| now >= self.newest_at + pause(interval);
+        self.asked_at.is_none()
+            && (self.is_urgent || self.is_touched && self.interval.is_some_and(is_over))
+    }
+}
+
+impl DigestCommits {
+    /// Lets the copies be compared after this many ticks in which the program has run, and after
+    /// each switch.
+    #[must_use]
+    pub fn with_compare_interval(mut self, ticks: Option<u64>) -> Self {
+        self.checksums.interval = ticks;
+        self
+    }
+
+    /// Asks for the checksum if the last batch has ended at the comparison. The state machine gets
+    /// its calls in order, so no command waits for the answer.
+    pub(super) fn ask_checksum(&mut self, last_sent: Index) {
+        let checksums = &mut self.checksums;
+        if checksums.wanted.take_if(|at| *at == last_sent).is_some() && checksums.asked_at.is_none()
+        {
+            (checksums.asked_at, checksums.is_touched) = (Some(self.now), false);
+            self.call(MachineTask::Checksum(last_sent));
+        }
+    }
+
+    pub(in crate::pipeline) fn findings(&self) -> Findings {
+        let Checksums { wanted, asked_at, found, is_urgent, .. } = &self.checksums;
+        let will_reach = |at| self.applied.index < at && !self.health.is_broken();
+        // The key-value store has no checksum.
+        let may_have_one = *is_urgent || **self.sessions.machine() != *KV_TYPE;
+        Findings {
+            seen: self.sessions.last_index(),
+            is_due: may_have_one && self.checksums.is_due(self.now),
+            is_busy: asked_at.is_some() || wanted.is_some_and(will_reach),
+            checksums: found.iter().copied().collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the pause after a comparison that took this long, if the program runs again.
+    fn pause(checksums: &mut Checksums, took: u64, checksum: Result<u64, String>) -> Option<u64> {
+        checksums.note_comparison(Index(7), 0);
+        checksums.asked_at = Some(0);
+        checksums.answered(Index(7), checksum, took);
+        (0..10_000).find(|now| checksums.is_due(*now))
+    }
+
+    #[test]
+    fn comparisons_are_rarer_if_they_take_long_or_fail() {
+        let checksums = &mut Checksums { interval: Some(100), ..Checksums::default() };
+        assert_eq!(pause(checksums, 1, Ok(1)), None, "the program has not run");
+        let pauses = [(); 6].map(|()| pause(checksums, 1, Err(String::new())).unwrap());
+        assert_eq!(pauses, [200, 400, 800, 1600, 3200, 3200]);
+        assert_eq!([1, 30].map(|took| pause(checksums, took, Ok(1))), [Some(100), Some(300)]);
+    }
+}
