@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use protocol::client::Outcome;
-use protocol::machine::{Attach, Restoring, SnapshotChunk, SnapshotInfo};
+use protocol::machine::{Applied, Attach, Restoring, SnapshotChunk, SnapshotInfo};
 use raft::command::Kind;
 use raft::consensus::{Envelope, NodeId, SnapshotMeta, Term};
 use raft::network::peer_contract::{
@@ -282,6 +282,8 @@ pub enum RestoreStep {
 pub enum LinkEvent {
     /// An event for the second stage.
     Event(u64, MachineEvent),
+    /// The answer to a batch.
+    Applied(u64, Applied),
     /// The connection is closed.
     Down(u64, String),
     /// The state machine rejected the attachment or the snapshot.

@@ -1,9 +1,11 @@
 //! The link from raft to its state machine: an ordered pipe between two processes of one machine.
 //! It breaks when either process ends.
 
+use std::collections::VecDeque;
+
 use protocol::machine::failure::SWITCHING;
 use protocol::machine::{
-    Apply, Attach, AttachError, BeginSnapshot, CONTRACT_VERSION, Info, Query, ReadSnapshot,
+    Applied, Apply, Attach, AttachError, BeginSnapshot, CONTRACT_VERSION, Info, Query, ReadSnapshot,
 };
 use raft::consensus::{Index, LogId, Term};
 use raft::pipeline::digest_commits::{CommitsEvent, MachineCall, MachineEvent, MachineTask};
@@ -34,6 +36,9 @@ pub struct Link {
     next: [Time; 2],
     /// Earliest arrival of the next answer to a batch. These answers always stay in order.
     next_applied: Time,
+    /// First index and answer of each batch in flight. A later batch can be answered first, if
+    /// batches of an older attachment have filled the gap before it.
+    batches: VecDeque<(u64, Option<Applied>)>,
     /// Calls of this attachment and older ones arrive after this time, because their connection is
     /// broken.
     pub stragglers: (u64, Time),
@@ -53,6 +58,7 @@ impl World {
             return self.at(pause, Event::Connect(process));
         }
         raft.link.attachment += 1;
+        raft.link.batches.clear();
         raft.link.loading = None;
         let node = here.node;
         self.send_to_machine(slot, MachineWork::Attach(node));
@@ -91,6 +97,9 @@ impl World {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         if call.attachment != raft.link.attachment || !raft.link.is_up {
             return;
+        }
+        if let MachineTask::Apply { first, .. } = call.task {
+            raft.link.batches.push_back((first.0, None));
         }
         match call.task {
             MachineTask::Refuse(reason) if reason.starts_with(SWITCHING) => {
@@ -132,6 +141,9 @@ impl World {
                 raft.link.is_up |= matches!(event, MachineEvent::Attached { .. });
                 self.send_to_commits(slot, CommitsEvent::Machine(event));
             }
+            LinkEvent::Applied(attachment, applied) if attachment == current => {
+                self.on_applied(slot, applied);
+            }
             LinkEvent::Down(attachment, reason) if attachment == current => {
                 let pause = self.rng.random_range(20 * MS..500 * MS);
                 self.link_down(slot, &reason, pause);
@@ -145,9 +157,23 @@ impl World {
             LinkEvent::Pinned(info) => self.on_pinned(slot, info),
             LinkEvent::Piece(piece) => self.on_pinned_piece(slot, piece),
             LinkEvent::Event(..)
+            | LinkEvent::Applied(..)
             | LinkEvent::Down(..)
             | LinkEvent::Refused(..)
             | LinkEvent::Restoring(..) => {}
+        }
+    }
+
+    /// Passes on the answers to batches in the order of the calls, as the real link does.
+    fn on_applied(&mut self, slot: usize, applied: Applied) {
+        let Some(raft) = &mut self.slots[slot].raft else { return };
+        let batch = raft.link.batches.iter_mut().find(|(first, _)| *first == applied.first_index);
+        batch.expect("the batch is in flight").1 = Some(applied);
+        while let Some(raft) = &mut self.slots[slot].raft
+            && let Some((_, Some(Applied { results, .. }))) =
+                raft.link.batches.pop_front_if(|(_, answer)| answer.is_some())
+        {
+            self.send_to_commits(slot, CommitsEvent::Machine(MachineEvent::Applied { results }));
         }
     }
 
@@ -187,7 +213,7 @@ impl World {
     pub fn reply_from_machine(&mut self, slot: usize, (start, _): Ticket, event: LinkEvent) {
         let raft = self.raft_of(slot);
         if raft.start == start {
-            let is_applied = matches!(event, LinkEvent::Event(_, MachineEvent::Applied { .. }));
+            let is_applied = matches!(event, LinkEvent::Applied(..));
             let delay = self.pipe(slot, 1, is_applied);
             self.at(delay, Event::Link(raft, Box::new(event)));
         }
@@ -278,9 +304,7 @@ impl World {
     fn answer_batches(&mut self, slot: usize, answers: ApplyAnswers<Ticket>) {
         for (ticket, answer) in answers {
             let event = match answer {
-                Ok(applied) => {
-                    LinkEvent::Event(ticket.1, MachineEvent::Applied { results: applied.results })
-                }
+                Ok(applied) => LinkEvent::Applied(ticket.1, applied),
                 Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
             };
             self.reply_from_machine(slot, ticket, event);
