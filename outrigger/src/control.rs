@@ -103,6 +103,9 @@ pub(crate) struct NodeDescription {
     pub(crate) key_file: PathBuf,
     /// The state machine, if it is a program.
     pub(crate) program: Vec<String>,
+    /// The state machine, if it is one in Rust.
+    #[serde(default)]
+    pub(crate) executable: Option<PathBuf>,
     pub(crate) processes: Vec<ProcessDescription>,
 }
 
@@ -166,6 +169,11 @@ impl Description {
 }
 
 impl NodeDescription {
+    /// Whether the state machine is the user's, in any language.
+    pub(crate) fn has_program(&self) -> bool {
+        !self.program.is_empty() || self.executable.is_some()
+    }
+
     pub(crate) fn endpoint(&self) -> Endpoint {
         let address =
             SocketAddr::new(self.address, self.raft_port.unwrap_or(self.port_base + RAFT_OFFSET));

@@ -63,7 +63,11 @@ pub(crate) fn run(save: &Save) -> Result<ExitCode, CommandError> {
         return Ok(ExitCode::SUCCESS);
     }
     let (outrigger, program) = (invoked_as(), node.program.join(" "));
-    let program = if program.is_empty() { program } else { format!(" -- {program}") };
+    let program = match &node.executable {
+        Some(file) => format!(" --executable {}", file.display()),
+        None if program.is_empty() => program,
+        None => format!(" -- {program}"),
+    };
     let start = if cluster.is_whole_cluster { "dev" } else { "node NEW_DIR" };
     print_line(&format!(
         "Saved the state up to entry {index} in {file} ({bytes} bytes).\nTo begin a new cluster with \

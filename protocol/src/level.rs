@@ -36,7 +36,8 @@ pub fn store_version() -> String {
 
 /// Returns the highest level that a key-value store with this version knows.
 pub fn of_store(version: &str) -> Level {
-    version.rsplit_once(MARK).and_then(|(_, level)| level.parse().ok()).unwrap_or(FIRST_OF_STORE)
+    let level = version.rsplit_once(MARK).and_then(|(_, rest)| rest.split('+').next());
+    level.and_then(|level| level.parse().ok()).unwrap_or(FIRST_OF_STORE)
 }
 
 #[cfg(test)]
@@ -45,7 +46,7 @@ mod tests {
 
     #[test]
     fn version_of_the_store_names_its_level() {
-        let versions = [&store_version(), "0.1.0", "3.0.0+level.12", "3.0.0+level.x"];
+        let versions = [&store_version(), "0.1.0", "3.0.0+level.12+program.ab", "3.0.0+level.x"];
         assert_eq!(versions.map(of_store), [KNOWN, 1, 12, 1]);
     }
 }

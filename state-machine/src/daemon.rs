@@ -216,7 +216,11 @@ async fn run_program<L: Launcher>(
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     let (runner, (locked, is_locked)) = (Arc::new(runner), oneshot::channel());
-    let keeper = if has_versions { Keeper::new(Arc::clone(&runner), &config) } else { Ok(None) };
+    let keeper = if has_versions {
+        Keeper::new(Arc::<Runner<L>>::clone(&runner), &config)
+    } else {
+        Ok(None)
+    };
     let keeper = keeper
         .map_err(|source| DaemonError::Directory { path: config.data_dir.clone(), source })?;
     let choice = keeper.as_ref().map(|keeper| keeper.choice.clone());
@@ -235,7 +239,7 @@ async fn run_program<L: Launcher>(
 }
 
 /// Creates the directory and locks it until the returned file is closed.
-fn lock(directory: &Path) -> Result<File, DaemonError> {
+pub(crate) fn lock(directory: &Path) -> Result<File, DaemonError> {
     let path = directory.join("lock");
     let refused = |source| DaemonError::Directory { path: path.clone(), source };
     create_directory(directory).map_err(refused)?;

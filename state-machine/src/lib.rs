@@ -44,3 +44,4 @@ mod versions;
 pub mod worker;
 
 pub use process::{main, open_and_serve, serve};
+pub use versions::executable::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, has_versions};

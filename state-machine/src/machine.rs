@@ -45,7 +45,7 @@ pub trait Machine: Send + 'static {
 
     /// Checksum of the running program, if its node keeps versions of it.
     fn program_version(&self) -> Option<Version> {
-        None
+        crate::versions::executable::own_version()
     }
 
     /// Prepares the state machine when `raft` attaches. A state machine without a separate program

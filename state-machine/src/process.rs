@@ -16,14 +16,24 @@ use tracing::error;
 use crate::bindings::PROGRAM_VARIABLE;
 use crate::daemon::{self, DaemonError};
 use crate::machine::{Machine, MachineError};
-use crate::settings::{Flags, ProcessFlags};
+use crate::settings::{Flags, ProcessConfig, ProcessFlags};
+use crate::versions::executable::{self, EXECUTABLE_VARIABLE};
 
 /// Runs the program `state-machine`.
 pub fn main() -> ExitCode {
-    start(|it: Loaded<Flags>, stop| daemon::run_with(it.config, it.settings.versions, stop))
+    start(async |it: Loaded<Flags>, stop| {
+        let (config, versions) = (it.config, it.settings.versions);
+        match env::var_os(EXECUTABLE_VARIABLE) {
+            Some(file) => executable::keep(file, config.process, versions, stop).await,
+            None => daemon::run_with(config, versions, stop).await.map(|()| 0),
+        }
+    })
 }
 
 /// Runs a process that takes the place of `state-machine`, with your state machine.
+///
+/// Under `outrigger --executable`, it has versions (`docs/versions.md`). `main` then also runs for
+/// trials, beside the running process. So it must write no file outside of its directory.
 ///
 /// It reads the same settings (`--help`), and stops at SIGTERM. Return the exit code from `main`:
 ///
@@ -34,7 +44,9 @@ pub fn main() -> ExitCode {
 /// }
 /// ```
 pub fn serve(machine: impl Machine) -> ExitCode {
-    start(|it: Loaded<ProcessFlags>, stop| daemon::run_machine(it.config, |_| Ok(machine), stop))
+    start_executable(machine.name(), |config, stop| {
+        daemon::run_machine(config, |_| Ok(machine), stop)
+    })
 }
 
 /// Like [`serve`], for a state machine with files. `open` gets the directory for them.
@@ -43,11 +55,23 @@ pub fn serve(machine: impl Machine) -> ExitCode {
 /// the next start, raft rebuilds the state. A second time within ten minutes, the code is 11.
 pub fn open_and_serve<M: Machine>(open: impl FnOnce(&Path) -> Result<M, MachineError>) -> ExitCode {
     let open = |directory: &Path| Ok(open(directory)?);
-    start(|it: Loaded<ProcessFlags>, stop| daemon::run_with_files(it.config, open, stop))
+    start_executable("", |config, stop| daemon::run_with_files(config, open, stop))
+}
+
+/// Like [`start`], if this version is the one to run. `name` is empty if it is not known yet.
+fn start_executable<P: Future<Output = Result<(), DaemonError>>>(
+    name: &str,
+    process: impl FnOnce(ProcessConfig, BoxFuture<'static, ()>) -> P,
+) -> ExitCode {
+    if let Err(error) = executable::introduce(name) {
+        drop(writeln!(io::stderr(), "error: cannot get a version from state-machine: {error}"));
+        return ExitCode::FAILURE;
+    }
+    start(async |it: Loaded<ProcessFlags>, stop| process(it.config, stop).await.map(|()| 0))
 }
 
 /// Reads the settings and runs the process, unless it was started in place of a program.
-fn start<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonError>>>(
+fn start<S: DaemonSettings + 'static, P: Future<Output = Result<u8, DaemonError>>>(
     process: impl FnOnce(Loaded<S>, BoxFuture<'static, ()>) -> P,
 ) -> ExitCode {
     if env::var_os(PROGRAM_VARIABLE).is_some() && env::var_os(SUPERVISOR_VARIABLE).is_none() {
@@ -65,7 +89,7 @@ fn start<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonError>
 }
 
 /// Runs a process until SIGTERM or SIGINT. Returns its exit code.
-async fn run<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonError>>>(
+async fn run<S: DaemonSettings + 'static, P: Future<Output = Result<u8, DaemonError>>>(
     loaded: Loaded<S>,
     process: impl FnOnce(Loaded<S>, BoxFuture<'static, ()>) -> P,
 ) -> u8 {
@@ -78,7 +102,7 @@ async fn run<S: DaemonSettings + 'static, P: Future<Output = Result<(), DaemonEr
     };
     tokio::spawn(hangups);
     match process(loaded, stop).await {
-        Ok(()) => 0,
+        Ok(code) => code,
         Err(error) => {
             error!("{}", error.explain());
             error.exit_code()

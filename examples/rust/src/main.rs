@@ -8,8 +8,8 @@
 //! curl -d 'ann' http://127.0.0.1:6003/v1/query
 //! ```
 //!
-//! This program takes the place of the process `state-machine`, so commands do not cross another
-//! process boundary. `bank --help` lists its settings. To test whether all copies compute the same:
+//! This program gets its commands directly from `raft`. `bank --help` lists its settings. To change a
+//! rule, build it again, and run `outrigger upgrade`. To test whether all copies compute the same:
 //! `outrigger check --commands FILE --queries FILE --executable target/release/bank`.
 
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ fn main() -> ExitCode {
 /// Balances by name, in memory. After a restart, they are restored from the newest snapshot and the
 /// log.
 #[derive(Default, PartialEq, serde::Serialize, serde::Deserialize)]
-struct Bank {
+pub(crate) struct Bank {
     balances: BTreeMap<String, u64>,
 }
 

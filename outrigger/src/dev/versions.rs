@@ -7,7 +7,7 @@ use protocol::machine::versions::Stage;
 use tokio::time::sleep;
 
 use crate::commands::{CommandError, invoked_as, print};
-use crate::control::{Description, Request, RunningSupervisor};
+use crate::control::{Description, NodeDescription, Request, RunningSupervisor};
 use crate::maintenance::nodes::{self, Node};
 use crate::maintenance::upgrade_saved;
 use crate::readiness::State;
@@ -16,10 +16,12 @@ use crate::readiness::State;
 const FILE_INTERVAL: Duration = Duration::from_millis(200);
 /// Begins the refusal of a program that has another name than the cluster's.
 const OTHER_PROGRAM: &str = "the cluster runs the program ";
+/// In the status of a node that lacks the version for its next entry.
+const NO_COPY: &str = "this node has no copy of it";
 
 /// Upgrades the cluster each time a file of the program is saved.
 pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> Infallible {
-    if found.description.nodes.iter().all(|node| node.program.is_empty()) {
+    if !found.description.nodes.iter().any(NodeDescription::has_program) {
         return std::future::pending().await;
     }
     loop {
@@ -79,6 +81,10 @@ impl FirstSwitch {
             (State::Stuck(failure) | State::Failed(failure), _) if is_pending && has_version => {
                 return Ok(State::Starting(failure.clone()));
             }
+            // It has missed upgrades, and starts over by itself.
+            (State::Failed(failure), _) if failure.contains(NO_COPY) && all_have_newest(&nodes) => {
+                return Ok(State::Starting(failure.clone()));
+            }
             // `upgrade` needs a cluster that runs.
             (State::Failed(failure), Some(reason)) if reason.contains("--recompute") => {
                 return Err(CommandError::KeepsRunning(format!("{failure}\n{reason}")));
@@ -112,6 +118,14 @@ impl FirstSwitch {
             ));
         }
     }
+}
+
+/// Whether a node runs the newest version in the log, and the files of all nodes have it.
+fn all_have_newest(nodes: &[Node]) -> bool {
+    let ahead = nodes.iter().max_by_key(|node| node.status.commit_index);
+    let Some(newest) = ahead.and_then(|node| node.program.cluster) else { return false };
+    nodes.iter().any(|node| node.program.running == Some(newest))
+        && nodes.iter().all(|node| node.program.offer.is_none_or(|offer| offer.version == newest))
 }
 
 /// Whether the nodes are on their way to a version. With different offers, they wait for the user.

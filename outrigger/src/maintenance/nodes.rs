@@ -38,7 +38,7 @@ pub(super) struct Change {
 pub(crate) async fn ask_all(cluster: &Description) -> Vec<Node> {
     let credentials = cluster.client_options().credentials;
     let mut nodes = Vec::new();
-    for node in cluster.nodes.iter().filter(|node| !node.program.is_empty()) {
+    for node in cluster.nodes.iter().filter(|node| node.has_program()) {
         nodes.extend(Node::ask(node, credentials.as_ref()).await);
     }
     nodes
@@ -46,7 +46,7 @@ pub(crate) async fn ask_all(cluster: &Description) -> Vec<Node> {
 
 /// Whether a node keeps versions, but is missing in `known`: its `raft` has not noticed that yet.
 pub(crate) async fn is_any_missing(cluster: &Description, known: &[Node]) -> bool {
-    for node in cluster.nodes.iter().filter(|node| !node.program.is_empty()) {
+    for node in cluster.nodes.iter().filter(|node| node.has_program()) {
         if known.iter().all(|known| known.name() != node.name) && connect(node).await.is_ok() {
             return true;
         }

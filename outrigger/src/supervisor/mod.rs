@@ -452,6 +452,7 @@ impl Node {
             raft_port: self.settings.raft_port,
             key_file: absolute(&key_file),
             program: self.settings.programs.program.clone(),
+            executable: self.settings.programs.executable.clone(),
             processes: self.processes.iter().map(Process::describe).collect(),
         }
     }

@@ -13,6 +13,7 @@ use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::wal::{Disk, RealDisk};
 use serde::{Deserialize, Serialize};
 use state_machine::bindings::executable;
+use state_machine::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE};
 
 use crate::commands::CommandError;
 use crate::logs;
@@ -244,12 +245,23 @@ impl NodeSettings {
     }
 
     fn executable(&self, program: Program) -> io::Result<Command> {
-        if let (Program::StateMachine, Some(executable)) = (program, &self.programs.executable) {
-            if let Some(fault) = executable::fault(executable) {
-                return Err(io::Error::other(format!("{}: {fault}", executable.display())));
-            }
-            return Ok(Command::new(executable));
+        let mut own = self.own_program(program)?;
+        let (Program::StateMachine, Some(executable)) = (program, &self.programs.executable) else {
+            return Ok(own);
+        };
+        if state_machine::has_versions(&self.dir, executable) {
+            own.env(EXECUTABLE_VARIABLE, executable);
+            return Ok(own);
         }
+        if let Some(fault) = executable::fault(executable) {
+            return Err(io::Error::other(format!("{}: {fault}", executable.display())));
+        }
+        let mut command = Command::new(executable);
+        command.env(KEEPER_VARIABLE, own.get_program());
+        Ok(command)
+    }
+
+    fn own_program(&self, program: Program) -> io::Result<Command> {
         if let Some(directory) = &self.programs.separate {
             return Ok(Command::new(directory.join(program.name())));
         }

@@ -191,7 +191,7 @@ fn slow_durable_program_keeps_random_numbers_across_restores() {
 }
 
 #[test]
-fn load_says_why_the_program_cannot_save_its_state() {
+fn slow_load_says_why_the_program_cannot_save_its_state() {
     if !is_installed("python3") {
         return;
     }
@@ -203,7 +203,8 @@ fn load_says_why_the_program_cannot_save_its_state() {
     let load = ["--nodes", "1", "--load", &stop(&old), "--", "python3", &dice];
     fail(&[&dev[..], &load].concat(), "cannot save the loaded state");
     fs::write(&dice, DICE.replace("set()", "'repaired'")).unwrap();
-    new.start(&[]);
+    fail(&dev, "upgrade --recompute");
+    new.control(&["upgrade", "--recompute"]);
     assert!(new.client(&["query", "all"]).contains("repaired"));
 }
 

@@ -3,13 +3,20 @@
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::symlink;
-use std::process::Stdio;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
+use raft_client::{Client, Options};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use serde_json::Value;
+use tokio::task::JoinSet;
 
+use super::processes::script;
 use super::programs::PROGRAM;
-use crate::harness::command::{Cluster, fail, is_installed, outrigger, run, succeed};
-use crate::harness::wait::wait_until;
+use crate::harness::command::{Cluster, fail, is_alive, is_installed, outrigger, run, succeed};
+use crate::harness::node::Node;
+use crate::harness::process::binaries;
+use crate::harness::wait::{PATIENCE, wait_until};
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python");
 /// Its rule is in a module. A query returns the sold seats, and the limit of the running version.
@@ -35,6 +42,50 @@ class Cinema(Machine):
 
 run(Cinema())
 "#;
+/// The same in a database.
+const DURABLE_CINEMA: &str = r#"import rules
+from outrigger import Refused, run
+from sqlite import Sqlite
+
+class Cinema(Sqlite):
+    def apply(self, command, entry):
+        super().apply("CREATE TABLE IF NOT EXISTS seats (name)", entry)
+        if self.db.execute("SELECT count(*) FROM seats").fetchone()[0] >= rules.SEATS:
+            raise Refused("sold out")
+        return super().apply("INSERT INTO seats VALUES ('ann')", entry)
+
+    def query(self, query):
+        return "%d of %d" % (self.db.execute("SELECT count(*) FROM seats").fetchone()[0], rules.SEATS)
+
+run(Cinema())
+"#;
+/// The same with frames.
+const FRAMES_CINEMA: &str = r#"import json, os, socket, struct, rules
+stream = socket.socket(socket.AF_UNIX)
+stream.connect(os.environ["OUTRIGGER_MACHINE_SOCKET"])
+read, sold = stream.makefile("rb").read, 0
+result = lambda kind, text: struct.pack("<IB", len(text), kind) + text
+while lengths := read(8):
+    request, body = map(read, struct.unpack("<II", lengths))
+    request, out = json.loads(request), b""
+    op, answer = request["op"], {"id": request["id"]}
+    while op == "apply" and body:
+        length, is_command = struct.unpack_from("<IB", body)
+        body = body[37 + length:]
+        if is_command:
+            out += result(0, b"yours") if sold < rules.SEATS else result(1, b"sold out")
+            sold += sold < rules.SEATS
+    if op == "hello":
+        answer["modules"] = [rules.__file__]
+    elif op == "query":
+        out = result(0, b"%d of %d" % (sold, rules.SEATS))
+    elif op == "snapshot":
+        answer["state"], out = True, b"%d" % sold
+    elif op == "restore":
+        sold = int(body)
+    header = json.dumps(answer).encode()
+    stream.sendall(struct.pack("<II", len(header), len(out)) + header + out)
+"#;
 
 /// Writes the rules. `breaks_at`: the command that raises an exception.
 fn set_rules(cluster: &Cluster, seats: u32, breaks_at: &str) {
@@ -57,6 +108,93 @@ fn cinema_that_sold_five(flags: &[&str]) -> Option<Cluster> {
     cluster.start(&[flags, &["--", "python3", &file]].concat());
     (0..5).for_each(|_| drop(cluster.client(&["submit", "sell"])));
     Some(cluster)
+}
+
+/// Replaces a file by the bank in `bank.rs`, as a build does.
+fn build_bank(file: &str, seats: u32, breaks_at: &str) {
+    let bank = binaries().join("examples/limited_bank");
+    assert!(bank.exists(), "build it first: cargo build --workspace --examples");
+    // If this process had it open, the child of another test could keep it busy (ETXTBSY).
+    let build = r#"cp "$0" "$1.new" && printf %-32s "$2" >>"$1.new" && mv "$1.new" "$1""#;
+    let mut shell = Command::new("sh");
+    shell.args(["-c", build]).arg(bank).args([file, &format!("{seats} {breaks_at}")]);
+    assert!(shell.status().unwrap().success());
+}
+
+/// Programs that sell seats.
+#[derive(Clone, Copy, Debug)]
+enum Seller {
+    Python(&'static str),
+    Frames,
+    Rust,
+}
+
+impl Seller {
+    /// Returns a cluster that is not started. Its program has 2,000 seats.
+    fn install(self) -> Option<Cluster> {
+        let source = match self {
+            Self::Python(source) => source,
+            Self::Frames => FRAMES_CINEMA,
+            Self::Rust => return Some(Cluster::new()).inspect(|it| self.set_seats(it, 2_000)),
+        };
+        let (cluster, file) = cinema()?;
+        fs::copy(format!("{EXAMPLES}/sqlite.py"), cluster.path("sqlite.py")).unwrap();
+        fs::write(file, source).unwrap();
+        self.set_seats(&cluster, 2_000);
+        Some(cluster)
+    }
+
+    fn set_seats(self, cluster: &Cluster, seats: u32) {
+        match self {
+            Self::Python(_) | Self::Frames => set_rules(cluster, seats, ""),
+            Self::Rust => build_bank(&cluster.path("bank"), seats, ""),
+        }
+    }
+
+    /// Starts `cluster` with the files of `files`. Returns what `dev` says.
+    fn start(self, cluster: &Cluster, files: &Cluster, flags: &[&str]) -> String {
+        let (cinema, bank) = (files.path("cinema.py"), files.path("bank"));
+        let program: &[&str] = match self {
+            Self::Python(_) => &["--", "python3", &cinema],
+            Self::Frames => &["--state-machine-flags=--frames", "--", "python3", "-B", &cinema],
+            Self::Rust => &["--executable", &bank],
+        };
+        cluster.start(&[flags, program].concat())
+    }
+
+    fn that_sold(self, seats: usize, flags: &[&str]) -> Option<Cluster> {
+        let cluster = self.install()?;
+        self.start(&cluster, &cluster, flags);
+        sell(&cluster, seats);
+        Some(cluster)
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn sell(cluster: &Cluster, seats: usize) {
+    let endpoints = [1, 2, 3].map(|node| format!("127.0.0.1:{}", cluster.port(node, 4)));
+    let endpoints = endpoints.map(|endpoint| endpoint.parse().unwrap()).into();
+    let client = Client::new(Options { timeout: PATIENCE, ..Options::new(endpoints) });
+    let mut sales = JoinSet::new();
+    for _ in 0..seats {
+        if sales.len() == 50 {
+            sales.join_next().await.unwrap().unwrap();
+        }
+        let client = client.clone();
+        sales.spawn(async move { client.submit("sell".into()).await.unwrap() });
+    }
+    sales.join_all().await;
+}
+
+/// No process gets to see the end of another one.
+fn kill_all_at_once(cluster: &Cluster) {
+    let pids = cluster.pids();
+    for signal in [Signal::STOP, Signal::KILL] {
+        for pid in pids.iter().rev().map(|pid| Pid::from_raw(pid.cast_signed()).unwrap()) {
+            kill_process_group(pid, signal).or_else(|_| kill_process(pid, signal)).unwrap();
+        }
+    }
+    wait_until("all have ended", || !pids.iter().copied().any(is_alive));
 }
 
 fn status(cluster: &Cluster, node: u16) -> Value {
@@ -273,28 +411,41 @@ fn slow_switch_that_the_old_version_cannot_finish_ends_with_recompute() {
     assert_eq!(cluster.client(&["submit", "sell"]), "2\n");
 }
 
-#[test]
-fn slow_last_of_several_machines_switches() {
-    let cluster = Cluster::new();
-    let settings = |node: u16| cluster.path(&format!("program{node}/settings"));
+/// Starts three nodes, each with its own supervisor. `program` installs its files in a directory,
+/// and returns its flags.
+fn machines(cluster: &Cluster, program: impl Fn(&str) -> Vec<String>) -> [Node; 3] {
     let start = |node, flags: &[&str]| {
-        fs::create_dir(cluster.path(&format!("program{node}"))).unwrap();
-        fs::write(settings(node), "").unwrap();
-        let program = ["--", "sh", PROGRAM, &settings(node)];
-        cluster.start_node(&format!("machine{node}"), node, &[flags, &program].concat())
+        let files = cluster.path(&format!("program{node}"));
+        fs::create_dir(&files).unwrap();
+        let program = program(&files);
+        let flags: Vec<_> = flags.iter().copied().chain(program.iter().map(|it| &**it)).collect();
+        cluster.start_node(&format!("machine{node}"), node, &flags)
     };
-    let (_first, directory) = (start(1, &[]), |node| cluster.path(&format!("machine{node}")));
-    let token = || run(&["--data", &directory(1), "token", "join"]);
+    let first = start(1, &[]);
+    let token = || run(&["--data", &cluster.path("machine1"), "token", "join"]);
     wait_until("the first node runs", || token().0);
     let (seed, token) = (format!("127.0.0.1:{}", cluster.port_base), token().1);
     let join = ["--join", &seed, "--join-token", token.lines().next().unwrap()];
-    let _others = [2, 3].map(|node| start(node, &join));
+    let [second, third] = [2, 3].map(|node| start(node, &join));
     wait_until("all vote, and run the version", || {
-        (1..=3).map(|node| status(&cluster, node)).all(|status| {
+        (1..=3).map(|node| status(cluster, node)).all(|status| {
             status["voters"].as_array().is_some_and(|voters| voters.len() == 3)
                 && status["program"]["cluster"].is_string()
                 && status["program"]["running"].is_string()
         })
+    });
+    [first, second, third]
+}
+
+#[test]
+fn slow_last_of_several_machines_switches() {
+    let cluster = Cluster::new();
+    let settings = |node: u16| cluster.path(&format!("program{node}/settings"));
+    let directory = |node| cluster.path(&format!("machine{node}"));
+    let _nodes = machines(&cluster, |files| {
+        let settings = format!("{files}/settings");
+        fs::write(&settings, "").unwrap();
+        ["--", "sh", PROGRAM, &settings].map(str::to_owned).into()
     });
     let results = [(1, "1 of 3 nodes has it"), (2, "2 of 3 nodes have it"), (3, "cluster runs")];
     for (node, expected) in results {
@@ -306,18 +457,238 @@ fn slow_last_of_several_machines_switches() {
     assert_eq!(cluster.client(&["submit", "sell"]), "3\n", "the new rule sells no more");
 }
 
+/// Two versions stay on the machines while they sell, take snapshots and restart.
+#[test]
+fn slow_machines_with_different_executables_run_the_old_one_until_the_last_has_the_new_one() {
+    let cluster = Cluster::new();
+    let _nodes = machines(&cluster, |files| {
+        build_bank(&format!("{files}/bank"), 100, "");
+        vec!["--executable".to_owned(), format!("{files}/bank")]
+    });
+    let results = [(1, "1 of 3 nodes has it"), (2, "2 of 3 nodes have it"), (3, "cluster runs")];
+    for (node, expected) in results {
+        for directory in [1, 2, 3].map(|node| cluster.path(&format!("machine{node}"))) {
+            sell(&cluster, 1);
+            succeed(&["--data", &directory, "snapshot"]);
+            succeed(&["kill", "1", "state-machine", "--data", &directory]);
+        }
+        let sold = format!("{} of 100\n", 3 * node);
+        wait_until("all work", || {
+            (1..=3).all(|it| status(&cluster, it)["state_machine"] == "attached")
+        });
+        assert_eq!(cluster.client(&["query"]), sold);
+        build_bank(&cluster.path(&format!("program{node}/bank")), 0, "");
+        let told = succeed(&["upgrade", "--data", &cluster.path(&format!("machine{node}"))]);
+        assert!(told.contains(expected), "{told}");
+    }
+    assert_eq!(cluster.client(&["query"]), "9 of 0\n");
+}
+
 #[test]
 fn dev_upgrades_when_a_file_is_saved() {
     let Some((cluster, file)) = cinema() else { return };
+    dev_upgrades(&cluster, &["--", "python3", &file], Seller::Python(CINEMA));
+}
+
+#[test]
+fn slow_dev_upgrades_when_the_executable_is_rebuilt() {
+    let cluster = Seller::Rust.install().unwrap();
+    dev_upgrades(&cluster, &["--executable", &cluster.path("bank")], Seller::Rust);
+}
+
+fn dev_upgrades(cluster: &Cluster, program: &[&str], seller: Seller) {
     let (data, mut dev) = (cluster.data(), outrigger());
     dev.args(["dev", "-n", "1", "--data", &data, "--port-base", &cluster.port_base]);
-    let mut dev = dev.args(["--", "python3", &file]).stdout(Stdio::piped()).spawn().unwrap();
+    let mut dev = dev.args(program).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.contains("Ctrl-C")));
     cluster.client(&["submit", "sell"]);
-    set_rules(&cluster, 0, "");
-    wait_for_answer(&cluster, "1 of 0");
+    seller.set_seats(cluster, 0);
+    wait_for_answer(cluster, "1 of 0");
     cluster.control(&["stop"]);
     assert!(lines.any(|line| line.contains("1 answer differs")));
     dev.wait().unwrap();
+}
+
+/// Each case has its own cluster, whose 1,000 commands are in no snapshot. The new rule would refuse
+/// most of them. The last case found that `dev` gave up on a node which was about to start over.
+fn thousand_seats_stay_sold(seller: Seller) {
+    for case in ["upgrade", "stop", "kill", "follower"] {
+        let flags: &[&str] =
+            if case == "follower" { &["--raft-flags=--dead-after-ms=3000"] } else { &[] };
+        let Some(cluster) = seller.that_sold(500, flags) else { return };
+        if case == "follower" {
+            let follower = (1..=3).rfind(|node| status(&cluster, *node)["role"] == "follower");
+            cluster.control(&["kill", &follower.unwrap().to_string()]);
+            seller.set_seats(&cluster, 1_000);
+            cluster.control(&["upgrade"]);
+        }
+        sell(&cluster, 500);
+        match case {
+            "stop" => drop(cluster.control(&["stop"])),
+            "kill" => kill_all_at_once(&cluster),
+            _ => {}
+        }
+        seller.set_seats(&cluster, 50);
+        if matches!(case, "upgrade" | "follower") {
+            cluster.control(&["upgrade"]);
+        }
+        cluster.start(&[]);
+        println!("{case}");
+        assert_all(&cluster, 3, "", "1000 of 50");
+        fail(&["--data", &cluster.data(), "submit", "sell"], "sold out");
+    }
+}
+
+#[test]
+fn slow_thousand_seats_stay_sold_in_python() {
+    thousand_seats_stay_sold(Seller::Python(CINEMA));
+}
+
+#[test]
+fn slow_thousand_seats_stay_sold_in_sqlite() {
+    thousand_seats_stay_sold(Seller::Python(DURABLE_CINEMA));
+}
+
+#[test]
+fn slow_thousand_seats_stay_sold_with_frames() {
+    thousand_seats_stay_sold(Seller::Frames);
+}
+
+#[test]
+fn slow_thousand_seats_stay_sold_in_rust() {
+    thousand_seats_stay_sold(Seller::Rust);
+}
+
+#[test]
+fn slow_upgrade_of_an_executable_shows_the_differences_switches_and_goes_back() {
+    let cluster = Seller::Rust.that_sold(5, &[]).unwrap();
+    let (processes, first) = (cluster.pids(), status(&cluster, 1)["program"]["cluster"].clone());
+    Seller::Rust.set_seats(&cluster, 2);
+    let told = cluster.control(&["upgrade", "--dry-run"]);
+    assert!(told.contains("5 commands: 3 answers differ") && told.contains("sold out"), "{told}");
+    assert_eq!(cluster.client(&["query"]), "5 of 2000\n");
+    cluster.control(&["upgrade"]);
+    assert_all(&cluster, 3, "", "5 of 2");
+    Seller::Rust.set_seats(&cluster, 2_000);
+    cluster.control(&["upgrade"]);
+    assert_all(&cluster, 3, "", "5 of 2000");
+    assert_eq!(status(&cluster, 1)["program"]["running"], first);
+    assert_eq!(cluster.pids(), processes, "only the executables were restarted");
+}
+
+#[test]
+fn slow_executable_that_cannot_be_used_changes_nothing() {
+    let cluster = Seller::Rust.that_sold(5, &["--nodes", "1"]).unwrap();
+    let (bank, data) = (cluster.path("bank"), cluster.data());
+    // The key-value store stands for an executable of an earlier release.
+    let earlier =
+        format!("#!/bin/sh\nexec '{}' state-machine \"$@\"", env!("CARGO_BIN_EXE_outrigger"));
+    fs::rename(script(&cluster, &earlier), &bank).unwrap();
+    fail(&["upgrade", "--data", &data], "a release of Outrigger that has no versions");
+    for (bug, reason) in [("sell", "fails at entry"), ("restore", "a bug"), ("start", "a bug")] {
+        build_bank(&bank, 2, bug);
+        fail(&["upgrade", "--data", &data], reason);
+    }
+    assert_eq!(cluster.client(&["submit", "sell"]), "6\n");
+    cluster.control(&["stop"]);
+    let told = cluster.start(&[]);
+    assert!(told.contains("refused") && told.contains("a bug"), "{told}");
+    assert_eq!(cluster.client(&["query"]), "6 of 2000\n");
+}
+
+#[test]
+fn slow_corrected_executable_continues_at_the_command_that_broke_the_old_one() {
+    let cluster = Seller::Rust.that_sold(5, &[]).unwrap();
+    build_bank(&cluster.path("bank"), 100, "odd");
+    cluster.control(&["upgrade"]);
+    fail(&["--data", &cluster.data(), "submit", "odd"], "a bug");
+    Seller::Rust.set_seats(&cluster, 6);
+    wait_for_answer(&cluster, "6 of 6");
+    assert_all(&cluster, 3, "", "6 of 6");
+}
+
+#[test]
+fn slow_data_of_an_executable_without_versions_gets_them() {
+    let without = ["--nodes", "1", "--state-machine-flags=--versions=false"];
+    let cluster = Seller::Rust.that_sold(5, &without).unwrap();
+    assert!(cluster.client(&["status"]).contains("keeps no versions"));
+    for seats in [2_000, 2] {
+        cluster.control(&["stop"]);
+        Seller::Rust.set_seats(&cluster, seats);
+        cluster.start(&["--state-machine-flags=--versions=true"]);
+        assert_eq!(cluster.client(&["query"]), format!("5 of {seats}\n"));
+    }
+}
+
+#[test]
+fn slow_power_failure_during_a_switch_loses_no_seat() {
+    for is_all in [false, true] {
+        let cluster = Cluster::new();
+        let (settings, hold) = (cluster.path("settings"), cluster.path("hold"));
+        // Each node saves its state for the trial, and waits in the snapshot at the switch.
+        let wait = format!("while [ -e {hold} ]; do sleep 0.05; done");
+        fs::write(&settings, format!("can_save() {{ mkdir {hold}.$PPID || {wait}; }}")).unwrap();
+        fs::write(&hold, "").unwrap();
+        cluster.start(&["--", "sh", PROGRAM, &settings]);
+        sell(&cluster, 5);
+        fs::write(&settings, "seats=2").unwrap();
+        let mut upgrade = outrigger();
+        let upgrade = upgrade.args(["upgrade", "--data", &cluster.data()]).stdout(Stdio::null());
+        let mut upgrade = upgrade.spawn().unwrap();
+        wait_until("all are at the switch", || {
+            let programs = [1, 2, 3].map(|node| status(&cluster, node)["program"].clone());
+            programs.iter().all(|it| it["running"].is_string() && it["running"] != it["cluster"])
+        });
+        upgrade.kill().unwrap();
+        upgrade.wait().unwrap();
+        if is_all {
+            kill_all_at_once(&cluster);
+        } else {
+            cluster.control(&["kill", "leader"]);
+        }
+        fs::remove_file(hold).unwrap();
+        cluster.start(&[]);
+        assert_eq!(cluster.client(&["submit", "sell"]), "5\n", "the new rule sells no more");
+        assert_all(&cluster, 3, "", "5");
+    }
+}
+
+/// Returns a stopped cluster whose files have changed, and the directory of its node.
+fn stopped_and_edited(seller: Seller) -> Option<(Cluster, String)> {
+    let old = seller.that_sold(5, &["--nodes", "1"])?;
+    old.control(&["stop"]);
+    seller.set_seats(&old, 2);
+    let node = old.path("data/node1");
+    Some((old, node))
+}
+
+#[test]
+fn slow_load_runs_old_commands_with_the_copy_in_the_loaded_directory() {
+    for seller in [Seller::Rust, Seller::Python(CINEMA), Seller::Python(DURABLE_CINEMA)] {
+        let (Some((old, node)), new) = (stopped_and_edited(seller), Cluster::new()) else { return };
+        seller.start(&new, &old, &["--load", &node]);
+        assert_all(&new, 3, "", "5 of 2");
+        assert!(!Path::new(&new.path("data/node1/raft/loaded-from")).is_symlink());
+
+        // A saved state has no commands, so any version that can read it may begin.
+        let (backup, newest) = (new.path("backup"), Cluster::new());
+        new.control(&["save", &backup]);
+        seller.set_seats(&old, 1);
+        seller.start(&newest, &old, &["--nodes", "1", "--load", &backup]);
+        assert_eq!(newest.client(&["query"]), "5 of 1\n");
+    }
+}
+
+#[test]
+fn slow_load_without_the_old_version_waits_for_its_files() {
+    let seller = Seller::Python(CINEMA);
+    let (Some((old, node)), new) = (stopped_and_edited(seller), Cluster::new()) else { return };
+    fs::remove_dir_all(format!("{node}/machine")).unwrap();
+    let dev = ["dev", "--detach", "--data", &new.data(), "--port-base", &new.port_base];
+    let load = ["--nodes", "1", "--load", &node, "--", "python3", &old.path("cinema.py")];
+    let told = fail(&[&dev[..], &load].concat(), "this node has no copy of it");
+    assert!(told.contains("upgrade --recompute"), "{told}");
+    seller.set_seats(&old, 2_000);
+    wait_for_answer(&new, "5 of 2000");
 }

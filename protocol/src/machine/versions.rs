@@ -12,6 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::{self, ConnectError, Connection, Endpoint, Hello, Io, ServeError, Service};
 
+/// While `--load` applies the commands of another node, a link to its directory has this name in
+/// the directory of `raft`. `state-machine` takes missing versions from there.
+pub const LOADED_LINK: &str = "loaded-from";
+
 const SOCKET: &str = "version.sock";
 const MARK: &str = "+program.";
 

@@ -21,6 +21,8 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use protocol::machine::versions::LOADED_LINK;
+
 use super::tasks::FatalError;
 use super::{RunError, StorageOptions, Stored};
 use crate::consensus::{Index, LogId, SnapshotMeta};
@@ -106,7 +108,6 @@ pub(super) fn attempt(
         );
     }
     let mut sessions = Sessions::from_table(session_table);
-    sessions.forget_switches();
     sessions.advance(index);
     sessions.compacted(index);
     let state = store.read(&whole)?;
@@ -114,6 +115,8 @@ pub(super) fn attempt(
     let meta = SnapshotMeta { last, membership_index: index, ..whole.meta };
     store.copy_state(state, &meta, cluster, &sessions.session_table().encode())?;
     wal.compact(&meta).map_err(FatalError::from)?;
+    // A loaded file has none.
+    drop(fs::remove_file(data_dir.path().join(LOADED_LINK)));
     let path = data_dir.path().join(FILE);
     let removed = disk.remove(&path).and_then(|()| disk.sync_dir(data_dir.path()));
     removed.map_err(|source| IdentityError::Io { path, source })?;

@@ -1,8 +1,12 @@
 //! `--load`: a new cluster that begins with a saved state, or with the data of a node whose cluster
 //! has lost most of its nodes. The copy has the old indexes, until its log [jumps](super::jump).
 
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::Arc;
+
+use protocol::machine::versions::LOADED_LINK;
 
 use super::jump::Jump;
 use super::stored::Stored;
@@ -11,7 +15,7 @@ use crate::consensus::{
     BatchNo, HardState, LogId, Membership, NodeInfo, Payload, Persist, SnapshotMeta, Term,
 };
 use crate::fatal::FatalError;
-use crate::membership::identity::{self, DataDir};
+use crate::membership::identity::{self, DataDir, IdentityError};
 use crate::offline::{ReadOnlyDisk, text_mode};
 use crate::session::SessionTable;
 use crate::settings::Config;
@@ -91,6 +95,7 @@ pub(super) fn load(
     let origin = saved.origin;
     store.set_origin(origin);
     let last = saved.write(log, &store, cluster, &membership)?;
+    link_to_source(source, data_dir)?;
     Jump { after: last.index, origin }.write(data_dir, &**disk)?;
     data_dir.finish_bootstrap()?;
     tracing::info!(
@@ -98,6 +103,18 @@ pub(super) fn load(
         "created a cluster with a saved state"
     );
     Ok(())
+}
+
+/// Lets `state-machine` find the versions of the program that the old commands need.
+fn link_to_source(source: &Path, data_dir: &DataDir) -> Result<(), IdentityError> {
+    let path = data_dir.path().join(LOADED_LINK);
+    // An earlier attempt may have left it.
+    drop(fs::remove_file(&path));
+    if !source.is_dir() {
+        return Ok(());
+    }
+    let linked = source.canonicalize().and_then(|source| symlink(source, &path));
+    linked.map_err(|source| IdentityError::Io { path, source })
 }
 
 /// The state with which a cluster begins.
@@ -338,7 +355,7 @@ mod tests {
         let (old, new) = (root.path().join("old"), root.path().join("new"));
         write_node(&old, &disk, None);
         write_node(&new, &disk, None);
-        std::fs::remove_file(new.join("raft/identity")).unwrap();
+        fs::remove_file(new.join("raft/identity")).unwrap();
         let config = config(&new);
         for _ in 0..2 {
             let mut data_dir = DataDir::open(&new.join("raft")).unwrap();

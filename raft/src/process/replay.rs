@@ -3,12 +3,16 @@
 //! These commands need their old indexes, to give the same state as in the old cluster. So the node
 //! first runs with the old log, without clients and peers. Operators can see its status, and can
 //! quarantine an entry. Then it takes a snapshot, and starts again.
+//!
+//! The commands also need their old versions of the program. If the files have changed, the node
+//! switches to them while it is alone, because nodes that join never had the old version.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::client::{QueryError, SubmitError};
 use protocol::keys::ClusterKeys;
+use protocol::machine::versions::{ProgramStatus, Stage};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
@@ -24,6 +28,7 @@ use crate::pipeline::snapshot_capture::SnapshotRequest;
 use crate::settings::Config;
 
 const RESTORING: &str = "restoring the state of the old cluster";
+const SWITCH_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs the node until it has the snapshot, and then again as any other node.
 pub(super) async fn run(
@@ -57,6 +62,7 @@ pub(super) struct Replay {
     pub(super) last: Index,
     pub(super) snapshot_requests: mpsc::Sender<SnapshotRequest>,
     pub(super) stop: watch::Sender<bool>,
+    pub(super) inbox: mpsc::Sender<EntriesEvent>,
 }
 
 impl Replay {
@@ -86,6 +92,10 @@ impl Replay {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
         let is_applied = |now: &CommitsStatus| now.is_attached() && now.applied >= self.last;
         while status.wait_for(is_applied).await.is_ok() {
+            if !self.has_last_version().await {
+                sleep(SWITCH_INTERVAL).await;
+                continue;
+            }
             let (request, taken) = oneshot::channel();
             drop(self.snapshot_requests.send(request).await);
             match taken.await {
@@ -94,8 +104,9 @@ impl Replay {
                     return;
                 }
                 Ok(Err(error)) => {
-                    let advice = "The load continues when a snapshot works. If you fix the program, \
-                                  restart the node";
+                    let advice = "The load continues when a snapshot works. Fix the program, and \
+                                  restart the node. If the program has versions, also run \
+                                  `outrigger upgrade --recompute`";
                     reason.send_replace(
                         format!("cannot save the loaded state: {error}. {advice}").into(),
                     );
@@ -103,6 +114,27 @@ impl Replay {
                 Ok(Ok(_)) | Err(_) => {}
             }
             sleep(backoff.next()).await;
+        }
+    }
+
+    /// Whether no further switch will come. Refused files leave the old version in force.
+    async fn has_last_version(&self) -> bool {
+        let (reply, condition) = oneshot::channel();
+        drop(self.inbox.send(EntriesEvent::Condition(reply)).await);
+        let Ok(condition) = condition.await else { return false };
+        let ProgramStatus { cluster, running, stage, .. } = condition.program;
+        match stage {
+            _ if cluster.is_none() => true,
+            Stage::Unversioned if running.is_some() => false,
+            Stage::Unversioned => {
+                tracing::warn!(
+                    "the old cluster had versions, but this program runs without. If its rules have \
+                     changed, so have the old commands: then load again, with the old program"
+                );
+                true
+            }
+            Stage::Current | Stage::Refused(_) => running == cluster,
+            Stage::Trying | Stage::Waits { .. } => false,
         }
     }
 }
@@ -124,7 +156,7 @@ async fn keep_others_out(
                 drop(reply.send(Err(QueryError::Unavailable { reason }.into())));
             }
             EntriesEvent::ReadLog { from, .. } if from > last => {}
-            EntriesEvent::GossipMembers(_) | EntriesEvent::OwnFiles(_) => {}
+            EntriesEvent::GossipMembers(_) => {}
             event => drop(stage.send(event).await),
         }
     }

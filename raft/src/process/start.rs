@@ -191,17 +191,15 @@ impl Opened {
         let second_stage = DigestCommits::new(first, session_table)
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick))
             .with_compare_interval(config.compare_interval.map(|time| in_ticks(time, config.tick)));
-        let second_stage =
-            if self.jump.is_some() { second_stage.without_versions() } else { second_stage };
         let stage = entries_stage(&config, &node, restored, second_stage)
             .with_starts(Starts::new(remembered))
             .with_differences(start_over::differences(&config.data_dir))
             .after_time(log_time_ms);
         let (status, mut commits_status) = watch::channel(stage.commits().status());
-        let mut tasks = JoinSet::new();
+        let (mut tasks, real_status) = (JoinSet::new(), commits_status.clone());
         if let Some(Jump { after: last, .. }) = self.jump {
             let (snapshot_requests, stop) = (snapshot_requests.clone(), stop.clone());
-            let replay = Replay { last, snapshot_requests, stop };
+            let replay = Replay { last, snapshot_requests, stop, inbox: inbox.clone() };
             replay.spawn(&mut tasks, &mut inbox_events, &mut commits_status);
         }
         let peers = Peers::new(Arc::clone(&node), inbox.clone(), Arc::clone(&metrics));
@@ -287,7 +285,7 @@ impl Opened {
         tasks.spawn(snapshotter.run());
         tasks.spawn(feed_machine(
             config.state_machine.clone(),
-            shared.clone(),
+            Shared { commits: real_status, ..shared.clone() },
             empty.then(|| shared.committed.clone()),
             local_snapshots,
             machine_info,

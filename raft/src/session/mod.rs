@@ -201,11 +201,6 @@ impl Sessions {
         &self.table.switches
     }
 
-    /// Forgets the versions of the program, for a new cluster that records its own.
-    pub(crate) fn forget_switches(&mut self) {
-        self.table.switches = Switches::default();
-    }
-
     /// Whether the state machine must skip the command at `index`.
     pub fn skips(&self, index: Index) -> bool {
         self.table.skipped.contains(&index)

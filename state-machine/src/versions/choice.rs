@@ -52,6 +52,13 @@ impl Choice {
         self.situation.borrow().needed
     }
 
+    /// Resolves when `raft` names another version than this one.
+    pub(super) async fn needs_other(&self, version: Option<Version>) {
+        let is_other = |now: &Situation| now.needed.is_some() && now.needed != version;
+        // `self` has the sender.
+        drop(self.situation.subscribe().wait_for(is_other).await);
+    }
+
     /// Returns the command for the next start.
     pub(crate) fn plan(&self) -> Result<(Vec<OsString>, Plan), ShelfError> {
         let plan = match self.needed() {

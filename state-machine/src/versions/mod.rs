@@ -6,8 +6,10 @@
 //! | `shelf` | a copy of each version, and the command that runs it |
 //! | `choice` | the version that the next start of the program gets |
 //! | `service` | the calls of `raft` and `outrigger upgrade`; trials beside the running program |
+//! | `executable` | a state machine in Rust as the program |
 
 pub(crate) mod choice;
+pub(crate) mod executable;
 mod own_files;
 pub(crate) mod service;
 mod shelf;

@@ -46,6 +46,10 @@ pub(super) struct Named {
 
 impl Named {
     pub(super) fn by(command: &[OsString]) -> Self {
+        Self::except(command, is_installed)
+    }
+
+    pub(super) fn except(command: &[OsString], is_installed: fn(&Path) -> bool) -> Self {
         let mut named = Self::default();
         for (position, word) in command.iter().map(Path::new).enumerate() {
             let file = if position == 0 { executable::find(word) } else { Some(word.to_owned()) };

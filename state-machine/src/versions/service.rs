@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use protocol::machine::versions::{self, Offer, Report, Version, VersionService};
 use protocol::wire::Listener;
 use tarpc::context::Context;
@@ -19,7 +20,6 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{info, warn};
 
 use super::choice::Choice;
-use super::own_files::Named;
 use super::shelf::Shelf;
 use crate::attachment::Attachment;
 use crate::bindings::program::Launcher;
@@ -36,9 +36,50 @@ const FAILED_STARTS: u32 = 3;
 /// A program that is only asked for its modules belongs to no cluster.
 const NO_OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
 
+/// Starts a program beside the running one.
+pub(crate) trait Starter: Send + Sync + 'static {
+    /// `machine` is the absolute directory of the state machine.
+    fn shelf(&self, machine: &Path) -> Shelf;
+
+    /// Starts the program for a node in `directory`, and ends it. Blocks.
+    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), String>;
+
+    /// Serves `machine.sock` until the sender of `stop` is dropped.
+    fn serve_trial(
+        self: Arc<Self>,
+        config: ProcessConfig,
+        choice: Choice,
+        stop: oneshot::Receiver<()>,
+    ) -> BoxFuture<'static, Result<(), String>>;
+}
+
+impl<L: Launcher> Starter for Runner<L> {
+    fn shelf(&self, machine: &Path) -> Shelf {
+        Shelf::new(machine, self.command.clone())
+    }
+
+    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), String> {
+        let opened = self.open(&directory.join("machine"), Some(choice));
+        let started = opened.and_then(|mut program| Ok(program.start(&NO_OWNER)?));
+        started.map_err(|error| error.to_string())
+    }
+
+    fn serve_trial(
+        self: Arc<Self>,
+        config: ProcessConfig,
+        choice: Choice,
+        stop: oneshot::Receiver<()>,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        Box::pin(async move {
+            let open = |directory: &Path| self.open(directory, Some(choice));
+            run_machine(config, open, stop.map(drop)).await.map_err(|error| error.explain())
+        })
+    }
+}
+
 /// The versions of a node.
-pub(crate) struct Keeper<L> {
-    runner: Arc<Runner<L>>,
+pub(crate) struct Keeper {
+    runner: Arc<dyn Starter>,
     /// Settings of the node. Its directory may be relative, because the path of a socket is short.
     process: ProcessConfig,
     pub(crate) choice: Choice,
@@ -58,17 +99,17 @@ struct Files {
     stamp: u64,
 }
 
-impl<L: Launcher> Keeper<L> {
+impl Keeper {
     /// Returns `None` if the command names no file of the program, and never has.
     pub(crate) fn new(
-        runner: Arc<Runner<L>>,
+        runner: Arc<dyn Starter>,
         node: &ProcessConfig,
     ) -> io::Result<Option<Arc<Self>>> {
         let machine = std::path::absolute(node.data_dir.join("machine"))?;
-        let shelf = Arc::new(Shelf::new(&machine, runner.command.clone()));
+        let shelf = Arc::new(runner.shelf(&machine));
         let process = ProcessConfig { listen: None, ready_file: None, ..node.clone() };
         let needed = shelf.needed();
-        if needed.is_none() && Named::by(&shelf.command).files.is_empty() {
+        if needed.is_none() && shelf.named().files.is_empty() {
             return Ok(None);
         }
         let (choice, reading) = (Choice::new(shelf, needed), AsyncMutex::default());
@@ -111,8 +152,9 @@ impl<L: Launcher> Keeper<L> {
 
     async fn offer_changes(&self) -> Infallible {
         let (mut situation, mut failures) = (self.choice.situation.subscribe(), 0);
-        if self.choice.needed().is_some() {
-            self.offer_files().await;
+        let mut had_needed = self.choice.needed().is_some();
+        if had_needed {
+            self.offer(self.keep().await);
         }
         loop {
             // `self` has the sender.
@@ -125,17 +167,32 @@ impl<L: Launcher> Keeper<L> {
             let before = std::mem::replace(&mut failures, situation.borrow().failures);
             if let Some(first) = first {
                 self.note_kept(first.as_ref().ok().copied());
-                self.files().offer = Some(first.map(new_offer));
-            } else if failures > before && self.choice.needed().is_some() && self.has_changed() {
-                self.offer_files().await;
+                self.offer(first);
+            } else if self.choice.needed().is_some()
+                && (failures > before && self.has_changed() || self.has_unread_files())
+            {
+                self.offer(self.keep().await);
+            }
+            if let Some(needed) = self.choice.needed().filter(|_| !had_needed) {
+                had_needed = true;
+                // Only now can the names be compared.
+                let offer = self.files().offer.clone().and_then(Result::ok);
+                if let Some(other) = offer.filter(|it| it.version != needed && !it.by_operator) {
+                    self.offer(Ok(other.version));
+                }
             }
         }
     }
 
+    /// Whether there is a copy before the files were read: it is from a loaded directory.
+    fn has_unread_files(&self) -> bool {
+        self.files().offer.is_none() && !self.choice.shelf.versions().is_empty()
+    }
+
     /// Only an operator may replace the program by one with another name.
-    async fn offer_files(&self) {
+    fn offer(&self, kept: Result<Version, String>) {
         let shelf = &self.choice.shelf;
-        let offer = self.keep().await.and_then(|version| {
+        let offer = kept.and_then(|version| {
             let names = self.choice.needed().and_then(|old| shelf.name(old).zip(shelf.name(version)));
             match names.filter(|(old, new)| old != new) {
                 Some((old, new)) => Err(format!(
@@ -159,7 +216,7 @@ impl<L: Launcher> Keeper<L> {
         let (answer, kept) = oneshot::channel();
         // Not a blocking task: the process would wait for it at its end.
         let thread = std::thread::Builder::new().spawn(move || {
-            let kept = keep_files(shelf, &runner, &directory.join("machine"));
+            let kept = keep_files(shelf, &*runner, &directory);
             drop((fs::remove_dir_all(directory), slot, answer.send(kept)));
         });
         thread.map_err(|error| format!("cannot start a thread: {error}"))?;
@@ -201,7 +258,7 @@ impl<L: Launcher> Keeper<L> {
 /// Returns the version of the files. If they are new, the program must list its modules.
 fn keep_files(
     shelf: Arc<Shelf>,
-    runner: &Runner<impl Launcher>,
+    runner: &dyn Starter,
     directory: &Path,
 ) -> Result<Version, String> {
     let mut known = shelf.needed().into_iter().chain(shelf.versions());
@@ -210,8 +267,7 @@ fn keep_files(
     }
     info!("the program's files have changed; starting them beside the running version");
     let choice = Choice::new(shelf, None);
-    let opened = runner.open(directory, Some(choice.clone()));
-    let started = opened.and_then(|mut program| Ok(program.start(&NO_OWNER)?));
+    let started = runner.probe(directory, choice.clone());
     started.map_err(|error| format!("the new version does not start: {error}"))?;
     choice.situation.borrow().first.clone().expect("a start without a needed version copies")
 }
@@ -223,25 +279,26 @@ fn new_offer(version: Version) -> Offer {
 }
 
 /// One connection.
-struct Caller<L> {
-    keeper: Arc<Keeper<L>>,
+#[derive(Clone)]
+struct Caller {
+    keeper: Arc<Keeper>,
     /// Dropping it ends the trial.
     trial: Arc<Mutex<Option<oneshot::Sender<()>>>>,
 }
 
-impl<L> Clone for Caller<L> {
-    fn clone(&self) -> Self {
-        Self { keeper: Arc::clone(&self.keeper), trial: Arc::clone(&self.trial) }
-    }
-}
-
-impl<L: Launcher> VersionService for Caller<L> {
+impl VersionService for Caller {
     async fn follow(self, _: Context, needed: Option<Version>) -> Report {
         let Keeper { choice, .. } = &*self.keeper;
         if let Some(version) = needed.filter(|needed| choice.needed() != Some(*needed)) {
             info!(%version, "raft needs this version of the program");
             let shelf = Arc::clone(&choice.shelf);
-            if let Ok(Err(error)) = spawn_blocking(move || shelf.set_needed(version)).await {
+            let store = move || {
+                if let Err(error) = shelf.take_from_loaded(version) {
+                    warn!(%version, %error, "cannot take this version from the loaded directory");
+                }
+                shelf.set_needed(version)
+            };
+            if let Ok(Err(error)) = spawn_blocking(store).await {
                 warn!(%error, "cannot store the needed version; raft names it again after a restart");
             }
             choice.situation.send_modify(|now| {
@@ -286,14 +343,13 @@ impl<L: Launcher> VersionService for Caller<L> {
         let socket = directory.join("machine.sock");
         let process = ProcessConfig { data_dir: directory.clone(), ..self.keeper.process.clone() };
         let trial = tokio::spawn(async move {
-            let open = |directory: &Path| runner.open(directory, Some(choice));
-            let end = run_machine(process, open, stopped.map(drop)).await;
+            let end = runner.serve_trial(process, choice, stopped).await;
             drop((spawn_blocking(|| fs::remove_dir_all(directory)).await, slot));
             end
         });
         while !socket.exists() {
             if trial.is_finished() {
-                let reason = trial.await.ok().and_then(Result::err).map(|error| error.explain());
+                let reason = trial.await.ok().and_then(Result::err);
                 return Err(format!("cannot start a trial: {}", reason.unwrap_or_default()));
             }
             tokio::time::sleep(TRIAL_INTERVAL).await;

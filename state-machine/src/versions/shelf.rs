@@ -17,7 +17,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use protocol::machine::versions::Version;
+use protocol::machine::versions::{LOADED_LINK, Version};
 use serde::{Deserialize, Serialize};
 
 use super::own_files::{Named, Place, checksum, stamp};
@@ -75,23 +75,48 @@ pub(crate) enum ShelfError {
          --state-machine-flags=--versions=false"
     )]
     NoFiles,
+    #[error(
+        "it was built with a release of Outrigger that has no versions. Build it with this one"
+    )]
+    EarlierRelease,
     #[error("cannot keep a copy of the program: {0}")]
     Io(#[from] io::Error),
 }
 
 /// The versions that a node has.
 #[derive(Debug)]
-pub(super) struct Shelf {
+pub(crate) struct Shelf {
     directory: PathBuf,
     /// The command of this process.
     pub(super) command: Vec<OsString>,
+    /// The command is a state machine in Rust. It counts wherever it is installed.
+    is_executable: bool,
     writing: Mutex<()>,
 }
 
 impl Shelf {
     /// `machine` is the absolute directory of the state machine.
     pub(super) fn new(machine: &Path, command: Vec<OsString>) -> Self {
-        Self { directory: machine.join(DIRECTORY), command, writing: Mutex::default() }
+        let (directory, writing) = (machine.join(DIRECTORY), Mutex::default());
+        Self { directory, command, is_executable: false, writing }
+    }
+
+    pub(super) fn of_executable(machine: &Path, file: OsString) -> Self {
+        Self { is_executable: true, ..Self::new(machine, vec![file]) }
+    }
+
+    pub(super) fn named(&self) -> Named {
+        if self.is_executable {
+            Named::except(&self.command, |_| false)
+        } else {
+            Named::by(&self.command)
+        }
+    }
+
+    /// Whether there is a copy of the needed version, and this command has started that.
+    pub(super) fn has_needed_of_command(&self) -> bool {
+        let kept = self.needed().and_then(|needed| self.manifest(needed));
+        kept.is_some_and(|kept| kept.command == self.command)
     }
 
     pub(super) fn needed(&self) -> Option<Version> {
@@ -114,7 +139,7 @@ impl Shelf {
 
     /// Whether the program's files have this version now.
     pub(super) fn is_present(&self, version: Version) -> bool {
-        let named = Named::by(&self.command);
+        let named = self.named();
         self.manifest(version).is_some_and(|kept| {
             kept.named.places() == named.places()
                 && checksum(&named.roots, &kept.files).ok() == Some(version)
@@ -123,7 +148,7 @@ impl Shelf {
 
     /// Returns the checksum of the files that the command names, if it names any.
     pub(super) fn named_checksum(&self) -> Result<Version, ShelfError> {
-        let named = Named::by(&self.command);
+        let named = self.named();
         if named.files.is_empty() {
             return Err(ShelfError::NoFiles);
         }
@@ -132,7 +157,7 @@ impl Shelf {
 
     /// See [`stamp`]. It also covers the files that `version` has.
     pub(super) fn stamp(&self, version: Option<Version>) -> u64 {
-        let named = Named::by(&self.command);
+        let named = self.named();
         let kept = version.and_then(|version| self.manifest(version));
         let mut places = kept.map(|kept| kept.files).unwrap_or_default();
         places.extend(named.places().into_iter().cloned());
@@ -143,9 +168,8 @@ impl Shelf {
     /// before its start.
     pub(super) fn keep(&self, before: Version, it: &Introduction) -> Result<Version, ShelfError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let named = Named::by(&self.command);
-        let (files, unfinished) =
-            (named.with_modules(&it.modules)?, self.directory.join(UNFINISHED));
+        let named = self.named();
+        let files = named.with_modules(&it.modules)?;
         let version = checksum(&named.roots, &files)?;
         if self.named_checksum()? != before {
             return Err(ShelfError::Changed);
@@ -158,25 +182,44 @@ impl Shelf {
             .map_or_else(|| named.roots.iter().map(|root| tail(root)).collect(), |it| it.tails);
         let manifest = Manifest { name, command: self.command.clone(), named, files, tails };
         if is_new {
-            drop(fs::remove_dir_all(&unfinished));
-            copy(&manifest, &unfinished)?;
-            if checksum(&copy_roots(&manifest, &unfinished), &manifest.files)? != version {
-                return Err(ShelfError::Changed);
-            }
-            drop(fs::remove_dir_all(self.path(version)));
-            fs::rename(unfinished, self.path(version))?;
-            sync_directory(&self.directory)?;
-            tracing::info!(%version, files = manifest.files.len(), "kept a copy of the program");
+            self.store(version, &manifest, &manifest.named.roots)?;
         }
         self.write_manifest(version, &manifest)?;
         self.remove_oldest();
         Ok(version)
     }
 
+    /// Takes a missing version from the node that `--load` has read, if that has it.
+    pub(super) fn take_from_loaded(&self, version: Version) -> Result<(), ShelfError> {
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let node = self.directory.ancestors().nth(2).unwrap_or(&self.directory);
+        let loaded = Self::new(&node.join("raft").join(LOADED_LINK).join("machine"), Vec::new());
+        let Some(kept) = loaded.manifest(version).filter(|_| !self.is_intact(version)) else {
+            return Ok(());
+        };
+        self.store(version, &kept, &copy_roots(&kept, &loaded.path(version)))?;
+        Ok(self.write_manifest(version, &kept)?)
+    }
+
+    /// Copies the files of a version from these directories.
+    fn store(&self, version: Version, it: &Manifest, from: &[PathBuf]) -> Result<(), ShelfError> {
+        let unfinished = self.directory.join(UNFINISHED);
+        drop(fs::remove_dir_all(&unfinished));
+        copy(it, from, &unfinished)?;
+        if checksum(&copy_roots(it, &unfinished), &it.files)? != version {
+            return Err(ShelfError::Changed);
+        }
+        drop(fs::remove_dir_all(self.path(version)));
+        fs::rename(unfinished, self.path(version))?;
+        sync_directory(&self.directory)?;
+        tracing::info!(%version, files = it.files.len(), "kept a copy of the program");
+        Ok(())
+    }
+
     /// Records the present command for a version that [is present](Self::is_present).
     pub(super) fn note_command(&self, version: Version) -> io::Result<()> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let (command, named) = (self.command.clone(), Named::by(&self.command));
+        let (command, named) = (self.command.clone(), self.named());
         match self.manifest(version) {
             Some(kept) if (&kept.command, &kept.named) != (&command, &named) => {
                 self.write_manifest(version, &Manifest { command, named, ..kept })
@@ -281,13 +324,13 @@ fn directories(manifest: &Manifest) -> BTreeSet<(usize, &Path)> {
 }
 
 /// Copies the files durably. Nothing must write to the copies.
-fn copy(manifest: &Manifest, to: &Path) -> io::Result<()> {
+fn copy(manifest: &Manifest, from: &[PathBuf], to: &Path) -> io::Result<()> {
     let roots = copy_roots(manifest, to);
     let directories = directories(manifest);
     let directories = || directories.iter().map(|(number, path)| roots[*number].join(path));
     directories().try_for_each(|directory| create_directory(&directory))?;
     for (number, path) in &manifest.files {
-        let mut original = File::open(manifest.named.roots[*number].join(path))?;
+        let mut original = File::open(from[*number].join(path))?;
         let mut copy = File::create_new(roots[*number].join(path))?;
         let mode = original.metadata()?.permissions().mode() & 0o555 | 0o400;
         copy.set_permissions(fs::Permissions::from_mode(mode))?;

@@ -26,7 +26,6 @@ pub(super) struct Switching {
     pub(super) has_withheld: bool,
     /// Tick at which the present switch has begun.
     since: Option<u64>,
-    is_ignored: bool,
 }
 
 /// The versions of the program on this node.
@@ -42,13 +41,6 @@ pub struct Versions {
 }
 
 impl DigestCommits {
-    /// Gives all entries to whichever program runs: the log is that of another cluster.
-    #[must_use]
-    pub fn without_versions(mut self) -> Self {
-        self.switching.is_ignored = true;
-        self
-    }
-
     /// Records the last entry of the newest snapshot.
     pub fn note_snapshot(&mut self, last: Index) {
         self.switching.saved = last;
@@ -56,7 +48,6 @@ impl DigestCommits {
 
     pub(in crate::pipeline) fn versions(&self) -> Versions {
         let current = self.sessions.version_at(self.poison().unwrap_or(Index(u64::MAX)));
-        let current = current.filter(|_| !self.switching.is_ignored);
         Versions { needed: self.needed(), current, needs_snapshot: self.needs_snapshot() }
     }
 
@@ -79,12 +70,11 @@ impl DigestCommits {
     }
 
     fn needed(&self) -> Option<Version> {
-        self.sessions.version_at(self.switching.saved.next()).filter(|_| !self.switching.is_ignored)
+        self.sessions.version_at(self.switching.saved.next())
     }
 
     fn next_switch(&self) -> Option<Switch> {
-        let next = self.sessions.switches().after(self.switching.saved.next());
-        next.filter(|_| !self.switching.is_ignored)
+        self.sessions.switches().after(self.switching.saved.next())
     }
 
     fn needs_snapshot(&self) -> bool {

@@ -22,6 +22,8 @@ use crate::snapshots::storage::StoredSnapshot;
 
 /// The status of the second stage changes with each batch, so these tasks poll it.
 const INTERVAL: Duration = Duration::from_millis(40);
+/// The same for a state machine that has no versions so far, such as the key-value store.
+const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 /// Pauses between the attempts at a snapshot that fails.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_mins(1);
@@ -62,24 +64,28 @@ pub(crate) struct VersionLink {
 }
 
 impl VersionLink {
-    /// Runs until the cluster is known to have no program.
-    pub(crate) async fn run(self) {
+    pub(crate) async fn run(self) -> Infallible {
         let socket = match &self.machine {
             Endpoint::Unix(path) => versions::socket_beside(path),
             Endpoint::Tcp(_) => PathBuf::new(),
         };
-        let is_other = |now: &CommitsStatus| !["", PROGRAM_TYPE].contains(&&*now.cluster_machine);
         tokio::select! {
-            () = self.until(is_other) => {}
-            _ = self.follow(&socket) => {}
-            _ = self.save_at_switches() => {}
-            _ = self.try_offers(&socket) => {}
+            never = self.follow(&socket) => never,
+            never = self.save_at_switches() => never,
+            never = self.try_offers(&socket) => never,
         }
+    }
+
+    fn interval(&self) -> Duration {
+        let now = self.status.borrow();
+        let has_versions = now.versions.needed.is_some() || self.own.borrow().is_some();
+        let is_program = ["", PROGRAM_TYPE].contains(&&*now.cluster_machine);
+        if has_versions || is_program { INTERVAL } else { IDLE_INTERVAL }
     }
 
     async fn until(&self, holds: impl Fn(&CommitsStatus) -> bool) {
         while !holds(&self.status.borrow()) {
-            sleep(INTERVAL).await;
+            sleep(self.interval()).await;
         }
     }
 
@@ -99,7 +105,7 @@ impl VersionLink {
                 }
             }
             self.own.send_if_modified(|own| own.take().is_some());
-            sleep(INTERVAL).await;
+            sleep(self.interval()).await;
         }
     }
 
@@ -211,10 +217,15 @@ impl VersionLink {
         let endpoint = Endpoint::Unix(socket.with_file_name(opened.map_err(|it| text(&it))??));
         let trial = contract::connect(&endpoint, cluster, node.0, boot, CONNECT_TIMEOUT).await;
         let client = trial.map_err(|it| text(&it))?.client;
+        let cluster_machine = Arc::clone(&self.status.borrow().cluster_machine);
         let attach = async || {
             let request = Attach { contract: CONTRACT_VERSION, cluster, node: node.0, boot };
             match client.attach(deadline(MAX_DEADLINE), request).await.map_err(|it| text(&it))? {
-                Ok(_) => Ok(()),
+                Ok(info) if cluster_machine.is_empty() || info.name == *cluster_machine => Ok(()),
+                Ok(info) => Err(format!(
+                    "it is the state machine {:?}, but the cluster runs {cluster_machine:?}",
+                    info.name
+                )),
                 Err(AttachError::NotRunning { reason, .. }) => Err(reason),
                 Err(refused) => Err(text(&refused)),
             }
