@@ -22,7 +22,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +39,61 @@ def until(what: str, is_so: Callable[[], object]) -> None:
         if time.monotonic() > deadline:
             sys.exit(f"FAILED: not within {PATIENCE_S} s: {what}")
         time.sleep(0.05)
+
+
+def pids_in(table: str, name: str = "") -> list[int]:
+    """Reads the output of `outrigger ps`, for one node or all."""
+    rows = [row.split() for row in table.splitlines() if row.startswith(name)]
+    return [int(row[2]) for row in rows if row[3:4] in (["running"], ["starting"])]
+
+
+@contextlib.contextmanager
+def paused(pids: list[int], then: signal.Signals) -> Iterator[None]:
+    """Stops these processes. At the end they get `then`, the first one last."""
+    handles = []
+    try:
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                handles.append(os.pidfd_open(pid))
+                signal.pidfd_send_signal(handles[-1], signal.SIGSTOP)
+        yield
+    finally:
+        for handle in reversed(handles):
+            with contextlib.suppress(ProcessLookupError):
+                signal.pidfd_send_signal(handle, then)
+            if then == signal.SIGKILL:
+                # A killed process keeps its ports until its last thread has ended.
+                select.select([handle], [], [], PATIENCE_S)
+            os.close(handle)
+
+
+def cut_power(supervisors: list[int], others: list[int]) -> None:
+    # The supervisors end last: their end would ask the other processes to stop in order.
+    with paused(supervisors + others, signal.SIGKILL):
+        pass
+
+
+def is_whole(status: dict[str, Any], voters: int) -> bool:
+    """Whether this node votes and applies, and sees that all others do."""
+    well: dict[str, object] = {"failure": None, "working_voters": voters, "missing_voters": []}
+    is_well = well.items() <= status.get("health", {}).items()
+    is_near = is_well and status["commit_index"] - status["applied_index"] < 1000
+    runs = is_near and status["state_machine"] == "attached"
+    return runs and status["member"] == "connected" and status["id"] in status["voters"]
+
+
+def begin(parser: argparse.ArgumentParser, name: str) -> tuple[argparse.Namespace, Path]:
+    """Adds the common options. Returns the arguments, and a new directory."""
+    parser.add_argument("--outrigger", default="target/debug/outrigger", help="the program")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="chooses faults")
+    given = parser.parse_args()
+    if not shutil.which(given.outrigger):
+        parser.error(f"{given.outrigger} does not exist. Build it: cargo build --workspace")
+    random.seed(given.seed)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    root = Path(tempfile.mkdtemp(prefix=f"{name}-"))
+    print(f"seed {given.seed}; after a failure, the logs stay in {root}")
+    return given, root
 
 
 class Node:
@@ -152,15 +207,7 @@ class Cluster:
                 node.green_at.append(time.monotonic())
 
     def heal(self) -> None:
-        def is_whole(node: Node) -> bool:
-            status = node.status()
-            well: dict[str, object] = {"failure": None, "working_voters": 5, "missing_voters": []}
-            is_well = well.items() <= status.get("health", {}).items()
-            is_near = is_well and status["commit_index"] - status["applied_index"] < 1000
-            runs = is_near and status["state_machine"] == "attached"
-            return runs and status["member"] == "connected" and status["id"] in status["voters"]
-
-        until("five voters work", lambda: all(map(is_whole, self.nodes)))
+        until("five voters work", lambda: all(is_whole(node.status(), 5) for node in self.nodes))
 
     def let_write(self) -> None:
         enough = len(self.acknowledged) + 500
@@ -247,19 +294,9 @@ class Cluster:
 
     def power_cut(self, _: Node) -> None:
         ids = [node.status()["id"] for node in self.nodes]
-        pids = [node.process.pid for node in self.nodes if node.process]
         # Not the pid files: they are empty if a process has started on a full disk.
-        rows = [row.split() for node in self.nodes for row in node.command("ps").splitlines()]
-        pids += [int(row[2]) for row in rows if row[3:4] in (["running"], ["starting"])]
-        handles = [os.pidfd_open(pid) for pid in pids]
-        for handle in handles:
-            signal.pidfd_send_signal(handle, signal.SIGSTOP)
-        # The supervisors last: their end would ask the other processes to stop in order.
-        for handle in reversed(handles):
-            signal.pidfd_send_signal(handle, signal.SIGKILL)
-            # A killed process keeps its ports until its last thread has ended.
-            select.select([handle], [], [], PATIENCE_S)
-            os.close(handle)
+        pids = [pid for node in self.nodes for pid in pids_in(node.command("ps"))]
+        cut_power([node.process.pid for node in self.nodes if node.process], pids)
         for node in self.nodes:
             node.stop()
         for node in random.sample(self.nodes, len(self.nodes)):
@@ -304,16 +341,8 @@ def run(nodes: list[Node], seconds: float) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("seconds", type=float, help="duration; each mishap happens at least once")
-    parser.add_argument("--outrigger", default="target/debug/outrigger", help="the program")
     parser.add_argument("--port-base", type=int, default=19000, help="the first of 70 ports")
-    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="chooses nodes")
-    given = parser.parse_args()
-    if not shutil.which(given.outrigger):
-        parser.error(f"{given.outrigger} does not exist. Build it: cargo build --workspace")
-    random.seed(given.seed)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    root = Path(tempfile.mkdtemp(prefix="mishaps-"))
-    print(f"seed {given.seed}; after a failure, the logs stay in {root}")
+    given, root = begin(parser, "mishaps")
     nodes = [Node(given.outrigger, root, number, given.port_base) for number in range(7)]
     try:
         run(nodes, given.seconds)

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Three nodes under 16 clients get new versions of their program, while processes are killed.
+"""Three nodes under 16 clients get new versions of their program, among faults.
 
 The state is a checksum of all commands, and of the version that applied each. Fails if an answer
-does not continue the one before it, if a version goes back, or if the copies differ at the end.
+does not continue the one before it, if the final state gives its command to another version, if a
+version goes back, or if the copies differ at the end.
 """
 
 import argparse
@@ -10,46 +11,45 @@ import contextlib
 import itertools
 import json
 import random
+import re
 import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import urllib.request
-from collections.abc import Callable
 from pathlib import Path
+from typing import Any
+
+from mishaps import begin, cut_power, is_whole, paused, pids_in, until
 
 CLIENTS = 16
-PATIENCE_S = 120
 NODES = ("1", "2", "3")
+FAULTS = (
+    "kill all", "kill raft", "kill state-machine", "kill node", "pause leader", "wipe disk",
+    "kill program", "pause follower", "kill member",
+)
 HELPER = Path(__file__).parent.parent / "examples/python/outrigger.py"
 PROGRAM = """import zlib
 from outrigger import Machine, run
 
 class Chain(Machine):
-    state = {"count": 0, "sum": 0, "rest": [{"id": n, "text": f"{n:080}"} for n in range(RECORDS)]}
+    state = {"count": 0, "sum": 0, "first": {}}
+    state["rest"] = [{"id": n, "text": f"{n:080}"} for n in range(RECORDS)]
 
     def apply(self, command, entry):
         before = self.state["sum"]
         self.state["sum"] = zlib.crc32(f"VERSION {command}".encode(), before)
         self.state["count"] += 1
+        self.state["first"].setdefault("VERSION", self.state["count"])
         return [self.state["count"], VERSION, before, self.state["sum"]]
 
     def query(self, query):
-        return [self.state["count"], VERSION, self.state["sum"]]
+        return [self.state["count"], VERSION, self.state["sum"], self.state["first"]]
 
 run(Chain())
 """
-
-
-def until(what: str, is_so: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not is_so():
-        if time.monotonic() > deadline:
-            sys.exit(f"FAILED: not within {PATIENCE_S} s: {what}")
-        time.sleep(0.1)
 
 
 class Cluster:
@@ -73,7 +73,10 @@ class Cluster:
 
     def start(self) -> None:
         flags = ["--detach", f"--port-base={self.given.port_base}"]
-        self.command("dev", *flags, "--", sys.executable, str(self.root / "chain.py")).wait()
+        # An upgrade waits until the old id of a wiped node counts as dead.
+        flags.append("--raft-flags=--dead-after-ms=10000")
+        if self.command("dev", *flags, "--", sys.executable, str(self.root / "chain.py")).wait():
+            sys.exit("FAILED: the nodes do not start; see commands.log")
 
     def ask(self, node: str, route: str, body: bytes | None = None) -> bytes:
         """Returns nothing after a failure."""
@@ -89,17 +92,41 @@ class Cluster:
                 count, version, before, after = json.loads(answer)
                 self.answers.append((count, version, before, after, time.monotonic()))
 
-    def upgrade(self, version: int, fault: str) -> None:
+    def status(self, node: str) -> dict[str, Any]:
+        return dict(json.loads(self.ask(node, "status") or "{}"))
+
+    def heal(self) -> None:
+        until("three voters work", lambda: all(is_whole(self.status(node), 3) for node in NODES))
+
+    def suffer(self, fault: str) -> None:
+        """Returns when all processes run again."""
+        verb, victim = fault.split()
+        roles = {node: self.status(node).get("role") for node in NODES}
+        node = random.choice([node for node in NODES if roles[node] == victim] or list(NODES))
+        ps = [self.given.outrigger, "ps", "--data", str(self.root / "data")]
+        table, directory = subprocess.check_output(ps, text=True), self.root / f"data/node{node}"
+        if verb == "pause":
+            with paused(pids_in(table, f"node{node}"), signal.SIGCONT):
+                self.ended.wait(random.uniform(0.5, 6))
+        elif victim == "all":
+            supervisors = re.findall(r"supervisor\D*(\d+)", table, re.IGNORECASE)
+            cut_power([int(supervisors[0])], pids_in(table))
+        elif victim == "program":
+            cut_power([], programs_of(pids_in(table, f"node{node}")))
+        elif victim in ("node", "disk"):
+            self.command("kill", node).wait()
+            if verb == "wipe":
+                shutil.rmtree(directory)
+        else:
+            self.command("kill", node, victim).wait()
+        self.start()
+
+    def upgrade(self, version: int, fault: str | None) -> None:
         self.save(version)
         upgrade = self.command("upgrade")
-        if fault != "none":
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                upgrade.wait(random.uniform(0, 4))
-            victims = {"node": [random.choice(NODES)], "all": list(NODES)}.get(fault)
-            kills = [[node] for node in victims] if victims else [[random.choice(NODES), fault]]
-            for kill in [self.command("kill", *words) for words in kills]:
-                kill.wait()
-            self.start()
+        if fault:
+            self.ended.wait(random.uniform(0, 2))
+            self.suffer(fault)
         upgrade.wait()
 
         def runs() -> bool:
@@ -116,19 +143,27 @@ class Cluster:
         states = []
 
         def has_answered() -> bool:
-            status = json.loads(self.ask(node, "status") or "{}")
+            status = self.status(node)
             if status.get("role") != "leader":
                 self.command("transfer", status.get("id", node)).wait()
                 return False
             states.append(self.ask(node, "query", b""))
-            after = json.loads(self.ask(node, "status") or "{}")
-            return bool(states[-1]) and after.get("term") == status["term"]
+            return bool(states[-1]) and self.status(node).get("term") == status["term"]
 
         until(f"node {node} leads and answers", has_answered)
         return states[-1]
 
 
-def run(cluster: Cluster, upgrades: int, faults: list[str]) -> None:
+def programs_of(pids: list[int]) -> list[int]:
+    """Returns the children of these processes: the program, and its trials."""
+    children = []
+    for file in (file for pid in pids for file in Path(f"/proc/{pid}").glob("task/*/children")):
+        with contextlib.suppress(OSError):
+            children += file.read_text().split()
+    return [int(child) for child in children]
+
+
+def run(cluster: Cluster, upgrades: int, seconds: float, faults: tuple[str | None, ...]) -> None:
     cluster.save(0)
     cluster.start()
     clients = [
@@ -138,8 +173,15 @@ def run(cluster: Cluster, upgrades: int, faults: list[str]) -> None:
         client.start()
     began = time.monotonic()
     for version, fault in zip(range(1, upgrades + 1), itertools.cycle(faults)):
-        print(f"{time.monotonic() - began:4.0f} s  version {version}, killed: {fault}", flush=True)
+        print(f"{time.monotonic() - began:4.0f} s  version {version}  {fault or ''}", flush=True)
         cluster.upgrade(version, fault)
+        cluster.heal()
+        while (left_s := began + seconds * version / upgrades - time.monotonic()) > 0:
+            cluster.ended.wait(min(left_s, random.uniform(1, 5)))
+            if left_s > 5 and (fault := random.choice(faults)):
+                print(f"{time.monotonic() - began:4.0f} s  {fault}", flush=True)
+                cluster.suffer(fault)
+                cluster.heal()
     cluster.ended.set()
     for client in clients:
         client.join()
@@ -149,33 +191,30 @@ def run(cluster: Cluster, upgrades: int, faults: list[str]) -> None:
         if one[0] == two[0] or one[1] > two[1] or (one[0] + 1 == two[0] and one[3] != two[2])
     ]
     states = {cluster.state_of(node) for node in NODES}
+    (count, _, checksum, first), last = json.loads(min(states)), answers[-1]
+    begins = sorted((at, int(version)) for version, at in first.items())
+    moved = [it for it in answers if max(at for at in begins if at[0] <= it[0])[1] != it[1]]
     times = sorted(answer[4] for answer in answers)
     pause_s = max(later - earlier for earlier, later in itertools.pairwise(times))
-    print(f"{len(answers)} answers of {len({answer[1] for answer in answers})} versions, ", end="")
-    print(f"{len(wrong)} out of order; longest pause {pause_s:.2f} s; states: {states}")
-    (count, _, checksum), last = json.loads(min(states)), answers[-1]
-    if wrong or len(states) > 1 or count < last[0] or (count == last[0] and checksum != last[3]):
-        sys.exit(f"FAILED: {wrong[:3]}")
+    print(f"{len(answers)} answers of {len({answer[1] for answer in answers})} versions: ", end="")
+    print(f"{len(wrong)} out of order, {len(moved)} of another version than in the state")
+    print(f"longest pause {pause_s:.2f} s; {count} commands; different states: {len(states)}")
+    is_lost = count < last[0] or (count == last[0] and checksum != last[3])
+    if wrong or moved or len(states) > 1 or is_lost:
+        sys.exit(f"FAILED: {wrong[:3]} {moved[:3]} {states}")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("upgrades", type=int, help="number of versions")
-    parser.add_argument("--outrigger", default="target/debug/outrigger", help="the program")
+    parser.add_argument("--seconds", type=float, default=0, help="more faults fill this time")
     parser.add_argument("--port-base", type=int, default=19100, help="the first of 30 ports")
-    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="chooses faults")
     parser.add_argument("--state-mb", type=int, default=0, help="size of the state")
     parser.add_argument("--no-faults", action="store_true", help="to measure the pause")
-    given = parser.parse_args()
-    if not shutil.which(given.outrigger):
-        parser.error(f"{given.outrigger} does not exist. Build it: cargo build --workspace")
-    random.seed(given.seed)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    cluster = Cluster(given, Path(tempfile.mkdtemp(prefix="upgrades-")))
-    print(f"seed {given.seed}; after a failure, the logs stay in {cluster.root}")
-    faults = ["none"] if given.no_faults else ["all", "raft", "state-machine", "node"]
+    given, root = begin(parser, "upgrades")
+    cluster = Cluster(given, root)
     try:
-        run(cluster, given.upgrades, faults)
+        run(cluster, given.upgrades, given.seconds, (None,) if given.no_faults else FAULTS)
     finally:
         cluster.command("stop").wait()
     shutil.rmtree(cluster.root)
