@@ -45,3 +45,4 @@ pub mod worker;
 
 pub use process::{main, open_and_serve, serve};
 pub use versions::executable::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, has_versions};
+pub use versions::service::LOAD_VARIABLE;

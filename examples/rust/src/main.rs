@@ -42,7 +42,8 @@ impl State for Bank {
     /// Returns the new balance, or why the command is refused.
     fn apply(&mut self, command: &[u8], _context: &mut Context) -> Outcome {
         let text = str::from_utf8(command).unwrap_or_default();
-        let amount = |digits: &str| digits.parse().map_err(|_| format!("not an amount: {digits}"));
+        let amount =
+            |digits: &str| digits.parse().map_err(|_why| format!("not an amount: {digits}"));
         match text.split_whitespace().collect::<Vec<_>>()[..] {
             ["deposit", name, digits] => {
                 let amount: u32 = amount(digits)?;

@@ -71,9 +71,12 @@ pub(super) async fn show_recomputed(change: &Change) -> Result<(), CommandError>
     Ok(())
 }
 
-/// Reads the history of the node that knows most.
+/// Reads the history of the node that knows most. A new node may never have had the old version.
 async fn read(change: &Change, since: Since) -> Result<(&Node, History), CommandError> {
-    let known = |node: &&Node| (node.status.commit_index, Reverse(node.status.first_index));
+    let known = |node: &&Node| {
+        let runs_old = node.program.running == Some(change.old);
+        (runs_old, node.status.commit_index, Reverse(node.status.first_index))
+    };
     let node = change.nodes.iter().max_by_key(known).expect("a change has a node");
     let (directory, status) = (node.description.directory.clone(), node.status.clone());
     let history = spawn_blocking(move || History::read(&directory, &status, since)).await;

@@ -13,7 +13,7 @@ use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::wal::{Disk, RealDisk};
 use serde::{Deserialize, Serialize};
 use state_machine::bindings::executable;
-use state_machine::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE};
+use state_machine::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, LOAD_VARIABLE};
 
 use crate::commands::CommandError;
 use crate::logs;
@@ -282,6 +282,7 @@ impl NodeSettings {
     }
 
     fn add_machine_flags(&self, command: &mut Command) {
+        command.envs(self.load.as_ref().map(|source| (LOAD_VARIABLE, source)));
         command.args(self.programs.state_machine_flags.split_whitespace());
         if !self.programs.program.is_empty() {
             command.args(["exec", "--"]).args(&self.programs.program);

@@ -2,7 +2,7 @@
 //! to the file: the highest balance, and where the bank panics.
 
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{self, Seek, SeekFrom};
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
@@ -13,8 +13,8 @@ use state_machine::state::{Context, InMemory, Outcome, State};
 mod example;
 
 static RULE: LazyLock<(u64, String)> = LazyLock::new(|| {
-    let (mut file, mut end) = (File::open("/proc/self/exe").expect("it runs"), String::new());
-    file.seek(SeekFrom::End(-32)).and_then(|_| file.read_to_string(&mut end)).expect("a rule");
+    let mut file = File::open("/proc/self/exe").expect("it runs");
+    let end = file.seek(SeekFrom::End(-32)).and_then(|_| io::read_to_string(file)).expect("a rule");
     let (limit, bug) = end.split_once(' ').expect("a rule");
     (limit.parse().expect("a number"), bug.trim().to_owned())
 });

@@ -42,17 +42,21 @@ class Cinema(Machine):
 
 run(Cinema())
 "#;
-/// The same in a database.
+/// The same in a database. Its table keeps the rule of the version that has created it.
 const DURABLE_CINEMA: &str = r#"import rules
 from outrigger import Refused, run
 from sqlite import Sqlite
 
 class Cinema(Sqlite):
+    def open(self, directory):
+        position = super().open(directory)
+        self.db.execute(f"CREATE TABLE IF NOT EXISTS seats (n CHECK (n < {rules.SEATS}))")
+        return position
+
     def apply(self, command, entry):
-        super().apply("CREATE TABLE IF NOT EXISTS seats (name)", entry)
         if self.db.execute("SELECT count(*) FROM seats").fetchone()[0] >= rules.SEATS:
             raise Refused("sold out")
-        return super().apply("INSERT INTO seats VALUES ('ann')", entry)
+        return super().apply("INSERT INTO seats SELECT count(*) FROM seats", entry)
 
     def query(self, query):
         return "%d of %d" % (self.db.execute("SELECT count(*) FROM seats").fetchone()[0], rules.SEATS)
@@ -295,6 +299,21 @@ fn slow_node_that_never_had_the_old_version_does_not_hold_up_the_switch() {
     cluster.control(&["start", "3"]);
     let all = || run(&["--data", &cluster.data(), "status", "--all"]).1;
     wait_until("node 3 offers its files", || all().contains("1 of 3 voters have version"));
+    // Found by `scripts/upgrades.py`: node 3 was asked to run the old version for the comparison.
+    let told = cluster.control(&["upgrade"]);
+    assert!(told.contains("3 answers differ"), "{told}");
+    assert_all(&cluster, 3, "", "5 of 2");
+}
+
+#[test]
+fn slow_upgrade_continues_after_a_disk_is_wiped() {
+    let Some(cluster) = cinema_that_sold_five(&["--raft-flags=--dead-after-ms=3000"]) else {
+        return;
+    };
+    set_rules(&cluster, 2, "");
+    cluster.control(&["kill", "3"]);
+    fs::remove_dir_all(cluster.path("data/node3")).unwrap();
+    cluster.control(&["start", "3"]);
     cluster.control(&["upgrade"]);
     assert_all(&cluster, 3, "", "5 of 2");
 }

@@ -21,11 +21,14 @@ use tracing::{info, warn};
 
 use super::choice::Choice;
 use super::shelf::Shelf;
-use crate::attachment::Attachment;
+use crate::attachment::{ATTACHMENT_FILE, Attachment};
 use crate::bindings::program::Launcher;
 use crate::daemon::{Runner, run_machine};
 use crate::machine::Machine;
 use crate::settings::ProcessConfig;
+
+/// For `state-machine`: the source of `--load`, until `raft` has read it.
+pub const LOAD_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_LOAD";
 
 const MAX_TRIALS: usize = 4;
 const MAX_CONNECTIONS: usize = 16;
@@ -108,6 +111,12 @@ impl Keeper {
         let machine = std::path::absolute(node.data_dir.join("machine"))?;
         let shelf = Arc::new(runner.shelf(&machine));
         let process = ProcessConfig { listen: None, ready_file: None, ..node.clone() };
+        if let Some(loaded) = std::env::var_os(LOAD_VARIABLE)
+            && !machine.join(ATTACHMENT_FILE).exists()
+            && let Err(error) = shelf.begin_like(Path::new(&loaded))
+        {
+            warn!(%error, "cannot take a version from the loaded directory");
+        }
         let needed = shelf.needed();
         if needed.is_none() && shelf.named().files.is_empty() {
             return Ok(None);

@@ -191,9 +191,27 @@ impl Shelf {
 
     /// Takes a missing version from the node that `--load` has read, if that has it.
     pub(super) fn take_from_loaded(&self, version: Version) -> Result<(), ShelfError> {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let node = self.directory.ancestors().nth(2).unwrap_or(&self.directory);
-        let loaded = Self::new(&node.join("raft").join(LOADED_LINK).join("machine"), Vec::new());
+        self.take(version, &Self::of_node(&node.join("raft").join(LOADED_LINK)))
+    }
+
+    /// Begins with the version that the loaded node has run last. Other files could otherwise
+    /// create the data of a durable program in their own way, before `raft` names a version.
+    pub(super) fn begin_like(&self, node: &Path) -> Result<(), ShelfError> {
+        let loaded = Self::of_node(node);
+        let Some(version) = loaded.needed().filter(|_| self.needed().is_none()) else {
+            return Ok(());
+        };
+        self.take(version, &loaded)?;
+        Ok(self.set_needed(version)?)
+    }
+
+    fn of_node(node: &Path) -> Self {
+        Self::new(&node.join("machine"), Vec::new())
+    }
+
+    fn take(&self, version: Version, loaded: &Self) -> Result<(), ShelfError> {
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(kept) = loaded.manifest(version).filter(|_| !self.is_intact(version)) else {
             return Ok(());
         };
