@@ -99,7 +99,7 @@ class Cluster:
         until("three voters work", lambda: all(is_whole(self.status(node), 3) for node in NODES))
 
     def suffer(self, fault: str) -> None:
-        """Returns when all processes run again."""
+        """Afterwards, all processes run again, or their supervisor restarts them."""
         verb, victim = fault.split()
         roles = {node: self.status(node).get("role") for node in NODES}
         node = random.choice([node for node in NODES if roles[node] == victim] or list(NODES))
@@ -111,15 +111,16 @@ class Cluster:
         elif victim == "all":
             supervisors = re.findall(r"supervisor\D*(\d+)", table, re.IGNORECASE)
             cut_power([int(supervisors[0])], pids_in(table))
+            self.start()
         elif victim == "program":
             cut_power([], programs_of(pids_in(table, f"node{node}")))
         elif victim in ("node", "disk"):
             self.command("kill", node).wait()
             if verb == "wipe":
                 shutil.rmtree(directory)
+            self.command("start", node).wait()
         else:
             self.command("kill", node, victim).wait()
-        self.start()
 
     def upgrade(self, version: int, fault: str | None) -> None:
         self.save(version)

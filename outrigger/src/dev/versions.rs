@@ -89,6 +89,12 @@ impl FirstSwitch {
             (State::Failed(failure), Some(reason)) if reason.contains("--recompute") => {
                 return Err(CommandError::KeepsRunning(format!("{failure}\n{reason}")));
             }
+            (State::Failed(failure), None) if failure.contains(NO_COPY) && changed.is_some() => {
+                return Err(CommandError::KeepsRunning(format!(
+                    "{failure}\nThe files have changed. To switch all nodes to them: {} upgrade",
+                    invoked_as()
+                )));
+            }
             (State::Stuck(failure), Some(reason)) if has_version => {
                 let text = format!("{failure}\nThe changed files are not used yet: {reason}");
                 return Err(CommandError::KeepsRunning(text));

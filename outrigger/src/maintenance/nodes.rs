@@ -78,9 +78,8 @@ impl Change {
         let Some(old) = newest.and_then(|node| node.program.cluster) else { return Ok(None) };
         let (mut new, mut nodes) = (None, Vec::new());
         for node in all {
-            let Ok(service) = connect(&node.description).await else { continue };
-            let kept = service.client.keep(within(MAX_DEADLINE)).await;
-            let kept = kept.map_err(|error| node.silent(error))?.map_err(|reason| {
+            let Some(kept) = node.keep().await? else { continue };
+            let kept = kept.map_err(|reason| {
                 unusable("the files of the program cannot be used", &reason, old)
             })?;
             if *new.get_or_insert(kept) != kept {
@@ -128,6 +127,14 @@ impl Node {
         is_stuck
             || cluster.zip(running).is_some_and(|(cluster, running)| cluster != running)
             || self.status.state_machine.starts_with(SWITCHING)
+    }
+
+    /// Lets the node copy the files, and returns their version or their fault. `None`: its
+    /// `state-machine` does not run.
+    pub(super) async fn keep(&self) -> Result<Option<Result<Version, String>>, CommandError> {
+        let Ok(service) = connect(&self.description).await else { return Ok(None) };
+        let kept = service.client.keep(within(MAX_DEADLINE)).await;
+        kept.map(Some).map_err(|error| self.silent(error))
     }
 
     pub(super) async fn offer(

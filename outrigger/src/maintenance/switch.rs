@@ -1,6 +1,6 @@
 //! Offers a version on the nodes of this machine, and waits until the cluster runs it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
@@ -35,7 +35,7 @@ pub(super) async fn run(
 ) -> Result<Outcome, CommandError> {
     let mut wait = Wait::new(change);
     for node in &change.nodes {
-        wait.unseen.insert(node.name(), node.offer(change.new, recompute).await?);
+        wait.offer(node, recompute).await?;
     }
     for name in cluster.nodes.iter().map(|node| &node.name) {
         if !wait.unseen.contains_key(name.as_str()) {
@@ -45,9 +45,20 @@ pub(super) async fn run(
         }
     }
     let Change { old, new, .. } = *change;
+    let mut late = BTreeSet::new();
     loop {
         let mut nodes = nodes::ask_all(cluster).await;
-        nodes.retain(|node| change.nodes.iter().any(|offering| offering.name() == node.name()));
+        for node in &nodes {
+            // It was paused, or its `raft` did not run. It may fail again meanwhile.
+            if !wait.asked.contains(node.name()) && late.insert(node.name().to_owned()) {
+                match node.keep().await {
+                    Ok(Some(Ok(kept))) if kept == new => drop(wait.offer(node, recompute).await),
+                    Ok(Some(_other_files)) => {}
+                    Ok(None) | Err(_) => _ = late.remove(node.name()),
+                }
+            }
+        }
+        nodes.retain(|node| wait.asked.contains(node.name()));
         wait.observe(&nodes);
         if wait.is_over(&nodes) {
             let back = (old != new).then(|| format!(" To go back to {old}: {way_back}"));
@@ -79,7 +90,9 @@ pub(super) async fn run(
 struct Wait<'a> {
     change: &'a Change,
     /// Offers that `raft` has not seen. Its stage is still that of an earlier offer.
-    unseen: BTreeMap<&'a str, Offer>,
+    unseen: BTreeMap<String, Offer>,
+    /// The nodes that have got an offer.
+    asked: BTreeSet<String>,
     /// The commit index at the switch. A command up to it may break the new version, too.
     wanted: Option<u64>,
     stages: Vec<(Option<Version>, Stage)>,
@@ -93,11 +106,18 @@ impl<'a> Wait<'a> {
         Self {
             change,
             unseen: BTreeMap::new(),
+            asked: BTreeSet::new(),
             wanted: None,
             stages: Vec::new(),
             changed: Instant::now(),
             catch_up: CatchUp::new(),
         }
+    }
+
+    async fn offer(&mut self, node: &Node, recompute: bool) -> Result<(), CommandError> {
+        self.unseen.insert(node.name().to_owned(), node.offer(self.change.new, recompute).await?);
+        self.asked.insert(node.name().to_owned());
+        Ok(())
     }
 
     fn observe(&mut self, nodes: &[Node]) {

@@ -313,8 +313,25 @@ fn slow_upgrade_continues_after_a_disk_is_wiped() {
     set_rules(&cluster, 2, "");
     cluster.control(&["kill", "3"]);
     fs::remove_dir_all(cluster.path("data/node3")).unwrap();
-    cluster.control(&["start", "3"]);
+    // Found by `scripts/upgrades.py`: `dev` only said that the program does not start.
+    fail(&["dev", "--detach", "--data", &cluster.data()], "To switch all nodes to them");
     cluster.control(&["upgrade"]);
+    assert_all(&cluster, 3, "", "5 of 2");
+}
+
+/// Found by `scripts/upgrades.py`: the node got no offer, and `upgrade` failed after two minutes.
+#[test]
+fn slow_node_that_returns_during_an_upgrade_takes_part_in_it() {
+    let Some(cluster) = cinema_that_sold_five(&[]) else { return };
+    cluster.control(&["stop", "3", "raft"]);
+    set_rules(&cluster, 2, "");
+    let mut upgrade = outrigger();
+    let upgrade = upgrade.args(["upgrade", "--data", &cluster.data()]).stdout(Stdio::piped());
+    let mut upgrade = upgrade.spawn().unwrap();
+    let mut lines = BufReader::new(upgrade.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.contains("node3 does not run")));
+    cluster.control(&["start", "3", "raft"]);
+    assert!(upgrade.wait().unwrap().success());
     assert_all(&cluster, 3, "", "5 of 2");
 }
 
