@@ -634,13 +634,15 @@ fn slow_executable_that_cannot_be_used_changes_nothing() {
 }
 
 #[test]
-fn slow_corrected_executable_continues_at_the_command_that_broke_the_old_one() {
+fn slow_executable_that_panics_at_its_first_new_command_loses_only_that() {
     let cluster = Seller::Rust.that_sold(5, &[]).unwrap();
     build_bank(&cluster.path("bank"), 100, "odd");
     cluster.control(&["upgrade"]);
     fail(&["--data", &cluster.data(), "submit", "odd"], "a bug");
+    assert_all(&cluster, 3, "", "5 of 100");
     Seller::Rust.set_seats(&cluster, 6);
-    wait_for_answer(&cluster, "6 of 6");
+    cluster.control(&["upgrade"]);
+    assert_eq!(cluster.client(&["submit", "odd"]), "6\n");
     assert_all(&cluster, 3, "", "6 of 6");
 }
 
