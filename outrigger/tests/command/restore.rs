@@ -16,7 +16,7 @@ class Dice(Machine):
     state = []
 
     def apply(self, command, entry):
-        assert command != "fail"
+        command != "fail" or exit("a bug")
         if command == "set":
             self.state.append(set())
         self.state.append([entry.index, entry.time_ms, entry.random.random()])
@@ -225,7 +225,7 @@ fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     let shows =
         |text: &str| wait_until(text, || run(&["--data", &data, "status"]).1.contains(text));
     let mut node = start(&["--load", &stop(&old)]);
-    shows("AssertionError");
+    shows("a bug");
     stop(&new);
     assert_eq!(node.supervisor().exit_code(), Some(0));
     let mut node = start(&[]);

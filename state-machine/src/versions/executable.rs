@@ -39,7 +39,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
 use super::choice::{Choice, Plan};
-use super::service::{Keeper, Starter};
+use super::service::{Keeper, READY_FILE, Starter};
 use super::shelf::{DIRECTORY, Introduction, Shelf, ShelfError};
 use crate::daemon::{self, DaemonError};
 use crate::files::{create_directory, replace_file};
@@ -53,8 +53,7 @@ pub const EXECUTABLE_VARIABLE: &str = "STARTED_FOR_OUTRIGGER_EXECUTABLE";
 /// Set for the child.
 const CHILD_VARIABLE: &str = "STARTED_AS_OUTRIGGER_VERSION";
 
-/// The ready file of the child, and the output of a trial.
-const READY_FILE: &str = "machine.json";
+/// The output of a trial.
 const LOG_FILE: &str = "log";
 const SHOWN_LINES: usize = 5;
 const MAX_NAME_BYTES: u64 = 1 << 10;

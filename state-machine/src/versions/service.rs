@@ -30,6 +30,9 @@ use crate::settings::ProcessConfig;
 /// For `state-machine`: the source of `--load`, until `raft` has read it.
 pub const LOAD_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_LOAD";
 
+/// The ready file of a trial, or of an executable that runs as a child.
+pub(super) const READY_FILE: &str = "machine.json";
+
 const MAX_TRIALS: usize = 4;
 const MAX_CONNECTIONS: usize = 16;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -350,13 +353,16 @@ impl VersionService for Caller {
         *self.trial.lock().unwrap_or_else(PoisonError::into_inner) = Some(stop);
         let choice = Choice::new(Arc::clone(&self.keeper.choice.shelf), Some(version));
         let socket = directory.join("machine.sock");
-        let process = ProcessConfig { data_dir: directory.clone(), ..self.keeper.process.clone() };
+        // The socket exists a moment before it accepts connections.
+        let ready = directory.join(READY_FILE);
+        let (data_dir, ready_file) = (directory.clone(), Some(ready.clone()));
+        let process = ProcessConfig { data_dir, ready_file, ..self.keeper.process.clone() };
         let trial = tokio::spawn(async move {
             let end = runner.serve_trial(process, choice, stopped).await;
             drop((spawn_blocking(|| fs::remove_dir_all(directory)).await, slot));
             end
         });
-        while !socket.exists() {
+        while !ready.exists() {
             if trial.is_finished() {
                 let reason = trial.await.ok().and_then(Result::err);
                 return Err(format!("cannot start a trial: {}", reason.unwrap_or_default()));
