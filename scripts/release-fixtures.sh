@@ -9,8 +9,9 @@ set -euo pipefail
 
 root=$(cd "${BASH_SOURCE[0]%/*}/.." && pwd)
 commit=$(git -C "$root" rev-parse --short=8 "${1:?usage: release-fixtures.sh COMMIT [BIN]}")
-out=$root/outrigger/tests/releases/$commit
+archive=$root/outrigger/tests/releases/$commit.tar
 work=$(mktemp -d)
+out=$work/$commit
 BIN=$(realpath -m "${2:-$work/target/debug}")
 # Nodes of a fixture try these ports until they learn the new ones. No test listens there.
 export BIN PORT_BASE=27900 DATA_DIR=$work/data RAFT_FLAGS='--keep-trailing-mib 0 --keep-snapshots 1'
@@ -53,7 +54,6 @@ make_fixture() { # NODES log|snapshots
   rm -r "$DATA_DIR"
   tar -C "$work/$name" -czSf "$out/$name.tar.gz" --sort=name --owner=0 --group=0 \
     --exclude={log,run,binaries,'*.log','*.sock'} .
-  echo "Wrote $out/$name.tar.gz"
 }
 
 trap '[[ ! -d $DATA_DIR ]] || cluster down; rm -rf "$work"' EXIT
@@ -65,3 +65,5 @@ for nodes in 1 3; do
   make_fixture "$nodes" log
   make_fixture "$nodes" snapshots
 done
+tar -cf "$archive" --sort=name --owner=0 --group=0 "$commit"
+echo "Wrote $archive"

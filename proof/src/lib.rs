@@ -11,7 +11,7 @@
 //!
 //! # Two simulators
 //!
-//! No simulation is both fast and complete. `raft/tests/simulation` runs only consensus cores, with
+//! No simulation is both fast and complete. `raft/tests/core_simulation` runs only consensus cores, with
 //! many faults in a short time. It finds most of their known bugs within a tenth of a second.
 //! [`world`] runs all code without I/O: also log, snapshots, sessions, state machines and gossip.
 //! A seed repeats a run of either exactly. Tasks, RPC and HTTP are tested with real processes. One

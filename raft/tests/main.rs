@@ -22,15 +22,48 @@ macro_rules! assert_contains {
 
 mod architecture;
 mod consensus;
+mod core_simulation;
 mod damage;
 mod examples;
 mod hostile;
 mod offline;
 mod old_bugs;
 mod paper;
-mod pipeline;
 mod recorded_log;
-mod simulation;
-mod snapshots;
 mod support;
-mod wal_crash;
+
+/// Tests of the two pipeline stages without tasks, network or disk: events in, actions out.
+mod pipeline {
+    mod commits;
+    mod condition;
+    mod copies;
+    mod entries;
+    mod levels;
+    mod machine;
+    mod quarantine;
+    mod switches;
+}
+
+/// Snapshot files on a faulty disk and from faulty leaders. A snapshot exists completely or not at
+/// all.
+mod snapshots {
+    mod crash;
+    mod damage;
+    mod receive;
+    mod round_trip;
+
+    use crate::support::snapshot_model as model;
+}
+
+/// The log on a faulty disk. It opens to the acknowledged state, perhaps with the write in
+/// progress, or reports the place of the damage.
+mod wal_crash {
+    mod compaction;
+    mod crash;
+    mod damage;
+    mod errors;
+    mod inspection;
+    pub(crate) mod model;
+    mod refusals;
+    mod threads;
+}

@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::harness::command::{Cluster, fail, run, succeed};
 use crate::harness::node::Node;
@@ -18,11 +20,24 @@ const ALL_FIELDS: &[&str] = &["key", "value", "index"];
 
 /// Returns this fixture of each release, as a path without an extension.
 fn fixtures(name: &str) -> Vec<PathBuf> {
-    let releases = fs::read_dir(RELEASES).unwrap().map(|item| item.unwrap().path());
-    let fixtures: Vec<_> =
-        releases.filter(|path| path.is_dir()).map(|path| path.join(name)).collect();
-    assert!(fixtures.len() >= 2);
+    static UNPACKED: LazyLock<TempDir> = LazyLock::new(|| {
+        let unpacked = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        let files = fs::read_dir(RELEASES).unwrap().map(|item| item.unwrap().path());
+        for archive in files.filter(|file| file.extension().is_some_and(|it| it == "tar")) {
+            untar(&archive, unpacked.path());
+        }
+        unpacked
+    });
+    let releases = fs::read_dir(UNPACKED.path()).unwrap();
+    let fixtures: Vec<_> = releases.map(|item| item.unwrap().path().join(name)).collect();
+    assert!(fixtures.len() >= 4);
     fixtures
+}
+
+fn untar(archive: &Path, into: &Path) {
+    assert!(
+        Command::new("tar").arg("-xf").arg(archive).current_dir(into).status().unwrap().success()
+    );
 }
 
 /// Returns the file with the last pairs of a fixture. Two fixtures with the same pairs share one.
@@ -37,10 +52,7 @@ fn unpack(fixture: &Path) -> Cluster {
     let cluster = Cluster::new();
     let data = PathBuf::from(cluster.data());
     fs::create_dir(&data).unwrap();
-    let archive = fixture.with_extension("tar.gz");
-    assert!(
-        Command::new("tar").arg("-xzf").arg(archive).current_dir(&data).status().unwrap().success()
-    );
+    untar(&fixture.with_extension("tar.gz"), &data);
     for file in ["cluster.json", "endpoints"].map(|name| data.join(name)) {
         if let Ok(text) = fs::read_to_string(&file) {
             fs::write(file, text.replace(RECORDED_PORTS, &cluster.port_base[..3])).unwrap();

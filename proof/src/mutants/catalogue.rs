@@ -72,7 +72,7 @@ pub struct NamedTest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Simulator {
-    /// Clusters of consensus cores: `raft/tests/simulation`.
+    /// Clusters of consensus cores: `raft/tests/core_simulation`.
     Core,
     /// Clusters of whole nodes: program `simulate` of `proof`.
     World,

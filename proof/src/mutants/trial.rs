@@ -18,7 +18,7 @@ const TIME_IS_UP: i32 = 124;
 /// Exit code of `timeout` when it had to kill the program.
 const KILLED: i32 = 137;
 /// Test name of the consensus simulator.
-const CORE_TEST: &str = "simulation::every_invariant_holds_in_every_run";
+const CORE_TEST: &str = "core_simulation::every_invariant_holds_in_every_run";
 
 /// Time limit of a named test.
 const TEST_LIMIT: Duration = Duration::from_mins(5);

@@ -1,4 +1,4 @@
-//! Invariants of every replica at all times. Two simulators check them: `raft/tests/simulation` and
+//! Invariants of every replica at all times. Two simulators check them: `raft/tests/core_simulation` and
 //! `proof::world`.
 
 use std::collections::BTreeMap;

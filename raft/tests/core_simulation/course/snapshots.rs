@@ -1,7 +1,7 @@
 //! Part 3D: snapshots. Logs stay small, and servers that need compacted entries receive a snapshot.
 
 use super::{Lab, SNAPSHOT_INTERVAL, on_both_networks, over_seeds};
-use crate::simulation::INSTALLED_SNAPSHOTS;
+use crate::core_simulation::INSTALLED_SNAPSHOTS;
 
 /// Maximum size of a log on disk, in bytes of records.
 const MAX_LOG_BYTES: usize = 2000;

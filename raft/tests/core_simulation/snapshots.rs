@@ -3,8 +3,8 @@
 
 use raft::consensus::{Index, Input, NodeId, PeerStatus, SnapshotMeta};
 
-use crate::simulation::INSTALLED_SNAPSHOTS;
-use crate::simulation::world::World;
+use crate::core_simulation::INSTALLED_SNAPSHOTS;
+use crate::core_simulation::world::World;
 use crate::support::membership;
 
 const HEARTBEAT_TICKS: u64 = 2;

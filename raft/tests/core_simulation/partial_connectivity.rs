@@ -4,7 +4,7 @@
 
 use raft::consensus::{Index, Input, NodeId, RoleName};
 
-use crate::simulation::world::World;
+use crate::core_simulation::world::World;
 
 const LONGEST_TIMEOUT_TICKS: u64 = 12;
 const PATIENCE_TICKS: u64 = 10 * LONGEST_TIMEOUT_TICKS;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use raft::consensus::{Index, Membership, NodeId, Status, Term};
 
-use crate::simulation::nemesis::FaultRates;
-use crate::simulation::network::NetworkFaults;
-use crate::simulation::world::World;
+use crate::core_simulation::nemesis::FaultRates;
+use crate::core_simulation::network::NetworkFaults;
+use crate::core_simulation::world::World;
 
 /// Time limit for progress after all faults have ended: 25 times the longest election timeout.
 const HEALING_TICKS: u64 = 300;

@@ -5,7 +5,7 @@ use rand::RngExt;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom;
 
-use crate::simulation::world::{Event, NODES, World};
+use crate::core_simulation::world::{Event, NODES, World};
 use crate::support::membership;
 use crate::support::node::Node;
 

@@ -9,12 +9,12 @@ use raft::consensus::{
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use crate::simulation::INSTALLED_SNAPSHOTS;
-use crate::simulation::clients::Clients;
-use crate::simulation::invariants::{Invariants, Nodes, Step, check_match_indexes};
-use crate::simulation::leaving::Departures;
-use crate::simulation::nemesis::FaultRates;
-use crate::simulation::network::{Network, NetworkFaults};
+use crate::core_simulation::INSTALLED_SNAPSHOTS;
+use crate::core_simulation::clients::Clients;
+use crate::core_simulation::invariants::{Invariants, Nodes, Step, check_match_indexes};
+use crate::core_simulation::leaving::Departures;
+use crate::core_simulation::nemesis::FaultRates;
+use crate::core_simulation::network::{Network, NetworkFaults};
 use crate::support::coverage::Coverage;
 use crate::support::invariants::Before;
 use crate::support::node::Node;

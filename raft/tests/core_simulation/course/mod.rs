@@ -13,9 +13,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use raft::consensus::{Config, Index, Input, LogId, NodeId, RoleName};
 use rand::{Rng, RngExt};
 
-use crate::simulation::DEFAULT_SEEDS;
-use crate::simulation::network::NetworkFaults;
-use crate::simulation::world::World;
+use crate::core_simulation::DEFAULT_SEEDS;
+use crate::core_simulation::network::NetworkFaults;
+use crate::core_simulation::world::World;
 use crate::support::coverage::seed_count;
 use crate::support::quick_config;
 

@@ -7,7 +7,7 @@ use raft::consensus::{Input, Membership, NodeId, NodeInfo, RoleName, Status};
 use raft::membership::autopilot::{Autopilot, GossipMember, Policy};
 use rand::RngExt;
 
-use crate::simulation::world::{Event, World};
+use crate::core_simulation::world::{Event, World};
 
 const POLICY: Policy = Policy {
     target_voters: 5,

@@ -2,7 +2,7 @@
 
 use raft::consensus::NodeId;
 
-use crate::simulation::world::World;
+use crate::core_simulation::world::World;
 
 const SEEDS: u64 = 20;
 const TICKS: u64 = 300;

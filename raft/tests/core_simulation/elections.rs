@@ -2,8 +2,8 @@
 
 use raft::consensus::{Input, NodeId, RoleName};
 
-use crate::simulation::network::NetworkFaults;
-use crate::simulation::world::World;
+use crate::core_simulation::network::NetworkFaults;
+use crate::core_simulation::world::World;
 
 const SHORTEST_TIMEOUT_TICKS: u64 = 6;
 const LONGEST_TIMEOUT_TICKS: u64 = 12;
