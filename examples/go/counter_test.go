@@ -135,7 +135,7 @@ const hello = `{"op":"hello","protocol":[1,1],"cluster":"7","node":"1","dir":"/"
 
 func TestCounterAppliesCommandsAndRefusesBadOnes(t *testing.T) {
 	counter := start(t, "counter")
-	counter.ask(hello, `{"max_line_bytes":16777216}`)
+	counter.ask(hello, `{"max_line_bytes":16777216,"compare":"json"}`)
 	counter.apply(`"5"`, `"5"`)
 	counter.apply(`"-2"`, `"3"`)
 	for _, bad := range []string{`"x"`, `""`, `"1.5"`, `"9999999999999999999"`, `{"base64":"/w=="}`} {
@@ -176,7 +176,7 @@ func TestCommandsAreTextOrBytesOfAnyLength(t *testing.T) {
 func TestEntryHasTheSameRandomNumbersOnEveryNode(t *testing.T) {
 	for range [2]int{} {
 		program := start(t, "dice")
-		program.ask(hello, `{"max_line_bytes":16777216}`)
+		program.ask(hello, `{"max_line_bytes":16777216,"compare":"json"}`)
 		program.apply(`""`, `"[5,99,\"8\",136,544]"`)
 	}
 }

@@ -41,6 +41,7 @@ mod pipeline {
     mod levels;
     mod machine;
     mod quarantine;
+    mod snapshots;
     mod switches;
 }
 

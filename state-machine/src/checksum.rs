@@ -62,7 +62,8 @@ fn of_json(mut saved: impl Read, value: Json) -> io::Result<u64> {
     let mut read = || {
         let mut sum = value.deserialize(&mut json)?;
         if start == HEADER && json.end().is_err() {
-            sum = value.deserialize(&mut json)?;
+            // In its tables, the place of an item has a meaning.
+            sum = Json { is_ordered: true }.deserialize(&mut json)?;
         }
         json.end().map(|()| sum)
     };
@@ -175,7 +176,7 @@ mod tests {
             ("[]", "{}", &[]),
             ("1", "\"1\"", &[]),
             ("0.1", "0.10000000000000002", &[]),
-            ("\"outrigger-x\"\n[1]", "\"outrigger-x\"\n[2]", &[]),
+            ("\"outrigger-x\"\n[1,2]", "\"outrigger-x\"\n[2,1]", &[]),
             ("\"outrigger-x\"", "\"outrigger-x\"", &[Bytes, Json, UnorderedJson]),
         ] {
             for equality in [Bytes, Json, UnorderedJson] {

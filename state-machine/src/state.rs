@@ -30,8 +30,12 @@ pub trait State: Serialize + DeserializeOwned + PartialEq + Send + 'static {
     /// state machines of another type.
     const NAME: &'static str;
 
+    /// How the saved states of the copies are compared; `None`: not at all. By default, arrays count
+    /// in any order, because a `HashSet` is saved as one.
+    const EQUALITY: Option<Equality> = Some(Equality::UnorderedJson);
+
     /// Executes a command, and returns the answer for the client. If it panics on a majority of the
-    /// nodes, the command is skipped, and the client gets the text.
+    /// nodes, the command is skipped, and the client gets the text. A replica inside a program ends.
     ///
     /// # Errors
     /// The command is refused with the text of the error. Changes are not undone, so check first.
@@ -148,12 +152,12 @@ impl<S: State> Machine for InMemory<S> {
     }
 
     fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
+        let Some(equality) = S::EQUALITY else { return Ok(None) };
         let saved: Box<dyn Read + Send> = match self.state.save() {
             Ok(saved) => Box::new(Cursor::new(saved)),
             Err(error) => Box::new(Unsaved(error.to_string())),
         };
-        // A `HashSet` is saved as an array.
-        Ok(Some(Comparable { saved, equality: Equality::UnorderedJson }))
+        Ok(Some(Comparable { saved, equality }))
     }
 
     fn wants_snapshot(&self) -> bool {

@@ -66,7 +66,7 @@ fn verdict(Comparison { index, copies, majority, problem }: &Comparison) -> Resu
             return Ok(format!("All {all} copies are equal at entry {index}"));
         }
         (_, true, _) => "not all copies were compared; `outrigger status --all` shows which run",
-        (_, false, Some(_)) => "the copies differ. A node that is outvoted stops answering",
+        (_, false, Some(_)) => "the copies differ. `outrigger status --all` says what follows",
         (_, false, None) => "the copies differ, and no majority agrees. See docs/copies.md",
     };
     let rows = copies.iter().map(|(name, sum)| match sum {

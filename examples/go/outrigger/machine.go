@@ -25,7 +25,8 @@ import (
 // [Register]. For your own format, implement json.Marshaler and json.Unmarshaler.
 //
 // All nodes must get the same state and the same results. So do not use the clock, package-level
-// random numbers, or the order of a map; the entry has a time and random numbers.
+// random numbers, or the order of a map; the entry has a time and random numbers. The cluster compares
+// the saved states; a method CompareAs() string chooses another way, see docs/copies.md.
 //
 // A result is a string, bytes, or any value for json.Marshal.
 type Machine interface {
@@ -106,7 +107,10 @@ func Run(machine Machine) {
 		switch request.Op {
 		case "hello":
 			cluster = request.Cluster
-			answer["max_line_bytes"] = 16 << 20
+			answer["max_line_bytes"], answer["compare"] = 16<<20, "json"
+			if own, has := machine.(interface{ CompareAs() string }); has {
+				answer["compare"] = own.CompareAs()
+			}
 		case "apply":
 			results := make([]any, len(request.Entries))
 			for i := range request.Entries {

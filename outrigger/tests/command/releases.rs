@@ -167,7 +167,8 @@ fn dev_refuses_a_program_for_an_old_store() {
 /// Before the conversion, the nodes would give different answers to the same condition.
 #[test]
 fn conditional_write_is_not_committed_before_the_conversion() {
-    let cluster = unpack(&Path::new(RELEASES).join("9e7614db/1-log"));
+    let oldest = fixtures("1-log").into_iter().find(|it| it.ends_with("9e7614db/1-log")).unwrap();
+    let cluster = unpack(&oldest);
     // The state machine cannot start, so nothing is converted.
     let lock = fs::File::open(format!("{}/node1/machine/lock", cluster.data())).unwrap();
     lock.lock().unwrap();
@@ -179,7 +180,7 @@ fn conditional_write_is_not_committed_before_the_conversion() {
     let reply = ask(&cluster, 1, "PUT /v1/kv/k1?timeout_ms=300", &["If-Match: \"1\""], "new");
     assert!(reply.body.contains("refused"), "{reply:?}");
     lock.unlock().unwrap();
-    check_pairs(&cluster, 1, &Path::new(RELEASES).join("9e7614db/1-log.jsonl"), &["value"]);
+    check_pairs(&cluster, 1, &last_pairs(&oldest), &["value"]);
 }
 
 pub(crate) fn start_node(cluster: &Cluster, node: u16, more: &[&str]) -> Node {

@@ -116,6 +116,7 @@ impl DigestEntries {
     ) -> Self {
         let Status { id, membership, last, .. } = raft.status();
         commits.note_snapshot(raft.snapshot().map_or(Index(0), |snapshot| snapshot.last.index));
+        commits.inherited = last.index;
         let mut stage = Self {
             raft: Some(raft),
             now: 0,
@@ -133,7 +134,7 @@ impl DigestEntries {
             received: None,
             clock: Clock::new(id, membership),
             raised: None,
-            programs: Programs::after(last.index),
+            programs: Programs::default(),
             copies: Copies::default(),
             exceptions: Exceptions::default(),
             pace: Pace::default(),

@@ -134,7 +134,7 @@ impl ProgramNews {
                 self.is_difference_stored || start_over::note_difference(node, text).is_ok();
         }
         if let (Some(News::Lasts(_)), Some(text)) =
-            (self.split.observe(leads && split.is_some(), now), split)
+            (self.split.observe(split.is_some(), now), split)
         {
             tracing::error!(target: AUTHOR, "{text}");
         }

@@ -1,15 +1,19 @@
 //! Three copies of a program, which differ or raise an exception.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::machine::CommandResult;
 use protocol::machine::failure::{ENDED, RAISED};
-use raft::command::Kind;
-use raft::consensus::{Config, Envelope, Index, LogId, NodeId, Raft, Restored, Term};
+use protocol::machine::versions::Version;
+use raft::command::{Command, Kind};
+use raft::consensus::{Config, Envelope, Index, LogId, NodeId, Raft, Restored};
 use raft::membership::starts::Proof;
 use raft::pipeline::SubmitOutcome;
 use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent, Verdicts};
+use raft::pipeline::machine_link::versions::OwnFiles;
 use tokio::sync::oneshot;
 
 use crate::pipeline::condition::{Member, run};
@@ -28,6 +32,12 @@ struct Node {
     fails_with: Option<&'static str>,
     /// What the program adds at that command.
     odd: u64,
+    /// While set, the program executes nothing, and `calls` wait.
+    is_paused: bool,
+    calls: VecDeque<MachineTask>,
+    /// What a durable program has applied. It does not start again after a discard.
+    stored: Option<LogId>,
+    is_discarded: bool,
     ticks: u64,
 }
 
@@ -35,8 +45,20 @@ impl Node {
     fn new(id: NodeId, log: Restored) -> Self {
         let commits = DigestCommits::new(Index(1), None).with_compare_interval(Some(50));
         let stage = stage_of(Raft::new(Config::new(id, id.0), log), commits).with_tick_ms(10);
-        let (inbox, answers) = (Vec::new(), Vec::new());
-        Self { stage, inbox, answers, count: None, fails_with: None, odd: 1, ticks: 0 }
+        let inbox = vec![EntriesEvent::OwnFiles(Some(Box::<OwnFiles>::default()))];
+        Self {
+            stage,
+            inbox,
+            answers: Vec::new(),
+            is_paused: false,
+            calls: VecDeque::new(),
+            stored: None,
+            is_discarded: false,
+            count: None,
+            fails_with: None,
+            odd: 1,
+            ticks: 0,
+        }
     }
 
     fn restart(&mut self) {
@@ -66,17 +88,17 @@ impl Node {
                 (format!("{reason}: KeyError"), Some(Index(index)))
             }
             MachineTask::Refuse(reason) => (reason, None),
-            other @ (MachineTask::Query { .. }
-            | MachineTask::Restore(_)
-            | MachineTask::Discard(_)) => {
-                panic!("{other:?}")
+            MachineTask::Discard(reason) => {
+                self.is_discarded = self.stored.is_some();
+                (reason, None)
             }
+            other @ (MachineTask::Query { .. } | MachineTask::Restore(_)) => panic!("{other:?}"),
         };
         self.count = None;
         Some(MachineEvent::Detached { reason, poison })
     }
 
-    fn submit(&mut self, kind: Kind, body: &'static str) -> oneshot::Receiver<SubmitOutcome> {
+    fn submit(&mut self, kind: Kind, body: impl Into<Bytes>) -> oneshot::Receiver<SubmitOutcome> {
         let (mut event, answer) = submission(body.into());
         if let EntriesEvent::Submit(submission) = &mut event {
             submission.kind = kind;
@@ -93,8 +115,8 @@ impl Member for Node {
 
     fn tick(&mut self) -> Vec<Envelope> {
         self.ticks += 1;
-        if self.count.is_none() && self.ticks.is_multiple_of(20) {
-            let (applied, name) = (LogId::new(Term(0), Index(0)), "program".to_owned());
+        if self.count.is_none() && self.ticks.is_multiple_of(20) && !self.is_discarded {
+            let (applied, name) = (self.stored.unwrap_or_default(), "program".to_owned());
             let version = String::new();
             self.answers.push(MachineEvent::Attached { attachment: 0, applied, name, version });
             self.count = Some(0);
@@ -103,8 +125,14 @@ impl Member for Node {
         let mut sent = settle(&mut self.stage, std::mem::take(&mut self.inbox)).send;
         let mut answers = self.answers.drain(..).map(CommitsEvent::Machine).collect();
         sent.extend(self.stage.digest_commits(&mut answers).send);
-        while let Some(call) = self.stage.next_call() {
-            let answer = self.execute(call.task);
+        self.calls.extend(std::iter::from_fn(|| Some(self.stage.next_call()?.task)));
+        if self.is_paused {
+            self.answers.push(MachineEvent::Alive);
+        }
+        while !self.is_paused
+            && let Some(task) = self.calls.pop_front()
+        {
+            let answer = self.execute(task);
             self.answers.extend(answer);
         }
         sent
@@ -117,6 +145,7 @@ fn cluster() -> [Node; 3] {
     nodes[0].inbox.push(EntriesEvent::Bootstrap(membership(&[1, 2, 3], &[])));
     run(&mut nodes, 200);
     nodes[0].submit(Kind::Machine, "program");
+    nodes[0].submit(Kind::Switch, Command::switch_body(Version(1), Some(Index(1))));
     nodes[0].submit(Kind::Apply, "sell");
     run(&mut nodes, 100);
     nodes
@@ -177,6 +206,61 @@ fn copies_without_a_majority_are_reported_and_stay() {
     }
 }
 
+/// Found by a review: the first node of a rolling upgrade was thrown out.
+#[test]
+fn copy_of_a_program_without_versions_is_only_reported() {
+    let mut nodes = cluster();
+    nodes[2].inbox.push(EntriesEvent::OwnFiles(None));
+    nodes[2].odd = 2;
+    nodes[0].submit(Kind::Apply, "odd");
+    run(&mut nodes, 200);
+    let condition = nodes[2].condition();
+    assert!(condition.copies.split.unwrap().contains("is outvoted") && condition.refusal.is_none());
+}
+
+/// Found by a review: all copies counted as broken.
+#[test]
+fn long_checksum_is_no_failure() {
+    let mut nodes = cluster();
+    nodes[0].is_paused = true;
+    nodes[0].ask(|reply| EntriesEvent::Compare { asks: true, reply });
+    run(&mut nodes, 300);
+    assert_eq!(nodes[0].stage.raft().leader(), Some(NodeId(1)));
+}
+
+/// Found by a review: the command was acknowledged, and then skipped.
+#[test]
+fn command_that_the_leader_is_still_applying_is_not_skipped() {
+    let mut nodes = cluster();
+    (nodes[0].is_paused, nodes[1].fails_with, nodes[2].fails_with) =
+        (true, Some(RAISED), Some(RAISED));
+    let mut answer = nodes[0].submit(Kind::Apply, "odd");
+    run(&mut nodes, 40);
+    nodes[0].is_paused = false;
+    run(&mut nodes, 100);
+    assert_eq!(answer.try_recv().unwrap().unwrap().1, Outcome::Done(Bytes::new()));
+    assert_eq!(nodes[1].condition().skipped, None);
+}
+
+/// Found by a review: it kept the command.
+#[test]
+fn durable_copy_that_applied_a_skipped_command_before_its_restart_starts_over() {
+    let mut nodes = cluster();
+    for node in &mut nodes {
+        (node.is_paused, node.fails_with) = (true, Some(RAISED));
+    }
+    nodes[0].submit(Kind::Apply, "odd");
+    run(&mut nodes, 20);
+    let odd = nodes[2].stage.raft().last();
+    (nodes[0].is_paused, nodes[1].is_paused) = (false, false);
+    run(&mut nodes[..2], 300);
+    assert!(nodes[0].condition().skipped.is_some());
+    nodes[2].restart();
+    nodes[2].stored = Some(odd);
+    run(&mut nodes, 700);
+    assert_eq!(nodes[2].condition().refusal, Some(Proof::Differs));
+}
+
 /// Returns the answer to a command at which the copies fail in these ways.
 fn answer_to_odd(nodes: &mut [Node], failures: [Option<&'static str>; 3]) -> Option<Outcome> {
     nodes.iter_mut().zip(failures).for_each(|(node, failure)| node.fails_with = failure);
@@ -224,7 +308,7 @@ fn acknowledged_command_is_not_skipped_if_it_raises_later() {
         for node in &mut nodes {
             node.fails_with = None;
         }
-        run(&mut nodes, 100);
+        run(&mut nodes, 600);
         assert_eq!(nodes.each_ref().map(|node| node.count), [Some(2); 3]);
     }
 }

@@ -58,6 +58,7 @@ impl DigestCommits {
         self.machine = Machine::Attached;
         self.reason = Arc::from(ATTACHED);
         self.maybe_applied.clear();
+        self.discarded_at = None;
         self.switching.has_withheld = false;
         self.batches
             .begin(applied.index, Pace::new(&self.machine_name, self.health.timeout_ticks()));

@@ -64,9 +64,11 @@ impl Batches {
 
     /// Newest entry that is queued or in flight.
     pub(super) fn last(&self) -> Option<Index> {
-        let sent =
-            || self.in_flight.back().and_then(|batch| batch.last()).map(|sent| sent.id.index);
-        self.unsent.back().map(|entry| entry.id.index).or_else(sent)
+        self.unsent.back().map(|entry| entry.id.index).or_else(|| self.last_in_flight())
+    }
+
+    pub(super) fn last_in_flight(&self) -> Option<Index> {
+        Some(self.in_flight.back()?.last()?.id.index)
     }
 
     /// Newest entry that was ever sent to a state machine.
@@ -84,14 +86,15 @@ impl Batches {
     }
 
     /// Returns the next batch and its indexes, unless too many are in flight. A batch ends at
-    /// `stop`.
+    /// `stop`, and before `held`.
     pub(super) fn next_batch(
         &mut self,
         now: u64,
         stop: Option<Index>,
+        held: Option<Index>,
     ) -> Option<(RangeInclusive<Index>, EntryBlob)> {
         let first = self.unsent.front()?.id.index;
-        if self.in_flight.len() >= MAX_APPLIES_IN_FLIGHT {
+        if self.in_flight.len() >= MAX_APPLIES_IN_FLIGHT || held.is_some_and(|held| held <= first) {
             return None;
         }
         let mut blob = EntryBlobBuilder::default();
@@ -108,7 +111,7 @@ impl Batches {
             blob.push(&EntryHeader { session, ..entry.header }, &entry.command);
             let command_id = CommandId::new(entry.header.session, entry.header.sequence);
             batch.push(Sent { id: entry.id, command_id, refusal: entry.refusal });
-            if stop == Some(entry.id.index) {
+            if stop == Some(entry.id.index) || held == Some(entry.id.index.next()) {
                 break;
             }
         }

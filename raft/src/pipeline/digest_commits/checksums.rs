@@ -26,6 +26,8 @@ pub struct Findings {
     pub is_due: bool,
     /// Whether it will have another checksum.
     pub is_busy: bool,
+    /// Whether its copy is known to differ.
+    pub differs: bool,
     /// The newest checksums, each with its entry, oldest first.
     pub checksums: Vec<(Index, u64)>,
 }
@@ -82,10 +84,19 @@ impl Checksums {
         }
     }
 
+    /// Whether the state machine may be busy with a checksum.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.asked_at.is_some()
+    }
+
+    /// Whether the last comparison has taken a small part of the time since it began.
+    fn is_rested(&self, now: u64) -> bool {
+        !self.is_awaited() && (self.is_urgent || now >= self.newest_at + PAUSE_FACTOR * self.took)
+    }
+
     fn is_due(&self, now: u64) -> bool {
-        let pause = |interval: u64| (interval << self.failures).max(PAUSE_FACTOR * self.took);
-        let is_over = |interval| now >= self.newest_at + pause(interval);
-        self.asked_at.is_none()
+        let is_over = |interval: u64| now >= self.newest_at + (interval << self.failures);
+        self.is_rested(now)
             && (self.is_urgent || self.is_touched && self.interval.is_some_and(is_over))
     }
 }
@@ -110,15 +121,21 @@ impl DigestCommits {
         }
     }
 
+    pub(in crate::pipeline) fn may_compare(&self) -> bool {
+        self.checksums.is_rested(self.now)
+    }
+
     pub(in crate::pipeline) fn findings(&self) -> Findings {
         let Checksums { wanted, asked_at, found, is_urgent, .. } = &self.checksums;
         let will_reach = |at| self.applied.index < at && !self.health.is_broken();
         // The key-value store has no checksum.
-        let may_have_one = *is_urgent || **self.sessions.machine() != *KV_TYPE;
+        let may_have_one =
+            *is_urgent || self.is_attached() && **self.sessions.machine() != *KV_TYPE;
         Findings {
             seen: self.sessions.last_index(),
             is_due: may_have_one && self.checksums.is_due(self.now),
             is_busy: asked_at.is_some() || wanted.is_some_and(will_reach),
+            differs: self.checksums.difference.is_some(),
             checksums: found.iter().copied().collect(),
         }
     }

@@ -95,6 +95,12 @@ pub struct DigestCommits {
     poison_reason: Arc<str>,
     /// The last error for which the program has blamed a command.
     exception: Option<Exception>,
+    /// The state machine gets neither this entry nor a later one before this tick.
+    held: Option<(Raised, u64)>,
+    /// When the state was discarded, until a state machine gets entries again.
+    discarded_at: Option<u64>,
+    /// End of the log at the start. This process does not know which of these entries were applied.
+    pub(super) inherited: Index,
     unanswered: Option<Unanswered>,
     /// Highest entry that a state machine has applied since the start of this process. `applied`
     /// can be lower: a program that keeps its state in memory loses it at each restart.
@@ -139,6 +145,9 @@ impl DigestCommits {
             poison: None,
             poison_reason: Arc::default(),
             exception: None,
+            held: None,
+            discarded_at: None,
+            inherited: Index(0),
             unanswered: None,
             highest_applied: Index(0),
             maybe_applied: BTreeMap::new(),
@@ -237,7 +246,10 @@ impl DigestCommits {
     pub fn flush(&mut self) -> Option<MachineState> {
         self.refuse_wrong_machine();
         self.follow_switches();
-        while let Some((sent, entries)) = self.batches.next_batch(self.now, self.checksums.wanted) {
+        let held = self.held();
+        while let Some((sent, entries)) =
+            self.batches.next_batch(self.now, self.checksums.wanted, held)
+        {
             self.call(MachineTask::Apply { first: *sent.start(), entries });
             self.ask_checksum(*sent.end());
         }
@@ -335,7 +347,7 @@ impl DigestCommits {
                 None => self.detach(&reason),
             },
             MachineEvent::Alive => {
-                if self.reads.can_be_running(self.applied.index) {
+                if self.reads.can_be_running(self.applied.index) || self.checksums.is_awaited() {
                     self.health.is_busy(self.now);
                 }
             }

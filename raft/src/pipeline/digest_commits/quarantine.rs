@@ -16,7 +16,8 @@ use super::{DigestCommits, Machine, MachineTask};
 use crate::consensus::Index;
 use crate::session::quarantined_outcome;
 
-/// After an exception, callers wait for the quarantine for this many timeouts of the state machine.
+/// After an exception, the command and its caller wait for the quarantine for this many timeouts of
+/// the state machine. After a discard, a new state machine has as long.
 const SKIP_PATIENCE: u64 = 5;
 
 /// A command that a version of the program has named as the cause of its failure.
@@ -48,6 +49,9 @@ impl DigestCommits {
         let raised = Raised { entry, version: self.switching.running };
         if blames_command(reason) {
             self.note_exception(raised, reason.trim_end_matches(RESTARTS), true);
+            if self.expects_skip() && self.held().is_none() {
+                self.hold(raised);
+            }
         } else {
             self.exception.take_if(|it| it.is_own && !self.sessions.skips(it.raised.entry));
         }
@@ -101,6 +105,29 @@ impl DigestCommits {
         self.raised().and(self.exception.as_ref()).is_some_and(|it| self.now < it.since + patience)
     }
 
+    /// Whether the state machine has not applied this entry, and will not without a new call.
+    pub(in crate::pipeline) fn can_hold(&self, entry: Index) -> bool {
+        self.batches.last_in_flight() < Some(entry)
+            && (self.poison() == Some(entry) || self.batches.given() < entry)
+    }
+
+    /// Does not repeat this entry for some seconds. It might succeed, and be acknowledged, just
+    /// before it is skipped.
+    pub(in crate::pipeline) fn hold(&mut self, raised: Raised) {
+        self.held = Some((raised, self.now + SKIP_PATIENCE * self.health.timeout_ticks()));
+    }
+
+    pub(super) fn held(&self) -> Option<Index> {
+        let (raised, until) = self.held?;
+        (self.now < until && self.is_unresolved(raised)).then_some(raised.entry)
+    }
+
+    /// Whether a discarded state does not come back: it is durable, or the snapshot is wrong, too.
+    pub(in crate::pipeline) fn is_beyond_repair(&self) -> bool {
+        let patience = SKIP_PATIENCE * self.health.timeout_ticks();
+        self.discarded_at.is_some_and(|at| self.now >= at + patience)
+    }
+
     /// Returns the last command that was skipped after an exception, the error, and its tick.
     pub(in crate::pipeline) fn last_skipped(&self) -> Option<(Index, &str, u64)> {
         let Exception { raised, text, since, .. } = self.exception.as_ref()?;
@@ -118,7 +145,10 @@ impl DigestCommits {
         if self.is_stuck && self.poison == Some(entry) {
             self.detach(&skipped(entry, "the program ended"));
         }
-        if !self.batches.has_taken(entry) {
+        // It was applied before the start of this process, if at all, and not known to be skipped.
+        let may_be_stored =
+            quarantined_at > self.inherited && (!self.is_attached() || self.applied.index >= entry);
+        if !self.batches.has_taken(entry) && !may_be_stored {
             return;
         }
         self.maybe_applied.insert(entry, quarantined_at);
@@ -141,6 +171,7 @@ impl DigestCommits {
             "the state machine has applied {what}. Its state differs from the other nodes, and must \
              be rebuilt"
         );
+        self.discarded_at.get_or_insert(self.now);
         self.call(MachineTask::Discard(reason.clone()));
         self.detach(&reason);
     }

@@ -3,6 +3,8 @@
 //! Each node judges only itself. If a majority of the voters has another checksum, its state
 //! machine gets nothing more. It hands over, and starts over as a new node once the others are a
 //! majority without it. Until then, and if it stays out, it still votes and stores entries.
+//!
+//! A program without versions is only reported: its copies also differ during a rolling upgrade.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +23,10 @@ use crate::pipeline::digest_commits::Findings;
 /// A copy that differs again within this time is not rebuilt. Warnings stay for as long.
 pub(super) const HOUR_MS: u64 = 3_600_000;
 
+const NO_MAJORITY: &str = "no majority agrees, so none is rebuilt";
+const NO_VERSIONS: &str = "this one is outvoted. It is not rebuilt, because the program has no \
+                           versions, and may be in a rolling upgrade";
+
 /// What the first stage knows about the copies.
 #[derive(Debug, Default)]
 pub(super) struct Copies {
@@ -29,8 +35,8 @@ pub(super) struct Copies {
     pub(super) proposed: Option<(ProposalId, Term, Index)>,
     /// The last entry at which this copy was that of a majority.
     agreed: Index,
-    /// A later entry at which copies differed, and none had a majority.
-    split: Option<Index>,
+    /// A later entry at which copies differed, and why this one is not rebuilt.
+    split: Option<(Index, &'static str)>,
     /// Why this node was last rebuilt, and until when that counts, in running time.
     rebuilt: Option<(String, u64)>,
     /// What this node has found, once it differs.
@@ -45,7 +51,7 @@ pub struct Verdicts {
     pub difference: Option<String>,
     /// It has differed, and was rebuilt within the last hour.
     pub rebuilt: Option<String>,
-    /// The copies differ, and none has a majority.
+    /// The copies differ, and nothing is done about it.
     pub split: Option<String>,
     /// The last entry at which this copy had a majority, if another one differed there.
     pub outvoted_at: Option<Index>,
@@ -83,6 +89,7 @@ impl DigestEntries {
         let machine = self.commits.cluster_machine();
         if !is_due
             || own.is_busy
+            || !self.commits.may_compare()
             || machine.is_empty()
             || self.draining
             || !self.leads_and_is_current(status)
@@ -97,6 +104,7 @@ impl DigestEntries {
     }
 
     pub(super) fn judge_copy(&mut self, status: &Status) {
+        let has_versions = self.programs.own.is_some() && self.commits.newest_switch().is_some();
         for (index, own) in self.commits.findings().checksums {
             if index <= self.copies.agreed || self.differs() {
                 continue;
@@ -104,9 +112,10 @@ impl DigestEntries {
             let checksums = self.checksums_at(index, status);
             match majority(&checksums, &status.membership) {
                 Some(sum) if sum == own => (self.copies.agreed, self.copies.split) = (index, None),
+                Some(_) if !has_versions => self.copies.split = Some((index, NO_VERSIONS)),
                 Some(_) => self.set_difference(self.difference(index), self.rebuilt().is_some()),
                 None if self.is_complete(index) && checksums.values().any(|sum| *sum != own) => {
-                    self.copies.split = Some(index);
+                    self.copies.split = Some((index, NO_MAJORITY));
                 }
                 None => {}
             }
@@ -115,12 +124,17 @@ impl DigestEntries {
         let is_upgraded = self.commits.newest_switch().is_some_and(|newest| {
             self.commits.versions().needed.is_some_and(|needed| needed != newest.version)
         });
-        let helps = |node| node != status.id && self.answers(node);
-        if self.differs()
-            && (!self.copies.stays_out || is_upgraded)
-            && status.leader.is_some_and(helps)
-            && status.membership.is_quorum(helps)
-        {
+        let is_sound = |node| self.copies.peers.get(&node).is_none_or(|theirs| !theirs.differs);
+        let helps = |node| node != status.id && self.answers(node) && is_sound(node);
+        if !status.leader.is_some_and(helps) || !status.membership.is_quorum(helps) {
+            return;
+        }
+        if !self.differs() && self.commits.is_beyond_repair() {
+            let text = "the copy of this node has applied an entry that the others have not";
+            self.set_difference(text.to_owned(), false);
+        }
+        let stays_out = self.copies.stays_out && self.rebuilt().is_some() && !is_upgraded;
+        if self.differs() && !stays_out {
             self.starts.refuse(Proof::Differs);
         }
     }
@@ -135,8 +149,8 @@ impl DigestEntries {
 
     fn set_difference(&mut self, text: String, stays_out: bool) {
         let next = if stays_out {
-            "It is the second time within an hour, so it stays out, and only votes. Correct the \
-             program (`outrigger check` helps) and upgrade, or restart this node"
+            "It is the second time within an hour, so it stays out for the rest of that hour, and \
+             only votes. Correct the program and upgrade, or restart this node"
         } else {
             "It is rebuilt when the other nodes are a majority without it"
         };
@@ -189,11 +203,11 @@ impl DigestEntries {
         Verdicts {
             difference: difference.clone(),
             rebuilt: self.rebuilt().map(|text| format!("{text}. It was rebuilt")),
-            split: split.map(|index| {
+            split: split.map(|(index, why)| {
                 format!(
-                    "the copies differ at entry {index}, and no majority agrees, so none is \
-                     rebuilt. Answers may depend on which node leads. `outrigger check` finds most \
-                     causes, such as the clock or random numbers; see docs/copies.md"
+                    "the copies differ at entry {index}, and {why}. Answers may depend on which \
+                     node leads. `outrigger check` finds most causes, such as the clock or random \
+                     numbers; see docs/copies.md"
                 )
             }),
             outvoted_at: is_outvoted.then_some(*agreed),

@@ -36,7 +36,7 @@ impl Exceptions {
 
 impl DigestEntries {
     pub(super) fn raised(&self) -> Option<(Raised, &str)> {
-        self.commits.raised().filter(|(raised, _)| raised.entry > self.programs.inherited)
+        self.commits.raised().filter(|(raised, _)| raised.entry > self.commits.inherited)
     }
 
     /// Whether a quarantine of this leader is not committed yet.
@@ -46,6 +46,12 @@ impl DigestEntries {
     }
 
     pub(super) fn skip_exception(&mut self, status: &Status) -> Option<Proposal> {
+        // Also after this node has lost the leadership: its quarantine may still be committed.
+        if let Some((_, term, raised)) = self.exceptions.proposed
+            && self.raft().term_at(self.commits.last_seen()) == Some(term)
+        {
+            self.commits.hold(raised);
+        }
         if !self.leads_and_is_current(status)
             || self.is_skipping(status)
             || self.is_switching(status)
@@ -61,8 +67,10 @@ impl DigestEntries {
             status.membership.voters.iter().filter_map(|voter| said(*voter)).find(|it| {
                 it.entry > applied
                     && self.commits.is_unresolved(*it)
+                    && self.commits.can_hold(it.entry)
                     && status.membership.is_quorum(|node| said(node) == Some(*it))
             })?;
+        self.commits.hold(raised);
         let proposal = self.own_command(Kind::Quarantine, Command::quarantine_body(raised.entry));
         self.exceptions.proposed = Some((proposal.id, status.term, raised));
         Some(proposal)

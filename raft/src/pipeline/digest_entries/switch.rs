@@ -20,17 +20,11 @@ pub(super) struct Programs {
     /// `None` if this node keeps no versions.
     pub(super) own: Option<OwnFiles>,
     peers: BTreeMap<NodeId, Standing>,
-    /// End of the log at the start. This process does not know which of these entries were applied.
-    pub(super) inherited: Index,
     /// The last switch that this node has proposed, and the newest one that was committed then.
     pub(super) proposed: Option<(ProposalId, Term, Option<Switch>)>,
 }
 
 impl Programs {
-    pub(super) fn after(inherited: Index) -> Self {
-        Self { inherited, ..Self::default() }
-    }
-
     pub(super) fn note_peer(&mut self, peer: NodeId, theirs: Standing, members: &Membership) {
         self.peers.insert(peer, theirs);
         self.peers.retain(|node, _| members.contains(*node));
@@ -59,7 +53,7 @@ impl DigestEntries {
         if replaces == Some(version) && (!recompute || needed == replaces) {
             return Err(Stage::Current);
         }
-        if let Some(entry) = self.commits.poison().filter(|at| *at <= self.programs.inherited)
+        if let Some(entry) = self.commits.poison().filter(|at| *at <= self.commits.inherited)
             && replaces.is_some()
             && !by_operator
             && !self.others_run(replaces, status)
