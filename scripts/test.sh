@@ -24,7 +24,7 @@ else
   export SEEDS=${SEEDS:-50}
   # Parts of the names of tests that compute or wait for long.
   slow=(
-    {check,members,middle,programs,restore,snapshots,versions}::slow_
+    {check,determinism,members,middle,programs,restore,snapshots,versions}::slow_
     simulation_detects_ same_seed_gives simulated_clusters_survive size:: safety::
     kv::crash_tests damage::flips damage::images wal_crash::crash::power_cut_loses
     simultaneous_joins_ releases::{dev_opens_three,node_opens,directory_of}_
