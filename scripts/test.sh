@@ -21,13 +21,17 @@ if [[ -n $all ]]; then
   export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
   slow=()
 else
-  export SEEDS=${SEEDS:-50}
+  # Clippy compiles the workspace, so that no second build is needed for the lints.
+  export SEEDS=${SEEDS:-50} RUSTC_WORKSPACE_WRAPPER=clippy-driver
   # Parts of the names of tests that compute or wait for long.
   slow=(
     {check,determinism,members,middle,programs,restore,snapshots,versions}::slow_
     simulation_detects_ same_seed_gives simulated_clusters_survive size:: safety::
     kv::crash_tests damage::flips damage::images wal_crash::crash::power_cut_loses
-    simultaneous_joins_ releases::{dev_opens_three,node_opens,directory_of}_
+    simultaneous_joins_ releases::{dev_opens_three,node_opens,directory_of,snapshot_of}_
+    five_nodes_progress_ crashed_leader_is_replaced_ flipped_log_bit_ io_error_stops_log_ brute_force::
+    data_matches_applied_index_ catches_up_after_long_ first_node_with_a_new_disk_ suspended_cluster_
+    listed_nodes_keep_ half_of_nodes_leave_ stopped_learners_ copies_that_all_differ_
   )
 fi
 
@@ -48,12 +52,13 @@ stage() { # NAME COMMAND…
   printf -- '-- %s: %d s\n' "$name" $((SECONDS - began)) | tee -a "$work/times"
 }
 
-# Tests of real processes mostly wait. Stages that only compute use that time, at a low priority.
+# Tests of real processes mostly wait. Other stages use that time. Those of --all only compute, and
+# get a low priority.
 meanwhile() { # FUNCTION
   set -m # A process group, so that one signal ends all of it.
   (
     set +m
-    renice -n 19 -p "$BASHPID" >/dev/null
+    [[ -z $all ]] || renice -n 19 -p "$BASHPID" >/dev/null
     "$1"
   ) </dev/null >"$work/background" 2>&1 &
   background=$!
@@ -93,11 +98,12 @@ scripts() {
     "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py
 }
 
-# Writes the directory and the file of each test program.
+# Writes the directory and the file of each test program. A warning is a failure.
 build() {
-  cargo test --workspace --locked --no-run --message-format=json-render-diagnostics |
+  cargo test --workspace --locked --no-run --message-format=json-render-diagnostics 2>"$work/build" |
     sed -nE 's|.*"manifest_path":"([^"]*)/Cargo.toml".*"profile":\{[^}]*"test":true.*"executable":"([^"]*)".*|\1\n\2|p' >"$work/programs" &&
-    [[ -s $work/programs ]]
+    [[ -s $work/programs ]] && ! grep -q '^warning' "$work/build" && return
+  cat "$work/build" && false
 }
 
 documented_examples() {
@@ -148,9 +154,17 @@ containers() {
   ((code == 77)) || return "$code"
 }
 
+examples() {
+  stage examples env BIN="$bin" scripts/examples.sh
+}
+
 beside_tests() {
-  stage lints cargo clippy --workspace --all-targets --locked -- -D warnings
-  [[ -z $all ]] || stage release-build cargo build --release --locked -p outrigger
+  if [[ -n $all ]]; then
+    stage lints cargo clippy --workspace --all-targets --locked -- -D warnings
+    stage release-build cargo build --release --locked -p outrigger
+  else
+    examples
+  fi
 }
 
 beside_release() {
@@ -167,7 +181,7 @@ stage doc-tests documented_examples
 meanwhile beside_tests
 stage tests tests
 stage smoke env BIN="$bin" scripts/smoke.sh
-stage examples env BIN="$bin" scripts/examples.sh
+[[ -z $all ]] || examples
 [[ -z $all ]] || stage nemesis env BIN="$bin" scripts/nemesis.sh --ci
 wait_for_background
 if [[ -n $all ]]; then

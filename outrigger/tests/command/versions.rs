@@ -633,6 +633,20 @@ fn slow_executable_that_cannot_be_used_changes_nothing() {
     assert_eq!(cluster.client(&["query"]), "6 of 2000\n");
 }
 
+/// Found by a review: `state-machine` ended for good, and no other version could be offered.
+#[test]
+fn slow_executable_that_cannot_open_the_directory_of_its_node_can_be_replaced() {
+    let cluster = Seller::Rust.that_sold(5, &["--nodes", "1"]).unwrap();
+    let (bank, next) = (cluster.path("bank"), cluster.path("next"));
+    build_bank(&next, 2, "");
+    let fails = format!("#!/bin/sh\ncase $2 in */node1) exit 11 ;; esac\nexec '{next}' \"$@\"");
+    fs::rename(script(&cluster, &fails), bank).unwrap();
+    fail(&["upgrade", "--data", &cluster.data()], "does not work");
+    Seller::Rust.set_seats(&cluster, 2_000);
+    cluster.control(&["upgrade", "--recompute"]);
+    assert_eq!(cluster.client(&["query"]), "5 of 2000\n");
+}
+
 #[test]
 fn slow_executable_that_panics_at_its_first_new_command_loses_only_that() {
     let cluster = Seller::Rust.that_sold(5, &[]).unwrap();

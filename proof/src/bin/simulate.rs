@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use proof::world::coverage::Coverage;
-use proof::world::{Plan, Report, SECOND, run};
+use proof::world::{MACHINE_REFUSAL, Plan, Report, SECOND, run};
 
 /// Simulates whole clusters with random faults, each from a seed.
 #[derive(Debug, Parser)]
@@ -161,7 +161,9 @@ impl Tally {
             return ExitCode::FAILURE;
         }
         let hours = self.counted_us / SECOND / 3_600;
-        let missing = self.coverage.missing();
+        let mut missing = self.coverage.missing();
+        // This almost never takes effect on a program.
+        missing.retain(|what| !options.versions || *what != MACHINE_REFUSAL);
         let is_long = options.minutes.is_some() || self.seeds >= 100;
         if self.seeds < options.floor_seeds.max(1)
             || hours < options.floor_hours

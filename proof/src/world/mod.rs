@@ -89,6 +89,7 @@ use self::clients::Clients;
 use self::coverage::Coverage;
 use self::event::{Event, Part, Process};
 use self::invariants::Invariants;
+pub use self::nemesis::MACHINE_REFUSAL;
 use self::nemesis::Nemesis;
 use self::network::Network;
 use self::queue::Queue;

@@ -41,7 +41,7 @@ impl Node {
     }
 
     /// Restarts the node with its data, and with programs that know level 2.
-    fn upgrade(&mut self) {
+    pub(super) fn upgrade(&mut self) {
         let (raft, status) = (self.stage.raft(), self.stage.raft().status());
         let entries = raft.cached_entries(Index(1), status.last.index, usize::MAX);
         let log = LogContent { hard_state: raft.hard_state(), entries, ..LogContent::default() };

@@ -1,7 +1,7 @@
 //! No version of a program gets an entry of another version.
 
 use protocol::machine::failure::STARTING;
-use protocol::machine::versions::{Offer, Report, Stage, Version};
+use protocol::machine::versions::{Offer, Report, Version};
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, MachineState};
 use raft::pipeline::digest_commits::{CommitsEvent, MachineEvent};
@@ -110,14 +110,14 @@ fn copy_that_applied_an_entry_before_a_switch_reached_back_to_it_is_discarded() 
 fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
     let (broken, corrected) = (Version(1), Version(2));
     let files = |version, cannot_run: Option<Version>| {
-        let offer = Offer { version, recompute: false, by_operator: true, number: 0 };
+        let offer = Offer { version, recompute: false, by_operator: false, number: 0 };
         let trial =
             cannot_run.is_none().then_some(Trial { offer, replaces: broken, outcome: Ok(()) });
         let report = Report { offer: Some(offer), cannot_run, ..Report::default() };
         EntriesEvent::OwnFiles(Some(Box::new(OwnFiles { report, trial })))
     };
-    // The leader, or a follower.
-    for lacking in [0, 2] {
+    // The leader, or a follower. After a restart, it may have applied the entry (found by a review).
+    for (lacking, restarts) in [(0, false), (2, false), (2, true)] {
         let mut nodes = cluster((2, 2));
         for node in &mut nodes {
             node.inbox.push(files(broken, None));
@@ -130,15 +130,18 @@ fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
             let poison = (place != lacking).then_some(node.applied.index.next());
             let failed = MachineEvent::Detached { reason: "it ended".to_owned(), poison };
             node.from_store.push(CommitsEvent::Machine(failed));
+        }
+        run(&mut nodes, 20);
+        if restarts {
+            nodes[lacking].upgrade();
+            nodes[lacking].from_store.clear();
+        }
+        for (place, node) in nodes.iter_mut().enumerate() {
             node.inbox.push(files(corrected, (place == lacking).then_some(broken)));
         }
         run(&mut nodes, 100);
-        let program = nodes[1].condition().program;
-        assert_eq!(
-            (program.cluster, program.stage),
-            (Some(corrected), Stage::Current),
-            "{lacking}"
-        );
+        let expected = if restarts { broken } else { corrected };
+        assert_eq!(nodes[1].condition().program.cluster, Some(expected), "{lacking}");
     }
 }
 

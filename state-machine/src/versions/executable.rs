@@ -68,6 +68,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 const STABLE: Duration = Duration::from_secs(10);
 /// Exit codes that are about the node. The supervisor gets them, and decides.
 const NODE_FAILURES: [i32; 8] = [2, 3, 4, 11, 12, 13, 14, 16];
+/// Exit codes for data that cannot be read.
+const CANNOT_OPEN: [i32; 2] = [11, 13];
 
 static OWN_VERSION: OnceLock<Version> = OnceLock::new();
 
@@ -209,8 +211,10 @@ impl Executable {
             };
             kill(&mut child).await;
             let status = if let Failure::Ended(status) = failure { Some(status) } else { None };
-            let is_of_node =
-                status.and_then(|it| it.code()).is_some_and(|it| NODE_FAILURES.contains(&it));
+            let code = status.and_then(|status| status.code()).unwrap_or_default();
+            // Another version may open the data, so the way to it must stay open.
+            let may_be_version = !is_ready && needed.is_some() && CANNOT_OPEN.contains(&code);
+            let is_of_node = NODE_FAILURES.contains(&code) && !may_be_version;
             if is_of_node || !is_ready && choice.needed().is_none() {
                 // The child has explained its own exit code.
                 if !is_of_node {

@@ -53,7 +53,8 @@ impl DigestEntries {
         if replaces == Some(version) && (!recompute || needed == replaces) {
             return Err(Stage::Current);
         }
-        if let Some(entry) = self.commits.poison().filter(|at| *at <= self.commits.inherited)
+        if let Some(entry) =
+            self.commits.poison().or(stuck).filter(|at| *at <= self.commits.inherited)
             && replaces.is_some()
             && !by_operator
             && !self.others_run(replaces, status)

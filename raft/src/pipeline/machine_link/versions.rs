@@ -29,6 +29,8 @@ const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_mins(1);
 const RECOMPUTE: &str = "If the new version gives old commands the same answers, let it run them: \
                          outrigger upgrade --recompute";
+const FOREIGN_FILES: &str = "it has data although its directory is empty. Keep its files in that \
+                             directory, or use --state-machine-flags=--versions=false";
 
 /// What this node knows about the files of its program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -227,6 +229,7 @@ impl VersionLink {
                     info.name
                 )),
                 Err(AttachError::NotRunning { reason, .. }) => Err(reason),
+                Err(AttachError::NoRecord { .. }) => Err(FOREIGN_FILES.to_owned()),
                 Err(refused) => Err(text(&refused)),
             }
         };
