@@ -6,7 +6,7 @@ cd "${BASH_SOURCE[0]%/*}/.."
 
 work=$(mktemp -d)
 readonly client=${BIN:-${CARGO_TARGET_DIR:-target}/release}/raft-client
-export PORT_BASE=$((22000 + $$ % 1000 * 10)) DATA_DIR=$work/none
+export PORT_BASE=$((28000 + $$ % 400 * 10)) DATA_DIR=$work/none
 
 clean_up() {
   scripts/cluster.sh down >/dev/null 2>&1 || true

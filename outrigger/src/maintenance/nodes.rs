@@ -24,6 +24,8 @@ pub(crate) struct Node {
     pub(crate) description: NodeDescription,
     pub(crate) status: NodeStatus,
     pub(crate) program: ProgramStatus,
+    /// The version that it must run, if that does not start.
+    pub(super) cannot_run: Option<Version>,
 }
 
 /// The cluster's version, and that of the files.
@@ -111,7 +113,11 @@ impl Node {
         let program = raft.client.program(within(ANSWER_LIMIT)).await.ok();
         let program = program.filter(|program| program.stage != Stage::Unversioned)?;
         let status = raft.client.node_status(within(ANSWER_LIMIT)).await.ok()?;
-        Some(Self { description: node.clone(), status, program })
+        // For `raft`, an executable that does not start looks like one that starts.
+        let service = if program.running.is_none() { connect(node).await.ok() } else { None };
+        let cannot_run =
+            async { service?.client.follow(within(ANSWER_LIMIT), None).await.ok()?.cannot_run };
+        Some(Self { description: node.clone(), status, program, cannot_run: cannot_run.await })
     }
 
     pub(crate) fn name(&self) -> &str {

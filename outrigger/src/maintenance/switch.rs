@@ -166,7 +166,8 @@ impl<'a> Wait<'a> {
             ));
         }
         if *cluster == Some(*new) {
-            return (!is_normal(machine) && self.stalled() > FAILS_AFTER).then(|| {
+            let fails = !is_normal(machine) || node.cannot_run == Some(*new);
+            return (fails && self.stalled() > FAILS_AFTER).then(|| {
                 let log = node.description.log_file(Program::StateMachine);
                 let output = logs::last_output(&log, SHOWN_LINES);
                 format!(

@@ -39,6 +39,7 @@ pub const CRASH: &str = "crashes at a disk operation";
 pub const REFUSAL: &str = "refused writes or syncs";
 pub const DAMAGE: &str = "damaged disks";
 pub const MACHINE_CRASH: &str = "crashes at an operation of a state machine's disk";
+/// The name of this fault in the coverage.
 pub const MACHINE_REFUSAL: &str = "refused operations of a state machine's disk";
 pub const RESTORE_ENDS: &str = "crashes during a restore";
 
