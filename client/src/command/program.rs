@@ -65,14 +65,17 @@ fn verdict(Comparison { index, copies, majority, problem }: &Comparison) -> Resu
         (all, true, _) if all == copies.len() => {
             return Ok(format!("All {all} copies are equal at entry {index}"));
         }
-        (_, true, _) => "not all copies were compared; `outrigger status --all` shows which run",
+        (_, true, _) => {
+            "not all copies were compared. A node that is down, or takes a snapshot, has no checksum"
+        }
         (_, false, Some(_)) => "the copies differ. `outrigger status --all` says what follows",
         (_, false, None) => "the copies differ, and no majority agrees. See docs/copies.md",
     };
     let rows = copies.iter().map(|(name, sum)| match sum {
         Some(own) => {
-            let differs = majority.is_some_and(|majority| majority != *own);
-            row([name, &format!("{own:016x}"), if differs { "DIFFERS" } else { "" }])
+            let mark =
+                if majority.is_some_and(|majority| majority != *own) { "  DIFFERS" } else { "" };
+            row([name, &format!("{own:016x}{mark}")])
         }
         None => row([name, "no checksum"]),
     });
