@@ -207,7 +207,7 @@ async fn ask(
             let quarantined_at = client.quarantine(index).await?;
             let text = format!(
                 "Success! All state machines skip entry {index}. Programs that it has broken start \
-                 again within 3 s"
+                 again within 3 s, or after their timeout if they hang"
             );
             Ok(Report::new(text, json!({ "quarantined": index, "index": quarantined_at })))
         }

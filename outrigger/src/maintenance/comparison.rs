@@ -130,12 +130,8 @@ async fn compare(old: &Trial, new: &Trial, history: &History) -> Comparison {
 async fn compare_states(old: &Trial, new: &Trial) -> Option<String> {
     let (old, new) = tokio::join!(old.query(), new.query());
     (matches!(old, Ok(CommandResult::Done(_))) && old != new).then(|| {
-        format!(
-            "An empty query differs. Check that the new version understands the state.\n    old: \
-             {}\n    new: {}\n",
-            text_of(&old),
-            text_of(&new)
-        )
+        let both = side_by_side(&old, &new);
+        format!("An empty query differs. Check that the new version understands the state.\n{both}")
     })
 }
 
@@ -167,9 +163,8 @@ impl Comparison {
         }
         self.different += 1;
         if self.shown.len() < MAX_SHOWN_DIFFERENCES || has_failed {
-            let (command, old, new) = (one_line(command), text_of(old), text_of(new));
-            self.shown
-                .push(format!("  entry {index}: {command}\n    old: {old}\n    new: {new}\n"));
+            let (command, both) = (one_line(command), side_by_side(old, new));
+            self.shown.push(format!("  entry {index}: {command}\n{both}"));
         }
     }
 }
@@ -208,6 +203,20 @@ fn commands(count: usize) -> String {
     if count == 1 { "1 command".to_owned() } else { format!("{count} commands") }
 }
 
+/// Long answers are shown from shortly before their first difference.
+fn side_by_side(old: &Answer, new: &Answer) -> String {
+    let (mut old_text, mut new_text) = (text_of(old), text_of(new));
+    if let (Ok(CommandResult::Done(old)), Ok(CommandResult::Done(new))) = (old, new)
+        && let common = old.iter().zip(new).take_while(|(old, new)| old == new).count()
+        && common > MAX_SHOWN_CHARS / 2
+    {
+        let is_inside_char = |at: &usize| old[*at] & 0xc0 == 0x80;
+        let from = (0..common - MAX_SHOWN_CHARS / 4).rfind(|at| !is_inside_char(at)).unwrap_or(0);
+        [old_text, new_text] = [old, new].map(|bytes| format!("…{}", one_line(&bytes[from..])));
+    }
+    format!("    old: {old_text}\n    new: {new_text}\n")
+}
+
 fn text_of(answer: &Answer) -> String {
     match answer {
         Ok(CommandResult::Done(bytes)) if bytes.is_empty() => "(empty)".to_owned(),
@@ -242,6 +251,14 @@ mod tests {
         assert_eq!(one_line("\"Zürich\"\n\x1b[2J".as_bytes()), r#""Zürich"\n\u{1b}[2J"#);
         assert_eq!(one_line(b"a\xff"), r"a\xff");
         assert_eq!(one_line("é".repeat(201).as_bytes()), "é".repeat(200) + "… (402 bytes)");
+    }
+
+    #[test]
+    fn difference_at_the_end_of_long_answers_is_shown() {
+        let ending = |end| Ok(CommandResult::Done(("é".repeat(300) + end).into()));
+        let start = "é".repeat(26);
+        let expected = format!("    old: …{start}1\n    new: …{start}2\n");
+        assert_eq!(side_by_side(&ending("1"), &ending("2")), expected);
     }
 
     #[test]

@@ -206,6 +206,26 @@ fn copies_without_a_majority_are_reported_and_stay() {
     }
 }
 
+/// Found by trying: a sale during a switch was never compared.
+#[test]
+fn command_that_is_committed_before_the_last_checksum_was_computed_is_compared() {
+    let mut nodes = cluster();
+    for node in &mut nodes {
+        node.answers.push(MachineEvent::Detached { reason: ENDED.to_owned(), poison: None });
+        (node.count, node.is_discarded) = (None, true);
+    }
+    nodes[0].ask(|reply| EntriesEvent::Compare { asks: true, reply });
+    run(&mut nodes, 20);
+    nodes[0].submit(Kind::Apply, "odd");
+    run(&mut nodes, 20);
+    nodes[2].odd = 2;
+    for node in &mut nodes {
+        node.is_discarded = false;
+    }
+    run(&mut nodes, 300);
+    assert_eq!(nodes[2].condition().refusal, Some(Proof::Differs));
+}
+
 /// Found by a review: the first node of a rolling upgrade was thrown out.
 #[test]
 fn copy_of_a_program_without_versions_is_only_reported() {

@@ -46,7 +46,7 @@ pub(in crate::pipeline) struct Checksums {
     asked_at: Option<u64>,
     took: u64,
     failures: u32,
-    /// Whether the program has run since the last checksum. Even a query may change its state.
+    /// Whether the program has run since the newest comparison. Even a query may change its state.
     pub(super) is_touched: bool,
     /// An operator has asked, or another version has begun.
     pub(in crate::pipeline) is_urgent: bool,
@@ -60,7 +60,7 @@ pub(in crate::pipeline) struct Checksums {
 impl Checksums {
     pub(super) fn note_comparison(&mut self, index: Index, now: u64) {
         (self.newest, self.newest_at, self.wanted) = (index, now, Some(index));
-        (self.is_urgent, self.problem) = (false, None);
+        (self.is_urgent, self.is_touched, self.problem) = (false, false, None);
     }
 
     pub(super) fn note_switch(&mut self) {
@@ -114,9 +114,13 @@ impl DigestCommits {
     /// its calls in order, so no command waits for the answer.
     pub(super) fn ask_checksum(&mut self, last_sent: Index) {
         let checksums = &mut self.checksums;
-        if checksums.wanted.take_if(|at| *at == last_sent).is_some() && checksums.asked_at.is_none()
-        {
-            (checksums.asked_at, checksums.is_touched) = (Some(self.now), false);
+        if checksums.wanted.take_if(|at| *at == last_sent).is_none() {
+            return;
+        }
+        if checksums.is_awaited() {
+            checksums.is_touched = true;
+        } else {
+            checksums.asked_at = Some(self.now);
             self.call(MachineTask::Checksum(last_sent));
         }
     }
@@ -148,7 +152,7 @@ mod tests {
     /// Returns the pause after a comparison that took this long, if the program runs again.
     fn pause(checksums: &mut Checksums, took: u64, checksum: Result<u64, String>) -> Option<u64> {
         checksums.note_comparison(Index(7), 0);
-        checksums.asked_at = Some(0);
+        (checksums.asked_at, checksums.is_touched) = (Some(0), true);
         checksums.answered(Index(7), checksum, took);
         (0..10_000).find(|now| checksums.is_due(*now))
     }
@@ -156,7 +160,6 @@ mod tests {
     #[test]
     fn comparisons_are_rarer_if_they_take_long_or_fail() {
         let checksums = &mut Checksums { interval: Some(100), ..Checksums::default() };
-        assert_eq!(pause(checksums, 1, Ok(1)), None, "the program has not run");
         let pauses = [(); 6].map(|()| pause(checksums, 1, Err(String::new())).unwrap());
         assert_eq!(pauses, [200, 400, 800, 1600, 3200, 3200]);
         assert_eq!([1, 30].map(|took| pause(checksums, took, Ok(1))), [Some(100), Some(300)]);

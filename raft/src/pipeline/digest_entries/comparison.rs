@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::client::health::Comparison;
+use protocol::machine::failure::name_entries;
 
 use super::DigestEntries;
 use super::condition::name;
@@ -143,7 +144,9 @@ impl DigestEntries {
         let (first, last) = (self.copies.agreed.next(), self.commits.applied().max(index));
         format!(
             "the copy of this node differed from the majority at entry {index}. If it has led, its \
-             answers to entries {first} to {last} may be wrong"
+             answers to {} may be wrong. Usual causes: the clock, or a query that changes the state \
+             (docs/copies.md)",
+            name_entries(&(first.0..=last.0))
         )
     }
 
@@ -206,8 +209,8 @@ impl DigestEntries {
             split: split.map(|(index, why)| {
                 format!(
                     "the copies differ at entry {index}, and {why}. Answers may depend on which \
-                     node leads. `outrigger check` finds most causes, such as the clock or random \
-                     numbers; see docs/copies.md"
+                     node leads. Correct the program (`outrigger check` helps), and then choose a \
+                     copy: see docs/copies.md"
                 )
             }),
             outvoted_at: is_outvoted.then_some(*agreed),
