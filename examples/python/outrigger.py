@@ -17,16 +17,23 @@ Its clients, anywhere:
     client = Client(["node1:6003", "node2:6003", "node3:6003"])
     client.submit("add")  # Returns "1".
 
+Its tests need no cluster: see `Simulation`.
+
 Needs Python 3.9 or later, and no other package.
 """
+
+from __future__ import annotations
 
 import base64
 import collections
 import contextlib
+import copy
 import functools
 import gc
+import heapq
 import http.client
 import importlib.util
+import inspect
 import itertools
 import json
 import marshal
@@ -36,11 +43,14 @@ import random
 import selectors
 import signal
 import sys
+import tempfile
 import threading
 import time
 import traceback
 import urllib.parse
 import warnings
+from collections.abc import Callable, Iterator
+from typing import Any
 
 
 class Refused(Exception):
@@ -66,6 +76,15 @@ class Machine:
 
     All nodes run the same commands and must reach the same state. So `apply` must not use the
     clock, the module `random`, files or the network. Run the same version of Python on all nodes.
+
+    A program that calls `entry.effect` has one or two more methods:
+
+    `perform(self, effect)` carries out an `Effect`, at least once. It runs in another process on
+    the leader's node, without the state, and may use the network. It returns a text when it is
+    done, or raises `Refused` to give up. After any other exception, it is called again later.
+
+    `performed(self, effect, entry)` is optional. It gets `effect.result` or `effect.error`, once
+    and on all nodes. The rules of `apply` hold for it.
     """
 
     state = None
@@ -79,13 +98,16 @@ class Machine:
         Any exception except `Refused` restarts the program, on every node. The command is then
         skipped, and its client gets the error. That takes time, so refuse invalid commands. After
         an error of the machine, such as `OSError`, the command is repeated until it works.
+
+        An exception in the command of a timer only drops that timer. `status` shows a warning.
         """
         raise NotImplementedError(f"{type(self).__name__} has no method apply")
 
     def query(self, query):
         """Reads the state, and must not change it. Returns a result like `apply`.
 
-        An exception refuses the query. The program continues.
+        An exception refuses the query. The program continues. To get the cluster's time, add a
+        parameter with the name `time_ms`.
         """
         raise Refused("this program has no queries")
 
@@ -139,6 +161,13 @@ class DurableMachine(Machine):
 
     It stores its position in the log (a short text) in the same transaction as its data. So each
     command takes effect exactly once. Also override `apply`, `query`, `save` and `load`.
+
+    Timers and effects must be stored with the data, and be in its snapshots. To use them, add:
+
+    `save_pending(self, id, text)` stores the text under the id, in the open transaction. If the
+    text is None, it deletes the id.
+
+    `load_pending(self)` returns all stored texts, in any order.
     """
 
     def check(self, types=True):
@@ -163,7 +192,13 @@ class DurableMachine(Machine):
 
 
 class Entry:
-    """Describes a command. It is the same on all nodes."""
+    """Describes a command. It is the same on all nodes.
+
+    Its timers and effects are saved beside the state. A refused command leaves none behind.
+    """
+
+    timer: str | None = None  # Id of the timer that gives this command. None: a client sent it.
+    _agenda: _Agenda | None = None  # Only while the command runs.
 
     def __init__(self, cluster, fields):
         self.index = fields["index"]  # Position in the log.
@@ -174,7 +209,52 @@ class Entry:
     @functools.cached_property
     def random(self):
         """Random numbers, the same on all nodes. Clients can predict them: not for secrets."""
-        return random.Random(self._seed)
+        return random.Random(f"{self._seed}/{self.timer}" if self.timer else self._seed)
+
+    def after(self, command: str | bytes, *, ms: float = 0, seconds: float = 0, minutes: float = 0,
+              hours: float = 0, days: float = 0) -> str:
+        """Sets a timer: after this time, `apply` gets the command once. Returns the timer's id.
+
+        The command has at most 64 KiB. Its result is dropped. A negative time counts as 0.
+        """
+        at_ms = self.time_ms + _duration_ms(ms, seconds, minutes, hours, days)
+        return self._running().set_timer(self, at_ms, command)
+
+    def cancel(self, timer: str | None) -> None:
+        """Cancels the timer with this id. Does nothing if it has fired, or is unknown."""
+        self._running().cancel(timer)
+
+    def effect(self, name: str, /, **data: Any) -> str:
+        """Asks for something outside, such as a mail: `perform` gets it. Returns the effect's id.
+
+        The data is copied as JSON, and has at most 64 KiB.
+        """
+        return self._running().add_effect(self, name, data)
+
+    def _running(self) -> _Agenda:
+        if self._agenda is None:
+            raise RuntimeError("the command of this entry has ended: use the entry that apply "
+                               "or performed gets now. In a test, use Simulation")
+        return self._agenda
+
+
+class Effect:
+    """What `entry.effect` asked for. `effect["to"]` is short for `effect.data["to"]`."""
+
+    def __init__(self, fields: dict[str, Any], attempt: int = 0) -> None:
+        self.id: str = fields["id"]  # The same in all attempts: a receiver can drop repetitions.
+        self.name: str = fields["name"]
+        self.time_ms: int = fields["time_ms"]  # Of the entry that asked for it.
+        self.data: Any = fields["data"]
+        self.attempt = attempt  # In `perform`: 1, 2, …. A new leader begins with 1 again.
+        self.result: str | None = None  # In `performed`: what `perform` returned.
+        self.error: str | None = None  # In `performed`: why it was given up or dropped.
+
+    def __getitem__(self, key: str) -> Any:
+        return self.data[key]
+
+    def __repr__(self) -> str:
+        return f"<Effect {self.id} {self.name} {self.data}>"
 
 
 def run(machine):
@@ -193,7 +273,7 @@ def run(machine):
     if sys.flags.ignore_environment:
         warnings.warn("with -E or -I, the order of a set is different on each node")
     machine.check()
-    guard = _Guard(machine)
+    program = _Program(machine)
     requests, answers = os.fdopen(os.dup(0), "rb", buffering=0), os.fdopen(os.dup(1), "wb")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
@@ -204,17 +284,17 @@ def run(machine):
         answers.write(text.encode("utf-8", "replace") + b"\n")
         answers.flush()
 
-    with contextlib.closing(_Saver(machine, send)) as saver:
+    with contextlib.closing(_Saver(program, send)) as saver:
         for line in _lines(requests, saver):
             request = json.loads(line)
             if request["op"] == "snapshot" and saver.start(request):
                 continue
             try:
-                answer = _answer(machine, guard, request)
+                answer = program.answer(request)
             except Exception as error:
-                if guard.applying is None or _is_of_the_machine(error):
+                if program.applying is None or _is_of_the_machine(error):
                     raise
-                send(request, {"error": _report(error), "entry": guard.applying})
+                send(request, {"error": _report(error), "entry": program.applying})
                 sys.exit(1)
             if request["op"] == "apply":
                 machine.check(types=False)
@@ -250,53 +330,193 @@ def _overrides(machine, *methods):
     return any(getattr(type(machine), name) is not getattr(Machine, name) for name in methods)
 
 
-def _answer(machine, guard, request):
-    operation, durable = request["op"], isinstance(machine, DurableMachine)
-    if operation == "hello":
+class _Program:
+    """Answers requests, with a machine and its timers and effects."""
+
+    def __init__(self, machine: Any, is_test: bool = False) -> None:
+        self.machine, self.is_test = machine, is_test  # A test gets all exceptions.
+        self.is_durable = isinstance(machine, DurableMachine)
+        self.guard, self.agenda = _Guard(machine), _Agenda(machine)
+        self.applying: int | None = None  # Index of the entry, while a client's command runs.
+        self.warning: str | None = None  # For the next answer.
+        self.query_has_time = False
+        with contextlib.suppress(TypeError, ValueError):  # It has no signature.
+            self.query_has_time = "time_ms" in inspect.signature(machine.query).parameters
+
+    def answer(self, request: dict[str, Any]) -> dict[str, Any]:
+        operation = request["op"]
+        if operation in ("apply", "hello", "restore"):
+            answer = getattr(self, operation)(request)
+            if (wake_at_ms := self.agenda.wake_at_ms()) is not None:
+                answer["wake_at_ms"] = wake_at_ms
+            if self.agenda.effects:
+                answer["effects"] = len(self.agenda.effects)
+            if self.warning:
+                answer["warning"], self.warning = self.warning, None
+            return answer
+        if operation == "query":
+            return {"result": self.query(request)}
+        if operation == "effects":
+            return {"result": self.agenda.effects_from(tuple(request["from"]), request["limit"])}
+        if operation == "sync" and self.is_durable:
+            self.machine.sync()
+        try:
+            if operation == "snapshot":
+                self.save(request["file"])
+                return {"file": True}
+            if operation == "perform":
+                effect = Effect(request["effect"], request["attempt"])
+                return {"result": _perform(self.machine, effect)}
+        except Exception as error:
+            return {"error": _report(error)}
+        return {}
+
+    def hello(self, request: dict[str, Any]) -> dict[str, Any]:
+        machine = self.machine
         machine.cluster = request["cluster"]
-        answer = {"protocol": 1, "name": type(machine).__name__, "max_line_bytes": 1 << 24}
-        if durable:
+        answer: dict[str, Any] = {"protocol": 1, "name": type(machine).__name__,
+                                  "max_line_bytes": 1 << 24, "can": ["events"]}
+        if self.is_durable and request["dir"]:
             position = machine.open(request["dir"])
             answer["applied"] = json.loads(position) if position else {"index": 0, "term": 0}
+            self.agenda.replace(self.agenda.stored())
         if machine.compare_as in ("bytes", "json", "unordered", "never"):
             answer["compare"] = machine.compare_as
-        elif not durable and not _overrides(machine, "snapshot", "save"):
+        elif not self.is_durable and not _overrides(machine, "snapshot", "save"):
             answer["compare"] = "json"  # No list stands for a set.
         answer["modules"] = []
-        for path in sorted(_own_modules()):
+        for path in () if self.is_test else sorted(_own_modules()):
             with contextlib.suppress(UnicodeError):  # JSON cannot name such a file.
                 answer["modules"].append(os.fsencode(path).decode())
         return answer
-    if operation == "apply":
-        position = json.dumps(request["upto"])
-        with machine.transaction(position) if durable else contextlib.nullcontext():
-            return {"results": [
-                guard.apply(entry["command"], Entry(machine.cluster, entry))
-                for entry in request["entries"]
-            ]}
-    if operation == "query":
+
+    def apply(self, request: dict[str, Any]) -> dict[str, Any]:
+        results, agenda = [], self.agenda
+        with self.transaction(request["upto"]):
+            for fields in request["entries"]:
+                agenda.number, event = 0, fields.get("event")
+                if event and event.get("back_ms"):
+                    agenda.move_back(event["back_ms"])
+                if agenda.timers:
+                    self.fire_timers(fields["index"], fields["time_ms"])
+                if event is None:
+                    results.append(self.submit(fields))
+                elif event.get("effect") in agenda.effects:
+                    self.finish(event, Entry(self.machine.cluster, fields))
+        return {"results": results}
+
+    def transaction(self, position: Any) -> Any:
+        if self.is_durable:
+            return self.machine.transaction(json.dumps(position))
+        return contextlib.nullcontext()
+
+    def submit(self, fields: dict[str, Any]) -> Any:
+        """Applies the command of a client. Returns the result for the protocol."""
+        agenda, guard, before = self.agenda, self.guard, None
+        # `entry.effect` cannot refuse: the state may be half changed by then.
+        full = agenda.full() if agenda.timers or agenda.effects else None
+        if full and not (before := guard.large_copies()):
+            return {"refused": next(iter(full.values()))}
+        entry = Entry(self.machine.cluster, fields)
+        self.applying, entry._agenda = entry.index, agenda
         try:
-            return {"result": _result(machine, machine.query, request["query"])}
-        except Exception as error:
-            return {"result": {"refused": _report(error)}}
-    if operation == "snapshot":
+            result = _result(self.machine, self.machine.apply, fields["command"], entry)
+        except BaseException:
+            agenda.changes.clear()
+            raise
+        finally:
+            entry._agenda = None
+        self.applying = None
+        if reason := guard.undo_if_invalid(entry):
+            result = {"refused": reason}
+        if agenda.changes:
+            if type(result) is dict and "refused" in result:
+                agenda.changes.clear()
+            elif full and before and (reason := agenda.overflow(full)):
+                guard.undo(*before)
+                agenda.changes.clear()
+                result = {"refused": reason}
+            agenda.commit()
+        return result
+
+    def fire_timers(self, index: int, time_ms: int) -> None:
+        machine = self.machine
+        for timer, command in itertools.islice(self.agenda.due(index, time_ms), _TIMERS_PER_ENTRY):
+            entry = Entry(machine.cluster, {"index": index, "time_ms": time_ms})
+            entry.timer = timer
+            self.call(lambda text, entry: machine.apply(_argument(machine, text), entry),
+                      command, entry)
+
+    def finish(self, event: dict[str, Any], entry: Entry) -> None:
+        effect = Effect(self.agenda.effects[event["effect"]][1])
+        self.agenda.put(effect.id, None)
+        effect.error = event.get("error")
+        effect.result = event.get("result", "") if effect.error is None else None
+        if hasattr(self.machine, "performed"):
+            self.call(self.machine.performed, effect, entry)
+
+    def call(self, method: Callable[[Any, Entry], Any], argument: Any, entry: Entry) -> None:
+        """Runs a timer or `performed`. To skip the entry would not help if they fail."""
+        entry._agenda, is_refused, problem = self.agenda, False, None
         try:
-            machine.save(request["file"])
-            return {"file": True}
+            method(argument, entry)
+        except Refused:
+            is_refused = True
         except Exception as error:
-            return {"error": _report(error)}
-    if operation == "restore":
-        if "file" in request:
-            machine.load(request["file"])
+            if self.is_test or _is_of_the_machine(error):
+                self.agenda.changes.clear()
+                raise
+            problem = _report(error)[:1000]
+            if self.guard.copies:
+                self.guard.undo(*self.guard.copies)
+            else:
+                problem += "; its changes stay"
+        finally:
+            entry._agenda = None
+        problem = self.guard.undo_if_invalid(entry) or problem
+        if is_refused or problem:
+            self.agenda.changes.clear()
+        self.agenda.commit()
+        if problem:
+            what = (f'the timer "{str(argument)[:100]}"' if entry.timer else
+                    f'`performed` for the effect {argument.id} "{argument.name}"')
+            if self.is_test:
+                raise TypeError(f"{what} failed: {problem}")
+            self.warning = f"{what} failed and was dropped: {problem}"
+            print(self.warning, file=sys.stderr)
+
+    def query(self, request: dict[str, Any]) -> Any:
+        query = self.machine.query
+        if self.query_has_time:
+            query = functools.partial(query, time_ms=request.get("time_ms"))
+        try:
+            return _result(self.machine, query, request["query"])
+        except Exception as error:
+            if self.is_test:
+                raise
+            return {"refused": _report(error)}
+
+    def save(self, file: str) -> None:
+        self.machine.save(file)
+        # A program's own format can end with the text of a client, which can look like a trailer.
+        if not self.is_durable and (self.agenda.timers or self.agenda.effects or (
+                _overrides(self.machine, "save") and _trailer_start(file) is not None)):
+            with open(file, "ab") as output:
+                output.write(self.agenda.trailer())
+
+    def restore(self, request: dict[str, Any]) -> dict[str, Any]:
+        items = []
+        if "file" not in request:
+            self.machine.restore(request["state"])
         else:
-            machine.restore(request["state"])
-        guard.remember()
-        if durable:
-            with machine.transaction(json.dumps(request["applied"])):
-                pass
-    if operation == "sync" and durable:
-        machine.sync()
-    return {}
+            items = [] if self.is_durable else _cut_trailer(request["file"])
+            self.machine.load(request["file"])
+        self.guard.remember()
+        if self.is_durable:
+            with self.transaction(request["applied"]):
+                items = self.agenda.stored()
+        self.agenda.replace(items)
+        return {}
 
 
 def _report(error):
@@ -336,16 +556,32 @@ def _check_json(value):
         _check_json(item)
 
 
+def _argument(machine: Machine, argument: Any) -> Any:
+    """Converts a command or query of the protocol for the program."""
+    is_text = isinstance(argument, str)
+    if machine.binary:
+        return argument.encode() if is_text else base64.b64decode(argument["base64"])
+    if not is_text:
+        raise Refused("not UTF-8 text")
+    return argument
+
+
+def _for_protocol(data: bytes) -> Any:
+    try:
+        return data.decode()
+    except UnicodeError:
+        return {"base64": base64.b64encode(data).decode()}
+
+
 def _result(machine, function, argument, *entry):
     try:
-        is_text = isinstance(argument, str)
-        if machine.binary:
-            argument = argument.encode() if is_text else base64.b64decode(argument["base64"])
-        elif not is_text:
-            raise Refused("not UTF-8 text")
-        result = function(argument, *entry)
+        result = function(_argument(machine, argument), *entry)
     except Refused as reason:
         return {"refused": str(reason)}
+    return _encode(result, is_done=bool(entry))
+
+
+def _encode(result: Any, is_done: bool) -> Any:
     if isinstance(result, bytes):
         return {"base64": base64.b64encode(result).decode()}
     if isinstance(result, str):
@@ -353,13 +589,314 @@ def _result(machine, function, argument, *entry):
     try:
         text = json.dumps(result)
     except (TypeError, ValueError) as error:
-        if not entry:
+        if not is_done:
             raise
         # The command has changed the state, so it cannot be refused.
         return json.dumps({"error": f"done, but the result is not JSON: {_report(error)}"})
     if "NaN" in text or "Infinity" in text:  # JSON has neither. JavaScript writes null, too.
         text = json.dumps(json.loads(text, parse_constant=lambda _: None))
     return text
+
+
+# ---- Timers and effects -------------------------------------------------------------------------
+
+# These must be the same on all nodes.
+_MAX_TIMERS = 1_000_000
+_MAX_EFFECTS = 10_000
+_TIMERS_PER_ENTRY = 1000
+_MAX_ITEM_BYTES = 1 << 16
+_MAX_TIME_MS = 1 << 53  # Larger numbers are not exact in all readers of JSON.
+_TRAILER_MARK = b'["outrigger-agenda-1",'
+_LAST_LINE_BYTES = len(_TRAILER_MARK) + 22
+_compact = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+
+
+class _Agenda:
+    """The timers and effects that wait.
+
+    An *item* is one of them as it is saved: a list [at_ms, id, command], or the dict of an effect.
+    """
+
+    def __init__(self, machine: Any) -> None:
+        self.machine, self.is_durable = machine, isinstance(machine, DurableMachine)
+        self.is_stored = self.is_durable and all(
+            hasattr(machine, name) for name in ("save_pending", "load_pending"))
+        self.timers: dict[str, Any] = {}  # By id: (at_ms, index, number, id, command).
+        self.heap: list[Any] = []  # The same tuples, and some of cancelled timers.
+        self.effects: dict[str, Any] = {}  # By id, in the order of positions: (position, item).
+        self.changes: dict[str, Any] = {}  # Of the running command, by id: an item, or None.
+        self.number = 0  # For the next id in this entry.
+
+    def set_timer(self, entry: Entry, at_ms: int, command: str | bytes) -> str:
+        if not isinstance(command, (str, bytes) if self.machine.binary else str):
+            raise TypeError(f"the command of a timer is text, not {type(command).__name__}")
+        if at_ms > _MAX_TIME_MS:
+            raise ValueError(f"the time of a timer must be at most 2^53 ms, not {at_ms}")
+        data = command.encode() if isinstance(command, str) else command
+        _check_size("the command of a timer", data)
+        timer = self.new_id(entry)
+        self.changes[timer] = [at_ms, timer, _for_protocol(data)]
+        return timer
+
+    def cancel(self, timer: Any) -> None:
+        if timer in self.timers:
+            self.changes[timer] = None
+        elif type(self.changes.get(timer)) is list:
+            del self.changes[timer]
+
+    def add_effect(self, entry: Entry, name: str, data: dict[str, Any]) -> str:
+        if not hasattr(self.machine, "perform"):
+            raise TypeError(f"entry.effect needs a method perform in {type(self.machine).__name__}")
+        if not isinstance(name, str) or not 1 <= len(name) <= 100 or not name.isprintable():
+            raise ValueError(f"an effect's name has 1 to 100 printable characters: {name!r:.120}")
+        try:
+            text = _compact(data).encode()
+        except (TypeError, ValueError) as error:
+            raise TypeError(f"the data of the effect {name} is not JSON: {error}") from None
+        _check_size(f"the data of the effect {name}", text)
+        if not _is_json(data := json.loads(text)):
+            raise ValueError(f"the data of the effect {name} has {_MAX_DEPTH} levels or more")
+        effect = f"{self.new_id(entry)}-{self.machine.cluster[:8]}"
+        self.changes[effect] = {"id": effect, "name": name, "time_ms": entry.time_ms, "data": data}
+        return effect
+
+    def new_id(self, entry: Entry) -> str:
+        if self.is_durable and not self.is_stored:
+            raise TypeError("timers and effects of a DurableMachine need the methods save_pending "
+                            f"and load_pending in {type(self.machine).__name__}")
+        self.number += 1
+        return f"{entry.index}-{self.number - 1}"
+
+    def full(self) -> dict[type, str]:
+        """Returns the reason for a refusal, for each type of item that is at its limit."""
+        reasons: dict[type, str] = {}
+        if len(self.effects) >= _MAX_EFFECTS:
+            reasons[dict] = f"{_MAX_EFFECTS} effects are waiting: see `outrigger effects`"
+        if len(self.timers) >= _MAX_TIMERS:
+            reasons[list] = f"{_MAX_TIMERS} timers are waiting"
+        return reasons
+
+    def overflow(self, full: dict[type, str]) -> str | None:
+        """Returns the reason, if the running command has added to what is full."""
+        return next((full[kind] for kind in map(type, self.changes.values()) if kind in full), None)
+
+    def commit(self) -> None:
+        for key, item in self.changes.items():
+            self.put(key, item)
+        self.changes.clear()
+
+    def put(self, key: str, item: Any) -> None:
+        """Adds an item. None removes the one with this id."""
+        if self.is_stored:
+            self.machine.save_pending(key, None if item is None else _compact(item))
+        if item is not None:
+            self.add(item)
+        elif self.timers.pop(key, None) is None:
+            del self.effects[key]
+        elif len(self.heap) > 2 * len(self.timers):
+            self.heap = list(self.timers.values())
+            heapq.heapify(self.heap)
+
+    def add(self, item: Any) -> None:
+        if type(item) is dict:
+            self.effects[item["id"]] = _position(item["id"]), item
+        else:
+            at_ms, key, command = item
+            self.timers[key] = timer = (at_ms, *_position(key), key, command)
+            heapq.heappush(self.heap, timer)
+
+    def replace(self, items: list[Any]) -> None:
+        self.timers, self.heap, self.effects = {}, [], {}
+        for item in items:
+            self.add(item)
+        self.effects = dict(sorted(self.effects.items(), key=lambda pair: pair[1][0]))
+
+    def stored(self) -> list[Any]:
+        return [json.loads(text) for text in self.machine.load_pending()] if self.is_stored else []
+
+    def wake_at_ms(self) -> int | None:
+        while self.heap and self.heap[0][3] not in self.timers:
+            heapq.heappop(self.heap)
+        return self.heap[0][0] if self.heap else None
+
+    def due(self, index: int, time_ms: int) -> Iterator[tuple[str, Any]]:
+        """Removes and yields the due timers. Those that this entry sets are last, and wait."""
+        while (at_ms := self.wake_at_ms()) is not None and at_ms <= time_ms:
+            if self.heap[0][1] == index:
+                return
+            *_, key, command = heapq.heappop(self.heap)
+            self.put(key, None)
+            yield key, command
+
+    def move_back(self, back_ms: int) -> None:
+        timers, self.timers, self.heap = self.timers, {}, []
+        for at_ms, _, _, key, command in timers.values():
+            self.put(key, [max(at_ms - back_ms, 0), key, command])
+
+    def effects_from(self, first: tuple[int, ...], limit: int) -> list[Any]:
+        items = (item for position, item in self.effects.values() if position >= first)
+        return list(itertools.islice(items, limit))
+
+    def trailer(self) -> bytes:
+        """Returns what follows the state in a snapshot. The last line has the length before it."""
+        timers = [(timer[0], *timer[3:]) for timer in sorted(self.timers.values())]
+        effects = [item for _, item in self.effects.values()]
+        lines = b"\n%s\n" % _compact({"timers": timers, "effects": effects}).encode()
+        return b"%s%s%20d]\n" % (lines, _TRAILER_MARK, len(lines))
+
+
+def _position(key: str) -> tuple[int, int]:
+    index, number = key.split("-")[:2]
+    return int(index), int(number)
+
+
+def _check_size(what: str, data: bytes) -> None:
+    if len(data) > _MAX_ITEM_BYTES:
+        raise ValueError(f"{what} has {len(data)} bytes; the limit is {_MAX_ITEM_BYTES}")
+
+
+def _duration_ms(ms: float, seconds: float, minutes: float, hours: float, days: float) -> int:
+    total = ms + 1000 * (seconds + 60 * (minutes + 60 * (hours + 24 * days)))
+    if not -math.inf < total <= _MAX_TIME_MS:
+        raise ValueError(f"a time must be a finite number of at most 2^53 ms, not {total}")
+    return max(round(total), 0)
+
+
+def _trailer_start(file: str) -> int | None:
+    """Returns the length of the state in a snapshot, or None if nothing follows it."""
+    size = os.path.getsize(file) - _LAST_LINE_BYTES
+    if size < 0:
+        return None
+    with open(file, "rb") as saved:
+        saved.seek(size)
+        line = saved.read()
+    length = line[len(_TRAILER_MARK):-2].lstrip(b" ")
+    is_trailer = line.startswith(_TRAILER_MARK) and line.endswith(b"]\n") and length.isdigit()
+    return size - int(length) if is_trailer and int(length) <= size else None
+
+
+def _cut_trailer(file: str) -> list[Any]:
+    """Leaves what `save` wrote. Returns the items that followed it."""
+    if (start := _trailer_start(file)) is None:
+        return []
+    with open(file, "r+b") as saved:  # The file of a restore belongs to the program.
+        saved.seek(start)
+        agenda = json.loads(saved.read()[:-_LAST_LINE_BYTES])
+        saved.truncate(start)
+    return [*agenda["timers"], *agenda["effects"]]
+
+
+def _perform(machine: Any, effect: Effect) -> Any:
+    """Returns the result for the protocol."""
+    def no_state(*_: Any) -> None:
+        raise RuntimeError("perform has no state: pass what it needs to entry.effect")
+
+    kind = type(machine)
+    if not hasattr(machine, "perform"):
+        raise NotImplementedError(f"{kind.__name__} has no method perform")
+    # This process has the first state, which would look like a valid one.
+    machine.__class__ = type(kind.__name__, (kind,), {"state": property(no_state, no_state)})
+    try:
+        result = machine.perform(effect)
+    except Refused as reason:
+        return {"refused": str(reason)[:_MAX_ITEM_BYTES]}
+    finally:
+        machine.__class__ = kind
+    if isinstance(result, bytes):
+        result = result.decode(errors="replace")
+    return "" if result is None else _encode(result, is_done=True)[:_MAX_ITEM_BYTES]
+
+
+# ---- Tests of a program -------------------------------------------------------------------------
+
+
+class Simulation:
+    """Runs a program in a test, without a cluster. Time passes only when the test says so.
+
+        cinema = Simulation(Cinema())
+        cinema.submit("hold 7 ann@example.org")
+        cinema.advance(minutes=5)
+        assert cinema.query() == "{}"
+
+    The test gets all exceptions of the program, also those of timers. No effect is carried out.
+    A `DurableMachine` needs an empty `directory`.
+    """
+
+    def __init__(self, machine: Machine, time_ms: int = 1_767_225_600_000,
+                 directory: str = "") -> None:
+        if isinstance(machine, DurableMachine) and not directory:
+            raise TypeError("the Simulation of a DurableMachine needs a directory")
+        if "state" not in vars(machine) and not hasattr(type(machine).state, "__get__"):
+            machine.state = copy.deepcopy(machine.state)  # All tests share that of the class.
+        machine.check()
+        self.machine, self.time_ms = machine, time_ms  # By default, 2026-01-01 00:00 UTC.
+        self._program, self._index = _Program(machine, is_test=True), 0
+        self._program.hello({"cluster": "0" * 16, "dir": os.fspath(directory)})
+
+    def submit(self, command: str | bytes) -> Any:
+        """Applies a command. Returns the result, or raises `Refused`, as `Client` does."""
+        (result,) = self._apply(command=_for_protocol(_to_bytes(command)))
+        return self._returned(result, command)
+
+    def query(self, query: str | bytes = "") -> Any:
+        """Returns the result, or raises `Refused`, as `Client` does."""
+        request = {"query": _for_protocol(_to_bytes(query)), "time_ms": self.time_ms}
+        return self._returned(self._program.query(request), query)
+
+    def advance(self, *, ms: float = 0, seconds: float = 0, minutes: float = 0, hours: float = 0,
+                days: float = 0) -> None:
+        """Lets time pass. Each timer fires at its own time."""
+        agenda = self._program.agenda
+        end_ms = self.time_ms + _duration_ms(ms, seconds, minutes, hours, days)
+        while (at_ms := agenda.wake_at_ms()) is not None and at_ms <= end_ms:
+            self.time_ms = max(self.time_ms, at_ms)
+            last_index, most_timers = self._index + 10_000, len(agenda.timers) + 100_000
+            while (at_ms := agenda.wake_at_ms()) is not None and at_ms <= self.time_ms:
+                if self._index > last_index or len(agenda.timers) > most_timers:
+                    raise RuntimeError("time cannot pass: timers keep setting timers without a "
+                                       f"delay, such as {agenda.heap[0][4]!r:.100}")
+                self._apply(event={})
+        self.time_ms = end_ms
+
+    @property
+    def effects(self) -> list[Effect]:
+        """The effects that wait, the oldest first."""
+        waiting = self._program.agenda.effects.values()
+        return [Effect(copy.deepcopy(item), attempt=1) for _, item in waiting]
+
+    def finish(self, effect: Effect, result: str = "", error: str | None = None) -> None:
+        """Ends an effect, as if `perform` had returned `result`, or given up with `error`."""
+        if effect.id not in self._program.agenda.effects:
+            raise ValueError(f"{effect} does not wait")
+        self._apply(event={"effect": effect.id, "result": result, "error": error})
+
+    def restart(self) -> None:
+        """Saves the state with its timers and effects, and loads it again."""
+        with tempfile.TemporaryDirectory() as directory:
+            self._program.save(file := os.path.join(directory, "snapshot"))
+            self._program.restore({"file": file, "applied": {"index": self._index, "term": 1}})
+
+    def _apply(self, **fields: Any) -> list[Any]:
+        self._index += 1
+        entry = {"index": self._index, "time_ms": self.time_ms, **fields}
+        upto = {"index": self._index, "term": 1}
+        answer = self._program.apply({"entries": [entry], "upto": upto})
+        self.machine.check(types=False)
+        return answer["results"]
+
+    @staticmethod
+    def _returned(result: Any, request: str | bytes) -> Any:
+        if isinstance(result, dict) and "refused" in result:
+            raise Refused(result["refused"])
+        data = (result.encode(errors="replace") if isinstance(result, str)
+                else base64.b64decode(result["base64"]))
+        return data if isinstance(request, bytes) else data.decode(errors="replace")
+
+
+def _to_bytes(body: str | bytes) -> bytes:
+    if not isinstance(body, (str, bytes)):
+        raise TypeError(f"commands and queries are str or bytes, not {type(body).__name__}")
+    return body.encode() if isinstance(body, str) else body
 
 
 # ---- The files of the program -------------------------------------------------------------------
@@ -416,6 +953,8 @@ def _is_stale(path, cache):
 # ---- Saving the state ---------------------------------------------------------------------------
 
 _SMALL_STATE_VALUES = 200  # Must be the same on all nodes.
+_UNDO_AT_LIMIT_VALUES = 100_000  # This too.
+_FORK_FROM_ITEMS = 1000  # Timers and effects.
 _FORK_FROM_VALUES = 10_000  # Fewer are saved in a few milliseconds.
 _MAX_DEPTH = 100  # Far below the limit of recursion.
 _JSON_SCALARS = {str, int, float, bool, type(None)}
@@ -432,7 +971,6 @@ class _Guard:
 
     def __init__(self, machine):
         self.machine, self.first_attributes = machine, {**vars(machine), "state": None}
-        self.applying = None  # Index of the entry, while the program applies it.
         self.is_on = not _overrides(machine, "check", "snapshot", "save", "load") and (
             _overrides(machine, "restore") or not _may_have_cache(machine))
         self.remember()
@@ -440,11 +978,15 @@ class _Guard:
     def remember(self):
         self.copies = _shallow_copies(self.machine.state) if self.is_on else None
 
-    def apply(self, command, entry):
-        """Returns the result for the protocol."""
-        before, self.applying = self.copies, entry.index
-        result = _result(self.machine, self.machine.apply, command, entry)
-        self.applying = None
+    def large_copies(self) -> Any:
+        """Returns the arguments for `undo`, also for a larger state. None if there is no way."""
+        if self.copies or not self.is_on:
+            return self.copies
+        return _shallow_copies(self.machine.state, _UNDO_AT_LIMIT_VALUES)
+
+    def undo_if_invalid(self, entry: Entry) -> str | None:
+        """Must follow each change of the state. Returns the reason if it has undone the change."""
+        before = self.copies
         self.remember()
         if before and not self.copies:
             try:
@@ -452,13 +994,13 @@ class _Guard:
             except TypeError as error:
                 print(f"entry {entry.index} is refused: {error}", file=sys.stderr)
                 self.undo(*before)
-                return {"refused": str(error)}
-        return result
+                return str(error)
+        return None
 
     def undo(self, state, copies):
-        for holder, copy in copies:
+        for holder, content in copies:
             holder.clear()
-            (holder.update if type(holder) is dict else holder.extend)(copy)
+            (holder.update if type(holder) is dict else holder.extend)(content)
         machine = self.machine
         if _overrides(machine, "restore"):  # It may clear self.state before it reads its argument.
             machine.restore(_from_table(_to_table(state)))
@@ -474,8 +1016,8 @@ class _Saver:
     The child reports through a pipe. Only the parent answers requests, and it needs no thread.
     """
 
-    def __init__(self, machine, send):
-        self.machine, self.send, self.child = machine, send, None
+    def __init__(self, program, send):
+        self.program, self.send, self.child, machine = program, send, None, program.machine
         # Methods of the program may change something, and a child would lose that change.
         methods = ("snapshot", "save", "load")
         self.is_on = not (isinstance(machine, DurableMachine) or _overrides(machine, *methods)
@@ -487,9 +1029,9 @@ class _Saver:
             self.close()
             self.send(self.request, {"error": "a newer snapshot was requested"})
         try:
-            if not (self.is_on and _is_large(self.machine.state) and _can_fork()):
+            if not (self.is_on and self.is_large() and _can_fork()):
                 return False
-            self.child, self.pipe = _fork_and_save(self.machine, request["file"])
+            self.child, self.pipe = _fork_and_save(self.program, request["file"])
         except Exception as error:
             print(f"commands wait for this snapshot: {error!r}", file=sys.stderr)
             return False
@@ -497,6 +1039,10 @@ class _Saver:
         # A full garbage collection writes to all shared pages, which is slow. It can wait.
         gc.set_threshold(*self.thresholds[:2], 1 << 30)
         return True
+
+    def is_large(self) -> bool:
+        items = len(self.program.agenda.timers) + len(self.program.agenda.effects)
+        return items >= _FORK_FROM_ITEMS or _is_large(self.program.machine.state)
 
     def wait_for(self, requests):
         """Answers the snapshot if the child ends before there is a request to read."""
@@ -561,7 +1107,7 @@ def _can_fork():
             and signal.getsignal(signal.SIGCHLD) == signal.SIG_DFL)
 
 
-def _fork_and_save(machine, file):
+def _fork_and_save(program, file):
     """Returns the id of the child, and the pipe with its report."""
     parent, collects = os.getpid(), gc.isenabled()
     reader, writer = os.pipe()
@@ -572,7 +1118,7 @@ def _fork_and_save(machine, file):
         if child := os.fork():
             return child, reader
         try:
-            _save_in_child(machine, file, parent, writer)
+            _save_in_child(program, file, parent, writer)
         finally:
             os._exit(0)  # Runs no `atexit` handler, and flushes no buffer of the parent.
     except BaseException:
@@ -585,7 +1131,7 @@ def _fork_and_save(machine, file):
         signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
 
 
-def _save_in_child(machine, file, parent, pipe):
+def _save_in_child(program, file, parent, pipe):
     import fcntl  # Not on Windows, where the client must work.
 
     # Among them are the pipes of the protocol, and the lock that the program has inherited.
@@ -602,7 +1148,7 @@ def _save_in_child(machine, file, parent, pipe):
     with contextlib.suppress(OSError), open("/proc/self/oom_score_adj", "w") as score:
         score.write("1000")  # If memory runs out, the kernel kills the child first.
     try:
-        machine.save(file)
+        program.save(file)
         report = {"file": True}, ""
     except Exception as error:
         report = {"error": f"{type(error).__name__}: {error}"}, traceback.format_exc()
@@ -619,9 +1165,9 @@ def _may_have_cache(machine):
         for owner in (machine, *type(machine).__mro__) for name, value in vars(owner).items())
 
 
-def _shallow_copies(state):
+def _shallow_copies(state, left=_SMALL_STATE_VALUES):
     """Returns the state, and its dicts and lists with a copy of each. None if large or invalid."""
-    level, copies, left = [state], {}, _SMALL_STATE_VALUES
+    level, copies = [state], {}
     for _ in range(_MAX_DEPTH):
         holders, level = [value for value in level if type(value) not in _SCALARS], []
         if not holders:

@@ -9,6 +9,9 @@ are applied together, or not at all:
 The result is the number of changed rows, or a JSON list of rows if the last statement returns rows.
 A query is a SELECT, written in the same way. Bytes are returned in hexadecimal.
 
+`SELECT run_after(60000, 'DELETE FROM holds')` sets a timer: the command runs after 60,000 ms. It
+returns an id for `cancel_timer(id)`.
+
 random() and datetime('now') have the same values on all nodes. Statements that change only the
 connection, such as PRAGMA, BEGIN and CREATE TEMP TABLE, are refused. A command that takes longer
 than `--answer-timeout-ms` stops the program on all nodes.
@@ -31,6 +34,7 @@ FORBIDDEN = {
     sqlite3.SQLITE_TRANSACTION, sqlite3.SQLITE_SAVEPOINT, sqlite3.SQLITE_CREATE_TEMP_TABLE,
     sqlite3.SQLITE_CREATE_TEMP_TRIGGER, sqlite3.SQLITE_CREATE_TEMP_VIEW,
 }
+OUR_TABLES = {"outrigger", "outrigger_pending"}
 # Problems of this node, not of the command. The program stops, and gets the command again.
 NODE_ERRORS = {
     "attempt to write a readonly database", "database disk image is malformed",
@@ -104,19 +108,34 @@ class Sqlite(DurableMachine):
         with contextlib.closing(sqlite3.connect(file)) as copy:
             copy.backup(self.db)
 
+    def save_pending(self, id, text):
+        self.db.execute("CREATE TABLE IF NOT EXISTS outrigger_pending (id TEXT PRIMARY KEY, text)")
+        if text is None:
+            self.db.execute("DELETE FROM outrigger_pending WHERE id = ?", [id])
+        else:
+            self.db.execute("REPLACE INTO outrigger_pending VALUES (?, ?)", [id, text])
+
+    def load_pending(self):
+        if not self.db.execute("PRAGMA table_info(outrigger_pending)").fetchall():
+            return []
+        return [text for (text,) in self.db.execute("SELECT text FROM outrigger_pending")]
+
     def authorize(self, action, first, second, *_):
         """Refuses what a restart or a restore would undo. Allows everything between commands."""
         total_changes = action == sqlite3.SQLITE_FUNCTION and second == "total_changes"
-        refused = action in FORBIDDEN or "outrigger" in (first, second) or total_changes
+        is_ours = any(str(name).lower() in OUR_TABLES for name in (first, second))
+        refused = action in FORBIDDEN or is_ours or total_changes
         return sqlite3.SQLITE_DENY if self.entry and refused else sqlite3.SQLITE_OK
 
     def replace_functions(self):
-        """Replaces the functions for random numbers and the current time."""
+        """Replaces the functions for random numbers and the current time. Adds timers."""
         os.environ["TZ"] = "UTC"  # For the modifier 'localtime'.
         time.tzset()
         define = self.db.create_function
         define("random", 0, lambda: self.entry.random.getrandbits(64) - 2**63)
         define("randomblob", 1, lambda length: self.entry.random.randbytes(max(length, 1)))
+        define("run_after", 2, lambda ms, command: self.entry.after(command, ms=ms))
+        define("cancel_timer", 1, lambda timer: self.entry.cancel(timer))
         for name in ("date", "time", "datetime", "julianday", "unixepoch", "strftime"):
             define(name, -1, functools.partial(self.date, name), deterministic=True)
         define("current_date", 0, lambda: self.date("date"), deterministic=True)
