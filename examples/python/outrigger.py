@@ -50,7 +50,7 @@ import traceback
 import urllib.parse
 import warnings
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 
 class Refused(Exception):
@@ -1291,6 +1291,13 @@ class Unknown(Exception):
     """The command may have been applied, or may be applied later. Read the data to find out."""
 
 
+class Answer(NamedTuple):
+    """Of a query with `after_index`."""
+
+    result: Any
+    index: int  # type: ignore[assignment]  # The result contains all entries up to this one.
+
+
 class Client:
     """Sends commands and queries to a cluster, through the HTTP port of any node.
 
@@ -1299,8 +1306,9 @@ class Client:
     machines need HTTPS and a `token`.
 
     The client repeats a request until it gets an answer, for at most `timeout` seconds. A repeated
-    command is applied only once. Create one client and keep it. Threads can share it, but it sends
-    one request at a time. In a forked process, and as a copy, it opens its own session.
+    command is applied only once. Create one client and keep it. Threads can share it: it sends up
+    to 32 requests at a time, besides those that wait for a change. In a forked process, and as a
+    copy, it opens its own session.
     """
 
     def __init__(self, endpoints=("127.0.0.1:6003",), timeout=30, token=None):
@@ -1319,32 +1327,54 @@ class Client:
 
         Raises `Refused`, `Committed` or `Unknown`, and no other error of the cluster or network.
         """
-        return self._call(_Link.submit, command)
+        return self._call(_Link.submit, command).result
 
-    def query(self, query=""):
+    def query(self, query="", after_index=None):
         """Reads the newest state. Returns a result like `submit`.
+
+        With `after_index`, it first waits for an entry after that index, or for a third of the
+        timeout. It then returns an `Answer`, with the index for the next call. Begin with 0.
 
         Raises `Refused`, or `Unknown` if no node answered. You can always repeat a query.
         """
-        return self._call(_Link.query, query)
+        if after_index is None:
+            return self._call(_Link.query, query).result
+        answer = self._call(_Link.wait, query, int(after_index))
+        if answer.index is None:
+            raise Refused("the answer has no header Outrigger-Index: a proxy must pass it on")
+        return answer
+
+    def watch(self, query: Any = "", stop: threading.Event | None = None) -> Iterator[Any]:
+        """Yields the result of a query now, and again whenever it has changed.
+
+        A slow reader misses results, but gets the newest. While no node answers, it keeps trying.
+        Raises `Refused` if the query is refused. To end it, leave the loop. Or set `stop` in
+        another thread: it then ends after the request in progress.
+        """
+        stop, last, index = stop or threading.Event(), None, 0
+        while not stop.is_set():
+            try:
+                # The index is taken as it comes: it can go back when a cluster begins again.
+                result, index = self.query(query, after_index=index)
+            except (Unknown, Committed):
+                stop.wait(0.2)
+                continue
+            if result != last and not stop.is_set():
+                last = result
+                yield result
 
     def close(self):
-        """Closes the connections. The next request opens them again."""
-        link = self._link()
-        with link.lock:
-            for node in link.nodes:
-                node.connection.close()
+        """Closes the idle connections. The next request opens them again."""
+        for node in self._link().nodes:
+            while connection := node.take_idle():
+                connection.http.close()
 
-    def _call(self, method, body):
-        if not isinstance(body, (str, bytes)):
-            raise TypeError(f"commands and queries are str or bytes, not {type(body).__name__}")
-        data = body.encode() if isinstance(body, str) else body
+    def _call(self, method, body, *arguments):
+        data = _to_bytes(body)
         if len(data) > _MAX_BODY_BYTES:
             raise Refused(f"too large: {len(data)} bytes; the limit is {_MAX_BODY_BYTES}")
-        link, deadline = self._link(), time.monotonic() + self._timeout
-        with link.lock:
-            result = method(link, data, deadline)
-        return result if data is body else result.decode(errors="replace")
+        result, index = method(self._link(), data, time.monotonic() + self._timeout, *arguments)
+        return Answer(result if data is body else result.decode(errors="replace"), index)
 
     def _link(self):
         # No lock: a thread that held it at a fork does not exist in the child.
@@ -1356,6 +1386,8 @@ class Client:
 
 
 _MAX_BODY_BYTES = 1 << 20
+_MAX_REQUESTS = 32  # At a time. A node serves 512 connections.
+_WINDOW = 1024  # Of a session: from the lowest unanswered sequence number.
 _MANY_CLIENTS = 100
 _clients = itertools.count(1)  # Those that have submitted a command.
 # A process can get the id of an ancestor. But a server that forks in C may not call this hook.
@@ -1377,52 +1409,100 @@ def _parse_endpoint(text):
     raise ValueError(f"invalid endpoint {shown!r}: use host:port or http://host:port")
 
 
+class _Session:
+    """Numbers the commands of all threads."""
+
+    def __init__(self, name: str) -> None:
+        self.name, self.last, self.has_ended = name, 0, False
+        self.unanswered: set[int] = set()
+        self.answered = threading.Condition()
+
+    @contextlib.contextmanager
+    def next_command(self, deadline: float) -> Iterator[dict[str, str]]:
+        """Yields the headers of a command. Afterwards, nobody asks for its result again."""
+        def is_in_window() -> bool:
+            return self.last + 1 - min(self.unanswered, default=self.last) < _WINDOW
+
+        sequence = None
+        try:
+            with self.answered:
+                if not self.answered.wait_for(is_in_window, deadline - time.monotonic()):
+                    raise Refused("not sent: a much older command has no answer yet")
+                self.last = sequence = self.last + 1
+                self.unanswered.add(sequence)
+                lowest = min(self.unanswered)
+            yield {"Outrigger-Session": self.name, "Outrigger-Sequence": str(sequence),
+                   "Outrigger-Acked-Below": str(lowest)}
+        finally:
+            with self.answered:
+                self.unanswered -= {sequence}
+                self.answered.notify_all()
+
+
+@contextlib.contextmanager
+def _holding(lock: Any, deadline: float, error: Exception) -> Iterator[None]:
+    if not lock.acquire(timeout=min(max(deadline - time.monotonic(), 0), threading.TIMEOUT_MAX)):
+        raise error
+    try:
+        yield
+    finally:
+        lock.release()
+
+
 class _Link:
     """The session and the connections of one client in one process."""
 
     def __init__(self, nodes, attempt_seconds):
-        self.nodes = collections.deque(nodes)  # The first one is in use.
+        self.nodes, self.in_use = nodes, 0  # A request begins at the node with this position.
         self.attempt_seconds = attempt_seconds
-        self.session, self.sequence = None, 0
-        self.lock = threading.Lock()
+        self.session = None
+        self.opening, self.places = threading.Lock(), threading.Semaphore(_MAX_REQUESTS)
 
     def submit(self, data, deadline):
-        result = None
-        while result is None:
-            if self.session is None:
-                self.open_session(deadline)
-            self.sequence += 1
-            result = self.request("submit", data, deadline, Refused, {
-                "Outrigger-Session": self.session,
-                "Outrigger-Sequence": str(self.sequence),
-                "Outrigger-Acked-Below": str(self.sequence),
-            })
-        return result
+        answer = None
+        with _holding(self.places, deadline, Refused("not sent: earlier requests have no answer")):
+            while answer is None:
+                session = self.open_session(deadline)
+                with session.next_command(deadline) as headers:
+                    answer = self.request("submit?", data, deadline, Refused, headers, session)
+        return answer
 
     def query(self, data, deadline):
-        return self.request("query", data, deadline, Unknown, {})
+        with _holding(self.places, deadline, Unknown("not sent: earlier requests have no answer")):
+            return self.request("query?", data, deadline, Unknown, {})
+
+    def wait(self, data: bytes, deadline: float, after_index: int) -> Any:
+        """Takes none of the places: it would keep it for seconds."""
+        return self.request(f"query?after_index={after_index}&", data, deadline, Unknown, {})
 
     def open_session(self, deadline):
-        try:
-            session = json.loads(self.request("sessions", b"", deadline, Refused, {}))["session"]
-        except (Unknown, Committed) as error:
-            raise Refused(f"not sent, because no session was opened: {error}") from error
-        except (ValueError, LookupError, TypeError):
-            raise Refused(f"not sent: {self.nodes[0].name} is not an Outrigger node") from None
-        if self.sequence == 0 and next(_clients) == _MANY_CLIENTS:
-            warnings.warn(f"{_MANY_CLIENTS} Outrigger clients have each opened a session: "
-                          "create one Client and keep it", stacklevel=5)
-        self.sequence, self.session = 0, session
+        """Returns the session. If there is none, one thread opens it."""
+        with _holding(self.opening, deadline, Refused("not sent, because no session was opened")):
+            if self.session and not self.session.has_ended:
+                return self.session
+            is_first = self.session is None
+            try:
+                body, _ = self.request("sessions?", b"", deadline, Refused, {})
+                self.session = _Session(json.loads(body)["session"])
+            except (Unknown, Committed) as error:
+                raise Refused(f"not sent, because no session was opened: {error}") from error
+            except (ValueError, LookupError, TypeError):
+                name = self.nodes[self.in_use].name
+                raise Refused(f"not sent: {name} is not an Outrigger node") from None
+            if is_first and next(_clients) == _MANY_CLIENTS:
+                warnings.warn(f"{_MANY_CLIENTS} Outrigger clients have each opened a session: "
+                              "create one Client and keep it", stacklevel=5)
+            return self.session
 
-    def request(self, route, data, deadline, known, headers):
-        """Repeats a request until an answer is final.
+    def request(self, route, data, deadline, known, headers, session=None):
+        """Repeats a request until an answer is final. Returns its body and its index.
 
         `known` is the error to raise if time runs out. It changes when an attempt may have been
         applied. Returns None if the session has expired and no attempt was applied.
         """
-        reason, pause, rejections = "no time left", 0.05, 0
+        reason, pause, rejections, position = "no time left", 0.05, 0, self.in_use
         while (left := deadline - time.monotonic()) > 0.01:
-            node = self.nodes[0]
+            node = self.nodes[position]
             try:
                 return node.post(route, data, headers, min(left, self.attempt_seconds))
             except _Failure as failure:
@@ -1436,15 +1516,16 @@ class _Link:
                 if status in (413, 422):  # These hold for earlier attempts, too.
                     raise error(reason)
                 if headers and status in (409, 410):
-                    self.session = None
+                    session.has_ended = True
                     if status == 410 and known is Refused:
                         return None
             if error is not Refused and known is not Committed:
                 known = error
             if is_final:
                 raise (known if headers else Refused if is_foreign else error)(reason)
-            node.connection.close()
-            self.nodes.rotate(-1)
+            failed, position = position, (position + 1) % len(self.nodes)
+            if self.in_use == failed:  # Otherwise another thread has moved on already.
+                self.in_use = position
             time.sleep(min(pause, left))
             pause = min(2 * pause, 1)
         raise known(reason)
@@ -1459,58 +1540,80 @@ class _Failure(Exception):
     """Of one attempt: its outcome, the reason, the status or 0, and whether no node answered."""
 
 
-class _Node:
+class _Connection:
     """A kept connection. `http.client` follows no redirect and uses no proxy of the environment."""
 
-    def __init__(self, url, token):
+    def __init__(self, url: urllib.parse.SplitResult, wait: float) -> None:
         kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
-        self.connection = kind(url.hostname, url.port or kind.default_port)
+        self.http = kind(url.hostname or "", url.port or kind.default_port, timeout=min(wait, 2))
+        self.usable_until = -math.inf
+
+    def is_usable(self) -> bool:
+        if time.monotonic() >= self.usable_until or not self.http.sock:
+            return False
+        with selectors.DefaultSelector() as selector:
+            selector.register(self.http.sock, selectors.EVENT_READ)
+            return not selector.select(0)  # Readable: the other side has closed it.
+
+    def post(self, path: str, data: bytes, headers: dict[str, str], wait: float) -> Any:
+        """Returns the status, the body and the index of the answer."""
+        self.http.sock.settimeout(wait)
+        try:
+            self.http.request("POST", path, data, headers)
+        except OSError:  # A server can answer before it has read the body.
+            self.http.sock.settimeout(0.1)
+        with self.http.getresponse() as response:
+            index = response.headers.get("Outrigger-Index", "")
+            return response.status, response.read(), int(index) if index.isdecimal() else None
+
+
+class _Node:
+    """An endpoint, and its connections that no request uses."""
+
+    def __init__(self, url, token):
+        self.url, self.idle = url, collections.deque()  # Its methods need no lock.
         self.name, self.path = url.netloc.rpartition("@")[2], url.path.rstrip("/")
-        self.may_be_proxy, self.usable_until = bool(url.scheme), -math.inf
+        self.may_be_proxy = bool(url.scheme)
         self.headers = {"Authorization": f"Bearer {token.strip()}"} if token else {}
         if url.username:
             login = urllib.parse.unquote_to_bytes(f"{url.username}:{url.password or ''}")
             self.headers = {"Authorization": f"Basic {base64.b64encode(login).decode()}"}
 
     def post(self, route, data, headers, wait):
-        """Sends a request once. Returns the result, or raises `_Failure`."""
-        path, outcome = f"{self.path}/v1/{route}?timeout_ms={int(wait * 900) + 1}", Refused
+        """Sends a request once. Returns the result and its index, or raises `_Failure`."""
+        path, outcome = f"{self.path}/v1/{route}timeout_ms={int(wait * 900) + 1}", Refused
+        connection, status = None, 0
         try:
-            self.connect(wait)
+            while (connection := self.take_idle()) and not connection.is_usable():
+                connection.http.close()
+            if not connection:
+                connection = _Connection(self.url, wait)
+                connection.http.connect()
             outcome = Unknown
-            try:
-                self.connection.request("POST", path, data, {**self.headers, **headers})
-            except OSError:  # A server can answer before it has read the body.
-                self.connection.sock.settimeout(0.1)
-            with self.connection.getresponse() as response:
-                status, answer = response.status, response.read()
+            status, answer, index = connection.post(path, data, {**self.headers, **headers}, wait)
         except (OSError, http.client.HTTPException) as error:
-            reason = f"{self.name}: {str(error) or type(error).__name__}"
+            reason, port = f"{self.name}: {str(error) or type(error).__name__}", self.url.port or 0
             if hasattr(error, "verify_code"):
                 reason += ". For your own certificate, set SSL_CERT_FILE"
-            elif outcome is Unknown and self.connection.port % 10 == 4:
-                reason += f". If this is the raft port, use {self.connection.port - 1} for HTTP"
+            elif outcome is Unknown and port % 10 == 4:
+                reason += f". If this is the raft port, use {port - 1} for HTTP"
             raise _Failure(outcome, reason, 0, True) from None
-        if status in (200, 201, 422):
-            self.usable_until = time.monotonic() + 20  # Firewalls forget idle connections.
+        finally:
+            # Only a complete answer makes it usable again: any exception can interrupt a request.
+            if status in (200, 201, 422) and len(self.idle) < _MAX_REQUESTS:
+                connection.usable_until = time.monotonic() + 20  # Firewalls forget idle ones.
+                self.idle.append(connection)
+            elif connection:
+                connection.http.close()
         if status in (200, 201):
-            return answer
+            return answer, index
         raise self.failure(status, answer)
 
-    def connect(self, wait):
-        # Only a complete answer makes it usable again: any exception can interrupt a request.
-        is_usable, self.usable_until = time.monotonic() < self.usable_until, -math.inf
-        if is_usable and self.connection.sock:
-            with selectors.DefaultSelector() as selector:
-                selector.register(self.connection.sock, selectors.EVENT_READ)
-                is_usable = not selector.select(0)  # Readable: the other side has closed it.
-        if not (is_usable and self.connection.sock):
-            old = self.connection
-            old.close()
-            # A new object, because `close` keeps the headers of an interrupted request.
-            self.connection = type(old)(old.host, old.port, timeout=min(wait, 2))
-            self.connection.connect()
-        self.connection.sock.settimeout(wait)
+    def take_idle(self) -> _Connection | None:
+        try:
+            return self.idle.pop()
+        except IndexError:
+            return None
 
     def failure(self, status, answer):
         if status == 204:

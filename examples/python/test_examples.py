@@ -835,7 +835,7 @@ class Client(unittest.TestCase):
     def test_large_command_is_refused_at_once(self) -> None:
         client = self.client(SESSION, (200, "1"))
         client.submit("a")
-        connection = client._link().nodes[0].connection
+        connection = client._link().nodes[0].idle[0].http
         connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)  # The write fails.
         self.assertRaisesRegex(outrigger.Refused, "status 413", client.submit, bytes(1 << 20))
         self.assertRaisesRegex(outrigger.Refused, "too large", client.submit, bytes(9 << 20))
@@ -867,7 +867,7 @@ class Client(unittest.TestCase):
         client = self.client(SESSION, (200, "1"), problem(503, "unknown"))
         client.submit("a")
         self.server.connection.shutdown(socket.SHUT_RDWR)
-        client._link().nodes[0].connection.sock.recv(1)  # Waits for the end.
+        client._link().nodes[0].idle[0].http.sock.recv(1)  # Waits for the end.
         self.assertRaises(outrigger.Refused, client.submit, "b")
 
     def test_many_clients_cause_one_warning(self) -> None:
