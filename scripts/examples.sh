@@ -67,7 +67,7 @@ if is_installed python3; then
 fi
 if is_installed node; then
   for file in examples/node/*.js outrigger/tests/bugs/*.js; do node --check "$file"; done
-  node --test examples/node/test_examples.js
+  node --test examples/node/test_*.js
   replicate node node examples/node/counter.js
 fi
 if is_installed go; then

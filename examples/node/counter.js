@@ -1,7 +1,7 @@
 // A replicated counter. Start it on three nodes: outrigger dev -- node counter.js
 const { run, Refused } = require('./outrigger');
 
-run({
+module.exports = run({
   state: 0,
 
   apply(command) {

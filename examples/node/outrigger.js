@@ -1,8 +1,9 @@
 // Outrigger for Node 18 and newer, without other packages. Copy this file beside your program.
 // If your package.json has "type": "module", name the copy outrigger.cjs.
 //
-//   run(machine)   makes your program the replicated state machine; see docs/machine-protocol.md
-//   new Client()   sends commands and queries to the cluster; see docs/http.md
+//   run(machine)       makes your program the replicated state machine; see docs/machine-protocol.md
+//   new Simulation()   runs it in a test, without a cluster
+//   new Client()       sends commands and queries to the cluster; see docs/http.md
 'use strict';
 
 const { createHash } = require('node:crypto');
@@ -45,7 +46,14 @@ class Unknown extends Error {
  *   value. For a bad command, it throws `Refused` before it changes the state. Any other error
  *   restarts the program, on every node. The command is then skipped, and its client gets the error.
  *   After an error of a system call, the command is repeated until it works.
- * - `query(query)` (optional): reads the state and returns a result. An error refuses the query.
+ * - `query(query, timeMs)` (optional): reads the state and returns a result. An error refuses the
+ *   query. It gets the cluster's time only if it declares the parameter, without a default value.
+ * - `perform(effect)` (optional, may be async): carries out an effect; see `Entry.effect`. `effect`
+ *   has `id`, `name`, `data`, `timeMs` and `attempt`. It runs on the leader's node, in another
+ *   process, which has no state. It returns a text or a JSON value, or throws `Refused` to give up.
+ *   After any other error, it is called again later.
+ * - `performed(effect, entry)` (optional): gets the outcome on all nodes, and can do what `apply`
+ *   can. Either `effect.result` or `effect.error` is set, to a text.
  * - `binary` (optional): if true, commands and queries are Buffers. Otherwise they are strings, and
  *   bytes that are not UTF-8 text are refused.
  * - `compareAs` (optional): how saved states are compared; see docs/copies.md.
@@ -53,7 +61,7 @@ class Unknown extends Error {
  *   example if it has instances of your classes. If you keep a cache, build it again in `restore`.
  *
  * All nodes must get the same results. So use `entry.timeMs` instead of the clock, and
- * `entry.random()` instead of `Math.random()`. `entry` also has `index` and `session`.
+ * `entry.random()` instead of `Math.random()`. `entry` also sets timers and effects; see `Entry`.
  *
  * Returns the machine. In a test under `node --test`, it does nothing else.
  */
@@ -68,10 +76,8 @@ function run(machine) {
 }
 
 function serve(machine) {
-  const data = () => (machine.snapshot ? machine.snapshot() : machine.state);
   try {
-    if (data() === undefined) throw new TypeError('the machine has no field "state"');
-    stateToText(data()); // If the state cannot be saved, fail now, not at the first snapshot.
+    checkFirstState(machine);
   } catch (error) {
     report(error);
     process.exit(1);
@@ -81,56 +87,64 @@ function serve(machine) {
   const write = process.stdout.write.bind(process.stdout);
   process.stdout.write = process.stderr.write.bind(process.stderr);
 
-  let cluster, guard, applying;
+  let runner, warning;
+  function warn(text, error) {
+    console.error(error);
+    console.error(text);
+    warning = wellFormed(text);
+  }
+
   function answer(request) {
-    guard ??= new Guard(machine); // Not earlier: the program can set fields after `run` returns.
     switch (request.op) {
       case 'hello':
-        cluster = request.cluster;
+        runner.cluster = request.cluster;
         return {
           max_line_bytes: 16 << 20,
           modules: ownModules(),
           compare: machine.compareAs ?? (machine.snapshot ? 'unordered' : 'json'),
+          can: ['events'],
+          ...runner.agenda.summary(),
         };
-      case 'apply':
-        return {
-          results: request.entries.map((entry) => guard.apply(entry.index, () => {
-            applying = entry.index;
-            return machine.apply(decode(entry.command), new Entry(entry, cluster));
-          })),
-        };
+      case 'apply': {
+        warning = undefined;
+        const results = request.entries.map((entry) => runner.apply(entry));
+        return { results: results.filter((one) => one !== undefined), ...runner.agenda.summary(), warning };
+      }
       case 'query':
         try {
-          return { result: result(() => query(decode(request.query))) };
+          return { result: runner.query(request.query, request.time_ms) };
         } catch (error) {
           return { result: { refused: report(error) } };
         }
       case 'snapshot':
         try {
-          fs.writeFileSync(request.file, stateToText(data()));
+          fs.writeFileSync(request.file, runner.save());
           return { file: true };
         } catch (error) {
           return { error: report(error) };
         }
       case 'restore':
-        guard.restore(
-          request.file ? stateFromText(fs.readFileSync(request.file, 'utf8')) : request.state);
-        return {};
+        if (request.file) runner.load(fs.readFileSync(request.file));
+        else runner.restore(request.state, new Agenda());
+        return runner.agenda.summary();
+      case 'effects':
+        return { result: runner.agenda.effectsFrom(request.from, request.limit) };
       default:
         return {};
     }
   }
 
-  function query(text) {
-    if (!machine.query) throw new Refused('this program has no queries');
-    return machine.query(text);
-  }
-
-  function decode(value) {
-    const isText = typeof value === 'string';
-    if (machine.binary) return isText ? Buffer.from(value) : Buffer.from(value.base64, 'base64');
-    if (!isText) throw new Refused('not UTF-8 text');
-    return value;
+  function handle(request) {
+    const send = (fields) => write(JSON.stringify({ id: request.id, ...fields }) + '\n');
+    try {
+      runner ??= new Runner(machine, warn); // Not earlier: the program can set fields after `run` returns.
+      if (request.op === 'perform') perform(machine, request).then(send); // No request comes meanwhile.
+      else send(answer(request));
+    } catch (error) {
+      const text = report(error);
+      if (runner?.applying !== undefined && !isOfTheMachine(error)) send({ error: text, entry: runner.applying });
+      process.exit(1);
+    }
   }
 
   // Not `readline`: it also splits at U+2028, which JSON strings may contain.
@@ -140,22 +154,163 @@ function serve(machine) {
     const [end, ...starts] = chunk.split('\n');
     parts.push(end);
     for (const start of starts) {
-      const request = JSON.parse(parts.join(''));
-      try {
-        applying = undefined;
-        write(JSON.stringify({ id: request.id, ...answer(request) }) + '\n');
-      } catch (error) {
-        const text = report(error);
-        if (applying !== undefined && !isOfTheMachine(error)) {
-          write(JSON.stringify({ id: request.id, error: text, entry: applying }) + '\n');
-        }
-        process.exit(1);
-      }
+      handle(JSON.parse(parts.join('')));
       parts = [start];
     }
   });
   process.stdin.on('end', () => process.exit());
 }
+
+const dataOf = (machine) => (machine.snapshot ? machine.snapshot() : machine.state);
+
+/** If the state cannot be saved, fail now, not at the first snapshot. */
+function checkFirstState(machine) {
+  if (dataOf(machine) === undefined) throw new TypeError('the machine has no field "state"');
+  stateToText(dataOf(machine));
+}
+
+/** Carries out an effect and returns the answer. This process gets no other work. */
+async function perform(machine, { effect, attempt }) {
+  const fail = () => {
+    throw new TypeError('perform has no state: put what it needs into the data of the effect');
+  };
+  Reflect.defineProperty(machine, 'state', { get: fail, set: fail });
+  try {
+    if (!machine.perform) throw new TypeError('this program has no method "perform"');
+    return { result: outcomeText(await machine.perform({ ...toEffect(effect), attempt })) };
+  } catch (error) {
+    if (error instanceof Refused) return { result: { refused: wellFormed(error.message) } };
+    if (attempt === 1) console.error(error);
+    // `fetch` says only "fetch failed".
+    const cause = error?.cause?.message || error?.cause?.code;
+    return { error: wellFormed(cause ? `${error}: ${cause}` : String(error)) };
+  }
+}
+
+const outcomeText = (value) => fromWire(result(() => value ?? '')).toString();
+const toEffect = ({ id, name, time_ms, data }) => ({ id, name, timeMs: time_ms, data });
+
+/** Gives entries and queries to a machine, in a cluster or in a `Simulation`. */
+class Runner {
+  cluster = '';
+  agenda = new Agenda();
+  applying; // The index, while the command of a client runs.
+  #machine;
+  #guard;
+  #warn;
+
+  /** `warn(text, error)` is called after a timer or `performed` has failed. */
+  constructor(machine, warn) {
+    this.#machine = machine;
+    this.#guard = new Guard(machine);
+    this.#warn = warn;
+  }
+
+  /** Takes an entry of the protocol. Returns the result for the protocol, unless it is an event. */
+  apply({ index, time_ms, session, command, event }) {
+    const step = { index, timeMs: time_ms, cluster: this.cluster, machine: this.#machine, ids: 0 };
+    if (event?.back_ms) this.agenda.timers.moveBack(event.back_ms);
+    this.#fireTimers(step);
+    if (!event) return this.#applyCommand(command, session, step);
+    const effect = this.agenda.takeEffect(event.effect);
+    if (effect && this.#machine.performed) {
+      const key = event.error === undefined ? 'result' : 'error';
+      const outcome = { ...toEffect(effect), [key]: fromWire(event[key] ?? '').toString() };
+      this.#applyOwn(`the outcome of the effect ${quoted(effect.name)}`, step, null,
+        (entry) => this.#machine.performed(outcome, entry));
+    }
+  }
+
+  query(query, timeMs) {
+    return result(() => {
+      const [machine, decoded] = [this.#machine, this.#decode(query)];
+      if (!machine.query) throw new Refused('this program has no queries');
+      // A parameter with a default value can have another meaning.
+      return machine.query.length > 1 ? machine.query(decoded, timeMs) : machine.query(decoded);
+    });
+  }
+
+  save() {
+    return stateToText(dataOf(this.#machine)) + this.agenda.toTrailer();
+  }
+
+  load(bytes) {
+    const [state, agenda] = Agenda.cutTrailer(bytes);
+    this.restore(stateFromText(state.toString()), agenda);
+  }
+
+  restore(state, agenda) {
+    this.#guard.restore(state);
+    this.agenda = agenda;
+  }
+
+  restart() {
+    const saved = Buffer.from(this.save());
+    this.#guard.dropCaches();
+    this.load(saved);
+  }
+
+  #fireTimers(step) {
+    for (let fired = 0; fired < MAX_TIMERS_PER_ENTRY; fired++) {
+      const timer = this.agenda.timers.first;
+      // Those that this entry has set come after all others that are due.
+      if (!timer || timer.atMs > step.timeMs || timer.index === step.index) return;
+      this.agenda.timers.delete(timer.id);
+      this.#applyOwn(`the timer ${quoted(timer.command)}`, step, timer.id,
+        (entry) => this.#machine.apply(this.#decode(timer.command), entry));
+    }
+  }
+
+  #applyCommand(command, session, step) {
+    // At a limit, only a run shows whether the command adds more. That run must be undone.
+    const limit = this.agenda.reachedLimit();
+    const before = limit && this.#guard.copy(LIMIT_STATE_VALUES);
+    if (limit && !before) return { refused: limit };
+
+    const changes = new Changes();
+    this.applying = step.index;
+    const answer = result(() => changes.record(
+      () => this.#machine.apply(this.#decode(command), new Entry(step, changes, session, null))));
+    const isRefused = answer.refused !== undefined;
+    const exceeded = limit && !isRefused && this.agenda.reachedLimit(changes);
+    if (exceeded) this.#guard.undo(before);
+    const unsavable = this.#guard.check();
+    this.applying = undefined;
+
+    if (unsavable) console.error(`entry ${step.index} is refused: ${unsavable.message}`);
+    if (exceeded || unsavable) return { refused: exceeded || wellFormed(unsavable.message) };
+    if (!isRefused) this.agenda.commit(changes);
+    return answer;
+  }
+
+  /** Runs a timer or `performed`. To skip the entry would not help: the next one would fail, too. */
+  #applyOwn(what, step, timer, call) {
+    const [before, changes] = [this.#guard.copy(SMALL_STATE_VALUES), new Changes()];
+    let isRefused = false;
+    try {
+      checkNotAsync(changes.record(() => call(new Entry(step, changes, undefined, timer))));
+    } catch (error) {
+      if (isOfTheMachine(error)) throw error;
+      isRefused = error instanceof Refused;
+      if (!isRefused) {
+        if (before) this.#guard.undo(before);
+        else this.#guard.check();
+        return this.#warn(`${what} failed and was dropped: ${error}${before ? '' : '; its changes stay'}`, error);
+      }
+    }
+    const unsavable = this.#guard.check();
+    if (unsavable) this.#warn(`${what} failed and was dropped: ${unsavable.message}`, unsavable);
+    else if (!isRefused) this.agenda.commit(changes);
+  }
+
+  #decode(value) {
+    if (this.#machine.binary) return Buffer.from(fromWire(value));
+    if (typeof value !== 'string') throw new Refused('not UTF-8 text');
+    return value;
+  }
+}
+
+const quoted = (value) => JSON.stringify(fromWire(value).toString().slice(0, 100));
 
 /** Returns the files of the loaded modules that are not installed. */
 function ownModules() {
@@ -181,16 +336,23 @@ function esModules() {
   }
 }
 
-/** Describes a command. It is the same on all nodes. */
+/**
+ * Describes a command, by `index`, `timeMs` and `session`. It is the same on all nodes. Timers and
+ * effects are saved beside the state. A refused command leaves none behind.
+ */
 class Entry {
-  #cluster;
+  #step; // Shared by everything that runs at this index.
+  #changes;
+  #timer;
   #draws = 0;
 
-  constructor({ index, time_ms, session }, cluster) {
-    this.index = index;
-    this.timeMs = time_ms;
+  constructor(step, changes, session, timer) {
+    this.index = step.index;
+    this.timeMs = step.timeMs;
     this.session = session;
-    this.#cluster = cluster;
+    this.#step = step;
+    this.#changes = changes;
+    this.#timer = timer;
   }
 
   /** `timeMs` under the name that it has in the protocol and in Python. */
@@ -198,14 +360,75 @@ class Entry {
     return this.timeMs;
   }
 
+  /** The id of the timer that gives this command, or null. Clients can send the same text. */
+  get timer() {
+    return this.#timer;
+  }
+
   /**
    * Returns a number from 0 to 1, like `Math.random()`, but the same on every node: the first 48
-   * bits of the SHA-256 of the cluster id, the index, and the number of earlier calls. Clients can
-   * predict them.
+   * bits of the SHA-256 of the cluster id, the index, the id of the timer if there is one, and the
+   * number of earlier calls. Clients can predict them.
    */
   random() {
-    const seed = `${this.#cluster} ${this.index} ${this.#draws++}`;
+    const seed = `${this.#step.cluster} ${this.index} ${this.#timer ? `${this.#timer} ` : ''}${this.#draws++}`;
     return createHash('sha256').update(seed).digest().readUIntBE(0, 6) / 2 ** 48;
+  }
+
+  /**
+   * Sets a timer and returns its id, a string. After the delay, `apply` gets the command once, and
+   * its result is dropped. If it throws an error, `outrigger status` shows a warning.
+   *
+   * The command is a string, bytes, or a value to send as JSON, of at most 64 KiB. The delay is a
+   * number of milliseconds, or an object such as `{ minutes: 5 }`, with `ms`, `seconds`, `minutes`,
+   * `hours` or `days`. While 1,000,000 timers wait, a command that adds one is refused.
+   */
+  after(command, delay) {
+    this.#checkOpen();
+    const atMs = this.#step.timeMs + toMs(delay);
+    if (!Number.isSafeInteger(atMs)) throw new RangeError('the delay is too long: it must end before 2^53 ms');
+    const body = toTextOrBytes(command);
+    checkSize('the command of a timer', body);
+    const timer = toTimer([atMs, this.#nextId(), toWire(body)]);
+    if (timer.command.base64 && !this.#step.machine.binary) {
+      throw new TypeError('the command of a timer is not UTF-8 text, and the machine is not "binary"');
+    }
+    this.#changes.timers.push(timer);
+    return timer.id;
+  }
+
+  /** Cancels a timer. If it is unknown or has fired, nothing happens. */
+  cancel(timer) {
+    this.#checkOpen();
+    this.#changes.cancelled.push(timer);
+  }
+
+  /**
+   * Asks for something to happen outside, and returns the id of this effect. `perform` gets it at
+   * least once; the id lets the receiver drop repetitions.
+   *
+   * The name has 1 to 100 characters. The data is copied as JSON, of at most 64 KiB. While 10,000
+   * effects wait, a command that adds one is undone and refused. If the state cannot be undone, all
+   * commands are refused then; see examples/README.md.
+   */
+  effect(name, data = {}) {
+    this.#checkOpen();
+    if (!this.#step.machine.perform) throw new TypeError('an effect needs the method "perform" in the machine');
+    if (typeof name !== 'string' || name === '' || [...name].length > 100) {
+      throw new TypeError('the name of an effect must be a string of 1 to 100 characters');
+    }
+    const copy = copyData(data);
+    const id = `${this.#nextId()}-${this.#step.cluster.slice(0, 8)}`;
+    this.#changes.effects.push({ id, name: wellFormed(name), time_ms: this.#step.timeMs, data: copy });
+    return id;
+  }
+
+  #nextId() {
+    return `${this.#step.index}-${this.#step.ids++}`;
+  }
+
+  #checkOpen() {
+    if (!this.#changes.isOpen) throw new TypeError(`the command of entry ${this.index} has ended: use the current entry`);
   }
 }
 
@@ -237,16 +460,286 @@ function toJson(key, value) {
   return typeof value === 'bigint' ? String(value) : value;
 }
 
+/** The protocol writes UTF-8 as a string, and other bytes as Base64. */
+function toWire(body) {
+  const text = Buffer.from(body).toString();
+  return typeof body === 'string' || body.equals(Buffer.from(text)) ? text : { base64: body.toString('base64') };
+}
+
+const fromWire = (value) => (typeof value === 'string' ? value : Buffer.from(value.base64, 'base64'));
+
+function checkNotAsync(value) {
+  if (!(value instanceof Promise)) return;
+  value.catch(() => {}); // Otherwise its error would end the program later.
+  throw new TypeError('apply, query and performed must not be async');
+}
+
 /** Calls a function of the machine and encodes its result for the protocol. */
 function result(call) {
   try {
     const value = call();
-    if (value instanceof Promise) throw new TypeError('apply and query must not be async');
+    checkNotAsync(value);
     if (value instanceof Uint8Array) return { base64: Buffer.from(value).toString('base64') };
     return typeof value === 'string' ? wellFormed(value) : JSON.stringify(value, toJson) ?? '';
   } catch (error) {
     if (error instanceof Refused) return { refused: wellFormed(error.message) };
     throw error;
+  }
+}
+
+// ---- Timers and effects ----
+
+// These must be the same on all nodes.
+const MAX_TIMERS = 1_000_000;
+const MAX_EFFECTS = 10_000;
+const MAX_TIMERS_PER_ENTRY = 1000;
+const MAX_DATA_BYTES = 64 << 10;
+const LIMIT_STATE_VALUES = 100_000; // At a limit, a state of this size is still copied for an undo.
+
+const UNITS_MS = { ms: 1, seconds: 1000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
+const TRAILER_START = '["outrigger-agenda-1",';
+const lastLine = (length) => `${TRAILER_START}${String(length).padStart(20)}]\n`;
+
+/** Returns whole milliseconds. A negative delay counts as 0. */
+function toMs(delay) {
+  const parts = Object.entries(typeof delay === 'object' ? delay ?? {} : { ms: delay });
+  if (parts.length === 0 || !parts.every(([unit, n]) => Object.hasOwn(UNITS_MS, unit) && Number.isFinite(n))) {
+    throw new TypeError('a delay is a finite number of milliseconds, or an object such as { minutes: 5 } ' +
+      'with ms, seconds, minutes, hours or days');
+  }
+  return Math.max(0, Math.round(parts.reduce((sum, [unit, n]) => sum + UNITS_MS[unit] * n, 0)));
+}
+
+function checkSize(what, body) {
+  const bytes = Buffer.byteLength(body);
+  if (bytes > MAX_DATA_BYTES) throw new RangeError(`${what} has ${bytes} bytes; the limit is ${MAX_DATA_BYTES}`);
+}
+
+/** Returns a copy that other readers of JSON accept: not too deep, and without halves of surrogate pairs. */
+function copyData(data) {
+  const json = toExactJson(data).replace(/\\(ud[89a-f]..|.)/g, (found) => (found.length > 2 ? '\ufffd' : found));
+  checkSize('the data of an effect', json);
+  const copy = JSON.parse(json);
+  const fits = (value, depth) => typeof value !== 'object' || value === null ||
+    (depth < MAX_JSON_DEPTH && Object.values(value).every((part) => fits(part, depth + 1)));
+  if (!fits(copy, 0)) throw new RangeError(`the data of an effect has more than ${MAX_JSON_DEPTH} levels`);
+  return copy;
+}
+
+/** What one command has set and cancelled. It counts only if the command succeeds. */
+class Changes {
+  timers = [];
+  cancelled = [];
+  effects = [];
+  isOpen = true;
+
+  record(call) {
+    try {
+      return call();
+    } finally {
+      this.isOpen = false;
+    }
+  }
+}
+
+/** The timers and effects that wait. */
+class Agenda {
+  timers = new Timers();
+  #effects = new Map(); // By id. They are added in the order of their positions.
+
+  commit({ timers, cancelled = [], effects }) {
+    for (const timer of timers) this.timers.add(timer);
+    for (const id of cancelled) this.timers.delete(id);
+    for (const effect of effects) this.#effects.set(effect.id, { effect, position: positionOf(effect.id) });
+  }
+
+  /** Returns the reason for a refusal if a limit is reached. With changes: if they add to what is full. */
+  reachedLimit(changes) {
+    if (this.#effects.size >= MAX_EFFECTS && (!changes || changes.effects.length > 0)) {
+      return `${MAX_EFFECTS} effects are waiting: see \`outrigger effects\``;
+    }
+    if (this.timers.size >= MAX_TIMERS && (!changes || this.#addsTimers(changes))) {
+      return `${MAX_TIMERS} timers are waiting`;
+    }
+    return undefined;
+  }
+
+  #addsTimers(changes) {
+    const cancelled = new Set(changes.cancelled);
+    const added = changes.timers.filter(({ id }) => !cancelled.has(id));
+    return added.length > [...cancelled].filter((id) => this.timers.has(id)).length;
+  }
+
+  /** Removes an effect and returns it, if it waits. */
+  takeEffect(id) {
+    const found = this.#effects.get(id);
+    this.#effects.delete(id);
+    return found?.effect;
+  }
+
+  effectsFrom([index, number] = [0, 0], limit = Infinity) {
+    const found = [];
+    for (const { effect, position } of this.#effects.values()) {
+      if (found.length >= limit) break;
+      if ((position[0] - index || position[1] - number) >= 0) found.push(effect);
+    }
+    return found;
+  }
+
+  /** Returns the fields for an answer. */
+  summary() {
+    return { wake_at_ms: this.timers.first?.atMs, effects: this.#effects.size || undefined };
+  }
+
+  /** Returns what follows the state in a snapshot. Its last line has a fixed size. */
+  toTrailer() {
+    if (this.timers.size + this.#effects.size === 0) return '';
+    const timers = this.timers.sorted().map(({ atMs, id, command }) => [atMs, id, command]);
+    const text = `\n${JSON.stringify({ timers, effects: this.effectsFrom() })}\n`;
+    return text + lastLine(Buffer.byteLength(text));
+  }
+
+  /** Returns the bytes of the state in a snapshot, and its agenda. */
+  static cutTrailer(bytes) {
+    const [agenda, end] = [new Agenda(), bytes.length - lastLine(0).length];
+    if (end < 1 || !bytes.toString('latin1', end - 1).startsWith(`\n${TRAILER_START}`)) return [bytes, agenda];
+    const start = end - JSON.parse(bytes.subarray(end))[1];
+    const { timers, effects } = JSON.parse(bytes.subarray(start, end));
+    agenda.commit({ timers: timers.map(toTimer), effects });
+    return [bytes.subarray(0, start), agenda];
+  }
+}
+
+const positionOf = (id) => id.split('-', 2).map(Number);
+const compareTimers = (a, b) => a.atMs - b.atMs || a.index - b.index || a.number - b.number;
+
+function toTimer([atMs, id, command]) {
+  const [index, number] = positionOf(id);
+  return { atMs, id, command, index, number, place: 0 };
+}
+
+/** A binary heap. Each timer knows its place in it, so a cancelled one is removed at once. */
+class Timers {
+  #heap = [];
+  #byId = new Map();
+
+  get size() { return this.#heap.length; }
+  get first() { return this.#heap[0]; }
+  has(id) { return this.#byId.has(id); }
+  sorted() { return [...this.#heap].sort(compareTimers); }
+
+  add(timer) {
+    this.#byId.set(timer.id, timer);
+    this.#settle(timer, this.#heap.push(timer) - 1);
+  }
+
+  delete(id) {
+    const timer = this.#byId.get(id);
+    if (!this.#byId.delete(id)) return;
+    const last = this.#heap.pop();
+    if (last !== timer) this.#settle(last, timer.place);
+  }
+
+  moveBack(ms) {
+    for (const timer of this.#heap) timer.atMs = Math.max(0, timer.atMs - ms);
+    this.sorted().forEach((timer, place) => this.#put(timer, place)); // Those at 0 can change their order.
+  }
+
+  /** Moves a timer up or down from a free place, to where it belongs. */
+  #settle(timer, place) {
+    const heap = this.#heap;
+    for (;;) {
+      const [parent, left] = [(place - 1) >> 1, 2 * place + 1];
+      const child = left + 1 < heap.length && compareTimers(heap[left + 1], heap[left]) < 0 ? left + 1 : left;
+      let next;
+      if (place > 0 && compareTimers(timer, heap[parent]) < 0) next = parent;
+      else if (child < heap.length && compareTimers(heap[child], timer) < 0) next = child;
+      else return this.#put(timer, place);
+      this.#put(heap[next], place);
+      place = next;
+    }
+  }
+
+  #put(timer, place) {
+    this.#heap[place] = timer;
+    timer.place = place;
+  }
+}
+
+// ---- Tests without a cluster ----
+
+const MAX_ROUNDS = 1000; // Of timers that set timers, while no time passes.
+
+/**
+ * Runs a machine in a test, by the rules of a cluster. Time passes only in `advance`, and no effect
+ * is carried out. An error of the program, also in a timer or in `performed`, is thrown to the test.
+ *
+ *   const simulation = new Simulation(machine);
+ *   simulation.submit('hold 7');
+ *   simulation.advance({ minutes: 5 });
+ *   assert.equal(simulation.query('7'), 'free');
+ */
+class Simulation {
+  #runner;
+  #index = 0;
+
+  /** The simulation changes this machine. `timeMs` is the time at the start. */
+  constructor(machine, { timeMs = 1_800_000_000_000 } = {}) {
+    checkFirstState(machine);
+    this.timeMs = timeMs;
+    this.#runner = new Runner(machine, (_, error) => { throw error; });
+    this.#runner.cluster = '0000000000000000';
+  }
+
+  /** Applies a command and returns its result, as `Client.submit` does. Throws `Refused`. */
+  submit(command) {
+    return this.#ask(command, (wire) => this.#apply({ command: wire }));
+  }
+
+  /** Returns the result of a query, as `Client.query` does. Throws `Refused`. */
+  query(query = '') {
+    return this.#ask(query, (wire) => this.#runner.query(wire, this.timeMs));
+  }
+
+  /** Lets time pass, and fires each timer at its own time. The delay is as in `Entry.after`. */
+  advance(delay) {
+    const endMs = this.timeMs + toMs(delay);
+    let [olderIndex, rounds] = [this.#index, 0];
+    for (let timer; (timer = this.#runner.agenda.timers.first)?.atMs <= endMs;) {
+      if (timer.atMs > this.timeMs) [this.timeMs, olderIndex, rounds] = [timer.atMs, this.#index, 0];
+      if (timer.index > olderIndex && ++rounds > MAX_ROUNDS) {
+        throw new RangeError(`time cannot pass: timers such as ${quoted(timer.command)} are set again and again without a delay`);
+      }
+      this.#apply({ event: {} });
+    }
+    this.timeMs = endMs;
+  }
+
+  /** The effects that wait, oldest first. Each has `id`, `name`, `data` and `timeMs`. */
+  get effects() {
+    return structuredClone(this.#runner.agenda.effectsFrom().map(toEffect));
+  }
+
+  /** Ends an effect and calls `performed`. `result`: what `perform` returned. `error`: why it gave up. */
+  finish(effect, { result, error } = {}) {
+    const outcome = error === undefined ? { result: outcomeText(result) } : { error: String(error) };
+    this.#apply({ event: { effect: effect.id, ...outcome } });
+  }
+
+  /** Saves the state, timers and effects, and loads them again. */
+  restart() {
+    this.#runner.restart();
+  }
+
+  #apply(entry) {
+    return this.#runner.apply({ index: ++this.#index, time_ms: this.timeMs, ...entry });
+  }
+
+  #ask(value, call) {
+    const body = toTextOrBytes(value);
+    const answer = call(toWire(body));
+    if (answer.refused !== undefined) throw new Refused(answer.refused);
+    return typeof body === 'string' ? fromWire(answer).toString() : Buffer.from(fromWire(answer));
   }
 }
 
@@ -280,25 +773,37 @@ class Guard {
     this.#remember();
   }
 
-  /** Returns the result for the protocol. */
-  apply(index, call) {
-    const [before, answer] = [this.#copy, result(call)];
+  /** Call it after each command. If it undoes the command, it returns the error. */
+  check() {
+    const before = this.#copy;
     this.#remember();
     try {
       if (before && !this.#copy) toTable(this.#machine.state);
-      return answer;
+      return undefined;
     } catch (error) {
       if (!(error instanceof Unsavable)) throw error;
-      console.error(`entry ${index} is refused: ${error.message}`);
-      if (!this.#machine.restore) { // Drops caches that were built on demand, as a restart does.
-        for (const name of Object.keys(this.#machine)) {
-          if (name !== 'state') Reflect.deleteProperty(this.#machine, name);
-        }
-        Object.defineProperties(this.#machine, this.#firstFields);
-      }
-      this.restore(fromTable(before));
-      return { refused: wellFormed(error.message) };
+      this.undo(before);
+      return error;
     }
+  }
+
+  /** Returns a copy for `undo`, or null if the state has more than `limit` values or cannot be undone. */
+  copy(limit) {
+    return this.#copy ?? (limit > SMALL_STATE_VALUES ? this.#newCopy(limit) : null);
+  }
+
+  undo(copy) {
+    this.dropCaches();
+    this.restore(fromTable(copy));
+  }
+
+  /** Drops caches that were built on demand, as a restart does. */
+  dropCaches() {
+    if (this.#machine.restore) return;
+    for (const name of Object.keys(this.#machine)) {
+      if (name !== 'state') Reflect.deleteProperty(this.#machine, name);
+    }
+    Object.defineProperties(this.#machine, this.#firstFields);
   }
 
   restore(state) {
@@ -308,11 +813,15 @@ class Guard {
   }
 
   #remember() {
-    this.#copy = null;
+    this.#copy = this.#newCopy(SMALL_STATE_VALUES);
+  }
+
+  #newCopy(limit) {
     try {
-      if (this.#isOn) this.#copy = toTable(this.#machine.state, SMALL_STATE_VALUES);
+      return this.#isOn ? toTable(this.#machine.state, limit) : null;
     } catch (error) {
       if (!(error instanceof Unsavable)) throw error;
+      return null;
     }
   }
 }
@@ -448,15 +957,22 @@ const NOT_FORWARDED = [401, 407, 413, 429];
 const MAX_BODY_BYTES = 1 << 20;
 const LARGE_BODY_BYTES = 64 << 10;
 const MANY_CLIENTS = 100;
+const SESSION_WINDOW = 1024; // So many commands of a session can be in progress.
+const WATCH_PAUSE_MS = 250;
 let clients = 0; // Those that have submitted a command.
 
 // All clients share these. Unlike the global agents, they never use a proxy of the environment.
-const POOL = { keepAlive: true, timeout: 20_000, maxSockets: 256 };
-const AGENTS = { 'http:': new http.Agent(POOL), 'https:': new https.Agent(POOL) };
+// Queries that wait have their own connections, so that they never hold up other requests.
+function agents(maxSockets) {
+  const pool = { keepAlive: true, timeout: 20_000, maxSockets };
+  return { 'http:': new http.Agent(pool), 'https:': new https.Agent(pool) };
+}
+const [AGENTS, WAITING_AGENTS] = [agents(256), agents(128)];
 
 /**
  * Sends commands and queries to the cluster. Create one client and keep it. It repeats a request
- * for at most `timeoutMs`, but a command is never applied twice.
+ * for at most `timeoutMs`, but a command is never applied twice. Any number of requests can be in
+ * progress; their order is not defined.
  *
  * `nodes` is an array, or one string with commas. A node is `host:port` or a URL. Always name a
  * proxy by its URL, such as `https://user:password@proxy/path`. Nodes on other machines need HTTPS
@@ -467,7 +983,8 @@ const AGENTS = { 'http:': new http.Agent(POOL), 'https:': new https.Agent(POOL) 
  */
 class Client {
   #node = 0; // Counts up when a node does not answer.
-  #idle = []; // Sessions without a command in progress.
+  #session; // For new commands.
+  #opening; // The request for a session, while it is in progress.
   #headers;
   #isCounted = false;
 
@@ -484,61 +1001,119 @@ class Client {
   async submit(command) {
     const [body, deadline] = [await toBody(command), performance.now() + this.timeoutMs];
     for (;;) {
-      const session = await this.#takeSession(deadline);
-      const sequence = String(++session.sequence);
-      const reply = await this.#send('submit', body, deadline, {
-        'Outrigger-Session': session.id,
-        'Outrigger-Sequence': sequence,
-        'Outrigger-Acked-Below': sequence,
-      });
-      if (reply.needsSession && session.sequence > 1) {
-        this.#idle = []; // The others are older.
-        continue;
+      const session = await this.#currentSession(deadline);
+      const sequence = await session.begin();
+      let reply;
+      try {
+        if (sequence > SESSION_WINDOW && performance.now() > deadline) {
+          throw new Refused('not sent: too many commands are in progress');
+        }
+        reply = await this.#send('submit', body, deadline, {
+          session: {
+            'Outrigger-Session': session.id,
+            'Outrigger-Sequence': String(sequence),
+            'Outrigger-Acked-Below': String(session.ackedBelow),
+          },
+        });
+      } finally {
+        session.end(sequence);
       }
-      if (reply.outcome !== 'unknown' && reply.status !== 409) {
-        this.#idle.push({ ...session, usedAt: Date.now() });
-      }
-      return resultOf(reply, body);
+      // Commands in progress stay in their session: in another one, they could be applied twice.
+      if (reply.needsSession || reply.outcome === 'unknown' || reply.status === 409) session.isRetired = true;
+      else session.usedAt = Date.now();
+      if (!reply.needsSession || sequence === 1) return resultOf(reply, body);
     }
   }
 
   /**
    * Sends a query and returns its result. Throws `Refused`, or `Unknown` if no node answered. You
    * can always repeat a query.
+   *
+   * With `afterIndex`, it first waits for an entry after this index, and returns `{ result, index }`.
+   * Start with 0, and continue with that `index`. Without a new entry, it returns after at most a
+   * quarter of `timeoutMs`. An `AbortSignal` ends the query with the reason of the signal.
    */
-  async query(query = '') {
+  async query(query = '', options = undefined) {
+    const { afterIndex, signal } = options ?? {};
+    if (afterIndex !== undefined && !(Number.isSafeInteger(afterIndex) && afterIndex >= 0)) {
+      throw new TypeError('afterIndex must be a whole number, 0 or more');
+    }
     const body = await toBody(query);
-    const reply = await this.#send('query', body, performance.now() + this.timeoutMs);
-    return resultOf(reply.isFinal ? reply : { ...reply, outcome: 'unknown' }, body);
+    const reply = await this.#send('query', body, performance.now() + this.timeoutMs, { afterIndex, signal });
+    const result = resultOf(reply.isFinal ? reply : { ...reply, outcome: 'unknown' }, body);
+    if (afterIndex === undefined) return result;
+    if (Number.isNaN(reply.index)) throw new Refused('the answer has no header Outrigger-Index: check the proxy');
+    return { result, index: reply.index };
   }
 
-  /** Each command in progress has its own session, so that commands do not wait for each other. */
-  async #takeSession(deadline) {
-    const session = this.#idle.pop();
-    // An older session may have expired.
-    if (session && Date.now() < session.usedAt + session.ttlMs / 2) return session;
+  /**
+   * Yields the result of a query now, and again when it has changed. It can skip results that last
+   * only a moment. While no node answers, it keeps trying. It throws `Refused` if the query is
+   * refused. To stop it, leave the loop or abort the signal.
+   *
+   *   for await (const seats of client.watch('seats', { signal })) show(seats);
+   */
+  async *watch(query = '', { signal } = {}) {
+    const body = await toBody(query);
+    let [afterIndex, last] = [0, undefined];
+    while (!signal?.aborted) {
+      let answer;
+      try {
+        answer = await this.query(body, { afterIndex, signal });
+      } catch (error) {
+        if (signal?.aborted) return;
+        if (!(error instanceof Unknown || error instanceof Committed)) throw error;
+        await sleep(WATCH_PAUSE_MS, null, { signal }).catch(() => {});
+        continue;
+      }
+      afterIndex = answer.index; // Also if it is lower: the cluster can be a new one.
+      const bytes = Buffer.from(answer.result);
+      if (last?.equals(bytes)) continue;
+      last = bytes;
+      yield answer.result;
+    }
+  }
+
+  /** All commands share one session, and also the request that opens it. */
+  async #currentSession(deadline) {
+    while (!this.#session?.isUsable) {
+      const isOwn = !this.#opening;
+      this.#opening ??= this.#openSession(deadline).finally(() => (this.#opening = undefined));
+      const { session, isFinal, detail = 'not an Outrigger node' } = await this.#opening;
+      if (session) return session;
+      // The request of an earlier command had an earlier deadline.
+      if (isOwn || isFinal || performance.now() + this.timeoutMs / 4 > deadline) {
+        throw new Refused(`not sent, no session was opened: ${detail}`);
+      }
+    }
+    return this.#session;
+  }
+
+  async #openSession(deadline) {
     if (!this.#isCounted && ++clients === MANY_CLIENTS) {
       process.emitWarning(
         `${clients} Outrigger clients have each opened a session: create one Client and keep it`);
     }
     this.#isCounted = true;
-    const { result, detail = 'not an Outrigger node' } = await this.#send('sessions', '', deadline);
-    const opened = parseObject(result);
-    if (!opened.session) throw new Refused(`not sent, no session was opened: ${detail}`);
-    return { id: opened.session, ttlMs: opened.ttl_ms, sequence: 0 };
+    const reply = await this.#send('sessions', '', deadline);
+    const opened = parseObject(reply.result);
+    this.#session = opened.session && new Session(opened.session, opened.ttl_ms);
+    return { ...reply, session: this.#session };
   }
 
   /** Sends the same request to one node after another until the answer is final. */
-  async #send(route, body, deadline, session) {
+  async #send(route, body, deadline, { session, afterIndex, signal } = {}) {
     const urls = parseEndpoints(this.nodes);
     if (urls.length === 0) throw new Refused('no endpoints: name at least one node, as host:port');
     const limitMs = Math.ceil(this.timeoutMs / 4); // So that a silent node does not use it all.
     let known; // The outcome of the attempts so far, unless all were refused.
     let rejections = 0;
     for (let pauseMs = 25; ; pauseMs = Math.min(2 * pauseMs, 1000)) {
+      signal?.throwIfAborted();
       const node = this.#node;
       const headers = { ...this.#headers, ...session };
-      const reply = await post(urls[node % urls.length], route, body, headers, limitMs);
+      const reply = await post(urls[node % urls.length], route, body, { headers, limitMs, afterIndex, signal });
+      signal?.throwIfAborted();
       // These hold for earlier attempts, too.
       if (reply.result || [204, 413, 422].includes(reply.status)) return reply;
       if (reply.status === 410 && !known) return { ...reply, needsSession: true };
@@ -548,7 +1123,44 @@ class Client {
       }
       if (this.#node === node) this.#node++;
       if (performance.now() + pauseMs + limitMs > deadline) return known ?? reply;
-      await sleep(pauseMs);
+      await sleep(pauseMs, null, { signal }).catch(() => {});
+    }
+  }
+}
+
+/** Gives commands their sequence numbers, and keeps them within the window of the session. */
+class Session {
+  ackedBelow = 1; // The lowest sequence number that is in progress, or the next one.
+  usedAt = Date.now();
+  isRetired = false;
+  #ttlMs;
+  #last = 0;
+  #ended = new Set(); // Above `ackedBelow`.
+  #waiting = new Map(); // Sequence numbers beyond the window, and how to wake their commands.
+
+  constructor(id, ttlMs) {
+    this.id = id;
+    this.#ttlMs = ttlMs;
+  }
+
+  /** An older session may have expired. */
+  get isUsable() {
+    return !this.isRetired && Date.now() < this.usedAt + this.#ttlMs / 2;
+  }
+
+  /** Returns the next sequence number, as soon as it is within the window. */
+  async begin() {
+    const sequence = ++this.#last;
+    if (sequence >= this.ackedBelow + SESSION_WINDOW) await new Promise((wake) => this.#waiting.set(sequence, wake));
+    return sequence;
+  }
+
+  end(sequence) {
+    this.#ended.add(sequence);
+    while (this.#ended.delete(this.ackedBelow)) {
+      const next = this.ackedBelow++ + SESSION_WINDOW;
+      this.#waiting.get(next)?.();
+      this.#waiting.delete(next);
     }
   }
 }
@@ -566,31 +1178,36 @@ function parseEndpoints(nodes) {
   });
 }
 
-/** Returns a string, or a copy of the bytes: each attempt must send the same command. */
 async function toBody(value) {
-  let body = value ?? '';
-  if (body instanceof Blob) body = await body.arrayBuffer();
-  if (body instanceof ArrayBuffer) body = new Uint8Array(body);
-  if (ArrayBuffer.isView(body)) {
-    body = Buffer.from(new Uint8Array(body.buffer, body.byteOffset, body.byteLength));
-  } else if (Array.isArray(body) || typeof body.toString !== 'function' ||
-    body.toString === Object.prototype.toString) {
-    body = JSON.stringify(body, (key, part) => {
-      const isLost = [Map, Set, Promise].some((type) => part instanceof type) ||
-        (typeof part === 'number' && !Number.isFinite(part));
-      if (isLost) throw new TypeError(`cannot send ${part} as JSON`);
-      return part;
-    });
-  } else {
-    body = String(body);
-  }
+  const body = toTextOrBytes(value instanceof Blob ? await value.arrayBuffer() : value);
   const bytes = Buffer.byteLength(body);
   if (bytes > MAX_BODY_BYTES) throw new Refused(`too large: ${bytes} bytes; the limit is ${MAX_BODY_BYTES}`);
   return body;
 }
 
+/** Returns a string, or a copy of the bytes: each attempt must send the same command. */
+function toTextOrBytes(value) {
+  const body = value instanceof ArrayBuffer ? new Uint8Array(value) : value ?? '';
+  if (ArrayBuffer.isView(body)) return Buffer.from(new Uint8Array(body.buffer, body.byteOffset, body.byteLength));
+  const isData = Array.isArray(body) || typeof body.toString !== 'function' ||
+    body.toString === Object.prototype.toString;
+  return isData ? toExactJson(body) : String(body);
+}
+
+/** Throws an error for values that JSON would lose. */
+function toExactJson(value) {
+  const json = JSON.stringify(value, (key, part) => {
+    const isLost = [Map, Set, Promise].some((type) => part instanceof type) ||
+      (typeof part === 'number' && !Number.isFinite(part));
+    if (isLost) throw new TypeError(`cannot send ${part} as JSON`);
+    return part;
+  });
+  if (json === undefined) throw new TypeError(`cannot send a ${typeof value} as JSON`);
+  return json;
+}
+
 /** Sends a request once. `outcome` is the outcome of this attempt. */
-function post(url, route, body, headers, limitMs) {
+function post(url, route, body, { headers, limitMs, afterIndex, signal }) {
   headers['Content-Length'] = Buffer.byteLength(body);
   // If a server refuses a body while it is sent, the answer can get lost. So ask first.
   if (headers['Content-Length'] > LARGE_BODY_BYTES) headers.Expect = '100-continue';
@@ -599,16 +1216,25 @@ function post(url, route, body, headers, limitMs) {
     headers.Authorization = `Basic ${login.toString('base64')}`;
   }
   // The node stops a little earlier, so that its answer still arrives.
-  const path = `${url.pathname.replace(/\/+$/, '')}/v1/${route}?timeout_ms=${Math.ceil(limitMs * 0.9)}`;
-  const request = http.request(url.origin, { method: 'POST', path, headers, agent: AGENTS[url.protocol] });
+  let path = `${url.pathname.replace(/\/+$/, '')}/v1/${route}?timeout_ms=${Math.ceil(limitMs * 0.9)}`;
+  const waits = afterIndex !== undefined;
+  if (waits) path += `&after_index=${afterIndex}`;
+  const agent = (waits ? WAITING_AGENTS : AGENTS)[url.protocol];
+  const request = http.request(url.origin, { method: 'POST', path, headers, agent });
   const timers = [];
+  let abort;
   return new Promise((resolve) => {
     let outcome = 'refused';
     function fail({ message, code }) {
       resolve({ outcome, detail: `no valid answer from ${url.origin}: ${message || code}` });
       request.destroy();
     }
-    timers.push(setTimeout(fail, limitMs, { message: `timeout after ${limitMs} ms` }));
+    abort = () => fail({ message: 'aborted' });
+    signal?.addEventListener('abort', abort);
+    const startTimer = () => timers.push(setTimeout(fail, limitMs, { message: `timeout after ${limitMs} ms` }));
+    // Other queries that wait can use all connections for a while. That is no fault of the node.
+    if (waits) request.once('socket', startTimer);
+    else startTimer();
     request.on('error', fail).on('socket', (socket) => {
       if (!socket.connecting) outcome = 'unknown';
       else socket.once(socket.encrypted ? 'secureConnect' : 'connect', () => (outcome = 'unknown'));
@@ -616,7 +1242,8 @@ function post(url, route, body, headers, limitMs) {
     request.on('response', (response) => {
       const chunks = [];
       response.on('error', fail).on('data', (chunk) => chunks.push(chunk)).on('end', () => {
-        resolve(replyOf(url, route, response.statusCode, Buffer.concat(chunks)));
+        const index = Number(response.headers['outrigger-index']);
+        resolve({ ...replyOf(url, route, response.statusCode, Buffer.concat(chunks)), index });
         if (!request.writableEnded) request.destroy();
       });
     });
@@ -624,7 +1251,10 @@ function post(url, route, body, headers, limitMs) {
     request.on('continue', sendBody);
     if (headers.Expect) timers.push(setTimeout(sendBody, Math.min(limitMs / 4, 1000)));
     else sendBody();
-  }).finally(() => timers.forEach(clearTimeout));
+  }).finally(() => {
+    timers.forEach(clearTimeout);
+    signal?.removeEventListener('abort', abort);
+  });
 }
 
 /** Only the reply of a node has `status`. `isRejected`: by a proxy; another endpoint may work. */
@@ -663,4 +1293,4 @@ function resultOf(reply, request) {
   throw new (ERRORS[reply.outcome] ?? Unknown)(reply.detail);
 }
 
-module.exports = { run, Client, Refused, Committed, Unknown };
+module.exports = { run, Simulation, Client, Refused, Committed, Unknown };

@@ -1,72 +1,17 @@
-// Run with: node --test examples/node/test_examples.js
+// Run with: node --test examples/node/test_*.js
 'use strict';
 
 const assert = require('node:assert/strict');
-const { execFileSync, spawn } = require('node:child_process');
+const { execFileSync } = require('node:child_process');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const http = require('node:http');
-const os = require('node:os');
 const path = require('node:path');
 const test = require('node:test');
-const { Client, Refused, Committed, Unknown } = require('./outrigger');
+const { Program, program, temporaryFile } = require('./harness');
+const { Client, Simulation, Refused, Committed, Unknown } = require('./outrigger');
 
 // ---- The state machine ----
-
-/** A program that speaks the machine protocol. It is killed after the test. */
-class Program {
-  #lines = [];
-  #rest = '';
-  #id = 0;
-  stderr = '';
-
-  constructor(t, ...args) {
-    this.child = spawn(process.execPath, args, { cwd: __dirname });
-    t.after(() => this.child.kill());
-    this.child.stdout.setEncoding('utf8').on('data', (chunk) => {
-      this.#lines.push(...(this.#rest + chunk).split('\n'));
-      this.#rest = this.#lines.pop();
-    });
-    this.child.stderr.setEncoding('utf8').on('data', (chunk) => (this.stderr += chunk));
-  }
-
-  async ask(op, fields) {
-    const id = ++this.#id;
-    this.child.stdin.write(JSON.stringify({ id, op, ...fields }) + '\n');
-    while (this.#lines.length === 0) await once(this.child.stdout, 'data');
-    const answer = JSON.parse(this.#lines.shift());
-    assert.equal(answer.id, id);
-    delete answer.id;
-    return answer;
-  }
-
-  hello() {
-    return this.ask('hello', { protocol: [1, 1], cluster: '7', node: '1', dir: os.tmpdir() });
-  }
-
-  async apply(...commands) {
-    const entries = commands.map((command, i) => ({ index: 5 + i, time_ms: 99, command }));
-    const { results } = await this.ask('apply', { entries, upto: { index: 9, term: 1 } });
-    return results;
-  }
-
-  async end() {
-    this.child.stdin.end();
-    const [status] = await once(this.child, 'close');
-    return status;
-  }
-}
-
-/** Starts a machine that is written in the test. */
-function program(t, machine) {
-  return new Program(t, '-e', `const { run, Refused } = require('./outrigger'); run(${machine})`);
-}
-
-function temporaryFile(t) {
-  const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'outrigger-'));
-  t.after(() => fs.rmSync(directory, { recursive: true }));
-  return path.join(directory, 'state');
-}
 
 test('results keep sets, maps and big numbers', async (t) => {
   const machine = program(t, `{ state: 0,
@@ -111,13 +56,21 @@ test('hello lists the loaded modules of both kinds, without installed ones', asy
   assert.equal(machine.stderr, '');
 });
 
-test('counter applies commands and refuses bad ones', async (t) => {
+test('counter adds numbers and refuses other commands', () => {
+  const counter = new Simulation(require('./counter'));
+  assert.deepEqual([counter.submit('5'), counter.submit(-2)], ['5', '3']);
+  for (const bad of ['x', '', '1.5', '9'.repeat(400)]) {
+    assert.throws(() => counter.submit(bad), new Refused('not a number'));
+  }
+  counter.restart();
+  assert.equal(counter.query(), '3');
+});
+
+test('counter speaks the protocol', async (t) => {
   const counter = new Program(t, 'counter.js');
   const modules = ['counter.js', 'outrigger.js'].map((name) => path.join(__dirname, name));
-  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216, modules, compare: 'json' });
-  const refused = { refused: 'not a number' };
-  const results = await counter.apply('5', '-2', 'x', '', '1.5', '9'.repeat(400), '1');
-  assert.deepEqual(results, ['5', '3', refused, refused, refused, refused, '4']);
+  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216, modules, compare: 'json', can: ['events'] });
+  assert.deepEqual(await counter.apply('5', 'x', '-1'), ['5', { refused: 'not a number' }, '4']);
   assert.deepEqual(await counter.apply({ base64: '/w==' }), [{ refused: 'not UTF-8 text' }]);
   assert.deepEqual(await counter.apply(), []);
   assert.deepEqual(await counter.ask('query', { query: '' }), { result: '4' });
@@ -327,14 +280,18 @@ function problem(status, outcome) {
   return [status, JSON.stringify({ outcome, detail: `it is ${outcome}` })];
 }
 
-/** Starts a node that gives these answers, the last one again and again. Returns a client. */
+/**
+ * Starts a node that gives these answers, the last one again and again. An answer can be an async
+ * function of the request. Returns a client.
+ */
 async function clientOf(t, answers, timeoutMs = 60_000) {
   const requests = [];
   const server = http.createServer(async (request, response) => {
     const body = Buffer.concat(await request.toArray()).toString();
     const route = request.url.split('?')[0].slice(4);
     requests.push([route, request.headers['outrigger-sequence'], body].join(' '));
-    const [status, text, headers] = answers.length > 1 ? answers.shift() : answers[0];
+    const answer = answers.length > 1 ? answers.shift() : answers[0];
+    const [status, text, headers] = typeof answer === 'function' ? await answer(request, body) : answer;
     if (status === 0) return request.socket.destroy();
     response.writeHead(status, headers).end(text);
   });
@@ -367,13 +324,89 @@ test('client finds a live node', async (t) => {
   assert.deepEqual(await client.submit(Buffer.from('x')), Buffer.from([255]));
 });
 
-test('commands in progress have their own sessions', async (t) => {
-  const { client, requests } = await clientOf(t, [SESSION]);
-  await Promise.all([client.submit('a'), client.submit('b')]);
-  await client.submit('c');
-  assert.deepEqual(requests.sort(), [
-    'sessions  ', 'sessions  ', 'submit 1 a', 'submit 1 b', 'submit 2 c',
-  ]);
+/** Returns a promise, and the function that fulfils it. */
+function gate() {
+  let open;
+  return [new Promise((resolve) => (open = resolve)), open];
+}
+
+const at = (index, text) => [200, text, { 'Outrigger-Index': index }];
+const afterIndexOf = (request) => new URL(request.url, 'http://node').searchParams.get('after_index');
+
+test('commands share one session, and a slow one holds its window', async (t) => {
+  const [slow, release] = gate();
+  const sent = new Map();
+  const { client, requests } = await clientOf(t, [SESSION, async ({ headers }, body) => {
+    sent.set(Number(headers['outrigger-sequence']), Number(headers['outrigger-acked-below']));
+    if (body === '0') await slow;
+    return [200, body];
+  }]);
+  const commands = Array.from({ length: 1030 }, (_, i) => String(i));
+  const results = commands.map((command) => client.submit(command));
+  await Promise.all(results.slice(1, 1024));
+  assert.deepEqual([sent.size, ...new Set(sent.values())], [1024, 1]);
+  release();
+  assert.deepEqual(await Promise.all(results), commands);
+  await client.submit('last');
+  assert.deepEqual([sent.get(1025), sent.get(1031)], [1025, 1031]);
+  assert.equal(requests.filter((request) => request.startsWith('sessions')).length, 1);
+});
+
+test('when a session expires, only commands that were not applied move to one new session', async (t) => {
+  let sessions = 0;
+  let isDropped = false;
+  const { client, requests } = await clientOf(t, [({ url, headers }, body) => {
+    if (url.includes('sessions')) return [201, JSON.stringify({ session: `s${++sessions}`, ttl_ms: 1e6 })];
+    if (body === 'first' || headers['outrigger-session'] !== 's1') return [200, headers['outrigger-session']];
+    if (body !== 'dropped' || isDropped) return problem(410, 'unknown');
+    isDropped = true;
+    return DROP;
+  }]);
+  await client.submit('first');
+  const results = ['dropped', 'a', 'b', 'c'].map((command) => client.submit(command).catch(({ name }) => name));
+  assert.deepEqual(await Promise.all(results), ['Unknown', 's2', 's2', 's2']);
+  assert.equal(await client.submit('d'), 's2');
+  assert.deepEqual(requests.filter((request) => request.endsWith('dropped')), Array(2).fill('submit 2 dropped'));
+});
+
+test('query after an index returns the next index', async (t) => {
+  const { client } = await clientOf(t, [(request) => at(2 ** 51, afterIndexOf(request)), at(1, 'a'), [200, 'b']]);
+  assert.deepEqual(await client.query('q', { afterIndex: 7 }), { result: '7', index: 2 ** 51 });
+  assert.equal(await client.query('q'), 'a');
+  await assert.rejects(client.query('q', { afterIndex: 0 }), /no header Outrigger-Index/);
+  await assert.rejects(client.query('q', { afterIndex: -1 }), TypeError);
+});
+
+test('watch yields changes, also after failures and at other indexes', async (t) => {
+  const answers = [
+    at(5, ''), at(5, ''), at(6, ''), DROP, problem(503, 'refused'), at(7, 'a'), problem(424, 'unknown'),
+    at(2, 'b'), at(2 ** 51, 'a'), problem(422, 'refused'),
+  ];
+  const [asked, seen] = [[], []];
+  const { client } = await clientOf(t, [(request) => answers[asked.push(Number(afterIndexOf(request))) - 1]]);
+  await assert.rejects(async () => {
+    for await (const result of client.watch('q')) seen.push(result);
+  }, Refused);
+  assert.deepEqual(seen, ['', 'a', 'b', 'a']);
+  assert.deepEqual(asked, [0, 5, 5, 6, 6, 6, 7, 7, 2, 2 ** 51]);
+});
+
+test('watches hold up no other request, and a signal stops them', async (t) => {
+  const [[busy, areBusy], [never]] = [gate(), gate()];
+  let waiting = 0;
+  const { client } = await clientOf(t, [(request) => {
+    if (afterIndexOf(request) === null) return [200, 'now'];
+    if (++waiting === 128) areBusy();
+    return never;
+  }]);
+  const stops = Array.from({ length: 300 }, () => new AbortController());
+  const watches = stops.map(({ signal }) => client.watch('q', { signal }).next());
+  await busy;
+  assert.equal(await client.query('q'), 'now');
+  assert.equal(waiting, 128);
+  for (const stop of stops) stop.abort();
+  assert.ok((await Promise.all(watches)).every(({ done }) => done));
+  await assert.rejects(client.query('q', { signal: stops[0].signal }), { name: 'AbortError' });
 });
 
 test('outcome decides the error', async (t) => {
