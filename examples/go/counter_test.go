@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
-	"sort"
 	"strings"
 	"sync"
 	"testing"
@@ -65,6 +64,8 @@ func TestMain(m *testing.M) {
 	case "store":
 		outrigger.Register(registered{})
 		outrigger.Run(&store{})
+	case "script":
+		outrigger.Run(&script{})
 	case "callback":
 		outrigger.Run(&struct {
 			dice
@@ -82,6 +83,7 @@ type program struct {
 	answers *json.Decoder
 	stderr  bytes.Buffer
 	id      float64
+	index   int // Of the last entry that the method at has sent.
 }
 
 func start(t *testing.T, name string) *program {
@@ -131,16 +133,28 @@ func (p *program) apply(command, result string) {
 	p.ask(request, `{"results":[`+result+`]}`)
 }
 
-const hello = `{"op":"hello","protocol":[1,1],"cluster":"7","node":"1","dir":"/"}`
+const (
+	hello    = `{"op":"hello","protocol":[1,1],"cluster":"7","node":"1","dir":"/"}`
+	greeting = `{"max_line_bytes":16777216,"compare":"json","can":["events"]}`
+)
 
-func TestCounterAppliesCommandsAndRefusesBadOnes(t *testing.T) {
+func TestCounterAddsNumbersAndRefusesOtherCommands(t *testing.T) {
+	counter := outrigger.NewSimulation(&Counter{})
+	expect(t, counter.Submit, "5", "5")
+	expect(t, counter.Submit, "-2", "3")
+	for _, bad := range []string{"x", "", "1.5", "9999999999999999999"} {
+		expectRefusal(t, counter, bad, "not a number")
+	}
+	counter.Restart()
+	expect(t, counter.Query, "", "3")
+}
+
+func TestCounterSpeaksTheProtocol(t *testing.T) {
 	counter := start(t, "counter")
-	counter.ask(hello, `{"max_line_bytes":16777216,"compare":"json"}`)
+	counter.ask(hello, greeting)
 	counter.apply(`"5"`, `"5"`)
 	counter.apply(`"-2"`, `"3"`)
-	for _, bad := range []string{`"x"`, `""`, `"1.5"`, `"9999999999999999999"`, `{"base64":"/w=="}`} {
-		counter.apply(bad, `{"refused":"not a number"}`)
-	}
+	counter.apply(`{"base64":"/w=="}`, `{"refused":"not a number"}`)
 	counter.ask(`{"op":"apply","entries":[]}`, `{"results":[]}`)
 	counter.ask(`{"op":"query","query":""}`, `{"result":"3"}`)
 	counter.ask(`{"op":"later"}`, `{}`)
@@ -176,7 +190,7 @@ func TestCommandsAreTextOrBytesOfAnyLength(t *testing.T) {
 func TestEntryHasTheSameRandomNumbersOnEveryNode(t *testing.T) {
 	for range [2]int{} {
 		program := start(t, "dice")
-		program.ask(hello, `{"max_line_bytes":16777216,"compare":"json"}`)
+		program.ask(hello, greeting)
 		program.apply(`""`, `"[5,99,\"8\",136,544]"`)
 	}
 }
@@ -285,36 +299,6 @@ func TestClientFindsALiveNode(t *testing.T) {
 	_, live := serve(t, opened, answer{200, "5"})
 	client := outrigger.Client{Nodes: []string{dead, live}}
 	expect(t, client.Submit, "+5", "5")
-}
-
-func TestCommandsInProgressHaveTheirOwnSessions(t *testing.T) {
-	node := &node{answers: []answer{opened}}
-	var both sync.WaitGroup
-	both.Add(2)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/v1/sessions" {
-			both.Done()
-			both.Wait()
-		}
-		node.ServeHTTP(w, r)
-	}))
-	defer server.Close()
-	client := outrigger.Client{Nodes: []string{server.Listener.Addr().String()}}
-	var submitted sync.WaitGroup
-	for _, command := range []string{"a", "b"} {
-		submitted.Add(1)
-		go func(command string) {
-			defer submitted.Done()
-			expect(t, client.Submit, command, opened.body)
-		}(command)
-	}
-	submitted.Wait()
-	expect(t, client.Submit, "c", opened.body)
-	sort.Strings(node.requests)
-	expected := []string{"sessions  ", "sessions  ", "submit 1 a", "submit 1 b", "submit 2 c"}
-	if !reflect.DeepEqual(node.requests, expected) {
-		t.Errorf("%q", node.requests)
-	}
 }
 
 func TestOutcomeDecidesTheError(t *testing.T) {

@@ -3,6 +3,8 @@
 package outrigger
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,7 +18,7 @@ import (
 
 // Client sends commands and queries to the cluster. It repeats a request until it has an answer, but
 // a command is never applied twice. The zero value is ready to use. Create one client and keep it;
-// goroutines can share it.
+// any number of goroutines can share it.
 type Client struct {
 	// Each is host:port or a URL, or several with commas. Always name a proxy by its URL, such as
 	// https://user:password@proxy/path. Default: the local cluster.
@@ -24,25 +26,35 @@ type Client struct {
 	Timeout time.Duration // Limit for a call, with all its retries. Default: 10 s.
 	Token   string        // Nodes on other machines need it, and HTTPS.
 
-	node  uint32 // Counts up when a node does not answer.
-	mutex sync.Mutex
-	idle  []session // Sessions without a command in progress.
-	owner *Client   // Of the sessions. A copy of the client must not use them.
+	node    uint32 // Counts up when a node does not answer.
+	mutex   sync.Mutex
+	session *session // For new commands.
+	opening *opening // Nil unless a goroutine is opening a session.
+	owner   *Client  // Of the session. A copy of the client must not use it.
 }
 
 const (
 	maxBodyBytes   = 1 << 20
 	largeBodyBytes = 64 << 10
 	manyClients    = 100
+	watchPause     = 250 * time.Millisecond
 )
 
 var clients uint64 // Those that have submitted a command.
 
-type session struct {
-	ID       string `json:"session"`
-	TTLMs    int64  `json:"ttl_ms"`
-	sequence uint64
-	usedAt   time.Time
+// opening is a request for a session. Its other fields are set when done is closed.
+type opening struct {
+	done    chan struct{}
+	session *session
+	failure reply
+}
+
+// call is a request, the same for all its attempts.
+type call struct {
+	route      string
+	body       []byte
+	session    http.Header
+	afterIndex *uint64
 }
 
 // Submit submits a command and returns its result. The error is [Refused], [Committed] or [Unknown].
@@ -52,26 +64,22 @@ func (c *Client) Submit(command []byte) ([]byte, error) {
 	}
 	deadline := time.Now().Add(c.timeout())
 	for {
-		session, err := c.takeSession(deadline)
+		session, err := c.currentSession(deadline)
 		if err != nil {
 			return nil, Refused("not sent, no session was opened: " + err.Error())
 		}
-		session.sequence++
-		sequence := strconv.FormatUint(session.sequence, 10)
-		reply := c.send("submit", command, deadline, http.Header{
-			"Outrigger-Session":     {session.ID},
-			"Outrigger-Sequence":    {sequence},
-			"Outrigger-Acked-Below": {sequence},
-		})
-		c.mutex.Lock()
-		if reply.needsSession {
-			c.idle = nil // The others are older.
-		} else if reply.outcome != "unknown" && reply.status != 409 {
-			session.usedAt = time.Now()
-			c.idle = append(c.idle, session)
+		sequence, ackedBelow := session.begin()
+		if sequence > sessionWindow && time.Now().After(deadline) {
+			session.end(sequence, false)
+			return nil, Refused("not sent: too many commands are in progress")
 		}
-		c.mutex.Unlock()
-		if !reply.needsSession || session.sequence == 1 {
+		reply := c.send(context.Background(), deadline, call{route: "submit", body: command, session: http.Header{
+			"Outrigger-Session":     {session.ID},
+			"Outrigger-Sequence":    {strconv.FormatUint(sequence, 10)},
+			"Outrigger-Acked-Below": {strconv.FormatUint(ackedBelow, 10)},
+		}})
+		session.end(sequence, reply.needsSession || reply.outcome == "unknown" || reply.status == 409)
+		if !reply.needsSession || sequence == 1 {
 			return reply.unpack()
 		}
 	}
@@ -80,14 +88,68 @@ func (c *Client) Submit(command []byte) ([]byte, error) {
 // Query sends a query and returns its result. The error is [Refused], or [Unknown] if no node
 // answered. You can always repeat a query.
 func (c *Client) Query(query []byte) ([]byte, error) {
-	if err := checkSize(query); err != nil {
-		return nil, err
+	return c.query(context.Background(), query, nil).unpack()
+}
+
+// QueryAfter waits for an entry after an index, and then works like Query. It also returns the index
+// of the result. Start with 0, and continue with that index. Without a new entry, it returns after at
+// most a quarter of the Timeout. If the context ends, it returns the error of the context.
+func (c *Client) QueryAfter(ctx context.Context, query []byte, afterIndex uint64) (result []byte, index uint64, err error) {
+	reply := c.query(ctx, query, &afterIndex)
+	if ctx.Err() != nil {
+		return nil, 0, ctx.Err()
 	}
-	reply := c.send("query", query, time.Now().Add(c.timeout()), nil)
+	if result, err = reply.unpack(); err != nil {
+		return nil, 0, err
+	}
+	if index, err = strconv.ParseUint(reply.index, 10, 64); err != nil {
+		return nil, 0, Refused("the answer has no header Outrigger-Index: check the proxy")
+	}
+	return result, index, nil
+}
+
+// Watch calls changed with the result of a query now, and again when it has changed. It can skip
+// results that last only a moment. While no node answers, it keeps trying. It returns when the
+// context ends, the query is [Refused], or changed returns an error, and it returns that error.
+func (c *Client) Watch(ctx context.Context, query []byte, changed func(result []byte) error) error {
+	var last []byte
+	var afterIndex uint64
+	for isFirst := true; ; {
+		result, index, err := c.QueryAfter(ctx, query, afterIndex)
+		if isRefused(err) || err != nil && ctx.Err() != nil {
+			return err
+		} else if err != nil {
+			sleep(ctx, watchPause)
+			continue
+		}
+		afterIndex = index // Also if it is lower: the cluster can be a new one.
+		if isFirst || !bytes.Equal(result, last) {
+			isFirst, last = false, append(last[:0], result...)
+			if err := changed(result); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (c *Client) query(ctx context.Context, query []byte, afterIndex *uint64) reply {
+	if err := checkSize(query); err != nil {
+		return reply{outcome: "refused", detail: err.Error()}
+	}
+	reply := c.send(ctx, time.Now().Add(c.timeout()), call{route: "query", body: query, afterIndex: afterIndex})
 	if !reply.isFinal {
 		reply.outcome = "unknown"
 	}
-	return reply.unpack()
+	return reply
+}
+
+func sleep(ctx context.Context, pause time.Duration) {
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
 }
 
 func checkSize(body []byte) error {
@@ -104,48 +166,70 @@ func (c *Client) timeout() time.Duration {
 	return 10 * time.Second
 }
 
-// takeSession returns a session for one command. Each command in progress has its own session, so
-// that commands do not wait for each other.
-func (c *Client) takeSession(deadline time.Time) (taken session, err error) {
-	c.mutex.Lock()
-	if c.owner != c {
-		c.owner, c.idle = c, nil
-		if atomic.AddUint64(&clients, 1) == manyClients {
-			log.Printf("%d Outrigger clients have each opened a session: create one Client and keep it", manyClients)
+// currentSession returns the session that all commands share. They also share the request for it.
+func (c *Client) currentSession(deadline time.Time) (*session, error) {
+	for {
+		c.mutex.Lock()
+		if c.owner != c {
+			c.owner, c.session, c.opening = c, nil, nil
+			if atomic.AddUint64(&clients, 1) == manyClients {
+				log.Printf("%d Outrigger clients have each opened a session: create one Client and keep it", manyClients)
+			}
+		}
+		if session := c.session; session != nil && session.isUsable() {
+			c.mutex.Unlock()
+			return session, nil
+		}
+		isOwn := c.opening == nil
+		if isOwn {
+			c.opening = &opening{done: make(chan struct{})}
+		}
+		opening := c.opening
+		c.mutex.Unlock()
+		if isOwn {
+			c.open(opening, deadline)
+		}
+		if <-opening.done; opening.session != nil {
+			return opening.session, nil
+		}
+		// The request of an earlier command had an earlier deadline.
+		if isOwn || opening.failure.isFinal || time.Until(deadline) < c.timeout()/4 {
+			return nil, errors.New(opening.failure.detail)
 		}
 	}
-	if last := len(c.idle) - 1; last >= 0 {
-		taken, c.idle = c.idle[last], c.idle[:last]
-	}
-	c.mutex.Unlock()
-	// An older session may have expired.
-	if time.Since(taken.usedAt).Milliseconds() < taken.TTLMs/2 {
-		return taken, nil
-	}
-	opened := c.send("sessions", nil, deadline, nil)
+}
+
+func (c *Client) open(opening *opening, deadline time.Time) {
+	opened, session := c.send(context.Background(), deadline, call{route: "sessions"}), newSession()
 	if opened.outcome != "" {
-		return session{}, errors.New(opened.detail)
+		opening.failure = opened
+	} else if json.Unmarshal(opened.result, session) != nil || session.ID == "" {
+		opening.failure = reply{isFinal: true, detail: "not an Outrigger node"}
+	} else {
+		opening.session = session
 	}
-	taken = session{}
-	if json.Unmarshal(opened.result, &taken) != nil || taken.ID == "" {
-		return session{}, errors.New("not an Outrigger node")
-	}
-	return taken, nil
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.session, c.opening = opening.session, nil
+	close(opening.done)
 }
 
 // send sends the same request to one node after another until the answer is final.
-func (c *Client) send(route string, body []byte, deadline time.Time, session http.Header) reply {
+func (c *Client) send(ctx context.Context, deadline time.Time, call call) reply {
 	urls, err := c.endpoints()
 	if err != nil {
 		return reply{outcome: "refused", detail: err.Error(), isFinal: true}
 	}
-	body = append([]byte{}, body...)   // The transport can read it after the call has returned.
-	limit := c.timeout() / 4           // So that a silent node does not use it all.
-	known := reply{outcome: "refused"} // The outcome of the attempts so far.
+	call.body = append([]byte{}, call.body...) // The transport can read it after the call has returned.
+	limit := c.timeout() / 4                   // So that a silent node does not use it all.
+	known := reply{outcome: "refused"}         // The outcome of the attempts so far.
 	pause, rejections := 25*time.Millisecond, 0
 	for {
 		node := atomic.LoadUint32(&c.node)
-		last := c.post(urls[node%uint32(len(urls))], route, body, session, limit)
+		last := c.post(ctx, urls[node%uint32(len(urls))], call, limit)
+		if ctx.Err() != nil { // That is no fault of the node.
+			return last
+		}
 		switch last.status {
 		case 200, 201, 204, 413, 422: // These hold for earlier attempts, too.
 			return last
@@ -158,7 +242,7 @@ func (c *Client) send(route string, body []byte, deadline time.Time, session htt
 			rejections++
 		}
 		if last.isFinal = last.isFinal || rejections == len(urls); last.isFinal {
-			if session != nil {
+			if call.session != nil {
 				last.outcome = known.outcome
 			}
 			return last
@@ -167,7 +251,7 @@ func (c *Client) send(route string, body []byte, deadline time.Time, session htt
 		if time.Until(deadline) < pause+limit {
 			return known
 		}
-		time.Sleep(pause)
+		sleep(ctx, pause)
 		if pause < time.Second {
 			pause *= 2
 		}

@@ -18,14 +18,26 @@ import (
 	"time"
 )
 
-// All clients share it. Unlike http.DefaultClient, it uses no proxy and follows no redirect.
-var transport = &http.Transport{
-	MaxConnsPerHost:       256,
-	MaxIdleConnsPerHost:   256,
-	IdleConnTimeout:       20 * time.Second,
-	ExpectContinueTimeout: 500 * time.Millisecond,
-	TLSHandshakeTimeout:   10 * time.Second,
-	DialContext:           (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+const maxWaitingQueries = 128
+
+// All clients share these. Queries that wait have their own connections, so that they never hold up
+// other requests. Each of them takes a place first.
+var (
+	transport        = newTransport(256)
+	waitingTransport = newTransport(maxWaitingQueries)
+	waitingPlaces    = make(chan struct{}, maxWaitingQueries)
+)
+
+// Unlike http.DefaultClient, a transport uses no proxy and follows no redirect.
+func newTransport(connections int) *http.Transport {
+	return &http.Transport{
+		MaxConnsPerHost:       connections,
+		MaxIdleConnsPerHost:   connections,
+		IdleConnTimeout:       20 * time.Second,
+		ExpectContinueTimeout: 500 * time.Millisecond,
+		TLSHandshakeTimeout:   10 * time.Second,
+		DialContext:           (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+	}
 }
 
 type endpoint struct {
@@ -62,6 +74,7 @@ func (c *Client) endpoints() (urls []endpoint, err error) {
 
 type reply struct {
 	result       []byte
+	index        string // The header Outrigger-Index.
 	outcome      string // Empty if there is a result.
 	detail       string
 	status       int // 0 unless a node answered.
@@ -83,7 +96,7 @@ func (r reply) unpack() ([]byte, error) {
 }
 
 // post sends a request once. The reply tells the outcome of this attempt.
-func (c *Client) post(node endpoint, route string, body []byte, session http.Header, limit time.Duration) reply {
+func (c *Client) post(ctx context.Context, node endpoint, call call, limit time.Duration) reply {
 	var connections uint32
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { atomic.AddUint32(&connections, 1) }}
 	fail := func(err error) reply {
@@ -93,16 +106,26 @@ func (c *Client) post(node endpoint, route string, body []byte, session http.Hea
 		}
 		return failed
 	}
-	ctx, cancel := context.WithTimeout(httptrace.WithClientTrace(context.Background(), trace), limit)
+	pool, afterIndex := transport, ""
+	if call.afterIndex != nil {
+		pool, afterIndex = waitingTransport, fmt.Sprint("&after_index=", *call.afterIndex)
+		select { // Before the limit starts: to wait here is no fault of the node.
+		case waitingPlaces <- struct{}{}:
+			defer func() { <-waitingPlaces }()
+		case <-ctx.Done():
+			return fail(ctx.Err())
+		}
+	}
+	ctx, cancel := context.WithTimeout(httptrace.WithClientTrace(ctx, trace), limit)
 	defer cancel()
-	node.Path = strings.TrimRight(node.Path, "/") + "/v1/" + route
+	node.Path = strings.TrimRight(node.Path, "/") + "/v1/" + call.route
 	// The node stops a little earlier, so that its answer still arrives.
-	node.RawQuery = fmt.Sprintf("timeout_ms=%d", limit.Milliseconds()*9/10+1)
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, node.String(), bytes.NewReader(body))
+	node.RawQuery = fmt.Sprintf("timeout_ms=%d%s", limit.Milliseconds()*9/10+1, afterIndex)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, node.String(), bytes.NewReader(call.body))
 	if err != nil {
 		return fail(err)
 	}
-	for name, values := range session {
+	for name, values := range call.session {
 		request.Header[name] = values
 	}
 	if password, _ := node.User.Password(); node.User != nil {
@@ -111,10 +134,10 @@ func (c *Client) post(node endpoint, route string, body []byte, session http.Hea
 		request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(c.Token))
 	}
 	// If a server refuses a body while it is sent, the answer can get lost. So ask first.
-	if len(body) > largeBodyBytes {
+	if len(call.body) > largeBodyBytes {
 		request.Header.Set("Expect", "100-continue")
 	}
-	response, err := transport.RoundTrip(request)
+	response, err := pool.RoundTrip(request)
 	if err != nil {
 		return fail(err)
 	}
@@ -123,7 +146,9 @@ func (c *Client) post(node endpoint, route string, body []byte, session http.Hea
 	if err != nil {
 		return fail(err)
 	}
-	return replyOf(node, route, response.StatusCode, result)
+	answered := replyOf(node, call.route, response.StatusCode, result)
+	answered.index = response.Header.Get("Outrigger-Index")
+	return answered
 }
 
 func replyOf(node endpoint, route string, status int, body []byte) reply {

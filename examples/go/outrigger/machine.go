@@ -6,15 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"io"
-	"math"
-	"math/rand"
 	"os"
-	"reflect"
 	"runtime"
 	"runtime/debug"
-	"time"
 	"unicode/utf8"
 )
 
@@ -29,6 +24,9 @@ import (
 // the saved states; a method CompareAs() string chooses another way, see docs/copies.md.
 //
 // A result is a string, bytes, or any value for json.Marshal.
+//
+// [Entry] sets timers and effects. A machine can also be a [Performer], an [OutcomeHandler] and a
+// [TimeQuerier].
 type Machine interface {
 	// Apply changes the state. An error refuses the command, which must not have changed the state.
 	// A panic restarts the program, on every node. If it comes from the runtime, as for a nil map,
@@ -39,63 +37,81 @@ type Machine interface {
 	Query(query []byte) (result any, err error)
 }
 
-// Entry describes a command. It is the same on all nodes.
-type Entry struct {
-	Index   uint64 // Position in the log.
-	TimeMs  int64  `json:"time_ms"` // Unix time in milliseconds.
-	Session string // Empty if the client has none.
-
-	cluster string
-	random  *rand.Rand
+// Performer is a machine that carries out effects; see [Entry.Effect].
+type Performer interface {
+	// Perform runs on the leader's node, in another process. That process has only the first state,
+	// so use only the effect. A result means that the effect is done; nil is an empty text. With a
+	// [Refused], it gives up. After any other error or a panic, it is called again later.
+	Perform(effect Effect) (result any, err error)
 }
 
-// Random returns random numbers that are the same on every node. Their seed is the FNV-1a hash of
-// the cluster id and the index. Clients can predict them.
-func (e *Entry) Random() *rand.Rand {
-	if e.random == nil {
-		seed := fnv.New64a()
-		fmt.Fprintf(seed, "%s/%d", e.cluster, e.Index)
-		e.random = rand.New(rand.NewSource(int64(seed.Sum64())))
-	}
-	return e.random
+// OutcomeHandler is a machine that wants to know how its effects have ended.
+type OutcomeHandler interface {
+	// Performed runs on all nodes, and can do what Apply can. An error counts as it does in a timer;
+	// see [Entry.After].
+	Performed(effect Effect, entry *Entry) error
+}
+
+// TimeQuerier is a machine whose queries need the time.
+type TimeQuerier interface {
+	// QueryWithTime is called in place of Query, with the cluster's time in Unix milliseconds.
+	QueryWithTime(query []byte, timeMs int64) (result any, err error)
 }
 
 type request struct {
 	ID      uint64
 	Op      string
 	Cluster string
-	Entries []struct {
-		Entry
-		Command text
-	}
-	Query text
-	State json.RawMessage
-	File  string
+	Entries []logEntry
+	Query   text
+	TimeMs  int64 `json:"time_ms"`
+	State   json.RawMessage
+	File    string
+	From    [2]uint64
+	Limit   int
+	Effect  savedEffect
+	Attempt int
+}
+
+// logEntry has either a command or an event.
+type logEntry struct {
+	Index   uint64
+	TimeMs  int64 `json:"time_ms"`
+	Session string
+	Command text
+	Event   *event
+}
+
+type event struct {
+	Effect string
+	Result text
+	Error  *text
+	BackMs int64 `json:"back_ms"`
 }
 
 // Run runs a machine until standard input ends. The machine must be a pointer. Text that the program
 // prints goes to standard error, because standard output is for answers only.
 func Run(machine Machine) {
 	requests, answers := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
-	var applying struct{ id, index uint64 } // The index is 0 outside of Apply.
+	var runner *runner
+	var answer map[string]any
 	defer func() {
 		if reason := recover(); reason != nil {
 			fmt.Fprintf(os.Stderr, "%s\npanic: %v\n", debug.Stack(), reason)
-			if bug, is := reason.(runtime.Error); is && applying.index > 0 {
-				_ = answers.Encode(map[string]any{"id": applying.id, "error": bug.Error(), "entry": applying.index})
+			switch reason.(type) {
+			case runtime.Error, misuse:
+				if runner != nil && runner.applying > 0 {
+					_ = answers.Encode(map[string]any{"id": answer["id"], "error": fmt.Sprint(reason), "entry": runner.applying})
+				}
 			}
 			os.Exit(1)
 		}
 	}()
 	os.Stdout = os.Stderr
-	state := reflect.ValueOf(machine).Elem()
-	Register(machine, false, "", 0, int8(0), int16(0), int32(0), int64(0), uint(0), uint8(0),
-		uint16(0), uint32(0), uint64(0), float32(0), 0.0, complex64(0), 0i, struct{}{},
-		time.Time{}, time.Second, json.Number(""), json.RawMessage{})
-	must(inspect(state, math.MaxInt).err)
-	guard := guard{state: state}
-	guard.remember()
-	cluster := ""
+	runner = newRunner(machine, func(warning string, stack []byte) {
+		fmt.Fprintf(os.Stderr, "%s%s\n", stack, warning)
+		answer["warning"] = warning
+	})
 	for {
 		var request request
 		err := requests.Decode(&request)
@@ -103,49 +119,94 @@ func Run(machine Machine) {
 			return
 		}
 		must(err)
-		answer := map[string]any{"id": request.ID}
-		switch request.Op {
-		case "hello":
-			cluster = request.Cluster
-			answer["max_line_bytes"], answer["compare"] = 16<<20, "json"
-			if own, has := machine.(interface{ CompareAs() string }); has {
-				answer["compare"] = own.CompareAs()
-			}
-		case "apply":
-			results := make([]any, len(request.Entries))
-			for i := range request.Entries {
-				entry := &request.Entries[i]
-				entry.cluster = cluster
-				applying.id, applying.index = request.ID, entry.Index
-				results[i] = encode(machine.Apply(entry.Command, &entry.Entry))
-				applying.index = 0
-				if err := guard.check(); err != nil {
-					fmt.Fprintf(os.Stderr, "entry %d is refused: %v\n", entry.Index, err)
-					results[i] = encode(nil, err)
-				}
-			}
-			answer["results"] = results
-		case "query":
-			answer["result"] = encode(machine.Query(request.Query))
-		case "snapshot":
-			if err := save(state, request.File); err != nil {
-				fmt.Fprintln(os.Stderr, err)
-				answer["error"] = err.Error()
-			} else {
-				answer["file"] = true
-			}
-		case "restore":
-			saved := []byte(request.State)
-			if request.File != "" {
-				saved, err = os.ReadFile(request.File)
-				must(err)
-			}
-			load(state, saved)
-			guard.remember()
-		}
+		answer = map[string]any{"id": request.ID}
+		runner.handle(&request, answer)
 		must(answers.Encode(answer))
 	}
 }
+
+// handle adds the fields of the answer.
+func (r *runner) handle(request *request, answer map[string]any) {
+	switch request.Op {
+	case "hello":
+		r.cluster = request.Cluster
+		answer["max_line_bytes"], answer["compare"], answer["can"] = 16<<20, "json", []string{"events"}
+		if own, has := r.machine.(interface{ CompareAs() string }); has {
+			answer["compare"] = own.CompareAs()
+		}
+		r.agenda.describe(answer)
+	case "apply":
+		results := make([]any, 0, len(request.Entries))
+		for i := range request.Entries {
+			if entry := &request.Entries[i]; entry.Event != nil {
+				r.applyEvent(entry)
+			} else {
+				results = append(results, encode(r.applyCommand(entry)))
+			}
+		}
+		answer["results"] = results
+		r.agenda.describe(answer)
+	case "query":
+		answer["result"] = encode(r.query(request.Query, request.TimeMs))
+	case "snapshot":
+		saved, err := r.save()
+		if err == nil {
+			err = os.WriteFile(request.File, saved, 0o600)
+		}
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			answer["error"] = err.Error()
+		} else {
+			answer["file"] = true
+		}
+	case "restore":
+		saved := []byte(request.State)
+		if request.File != "" {
+			saved = valid(os.ReadFile(request.File))
+		}
+		r.load(saved)
+		r.agenda.describe(answer)
+	case "effects":
+		answer["result"] = r.agenda.effectsFrom(position{request.From[0], request.From[1]}, request.Limit)
+	case "perform":
+		perform(r.machine, request, answer)
+	}
+}
+
+func perform(machine Machine, request *request, answer map[string]any) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			if request.Attempt == 1 {
+				fmt.Fprintf(os.Stderr, "%s\npanic: %v\n", debug.Stack(), reason)
+			}
+			answer["error"] = fmt.Sprint("panic: ", reason)
+		}
+	}()
+	performer, has := machine.(Performer)
+	if !has {
+		answer["error"] = "this program has no method Perform"
+		return
+	}
+	effect := request.Effect.public()
+	effect.Attempt = request.Attempt
+	switch result, err := performer.Perform(effect); {
+	case err == nil:
+		answer["result"] = outcomeText(result)
+	case isRefused(err):
+		answer["result"] = encode(nil, err)
+	default:
+		answer["error"] = err.Error()
+	}
+}
+
+func outcomeText(result any) string {
+	if result == nil {
+		return ""
+	}
+	return string(toBytes(result))
+}
+
+func isRefused(err error) bool { return errors.As(err, new(Refused)) }
 
 // text is a JSON string or {"base64": "…"}.
 type text []byte
@@ -163,27 +224,33 @@ func (t *text) UnmarshalJSON(data []byte) error {
 	return err
 }
 
+func toWire(data []byte) any {
+	if utf8.Valid(data) {
+		return string(data)
+	}
+	return map[string][]byte{"base64": data}
+}
+
 // encode converts a result for the protocol.
 func encode(result any, err error) any {
 	if err != nil {
 		return map[string]string{"refused": err.Error()}
 	}
-	var encoded []byte
+	return toWire(toBytes(result))
+}
+
+func toBytes(result any) []byte {
 	switch result := result.(type) {
 	case string:
-		encoded = []byte(result)
+		return []byte(result)
 	case []byte:
-		encoded = result
-	default:
-		encoded, err = json.Marshal(result)
-		if err != nil {
-			// For example NaN. It is too late to refuse: the state has changed.
-			fmt.Fprintln(os.Stderr, "the result is not JSON:", err)
-			encoded, _ = json.Marshal(map[string]string{"error": "done, but the result is not JSON: " + err.Error()})
-		}
+		return result
 	}
-	if utf8.Valid(encoded) {
-		return string(encoded)
+	encoded, err := json.Marshal(result)
+	if err != nil {
+		// For example NaN. It is too late to refuse: the state has changed.
+		fmt.Fprintln(os.Stderr, "the result is not JSON:", err)
+		encoded, _ = json.Marshal(map[string]string{"error": "done, but the result is not JSON: " + err.Error()})
 	}
-	return map[string][]byte{"base64": encoded}
+	return encoded
 }

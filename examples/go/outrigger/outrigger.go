@@ -2,6 +2,7 @@
 // or newer, and no other package.
 //
 //   - [Run] makes your program the replicated state machine; see docs/machine-protocol.md.
+//   - [Simulation] runs it in a test, without a cluster.
 //   - [Client] sends commands and queries to the cluster; see docs/http.md.
 package outrigger
 

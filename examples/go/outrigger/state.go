@@ -22,36 +22,52 @@ const (
 // all nodes refuse the same commands.
 type guard struct {
 	state reflect.Value
-	copy  []any
-	found *inspection // Of the state that was copied.
+	last  *stateCopy // After the last command. Nil if there is none.
+}
+
+type stateCopy struct {
+	rows  []any
+	found *inspection
+}
+
+// copy returns nil if the state has more values than the limit, or cannot be undone.
+func (g *guard) copy(limit int) *stateCopy {
+	if g.last != nil {
+		return g.last
+	}
+	if found := inspect(g.state, limit); found.left >= 0 && found.err == nil {
+		return &stateCopy{toTable(g.state, found), found}
+	}
+	return nil
 }
 
 func (g *guard) remember() {
-	g.copy = nil
-	if !hasInterfaces { // Then describe has checked everything.
-		return
-	}
-	if found := inspect(g.state, smallStateValues); found.left >= 0 && found.err == nil {
-		g.copy, g.found = toTable(g.state, found), found
+	if g.last = nil; hasInterfaces { // Otherwise describe has checked everything.
+		g.last = g.copy(smallStateValues)
 	}
 }
 
+// check is called after each command. If it undoes the command, it returns the reason.
 func (g *guard) check() (err error) {
-	before := g.copy
-	if g.remember(); before != nil && g.copy == nil {
+	before := g.last
+	if g.remember(); before != nil && g.last == nil {
 		if err = inspect(g.state, math.MaxInt).err; err != nil {
-			if loss := g.found.loss(); loss != "" {
-				fmt.Fprintln(os.Stderr, "warning: the undo of a command is not exact:", loss)
-			}
-			fromTable(g.state, before)
-			g.remember()
+			g.undo(before)
 		}
 	}
 	return err
 }
 
-// save writes plain JSON if that is exact, and otherwise a table.
-func save(state reflect.Value, file string) (err error) {
+func (g *guard) undo(before *stateCopy) {
+	if loss := before.found.loss(); loss != "" {
+		fmt.Fprintln(os.Stderr, "warning: the undo of a command is not exact:", loss)
+	}
+	fromTable(g.state, before.rows)
+	g.remember()
+}
+
+// save returns plain JSON if that is exact, and otherwise a table.
+func save(state reflect.Value) (saved []byte, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			err = fmt.Errorf("%v", reason)
@@ -66,9 +82,7 @@ func save(state reflect.Value, file string) (err error) {
 	if !found.isJSON {
 		header, value = tableHeader, toTable(state, found)
 	}
-	saved, err := json.Marshal(value)
-	must(err)
-	return os.WriteFile(file, append([]byte(header), saved...), 0o600)
+	return append([]byte(header), valid(json.Marshal(value))...), nil
 }
 
 func load(state reflect.Value, saved []byte) {

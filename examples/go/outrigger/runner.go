@@ -1,0 +1,188 @@
+// What happens at an entry: first the timers that are due, then a command or the outcome of an effect.
+
+package outrigger
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"reflect"
+	"runtime/debug"
+	"syscall"
+	"time"
+)
+
+// These must be the same on all nodes.
+const (
+	maxTimersPerEntry = 1000
+	limitStateValues  = 100_000 // At a limit, a state of this size is still copied for an undo.
+)
+
+// runner gives entries and queries to a machine, in a cluster or in a Simulation.
+type runner struct {
+	machine  Machine
+	guard    guard
+	agenda   *agenda
+	cluster  string
+	applying uint64                             // The index while the command of a client runs, otherwise 0.
+	warn     func(warning string, stack []byte) // After a timer or Performed has failed.
+}
+
+// step is shared by everything that runs at one index.
+type step struct {
+	machine Machine
+	timeMs  int64
+	next    position
+}
+
+func (s *step) nextPosition() position {
+	s.next.number++
+	return position{s.next.index, s.next.number - 1}
+}
+
+func newRunner(machine Machine, warn func(string, []byte)) *runner {
+	r := &runner{machine: machine, guard: guard{state: reflect.ValueOf(machine).Elem()}, agenda: newAgenda(), warn: warn}
+	Register(machine, false, "", 0, int8(0), int16(0), int32(0), int64(0), uint(0), uint8(0),
+		uint16(0), uint32(0), uint64(0), float32(0), 0.0, complex64(0), 0i, struct{}{},
+		time.Time{}, time.Second, json.Number(""), json.RawMessage{})
+	must(inspect(r.guard.state, math.MaxInt).err)
+	r.guard.remember()
+	return r
+}
+
+func (r *runner) applyCommand(logged *logEntry) (result any, err error) {
+	step := r.fireTimers(logged)
+	// At a limit, only a run shows whether the command adds more. That run must be undone.
+	var before *stateCopy
+	if limit := r.agenda.reachedLimit(nil); limit != nil {
+		if before = r.guard.copy(limitStateValues); before == nil {
+			return nil, limit
+		}
+	}
+	entry, changes := r.newEntry(step)
+	entry.Session, r.applying = logged.Session, logged.Index
+	if result, err = r.machine.Apply(logged.Command, entry); err == nil {
+		result = toBytes(result)
+	}
+	entry.changes, r.applying = nil, 0
+	if before != nil && err == nil {
+		if err = r.agenda.reachedLimit(changes); err != nil {
+			r.guard.undo(before)
+		}
+	}
+	if unsavable := r.guard.check(); unsavable != nil {
+		fmt.Fprintf(os.Stderr, "entry %d is refused: %v\n", logged.Index, unsavable)
+		return nil, unsavable
+	}
+	if err == nil {
+		r.agenda.commit(changes)
+	}
+	return result, err
+}
+
+func (r *runner) applyEvent(logged *logEntry) {
+	event := logged.Event
+	if event.BackMs > 0 {
+		r.agenda.moveBack(event.BackMs)
+	}
+	step := r.fireTimers(logged)
+	taken := r.agenda.takeEffect(event.Effect)
+	if handler, has := r.machine.(OutcomeHandler); has && taken != nil {
+		effect := taken.public()
+		if effect.Result = string(event.Result); event.Error != nil {
+			effect.Err = Refused(*event.Error)
+		}
+		r.applyOwn(step, "the outcome of the effect", effect.Name, func(entry *Entry) error {
+			return handler.Performed(effect, entry)
+		})
+	}
+}
+
+func (r *runner) fireTimers(logged *logEntry) *step {
+	step := &step{r.machine, logged.TimeMs, position{index: logged.Index}}
+	for fired := 0; fired < maxTimersPerEntry; fired++ {
+		timer := r.agenda.firstDue(logged.TimeMs)
+		if timer == nil || timer.index == logged.Index { // Those of this entry come after all others that are due.
+			break
+		}
+		r.agenda.removeTimer(timer.position)
+		r.applyOwn(step, "the timer", string(timer.command), func(entry *Entry) error {
+			entry.timer = timer.String()
+			_, err := r.machine.Apply(timer.command, entry)
+			return err
+		})
+	}
+	return step
+}
+
+// applyOwn runs a timer or Performed. To skip the entry would not help: the next one would fail, too.
+func (r *runner) applyOwn(step *step, kind, name string, call func(*Entry) error) {
+	before := r.guard.copy(smallStateValues)
+	entry, changes := r.newEntry(step)
+	stack, err := catch(func() error { return call(entry) })
+	entry.changes = nil
+	if isOfTheMachine(err) {
+		os.Stderr.Write(stack)
+		panic(err)
+	}
+	hasFailed, rest := err != nil && !isRefused(err), ""
+	if hasFailed && before != nil {
+		r.guard.undo(before)
+	} else if unsavable := r.guard.check(); unsavable != nil {
+		hasFailed, err = true, unsavable
+	} else if hasFailed {
+		rest = "; its changes stay"
+	}
+	if hasFailed {
+		r.warn(fmt.Sprintf("%s %.100q failed and was dropped: %v%s", kind, name, err, rest), stack)
+	} else if err == nil {
+		r.agenda.commit(changes)
+	}
+}
+
+func (r *runner) newEntry(step *step) (*Entry, *changes) {
+	changes := &changes{step: step}
+	return &Entry{Index: step.next.index, TimeMs: step.timeMs, cluster: r.cluster, changes: changes}, changes
+}
+
+// catch turns a panic into an error with a stack.
+func catch(call func() error) (stack []byte, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			stack = debug.Stack()
+			if err, _ = reason.(error); err == nil {
+				err = fmt.Errorf("panic: %v", reason)
+			}
+		}
+	}()
+	return nil, call()
+}
+
+// isOfTheMachine reports whether the error may come from the disk or the setup of only this node.
+func isOfTheMachine(err error) bool {
+	return err != nil && (errors.As(err, new(syscall.Errno)) || errors.As(err, new(*fs.PathError)))
+}
+
+func (r *runner) query(query []byte, timeMs int64) (any, error) {
+	if querier, has := r.machine.(TimeQuerier); has {
+		return querier.QueryWithTime(query, timeMs)
+	}
+	return r.machine.Query(query)
+}
+
+func (r *runner) save() ([]byte, error) {
+	state, err := save(r.guard.state)
+	if err != nil {
+		return nil, err
+	}
+	return r.agenda.appendTrailer(state), nil
+}
+
+func (r *runner) load(saved []byte) {
+	saved, r.agenda = cutTrailer(saved)
+	load(r.guard.state, saved)
+	r.guard.remember()
+}
