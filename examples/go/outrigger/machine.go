@@ -232,11 +232,18 @@ func toWire(data []byte) any {
 }
 
 // encode converts a result for the protocol.
-func encode(result any, err error) any {
+func encode(result []byte, err error) any {
 	if err != nil {
 		return map[string]string{"refused": err.Error()}
 	}
-	return toWire(toBytes(result))
+	return toWire(result)
+}
+
+func toResult(result any, err error) ([]byte, error) {
+	if err != nil {
+		return nil, err
+	}
+	return toBytes(result), nil
 }
 
 func toBytes(result any) []byte {

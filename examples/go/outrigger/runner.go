@@ -53,7 +53,7 @@ func newRunner(machine Machine, warn func(string, []byte)) *runner {
 	return r
 }
 
-func (r *runner) applyCommand(logged *logEntry) (result any, err error) {
+func (r *runner) applyCommand(logged *logEntry) (result []byte, err error) {
 	step := r.fireTimers(logged)
 	// At a limit, only a run shows whether the command adds more. That run must be undone.
 	var before *stateCopy
@@ -64,9 +64,7 @@ func (r *runner) applyCommand(logged *logEntry) (result any, err error) {
 	}
 	entry, changes := r.newEntry(step)
 	entry.Session, r.applying = logged.Session, logged.Index
-	if result, err = r.machine.Apply(logged.Command, entry); err == nil {
-		result = toBytes(result)
-	}
+	result, err = toResult(r.machine.Apply(logged.Command, entry))
 	entry.changes, r.applying = nil, 0
 	if before != nil && err == nil {
 		if err = r.agenda.reachedLimit(changes); err != nil {
@@ -144,8 +142,12 @@ func (r *runner) applyOwn(step *step, kind, name string, call func(*Entry) error
 }
 
 func (r *runner) newEntry(step *step) (*Entry, *changes) {
-	changes := &changes{step: step}
-	return &Entry{Index: step.next.index, TimeMs: step.timeMs, cluster: r.cluster, changes: changes}, changes
+	both := &struct { // One allocation for each command.
+		entry   Entry
+		changes changes
+	}{changes: changes{step: step}}
+	both.entry = Entry{Index: step.next.index, TimeMs: step.timeMs, cluster: r.cluster, changes: &both.changes}
+	return &both.entry, &both.changes
 }
 
 // catch turns a panic into an error with a stack.
@@ -166,11 +168,11 @@ func isOfTheMachine(err error) bool {
 	return err != nil && (errors.As(err, new(syscall.Errno)) || errors.As(err, new(*fs.PathError)))
 }
 
-func (r *runner) query(query []byte, timeMs int64) (any, error) {
+func (r *runner) query(query []byte, timeMs int64) ([]byte, error) {
 	if querier, has := r.machine.(TimeQuerier); has {
-		return querier.QueryWithTime(query, timeMs)
+		return toResult(querier.QueryWithTime(query, timeMs))
 	}
-	return r.machine.Query(query)
+	return toResult(r.machine.Query(query))
 }
 
 func (r *runner) save() ([]byte, error) {

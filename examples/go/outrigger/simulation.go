@@ -105,9 +105,9 @@ func lockSimulations() (unlock func()) {
 	return simulations.Unlock
 }
 
-func asClient(result any, err error) ([]byte, error) {
+func asClient(result []byte, err error) ([]byte, error) {
 	if err != nil {
 		return nil, Refused(err.Error())
 	}
-	return append([]byte{}, toBytes(result)...), nil
+	return append([]byte{}, result...), nil
 }
