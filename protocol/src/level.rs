@@ -4,6 +4,7 @@
 //! |---|---|
 //! | 0 | everything of the releases without levels |
 //! | 1 | the entries that raise the level and switch the program; formats 4 and 5 of the session table |
+//! | 2 | [events](crate::machine::agenda); the entry that resumes effects; format 6 of the session table |
 
 use serde::{Deserialize, Serialize};
 
@@ -11,10 +12,10 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 1;
+pub const KNOWN: Level = 2;
 
-/// The key-value store is the same up to this level. Stores of earlier releases name none.
-pub const FIRST_OF_STORE: Level = 1;
+/// The key-value store is the same up to this level, whichever level it names.
+pub const FIRST_OF_STORE: Level = 2;
 
 const MARK: &str = "+level.";
 
@@ -31,13 +32,23 @@ pub struct LevelStatus {
 
 /// Returns the [version](crate::machine::Info::version) of the key-value store, with its level.
 pub fn store_version() -> String {
-    format!("{}{MARK}{KNOWN}", env!("CARGO_PKG_VERSION"))
+    added_to(env!("CARGO_PKG_VERSION"))
+}
+
+/// Returns a version that names the level of this build, too.
+pub fn added_to(version: &str) -> String {
+    format!("{version}{MARK}{KNOWN}")
 }
 
 /// Returns the highest level that a key-value store with this version knows.
 pub fn of_store(version: &str) -> Level {
+    named_in(version).max(FIRST_OF_STORE)
+}
+
+/// Returns the level that a version names. State machines that name none know level 1.
+pub fn named_in(version: &str) -> Level {
     let level = version.rsplit_once(MARK).and_then(|(_, rest)| rest.split('+').next());
-    level.and_then(|level| level.parse().ok()).unwrap_or(FIRST_OF_STORE)
+    level.and_then(|level| level.parse().ok()).unwrap_or(1)
 }
 
 #[cfg(test)]
@@ -47,6 +58,7 @@ mod tests {
     #[test]
     fn version_of_the_store_names_its_level() {
         let versions = [&store_version(), "0.1.0", "3.0.0+level.12+program.ab", "3.0.0+level.x"];
-        assert_eq!(versions.map(of_store), [KNOWN, 1, 12, 1]);
+        assert_eq!(versions.map(named_in), [KNOWN, 1, 12, 1]);
+        assert_eq!(["0.1.0+level.1", "3.0.0+level.12"].map(of_store), [FIRST_OF_STORE, 12]);
     }
 }

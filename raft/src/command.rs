@@ -2,12 +2,12 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back, 8 raise the level, 9 switch the program |
+//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back, 8 raise the level, 9 switch the program, 10 event, 11 resume effects |
 //! | 1 | 8 | the cluster's time in milliseconds since 1970, big-endian |
 //! | 9 | 8 | session, big-endian; 0 = none. 2: a random number for the id of the new session |
-//! | 17 | 8 | sequence number, big-endian. 6, for `kv`: the index that keys of format 1 get |
+//! | 17 | 8 | sequence number, big-endian. 6, for `kv`: the index that keys of format 1 get. 7, from level 2 on: how far the time goes back |
 //! | 25 | 8 | `acked_below`: the client has all answers with a lower sequence number, big-endian |
-//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; 9: the version, and the first entry that it applies or 0 for the next one, both big-endian; else nothing |
+//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; 9: the version, and the first entry that it applies or 0 for the next one, both big-endian; 10: the event, as JSON; else nothing |
 //!
 //! The time never goes back along the log, except at kind 7.
 //!
@@ -17,6 +17,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use protocol::client::MAX_COMMAND_BYTES;
 use protocol::level::Level;
+use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
 
 use crate::consensus::Index;
@@ -47,6 +48,7 @@ pub struct Command {
     /// - `Machine`: the type
     /// - `Level`: the level ([`Command::level_body`])
     /// - `Switch`: the version and its first entry ([`Command::switch_body`])
+    /// - `Event`: an encoded [`Event`]
     /// - others: empty
     pub body: Bytes,
 }
@@ -68,14 +70,18 @@ pub enum Kind {
     /// Records the type of the cluster's state machine, for example `kv`. Not sent to the state
     /// machine.
     Machine = 6,
-    /// Sets the cluster's time back to the stamp of this entry. Sessions keep the time that they
-    /// have left. Not sent to the state machine.
+    /// Sets the cluster's time back to the stamp of this entry. Sessions and timers keep the time
+    /// that they have left.
     SetTime = 7,
     /// Raises the cluster's level for all later entries. Not sent to the state machine.
     Level = 8,
     /// Names the version of the program for the entries from some index on. Not sent to the state
     /// machine.
     Switch = 9,
+    /// Time has passed, or an effect has ended. Sent to a state machine with an agenda.
+    Event = 10,
+    /// Lets a loaded cluster perform effects. Not sent to the state machine.
+    Resume = 11,
 }
 
 impl Kind {
@@ -96,6 +102,8 @@ impl Kind {
             7 => Some(Self::SetTime),
             8 => Some(Self::Level),
             9 => Some(Self::Switch),
+            10 => Some(Self::Event),
+            11 => Some(Self::Resume),
             _ => None,
         }
     }
@@ -105,7 +113,10 @@ impl Kind {
         match self {
             Self::Apply => true,
             Self::OpenSession => body_bytes == 0 || body_bytes == size_of::<u64>(),
-            Self::RenewSession | Self::CloseSession | Self::SetTime => body_bytes == 0,
+            Self::RenewSession | Self::CloseSession | Self::SetTime | Self::Resume => {
+                body_bytes == 0
+            }
+            Self::Event => (1..=MAX_COMMAND_BYTES).contains(&body_bytes),
             Self::Quarantine => body_bytes == size_of::<u64>(),
             Self::Machine => (1..=MAX_MACHINE_BYTES).contains(&body_bytes),
             Self::Level => body_bytes == size_of::<Level>(),
@@ -141,6 +152,14 @@ impl Command {
     /// Whether the copies are compared at this entry.
     pub fn is_comparison(&self) -> bool {
         self.kind == Kind::Machine && self.acked_below == 1
+    }
+
+    /// Returns the encoded [`Event`] that a state machine with an agenda gets for this entry.
+    pub fn event(&self) -> Option<Bytes> {
+        if self.kind == Kind::SetTime && self.sequence > 0 {
+            return Some(Event::set_back(self.sequence).encode());
+        }
+        (self.kind == Kind::Event).then(|| self.body.clone())
     }
 
     /// Encodes the time to live for `OpenSession`.

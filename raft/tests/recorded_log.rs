@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::hex::{from_hex, to_hex};
+use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
 use raft::command::{Command, HEADER_BYTES, Kind};
 use raft::consensus::{Entry, Index, LogId, Membership, NodeId, NodeInfo, Payload, Term};
@@ -16,7 +17,7 @@ fn recorded(name: &str) -> Bytes {
 }
 
 /// A log from index 1 on. It also records the rules: the tables follow from it.
-fn commands() -> [(&'static str, Command); 12] {
+fn commands() -> [(&'static str, Command); 16] {
     let session = session_id(9, Index(2));
     let of = |kind, session, sequence, body| {
         let acked_below = u64::from(kind == Kind::Apply);
@@ -35,6 +36,10 @@ fn commands() -> [(&'static str, Command); 12] {
         ("set time", of(Kind::SetTime, 0, 0, Bytes::new())),
         ("level", of(Kind::Level, 0, 0, Command::level_body(1))),
         ("switch", of(Kind::Switch, 0, 0, Command::switch_body(Version(0xab), Some(Index(1))))),
+        ("set time, with timers", of(Kind::SetTime, 0, 0x500, Bytes::new())),
+        ("wake", of(Kind::Event, 0, 0, Event::default().encode())),
+        ("outcome", of(Kind::Event, 0, 0, Event::outcome("4-0", Ok("y".to_owned())).encode())),
+        ("resume", of(Kind::Resume, 0, 0, Bytes::new())),
     ]
 }
 
@@ -85,6 +90,11 @@ fn session_table_keeps_its_old_format_until_the_level_is_raised() {
         assert_eq!(SessionTable::decode(&recorded(name)).as_ref(), Ok(table), "{name}");
         assert_eq!(SessionTable::header(&recorded(name)).map(|header| header.level), Some(level));
     }
+    let mut held = Sessions::from_table(SessionTable::decode(&recorded("table 6")).unwrap());
+    assert!(held.holds_effects());
+    assert_eq!(to_hex(&held.session_table().encode()), to_hex(&recorded("table 6")));
+    held.fold(Index(13), &commands()[15].1);
+    assert_eq!(held.session_table().encode()[..2], [5, 0], "after the resume");
     for (name, machine) in [("table 1", ""), ("table 2", "kv")] {
         let old = Sessions::from_table(SessionTable::decode(&recorded(name)).expect(name));
         assert_eq!((&**old.machine(), old.level(), old.skips(Index(6))), (machine, 0, true));

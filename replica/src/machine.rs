@@ -1,13 +1,15 @@
 //! Passes all calls on to the state machine, and reports events to the program.
 
 use std::io::Read;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::machine::{self as contract, LogId, ValidationResult};
 use state_machine::attachment::Attachment;
 use state_machine::machine::{
-    CommandResult, Comparable, Entry, Machine, MachineError, RestoreFailure,
+    Agenda, Attempt, CommandResult, Comparable, Effect, Entry, Listed, Machine, MachineError,
+    Position, RestoreFailure,
 };
 use tokio::sync::broadcast;
 
@@ -111,6 +113,22 @@ impl<M: Machine> Machine for Observed<M> {
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
         self.machine.query(query)
+    }
+
+    fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
+        self.machine.query_at(query, time_ms)
+    }
+
+    fn agenda(&self) -> Option<Agenda> {
+        self.machine.agenda()
+    }
+
+    fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
+        self.machine.effects(from, limit)
+    }
+
+    fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
+        self.machine.perform(effect, attempt)
     }
 
     fn sync(&mut self) -> Result<(), MachineError> {

@@ -7,6 +7,7 @@
 use std::fmt;
 use std::io::{self, BufReader, Read};
 
+use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed as hash};
@@ -14,6 +15,8 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed as hash};
 const BUFFER_BYTES: usize = 64 << 10;
 /// A helper file can write a text that begins like this before the state.
 const HEADER: &[u8] = b"\"outrigger-";
+/// Names the JSON value before it: the timers and effects that are saved after a state.
+pub(crate) const TRAILER_MARK: &str = "outrigger-agenda-1";
 
 /// What two saved states must have in common to be equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +67,14 @@ fn of_json(mut saved: impl Read, value: Json) -> io::Result<u64> {
         if start == HEADER && json.end().is_err() {
             // In its tables, the place of an item has a meaning.
             sum = Json { is_ordered: true }.deserialize(&mut json)?;
+        }
+        if json.end().is_err() {
+            // Timers and effects can follow the state.
+            sum = mix(sum, value.deserialize(&mut json)?);
+            let (mark, _bytes) = <(String, u64)>::deserialize(&mut json)?;
+            if mark != TRAILER_MARK {
+                return Err(serde::de::Error::custom("more than one value"));
+            }
         }
         json.end().map(|()| sum)
     };

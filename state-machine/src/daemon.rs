@@ -27,6 +27,8 @@ use tokio_util::task::TaskTracker;
 use tracing::{debug, info, warn};
 
 use crate::attachment::AttachmentFile;
+use crate::bindings::LOCK_FILE;
+use crate::bindings::performers::Performers;
 use crate::bindings::process::CommandLine;
 use crate::bindings::program::{Launcher, Program};
 use crate::bindings::socket::SocketLauncher;
@@ -200,7 +202,7 @@ impl<L: Launcher> Runner<L> {
         versions: Option<Choice>,
     ) -> Result<Program<L>, DaemonError> {
         create_directory(directory).map_err(MachineError::storage("creating a directory"))?;
-        let (command, lock) = (self.command.clone(), directory.join("program.lock"));
+        let (command, lock) = (self.command.clone(), directory.join(LOCK_FILE));
         let launcher =
             (self.launcher)(CommandLine { command, lock }, directory, self.answer_timeout);
         let launcher = launcher.map_err(DaemonError::Listen)?;
@@ -224,9 +226,14 @@ async fn run_program<L: Launcher>(
     let keeper = keeper
         .map_err(|source| DaemonError::Directory { path: config.data_dir.clone(), source })?;
     let choice = keeper.as_ref().map(|keeper| keeper.choice.clone());
+    let effects = config.data_dir.join("effects");
     let open = |directory: &Path| {
         let _ = locked.send(());
-        runner.open(directory, choice)
+        let program = runner.open(directory, choice.clone())?;
+        Ok(program.with_performer(Performers::new(effects, move |directory, version| {
+            let choice = choice.as_ref().zip(version).map(|(choice, it)| choice.apart(it));
+            runner.open(directory, choice).map_err(|error| error.to_string())
+        })))
     };
     let versions = async {
         is_locked.await.ok()?;

@@ -7,7 +7,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`state`] | the small trait `State`: apply, query, save, load |
+//! | [`state`] | the small trait `State`, with timers and effects; its `Simulation` for tests |
 //! | [`machine`] | the full trait `Machine` |
 //! | [`host`] | order, gaps, fencing and snapshots: the same for every state machine |
 //! | `checksum` | the checksum of a state, by which copies are compared |

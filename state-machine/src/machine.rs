@@ -2,9 +2,11 @@
 //! methods. In a real process, they run on one thread that belongs to the state machine.
 
 use std::io::{self, Read};
+use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 pub use bytes::Bytes;
+pub use protocol::machine::agenda::{Agenda, Attempt, Effect, Event, Position};
 pub use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::versions::Version;
 pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
@@ -114,6 +116,37 @@ pub trait Machine: Send + 'static {
     /// The state machine is broken.
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError>;
 
+    /// Like [`Machine::query`], with the cluster's time. Only called if there is an agenda.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
+        let _ = time_ms;
+        self.query(query)
+    }
+
+    /// Returns when the state needs an entry, and how many effects wait in it. With `Some`, `apply`
+    /// also gets [events](Entry::event). That must not change between two calls of `start`.
+    fn agenda(&self) -> Option<Agenda> {
+        None
+    }
+
+    /// Returns the first `limit` waiting effects from this position on, or why it cannot.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
+        let _ = (from, limit);
+        Ok(Ok(Vec::new()))
+    }
+
+    /// Begins an attempt at an effect, on the leader's node. It must not wait for its end, nor
+    /// change the state: the outcome comes back as an event.
+    fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
+        drop((effect, attempt));
+        failed_attempt("this state machine performs no effects".to_owned())
+    }
+
     /// Makes all applied entries durable: afterwards, `durable_index()` equals `applied().index`. A
     /// state machine in memory does nothing.
     ///
@@ -199,6 +232,16 @@ pub trait Machine: Send + 'static {
         let _ = notice;
         Ok(())
     }
+}
+
+/// Effects by position, or why they cannot be listed.
+pub type Listed = Result<Vec<Effect>, String>;
+
+/// Returns an attempt that has failed at once.
+pub(crate) fn failed_attempt(reason: String) -> Receiver<Attempt> {
+    let (end, attempt) = mpsc::sync_channel(1);
+    drop(end.send(Attempt::Failed(reason)));
+    attempt
 }
 
 /// An error of the state machine. The process ends, unless the error comes from [`Machine::start`]

@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use protocol::machine::agenda::{Call, Report};
 use protocol::machine::{
     AccessError, Applied, Apply, ApplyError, Attach, AttachError, BeginRestore, BeginSnapshot,
     CommandResult, Discard, FinishRestore, Info, Notify, Query, QueryError, ReadSnapshot,
@@ -152,8 +153,17 @@ impl<M: Machine> StateMachineService for Connection<M> {
         if let Some(index) = request.checksum_at() {
             return Ok(self.checksum(index).await?);
         }
+        let (request, time_ms) = match Call::of(&request) {
+            None => (request, None),
+            Some(Call::QueryAt(request, time_ms)) => (request, Some(time_ms)),
+            Some(Call::Review(boot, review)) => {
+                self.check_attached(boot)?;
+                let report = self.machine.ask(0, move |host| host.review(boot, &review)).await?;
+                return Ok(report.map(Report::into_result)?);
+            }
+        };
         self.check_attached(request.boot)?;
-        self.machine.ask(request.query.len(), move |host| host.query(&request)).await?
+        self.machine.ask(request.query.len(), move |host| host.query_at(&request, time_ms)).await?
     }
 
     async fn begin_snapshot(

@@ -1,18 +1,34 @@
 //! The small trait for a state that fits into memory: implement [`State`], wrap it in [`InMemory`],
-//! and pass that to [`serve`](crate::serve) or to a replica. `examples/rust` has two programs.
+//! and pass that to [`serve`](crate::serve) or to a replica. `examples/rust` has three programs.
+//!
+//! A command can set timers and add effects through its [`Context`]. [`Simulation`] tests a state
+//! without a cluster.
+
+mod agenda;
+mod context;
+mod simulation;
 
 use std::error::Error;
 use std::io::{self, Cursor, Read};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::mpsc::{self, Receiver};
+use std::thread;
 use std::time::Instant;
 
+use protocol::machine::failure::one_line;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::agenda::{Plans, TIMERS_PER_ENTRY};
+pub use self::context::Context;
+pub use self::simulation::Simulation;
 use crate::bindings::timing::Timing;
+pub use crate::machine::Effect;
 use crate::machine::{
-    Bytes, CommandResult, Comparable, Entry, EntryKind, Equality, LogId, Machine, MachineError,
-    NoSnapshot, RestoreFailure,
+    Agenda, Attachment, Attempt, Bytes, CommandResult, Comparable, Entry, EntryKind, Equality,
+    Listed, LogId, Machine, MachineError, NoSnapshot, Position, RestoreFailure, failed_attempt,
 };
+use crate::worker::panic_text;
 
 /// An answer, or the reason why there is none. `?` accepts any error, and text.
 pub type Outcome<T = Bytes> = Result<T, Box<dyn Error>>;
@@ -47,6 +63,31 @@ pub trait State: Serialize + DeserializeOwned + PartialEq + Send + 'static {
     /// The query is refused with the text of the error.
     fn query(&self, query: &[u8]) -> Outcome;
 
+    /// Like [`State::query`], with the cluster's time in ms since 1970.
+    ///
+    /// # Errors
+    /// The query is refused with the text of the error.
+    fn query_at(&self, query: &[u8], time_ms: u64) -> Outcome {
+        let _ = time_ms;
+        self.query(query)
+    }
+
+    /// Carries out an effect that is committed, at least once. It runs on the leader's node, on a
+    /// thread of its own, which cannot be killed: give each call a timeout. `attempt` counts from 1
+    /// on each leader.
+    ///
+    /// # Errors
+    /// It is tried again after a pause, unless the error is [`GiveUp`].
+    fn perform(effect: &Effect, attempt: u32) -> Outcome<String> {
+        let _ = attempt;
+        Err(format!("the program has no function `perform` for {:?}", effect.name).into())
+    }
+
+    /// Gets the result of an effect, or why it was given up. Runs on all copies, like `apply`.
+    fn performed(&mut self, effect: &Effect, outcome: Result<&str, &str>, context: &mut Context) {
+        let _ = (effect, outcome, context);
+    }
+
     /// Returns the state as bytes; by default as JSON. Commands wait meanwhile.
     ///
     /// # Errors
@@ -64,22 +105,19 @@ pub trait State: Serialize + DeserializeOwned + PartialEq + Send + 'static {
     }
 }
 
-/// What the cluster knows about a command. Equal on every node. In a test, begin with the default.
-#[derive(Debug, Default)]
-#[non_exhaustive]
-pub struct Context {
-    /// Log index of the command.
-    pub index: u64,
-    /// The cluster's time, in ms since 1970.
-    pub time_ms: u64,
-    /// Session id of the client; 0 if there is none.
-    pub session: u64,
-}
+/// An error of [`State::perform`] after which the effect is not tried again.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct GiveUp(pub String);
 
 /// A [`State`] as a [`Machine`].
 #[derive(Debug)]
 pub struct InMemory<S> {
     state: S,
+    plans: Plans,
+    /// Why a timer or an outcome was dropped last, and when.
+    warning: Option<(String, u64)>,
+    cluster: u128,
     applied: LogId,
     restoring: Vec<u8>,
     timing: Timing,
@@ -88,7 +126,86 @@ pub struct InMemory<S> {
 impl<S: State> InMemory<S> {
     /// Takes the state before the first command. It must be the same on all nodes.
     pub fn new(state: S) -> Self {
-        Self { state, applied: LogId::default(), restoring: Vec::new(), timing: Timing::default() }
+        Self {
+            state,
+            plans: Plans::default(),
+            warning: None,
+            cluster: 0,
+            applied: LogId::default(),
+            restoring: Vec::new(),
+            timing: Timing::default(),
+        }
+    }
+
+    /// First the timers that are due, then the entry itself.
+    fn apply_entry(&mut self, entry: &Entry) -> CommandResult {
+        let (index, header) = (self.applied.index + 1, entry.header);
+        self.applied = LogId { term: header.term, index };
+        let event = entry.event();
+        if header.kind == EntryKind::Skip && event.is_none() {
+            return CommandResult::Skipped;
+        }
+        let mut context = Context::new(index, header.time_ms, self.cluster);
+        if let Some(back_ms) = event.as_ref().and_then(|event| event.back_ms) {
+            self.plans.set_back(back_ms);
+        }
+        for _ in 0..TIMERS_PER_ENTRY {
+            let Some((timer, command)) = self.plans.pop_due(header.time_ms, index) else { break };
+            let name = || format!("the timer {:?}", String::from_utf8_lossy(&command));
+            context.timer = Some(timer);
+            self.run_own(&mut context, name, |state, it| state.apply(&command, it).is_ok());
+        }
+        context.timer = None;
+        let Some(event) = event else {
+            context.session = header.session;
+            return result_of(self.run_command(&entry.command, &mut context));
+        };
+        if let Some(effect) = event.effect.and_then(|id| self.plans.remove_effect(&id)) {
+            let outcome = event.result.as_deref().ok_or(event.error.as_deref().unwrap_or_default());
+            let name = || format!("the outcome of the effect {}", effect.id);
+            self.run_own(&mut context, name, |state, context| {
+                state.performed(&effect, outcome, context);
+                true
+            });
+        }
+        CommandResult::Skipped
+    }
+
+    /// Runs what no client has sent. `work` returns whether it was accepted.
+    ///
+    /// A panic cannot be answered by skipping the entry: the timer would break the next one.
+    fn run_own(
+        &mut self,
+        context: &mut Context,
+        name: impl FnOnce() -> String,
+        work: impl FnOnce(&mut S, &mut Context) -> bool,
+    ) {
+        let ran = catch_unwind(AssertUnwindSafe(|| work(&mut self.state, context)));
+        let changes = context.take_changes();
+        match ran {
+            Ok(true) => self.plans.change(changes),
+            Ok(false) => {}
+            Err(panic) => {
+                let text = panic_text(panic.as_ref());
+                let text = format!("{} failed and was dropped; its changes stay: {text}", name());
+                self.warning = Some((one_line(&text), context.time_ms));
+            }
+        }
+    }
+
+    /// At a limit, only the end of a command shows whether it must be refused. So it needs a copy.
+    fn run_command(&mut self, command: &[u8], context: &mut Context) -> Outcome {
+        let before = self.plans.is_full().then(|| self.save_exactly()).transpose()?;
+        let answer = self.state.apply(command, context)?;
+        let changes = context.take_changes();
+        if let Some((before, reason)) =
+            before.and_then(|it| Some((it, self.plans.refusal(&changes)?)))
+        {
+            self.state = S::load(&before)?;
+            return Err(reason.into());
+        }
+        self.plans.change(changes);
+        Ok(answer)
     }
 
     fn save_exactly(&self) -> Result<Bytes, String> {
@@ -105,6 +222,11 @@ impl<S: State> Machine for InMemory<S> {
         S::NAME
     }
 
+    fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
+        self.cluster = owner.cluster;
+        Ok(())
+    }
+
     fn applied(&self) -> LogId {
         self.applied
     }
@@ -115,22 +237,41 @@ impl<S: State> Machine for InMemory<S> {
 
     fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
         let began = Instant::now();
-        let results = entries.iter().map(|Entry { header, command }| {
-            let index = self.applied.index + 1;
-            self.applied = LogId { term: header.term, index };
-            let mut context = Context { index, time_ms: header.time_ms, session: header.session };
-            match header.kind {
-                EntryKind::Skip => CommandResult::Skipped,
-                EntryKind::Command => result_of(self.state.apply(command, &mut context)),
-            }
-        });
-        let results = results.collect();
+        let results = entries.iter().map(|entry| self.apply_entry(entry)).collect();
         self.timing.applied(began.elapsed());
         Ok(results)
     }
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
         Ok(result_of(self.state.query(query)))
+    }
+
+    fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
+        Ok(result_of(self.state.query_at(query, time_ms)))
+    }
+
+    fn agenda(&self) -> Option<Agenda> {
+        Some(Agenda { warning: self.warning.clone(), ..self.plans.agenda() })
+    }
+
+    fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
+        Ok(Ok(self.plans.effects(from).take(limit).cloned().collect()))
+    }
+
+    fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
+        let (end, ended) = mpsc::sync_channel(1);
+        let perform = move || {
+            drop(end.send(match catch_unwind(|| S::perform(&effect, attempt)) {
+                Ok(Ok(result)) => Attempt::Done(result),
+                Ok(Err(error)) if error.is::<GiveUp>() => Attempt::GivenUp(error.to_string()),
+                Ok(Err(error)) => Attempt::Failed(error.to_string()),
+                Err(panic) => Attempt::Failed(format!("panic: {}", panic_text(panic.as_ref()))),
+            }));
+        };
+        match thread::Builder::new().name("effect".to_owned()).spawn(perform) {
+            Ok(_detached) => ended,
+            Err(error) => failed_attempt(format!("cannot start a thread: {error}")),
+        }
     }
 
     fn sync(&mut self) -> Result<(), MachineError> {
@@ -142,7 +283,7 @@ impl<S: State> Machine for InMemory<S> {
         let (began, saved) = (Instant::now(), self.save_exactly());
         self.timing.snapshot_ended(began.elapsed());
         Ok(match saved {
-            Ok(saved) => Box::new(Cursor::new(saved)),
+            Ok(saved) => Box::new(Cursor::new(saved).chain(Cursor::new(self.plans.trailer()))),
             Err(reason) => Box::new(Unsaved(reason)),
         })
     }
@@ -154,7 +295,7 @@ impl<S: State> Machine for InMemory<S> {
     fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
         let Some(equality) = S::EQUALITY else { return Ok(None) };
         let saved: Box<dyn Read + Send> = match self.state.save() {
-            Ok(saved) => Box::new(Cursor::new(saved)),
+            Ok(saved) => Box::new(Cursor::new(saved).chain(Cursor::new(self.plans.trailer()))),
             Err(error) => Box::new(Unsaved(error.to_string())),
         };
         Ok(Some(Comparable { saved, equality }))
@@ -176,7 +317,9 @@ impl<S: State> Machine for InMemory<S> {
 
     fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
         let refuse = |error| RestoreFailure::BadSnapshot(format!("`load` failed: {error}"));
-        self.state = S::load(&std::mem::take(&mut self.restoring)).map_err(refuse)?;
+        let saved = std::mem::take(&mut self.restoring);
+        let (state, plans) = Plans::split_off(&saved).map_err(refuse)?;
+        (self.state, self.plans) = (S::load(state).map_err(refuse)?, plans);
         self.applied = applied;
         self.timing.started();
         Ok(())

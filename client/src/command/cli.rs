@@ -187,6 +187,11 @@ pub(crate) enum Verb {
     /// Each node computes a checksum at the same entry. A node whose copy differs from the majority
     /// is rebuilt. Exit code 1 unless all copies are equal.
     Compare,
+    /// List the effects of the program that wait, such as mails; retry, drop or resume them
+    Effects {
+        #[command(subcommand)]
+        action: Option<super::effects::Action>,
+    },
     /// Skip the entry at INDEX on all nodes, because it breaks the program
     ///
     /// Refused if a node has applied the entry, or does not answer.

@@ -70,6 +70,9 @@ pub(crate) enum CliError {
     /// `compare` has not found all copies equal.
     #[error("{0}")]
     NotEqual(String),
+    /// `effects` has failed.
+    #[error("{0}")]
+    Effects(String),
     /// The runtime cannot start. Nothing was sent.
     #[error("cannot start: {0}")]
     Start(io::Error),
@@ -108,6 +111,7 @@ impl CliError {
             | Self::Mismatch { .. }
             | Self::Unhealthy { .. }
             | Self::NotEqual(_)
+            | Self::Effects(_)
             | Self::Name(_)
             | Self::Election { .. }
             | Self::Rotation(_)
@@ -148,6 +152,7 @@ impl CliError {
             Self::Election { .. } => "election",
             Self::Unhealthy { .. } => "unhealthy",
             Self::NotEqual(_) => "not-equal",
+            Self::Effects(_) => "effects",
             Self::Request(Error::Refused(Refusal::Busy { .. } | Refusal::WindowFull)) => "busy",
             Self::Name(_) => "no-such-node",
             Self::WithNames { failure, .. } => failure.kind(),

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use protocol::client::effects::EffectsStatus;
 use protocol::client::health::{self as contract, Health};
 use protocol::level::LevelStatus;
 use protocol::machine::failure::{BUSY, SWITCHING};
@@ -26,6 +27,7 @@ pub(crate) struct Details {
     pub(crate) health: Option<Health>,
     pub(crate) level: Option<LevelStatus>,
     pub(crate) program: Option<ProgramStatus>,
+    pub(crate) effects: Option<EffectsStatus>,
 }
 
 /// Returns options that connect to this node only.
@@ -80,9 +82,10 @@ pub(crate) async fn ask(options: &Options, endpoints: &[Endpoint], status: &Node
             contract::connect_monitor(endpoint, options.credentials.as_ref(), LIMIT).await.ok()?;
         let health = node.client.health(tarpc::context::current()).await.ok()?;
         let level = node.client.level(tarpc::context::current()).await.ok();
-        // The newest call is the last: an older node ends the connection at it.
         let program = node.client.program(tarpc::context::current()).await.ok();
-        let details = Details { health: Some(health), level, program };
+        // The newest call is the last: an older node ends the connection at it.
+        let effects = node.client.effects_status(tarpc::context::current()).await.ok().flatten();
+        let details = Details { health: Some(health), level, program, effects };
         (format!("{:016x}", node.theirs.node) == status.id).then_some(details)
     };
     let answers: FuturesUnordered<_> = endpoints.iter().map(ask).collect();

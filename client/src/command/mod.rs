@@ -2,6 +2,7 @@
 
 mod arguments;
 mod cli;
+mod effects;
 mod error;
 mod health;
 mod input;

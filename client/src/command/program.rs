@@ -10,24 +10,29 @@ use serde_json::{Value, json};
 use super::cli::Common;
 use super::error::CliError;
 use super::output::{Report, row, table};
-use crate::{Client, Options};
+use crate::{Client, Endpoint, NodeStatus, Options};
 
 /// Default time limit of `compare`. Each copy must save its whole state.
 const COMPARE_TIMEOUT: Duration = Duration::from_mins(2);
 const UNVERSIONED: &str =
     "Outrigger keeps no versions of it, so it must never change what an old command does";
 
+/// Returns the leader, or else another node that answers.
+pub(super) async fn leader(client: &Client) -> Result<(Endpoint, NodeStatus), CliError> {
+    let statuses = client.status_of_all().await;
+    let answering = statuses.iter().filter_map(|(at, status)| Some((at, status.as_ref().ok()?)));
+    match answering.max_by_key(|(_, it)| (it.role == "leader", it.term)) {
+        Some((endpoint, status)) => Ok((endpoint.clone(), status.clone())),
+        None => Err(CliError::no_node_answers(statuses)),
+    }
+}
+
 pub(super) async fn compare(
     client: &Client,
     options: &Options,
     common: &Common,
 ) -> Result<Report, CliError> {
-    let statuses = client.status_of_all().await;
-    let answering = statuses.iter().filter_map(|(at, status)| Some((at, status.as_ref().ok()?)));
-    let Some((endpoint, status)) = answering.max_by_key(|(_, it)| (it.role == "leader", it.term))
-    else {
-        return Err(CliError::no_node_answers(statuses));
-    };
+    let (endpoint, status) = leader(client).await?;
     let failed = |reason| CliError::NotEqual(format!("nothing was compared: {reason}"));
     let silent = |error: &dyn std::fmt::Display| {
         failed(format!("{} does not answer, or has an older release ({error})", status.name))
@@ -37,7 +42,7 @@ pub(super) async fn compare(
             "only programs have checksums, the key-value store has none".to_owned(),
         ));
     }
-    let node = health::connect_monitor(endpoint, options.credentials.as_ref(), options.timeout);
+    let node = health::connect_monitor(&endpoint, options.credentials.as_ref(), options.timeout);
     let node = node.await.map_err(|error| silent(&error))?;
     let mut context = tarpc::context::current();
     context.deadline = Instant::now() + common.timeout_or(COMPARE_TIMEOUT);

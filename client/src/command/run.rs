@@ -203,6 +203,7 @@ async fn ask(
         Verb::Leave { node } => operations::leave(client, node, common).await,
         Verb::Snapshot { node } => operations::snapshot(client, node, common).await,
         Verb::Compare => program::compare(client, &options, common).await,
+        Verb::Effects { action } => super::effects::run(client, &options, action).await,
         Verb::Quarantine { index } => {
             let quarantined_at = client.quarantine(index).await?;
             let text = format!(

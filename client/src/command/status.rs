@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use futures_util::future::join_all;
+use protocol::client::effects::EffectsStatus;
 use protocol::client::health::Health;
 use protocol::level::LevelStatus;
 use protocol::machine::failure::{BUSY, SWITCHING};
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use super::error::CliError;
 use super::health::{self, Details, UNKNOWN};
 use super::output::{Report, row, table};
-use super::program;
+use super::{effects, program};
 use crate::{Client, Endpoint, MemberStatus, NodeStatus, Options};
 
 /// What a node says about itself.
@@ -21,11 +22,12 @@ struct Told {
     health: Option<Health>,
     level: Option<LevelStatus>,
     program: Option<ProgramStatus>,
+    effects: Option<EffectsStatus>,
 }
 
 impl Told {
-    fn new(status: NodeStatus, Details { health, level, program }: Details) -> Self {
-        Self { status, health, level, program }
+    fn new(status: NodeStatus, Details { health, level, program, effects }: Details) -> Self {
+        Self { status, health, level, program, effects }
     }
 
     fn program_cell(&self) -> Option<String> {
@@ -37,7 +39,13 @@ impl Told {
         status["health"] = json!(self.health);
         status["level"] = json!(self.level);
         status["program"] = json!(self.program.as_ref().and_then(program::to_json));
+        status["effects"] = json!(self.effects);
         status
+    }
+
+    /// `None` if there is nothing to say.
+    fn effects_line(&self) -> Option<String> {
+        self.effects.as_ref().filter(|it| it.waiting > 0 || it.is_held).map(effects::line)
     }
 
     fn failure(&self) -> Option<&str> {
@@ -141,6 +149,7 @@ fn lines_of(told: &Told, members: &[MemberStatus]) -> String {
     rows.push(row(["state_machine", &status.state_machine]));
     let program = told.program.as_ref().and_then(|told| program::line(told, &status.machine_type));
     rows.extend(program.map(|program| row(["program", &program])));
+    rows.extend(told.effects_line().map(|effects| row(["effects", &effects])));
     rows.push(row(["member", &status.member]));
     rows.push(row(["fsync", fsync]));
     rows.push(row(["version", &status.version]));
@@ -197,6 +206,11 @@ fn table_of_statuses(
     for (note, names) in notes(&answers).iter().filter(|(note, _)| !summary.contains(note)) {
         // Writing to a string cannot fail.
         let _ = write!(text, "\n\n{}: {note}", names.join(", "));
+    }
+    let leaders = answers.iter().filter(|told| told.status.role == "leader");
+    if let Some(line) = leaders.max_by_key(|told| told.status.term).and_then(|it| it.effects_line())
+    {
+        let _ = write!(text, "\n\nEffects: {line}");
     }
     text + "\n\n" + &summary
 }

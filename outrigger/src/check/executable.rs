@@ -13,7 +13,7 @@ use protocol::machine::entries::EntryBlobBuilder;
 use protocol::machine::{
     self as contract, Apply, Attach, AttachError, BeginRestore, BeginSnapshot, CONTRACT_VERSION,
     FinishRestore, Info, MAX_CHUNK_BYTES, Query, ReadSnapshot, Restoring,
-    StateMachineServiceClient, WriteRestore,
+    StateMachineServiceClient, WriteRestore, agenda,
 };
 use protocol::settings::SUPERVISOR_VARIABLE;
 use protocol::wire::Endpoint;
@@ -44,6 +44,7 @@ pub(super) struct Executable {
     client: StateMachineServiceClient,
     process: Process,
     applied: LogId,
+    has_agenda: bool,
     restoring: Vec<u8>,
 }
 
@@ -112,7 +113,14 @@ impl Executable {
                 Err(_) => pause(INTERVAL),
             }
         };
-        Ok(Self { runtime, client, process, applied: LogId::default(), restoring: Vec::new() })
+        Ok(Self {
+            runtime,
+            client,
+            process,
+            applied: LogId::default(),
+            has_agenda: false,
+            restoring: Vec::new(),
+        })
     }
 
     async fn attach(&self) -> Result<Result<Info, AttachError>, RpcError> {
@@ -146,6 +154,7 @@ impl Machine for Executable {
     fn start(&mut self, _owner: &Attachment) -> Result<(), MachineError> {
         let info = self.call(self.attach())?;
         self.applied = LogId { term: info.applied_term, index: info.applied_index };
+        self.has_agenda = agenda::is_announced(&info.version);
         Ok(())
     }
 
@@ -167,6 +176,7 @@ impl Machine for Executable {
         while entries.peek().is_some() {
             let (mut batch, first_index) = (EntryBlobBuilder::new(), self.applied.index + 1);
             while let Some(entry) = entries.next_if(|_| batch.len_bytes() < BATCH_BYTES) {
+                let entry = entry.for_machine(self.has_agenda);
                 batch.push(&entry.header, &entry.command);
                 self.applied = LogId { term: entry.header.term, index: self.applied.index + 1 };
             }
@@ -179,6 +189,23 @@ impl Machine for Executable {
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
         let request = Query { boot: BOOT, min_applied_index: 0, query: query.clone() };
         self.call(self.client.query(in_time(), request))
+    }
+
+    fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
+        if !self.has_agenda {
+            return self.query(query);
+        }
+        let request = Query { boot: BOOT, min_applied_index: 0, query: query.clone() };
+        self.call(
+            self.client.query(in_time(), agenda::Call::QueryAt(request, time_ms).into_query()),
+        )
+    }
+
+    fn agenda(&self) -> Option<agenda::Agenda> {
+        let request =
+            self.has_agenda.then(|| agenda::Call::Review(BOOT, agenda::Review::default()))?;
+        let report = self.call(self.client.query(in_time(), request.into_query())).ok()?;
+        Some(agenda::Report::of(&report)?.agenda)
     }
 
     /// The contract has no call for it, but each snapshot begins with a sync.

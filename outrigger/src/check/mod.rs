@@ -2,7 +2,8 @@
 //!
 //! Runs the program several times with the same commands, each time in another way that happens in
 //! a cluster ([`trial::Trial`]). Compares the answers. Each run sends the commands twice: if the
-//! first round left different states, the second round can show it.
+//! first round left different states, the second round can show it. After each round, more than a
+//! year passes, so that timers fire. No effect is carried out.
 
 mod executable;
 mod trial;
@@ -19,7 +20,7 @@ use protocol::text_file;
 
 use crate::commands::{CommandError, invoked_as, print_line};
 use crate::supervisor::Programs;
-use trial::{FAILURE, NOT_JSON, REFUSED, Subject, Trial, at_once, shown};
+use trial::{FAILURE, NOT_JSON, PAUSES_MIN, REFUSED, Subject, Trial, at_once, shown};
 
 /// Longest time to look for a shorter list of commands that shows the same difference.
 const SHORTEN_LIMIT: Duration = Duration::from_secs(3);
@@ -193,12 +194,12 @@ fn explain(commands: &[Bytes], queries: &[Bytes], difference: &Difference) -> St
 
 /// Names the request of an answer. `None` for the state.
 fn request_at(index: usize, commands: &[Bytes], queries: &[Bytes]) -> Option<String> {
-    Some(if let Some(command) = commands.get(index) {
-        format!("the command \"{}\"", shown(command))
-    } else if let Some(command) = commands.get(index - commands.len()) {
-        format!("the command \"{}\" (sent a second time)", shown(command))
-    } else {
-        format!("the query \"{}\"", shown(queries.get(index - 2 * commands.len())?))
+    let round = commands.len() + PAUSES_MIN.len();
+    Some(match (index / round, commands.get(index % round)) {
+        (0, Some(command)) => format!("the command \"{}\"", shown(command)),
+        (1, Some(command)) => format!("the command \"{}\" (sent a second time)", shown(command)),
+        (0 | 1, None) => "the timers after the commands".to_owned(),
+        _ => format!("the query \"{}\"", shown(queries.get(index - 2 * round)?)),
     })
 }
 

@@ -14,7 +14,7 @@ use serde_json::Value;
 use state_machine::attachment::Attachment;
 use state_machine::bindings::process::CommandLine;
 use state_machine::bindings::program::Program;
-use state_machine::machine::{Machine, MachineError, RestoreFailure};
+use state_machine::machine::{Event, Machine, MachineError, RestoreFailure};
 use state_machine::register::Register;
 use tempfile::TempDir;
 
@@ -29,6 +29,8 @@ pub(super) const FAILURE: &str = "the program fails: ";
 pub(super) const REFUSED: &str = "refused: ";
 /// Takes the place of a state that cannot be compared.
 pub(super) const NOT_JSON: &str = "not JSON";
+/// Begins the last line of a state with timers or effects.
+const TRAILER: &str = "[\"outrigger-agenda-";
 /// Number of processes that one trial starts at the same time.
 const STARTS_AT_ONCE: usize = 6;
 /// Maximum number of restarts of the program in one trial.
@@ -40,6 +42,9 @@ const OTHER_SECOND: Duration = Duration::from_millis(1100);
 /// Time of the first command, in ms since 1970. Each later command is 1 s later. The time is 20:00
 /// UTC, so that other time zones have another date.
 const FIRST_TIME_MS: u64 = 1_767_297_600_000;
+/// After each round of commands, time passes up to these minutes after its end. The last one is a
+/// number of days, so the next round has the same time of the day.
+pub(super) const PAUSES_MIN: [u64; 3] = [10, 24 * 60, 400 * 24 * 60];
 pub(super) const OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
 
 /// A way to run the commands.
@@ -121,16 +126,17 @@ impl Subject {
         self.programs.executable.is_some()
     }
 
-    /// Sends the commands twice, then the queries. Returns all answers, then the state. If the
+    /// Sends the commands twice, and lets time pass after each round. Then the queries. Returns all answers, then the state. If the
     /// program fails, the last answer is the reason.
     pub(super) fn answers(
         &self,
         commands: &[Bytes],
         trial: Trial,
     ) -> Result<Vec<String>, CommandError> {
-        let log: Vec<Entry> = commands.iter().chain(commands).enumerate().map(entry).collect();
+        let log = log_of(commands);
+        let end_ms = log.last().map_or(FIRST_TIME_MS, |entry| entry.header.time_ms);
         let mut copy = self.new_copy(trial)?;
-        if let Err(error) = copy.run(&log, trial).and_then(|()| copy.look_at_state()) {
+        if let Err(error) = copy.run(&log, trial).and_then(|()| copy.look_at_state(end_ms)) {
             copy.answers.push(format!("{FAILURE}{error}"));
         }
         Ok(copy.answers)
@@ -192,18 +198,21 @@ fn other_clock() -> Option<Vec<String>> {
     Some(vec![format!("LD_PRELOAD={}", library.display()), "FAKETIME=+400d".to_owned()])
 }
 
-fn entry((position, command): (usize, &Bytes)) -> Entry {
-    let position = position as u64;
-    Entry {
-        header: EntryHeader {
-            kind: EntryKind::Command,
-            term: 1,
-            time_ms: FIRST_TIME_MS + 1000 * position,
-            session: 1,
-            sequence: position + 1,
-        },
-        command: command.clone(),
+fn log_of(commands: &[Bytes]) -> Vec<Entry> {
+    let (mut log, mut time_ms, mut sequence) = (Vec::new(), FIRST_TIME_MS, 0);
+    for _round in 0..2 {
+        for command in commands.iter().cloned() {
+            sequence += 1;
+            let header =
+                EntryHeader { kind: EntryKind::Command, term: 1, time_ms, session: 1, sequence };
+            log.push(Entry { header, command });
+            time_ms += 1000;
+        }
+        let pauses_ms = PAUSES_MIN.map(|minutes| time_ms + 60_000 * minutes);
+        log.extend(pauses_ms.map(|time_ms| Entry::with_event(&Event::default(), time_ms)));
+        [.., time_ms] = pauses_ms;
     }
+    log
 }
 
 impl Copy<'_> {
@@ -246,9 +255,8 @@ impl Copy<'_> {
         let mut shorter = log.to_vec();
         for (entry, answer) in shorter.iter_mut().zip(&answers) {
             if is_refused(answer) {
-                // A skip has no command, and a sequence number would give it a meaning.
-                entry.header = EntryHeader { kind: EntryKind::Skip, sequence: 0, ..entry.header };
-                entry.command.clear();
+                // Timers fire before a refused command, too.
+                *entry = Entry::with_event(&Event::default(), entry.header.time_ms);
             }
         }
         self.replace_process(Trial::WithoutRefused)?;
@@ -271,6 +279,10 @@ impl Copy<'_> {
     fn apply(&mut self, entries: &[Entry], batch: usize) -> Result<(), MachineError> {
         for entries in entries.chunks(batch) {
             let results = self.machine.apply(entries)?;
+            // On a cluster, the program would continue without that timer.
+            if let Some((warning, _)) = self.machine.agenda().and_then(|agenda| agenda.warning) {
+                return Err(MachineError::Program(warning));
+            }
             self.answers.extend(results.iter().map(text));
         }
         Ok(())
@@ -278,19 +290,22 @@ impl Copy<'_> {
 
     /// Appends the answers to the queries, then the state. A state that is not JSON is not
     /// compared: it can differ even if the program is correct.
-    fn look_at_state(&mut self) -> Result<(), MachineError> {
+    fn look_at_state(&mut self, time_ms: u64) -> Result<(), MachineError> {
         for query in &self.subject.queries {
-            let result = self.machine.query(query)?;
+            let result = self.machine.query_at(query, time_ms)?;
             self.answers.push(text(&result));
         }
         let saved = self.snapshot()?;
         // The last byte is not from the program.
         let state = saved.split_last().map_or(&[][..], |(_, state)| state);
-        // A helper file can write a header before the state.
+        // A helper file can write a header before the state, and timers and effects after it.
         let values = serde_json::Deserializer::from_slice(state).into_iter::<Value>();
         let values: Result<Vec<_>, _> =
             values.map(|value| value.map(|value| value.to_string())).collect();
         self.answers.push(match values {
+            Ok(values) if values.last().is_some_and(|last| last.starts_with(TRAILER)) => {
+                values[..values.len() - 1].join(" ")
+            }
             Ok(values) if values.len() == 1 || state.starts_with(b"\"outrigger-") => {
                 values.join(" ")
             }

@@ -47,7 +47,7 @@ pub(super) async fn show(change: &Change) -> Result<(), CommandError> {
                 return Err(unusable(&what, "It must answer or refuse every command.", old));
             }
             if comparison.different == 0 {
-                print(&compare_states(&old_trial, &new_trial).await.unwrap_or_default());
+                print(&compare_states(&old_trial, &new_trial, &history).await.unwrap_or_default());
             }
         }
         Err((what, reason)) => {
@@ -127,8 +127,8 @@ async fn compare(old: &Trial, new: &Trial, history: &History) -> Comparison {
 }
 
 /// A version that misreads the state can still give a few commands the same answers.
-async fn compare_states(old: &Trial, new: &Trial) -> Option<String> {
-    let (old, new) = tokio::join!(old.query(), new.query());
+async fn compare_states(old: &Trial, new: &Trial, history: &History) -> Option<String> {
+    let (old, new) = tokio::join!(old.query(history.time_ms), new.query(history.time_ms));
     (matches!(old, Ok(CommandResult::Done(_))) && old != new).then(|| {
         let both = side_by_side(&old, &new);
         format!("An empty query differs. Check that the new version understands the state.\n{both}")

@@ -5,7 +5,6 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
@@ -43,10 +42,12 @@ pub(super) struct History {
     snapshot: Option<StoredSnapshot>,
     /// The cluster id that state machines get.
     pub(super) origin: u128,
-    /// As the state machine gets them.
+    /// As a state machine with an agenda gets them.
     pub(super) entries: Vec<Entry>,
     /// Whether `entries` reaches the commit index.
     pub(super) is_complete: bool,
+    /// The cluster's time after them.
+    pub(super) time_ms: u64,
 }
 
 impl History {
@@ -68,7 +69,12 @@ impl History {
         let cluster = status.cluster.as_ref().and_then(|id| u128::from_str_radix(id, 16).ok());
         let origin = store.origin().or(cluster).unwrap_or_default();
         let is_complete = log.next() > log.commit;
-        Ok(Self { store, snapshot, origin, entries: log.prepare(sessions), is_complete })
+        let before_ms = sessions.session_table().time_ms();
+        let entries = log.prepare(sessions);
+        let time_ms =
+            entries.iter().map(|entry| entry.header.time_ms).rfind(|time_ms| *time_ms > 0);
+        let time_ms = time_ms.unwrap_or(before_ms);
+        Ok(Self { store, snapshot, origin, entries, is_complete, time_ms })
     }
 
     /// The last entry before `entries`.
@@ -175,11 +181,13 @@ impl Log {
                 sessions.fold(index, command);
             }
             let is_skipped = sessions.skips(index) || quarantined.contains(&index);
-            let command = command.filter(|command| command.kind == Kind::Apply && !is_skipped);
-            let Some(Command { time_ms, session, sequence, body, .. }) = command else {
-                let kind = EntryKind::Skip;
-                let header = EntryHeader { kind, term, time_ms: 0, session: 0, sequence: 0 };
-                return Entry { header, command: Bytes::new() };
+            let command = command.filter(|_| !is_skipped);
+            let Some(Command { kind: Kind::Apply, time_ms, session, sequence, body, .. }) = command
+            else {
+                let event = command.and_then(|command| Some((command.time_ms, command.event()?)));
+                let (kind, (time_ms, command)) = (EntryKind::Skip, event.unwrap_or_default());
+                let header = EntryHeader { kind, term, time_ms, session: 0, sequence: 0 };
+                return Entry { header, command };
             };
             let (kind, session) = (EntryKind::Command, public_session_id(session));
             Entry { header: EntryHeader { kind, term, time_ms, session, sequence }, command: body }
@@ -233,6 +241,7 @@ impl Disk for Untouched {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use raft::consensus::Term;
 
     use super::*;

@@ -11,7 +11,7 @@ use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
     self as contract, Apply, Attach, AttachError, BeginRestore, CONTRACT_VERSION, CommandResult,
     FinishRestore, Info, MAX_CHUNK_BYTES, Query, Restoring, StateMachineServiceClient,
-    WriteRestore,
+    WriteRestore, agenda,
 };
 use protocol::wire::{Connection, Endpoint, MAX_DEADLINE};
 use raft::consensus::LogId;
@@ -31,6 +31,7 @@ pub(super) struct Trial {
     _owner: Connection<VersionServiceClient>,
     machine: Connection<StateMachineServiceClient>,
     origin: u128,
+    has_agenda: bool,
 }
 
 impl Trial {
@@ -41,10 +42,13 @@ impl Trial {
         let machine =
             contract::connect(&Endpoint::Unix(socket), origin, NODE, BOOT, APPLY_LIMIT).await;
         let machine = machine.map_err(|error| error.to_string())?;
-        let (trial, since) = (Self { _owner: owner, machine, origin }, Instant::now());
+        let (trial, since) =
+            (Self { _owner: owner, machine, origin, has_agenda: false }, Instant::now());
         loop {
             match trial.attach(STALL_LIMIT).await.map_err(|error| error.to_string())? {
-                Ok(_) => return Ok(trial),
+                Ok(info) => {
+                    return Ok(Self { has_agenda: agenda::is_announced(&info.version), ..trial });
+                }
                 Err(AttachError::NotRunning { reason, .. })
                     if reason == STARTING && since.elapsed() < STALL_LIMIT =>
                 {
@@ -79,7 +83,7 @@ impl Trial {
 
     /// Applies one entry, so that a failure belongs to it.
     pub(super) async fn apply(&self, index: u64, entry: &Entry) -> Result<CommandResult, String> {
-        let mut batch = EntryBlobBuilder::new();
+        let (mut batch, entry) = (EntryBlobBuilder::new(), entry.for_machine(self.has_agenda));
         batch.push(&entry.header, &entry.command);
         let request = Apply { boot: BOOT, first_index: index, entries: batch.finish() };
         let mut applied =
@@ -88,8 +92,11 @@ impl Trial {
     }
 
     /// Asks the empty query, which many programs answer with a summary of their state.
-    pub(super) async fn query(&self) -> Result<CommandResult, String> {
-        let request = Query { boot: BOOT, min_applied_index: 0, query: Bytes::new() };
+    pub(super) async fn query(&self, time_ms: u64) -> Result<CommandResult, String> {
+        let mut request = Query { boot: BOOT, min_applied_index: 0, query: Bytes::new() };
+        if self.has_agenda {
+            request = agenda::Call::QueryAt(request, time_ms).into_query();
+        }
         self.call(self.machine.client.query(within(APPLY_LIMIT), request)).await
     }
 

@@ -112,7 +112,7 @@ impl World {
             }
             MachineTask::Restore(meta) => self.begin_restore(slot, meta),
             MachineTask::Checksum(_) => unreachable!("simulated nodes ask for no comparison"),
-            MachineTask::Apply { .. } | MachineTask::Query { .. } => {
+            MachineTask::Apply { .. } | MachineTask::Query { .. } | MachineTask::Review(_) => {
                 self.send_to_machine(slot, MachineWork::Task(call));
             }
         }
@@ -282,13 +282,21 @@ impl World {
                 self.check_state(slot, place);
                 self.answer_batches(slot, answers);
             }
-            MachineTask::Query { query, read_index, bytes } => {
+            MachineTask::Query { query, read_index, bytes, time_ms } => {
                 let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
                 let request = Query { boot, min_applied_index: read_index.0, query: bytes };
-                let event = match machine.host.query(&request)? {
+                let event = match machine.host.query_at(&request, time_ms)? {
                     Ok(result) => {
                         LinkEvent::Event(ticket.1, MachineEvent::Answered { query, result })
                     }
+                    Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
+                };
+                self.reply_from_machine(slot, ticket, event);
+            }
+            MachineTask::Review(review) => {
+                let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
+                let event = match machine.host.review(boot, &review)? {
+                    Ok(report) => LinkEvent::Event(ticket.1, MachineEvent::Reviewed(report.into())),
                     Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
                 };
                 self.reply_from_machine(slot, ticket, event);

@@ -15,6 +15,7 @@ use protocol::client::health::{MonitorServiceRequest, MonitorServiceResponse};
 use protocol::client::{ClientServiceRequest, ClientServiceResponse, batch};
 use protocol::hex::{from_hex, to_hex};
 use protocol::keys::ClusterKeys;
+use protocol::machine::agenda;
 use protocol::machine::versions::{VersionServiceRequest, VersionServiceResponse};
 use protocol::machine::{StateMachineServiceRequest, StateMachineServiceResponse};
 use protocol::member::{MemberServiceRequest, MemberServiceResponse};
@@ -47,6 +48,8 @@ async fn every_kind_of_message_is_recorded_and_unchanged() {
     recording.contract::<MemberServiceResponse>("member-answer");
     recording.contract::<StateMachineServiceRequest>("machine-request");
     recording.contract::<StateMachineServiceResponse>("machine-answer");
+    recording.contract::<agenda::Call>("agenda-request");
+    recording.contract::<agenda::Report>("agenda-answer");
     recording.contract::<VersionServiceRequest>("version-request");
     recording.contract::<VersionServiceResponse>("version-answer");
     recording.contract::<Envelope>("gossip-envelope");

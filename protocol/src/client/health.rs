@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::NodeStatus;
+use super::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
 use crate::level::LevelStatus;
 use crate::machine::versions::ProgramStatus;
 use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io, Service};
@@ -35,6 +36,10 @@ pub trait MonitorService {
     /// Lets all copies compute a checksum of their state at one entry. Returns when they have, or
     /// shortly before the deadline. Needs the right to write. The error is text for operators.
     async fn compare() -> Result<Comparison, String>;
+    /// Returns what the leader says about effects. `None` if its state machine has no agenda.
+    async fn effects_status() -> Option<EffectsStatus>;
+    /// Only the leader answers. Changes need the rights of an operator. The error is text.
+    async fn effects(request: EffectsRequest) -> Result<EffectsAnswer, String>;
 }
 
 /// The checksums of all copies at one entry.

@@ -7,6 +7,7 @@
 //! because released clients match on them and decode each variant by its position.
 
 pub mod batch;
+pub mod effects;
 pub mod health;
 pub mod introduction;
 pub mod operation;

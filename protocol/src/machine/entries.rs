@@ -6,7 +6,7 @@
 //! | offset | bytes | field | meaning |
 //! |---|---|---|---|
 //! | 0 | 4 | `len` | length of `command` |
-//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command |
+//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command, 2 = [event](Entry::event) |
 //! | 5 | 8 | `term` | term in which the entry was appended |
 //! | 13 | 8 | `time_ms` | the leader's clock in ms since 1970; never decreases along the log |
 //! | 21 | 8 | `session` | session id of the client, 0 = none |
@@ -20,6 +20,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use super::agenda::Event;
 use crate::client::MAX_COMMAND_BYTES;
 
 /// Length of a record before its command, in bytes.
@@ -27,6 +28,9 @@ pub const ENTRY_HEADER_BYTES: usize = 37;
 
 /// Longest batch, in bytes: 1 MiB of records, and one more entry of the largest size.
 pub const MAX_BATCH_BYTES: usize = (1 << 20) + ENTRY_HEADER_BYTES + MAX_COMMAND_BYTES;
+
+/// Decoded as a skip with bytes, because released programs match on all of [`EntryKind`].
+const EVENT: u8 = 2;
 
 /// Whether an entry contains a command for the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +71,8 @@ impl EntryHeader {
 pub struct Entry {
     /// All fields except the command.
     pub header: EntryHeader,
-    /// The command; empty for [`EntryKind::Skip`]. Shares the buffer of the batch.
+    /// The command; empty for [`EntryKind::Skip`], except in an [event](Entry::event). Shares the
+    /// buffer of the batch.
     pub command: Bytes,
 }
 
@@ -77,6 +82,28 @@ impl Entry {
         let header =
             EntryHeader { kind: EntryKind::Command, term: 1, time_ms: 0, session: 0, sequence: 0 };
         Entry { header, command: command.into() }
+    }
+
+    /// Returns an entry of term 1 with this event. For tests of a state machine.
+    pub fn with_event(event: &Event, time_ms: u64) -> Entry {
+        let Entry { header, command } = Entry::with_command(event.encode());
+        Entry { header: EntryHeader { kind: EntryKind::Skip, time_ms, ..header }, command }
+    }
+
+    /// Returns the event of this entry. Only a state machine with an [agenda](super::agenda) gets
+    /// any. Their result is that of a skip.
+    pub fn event(&self) -> Option<Event> {
+        let is_event = self.header.kind == EntryKind::Skip && !self.command.is_empty();
+        is_event.then(|| serde_json::from_slice(&self.command).unwrap_or_default())
+    }
+
+    /// Returns the entry for a state machine with or without an agenda.
+    #[must_use]
+    pub fn for_machine(&self, has_agenda: bool) -> Entry {
+        if has_agenda || self.header.kind == EntryKind::Command {
+            return self.clone();
+        }
+        Entry { header: EntryHeader { time_ms: 0, ..self.header }, command: Bytes::new() }
     }
 }
 
@@ -191,6 +218,7 @@ impl Entries {
         let kind = match head.get_u8() {
             0 if command_bytes == 0 => EntryKind::Skip,
             1 => EntryKind::Command,
+            EVENT if command_bytes > 0 => EntryKind::Skip,
             kind => return Err(BlobError::BadKind { offset, kind }),
         };
         let header = EntryHeader {
@@ -238,25 +266,21 @@ impl EntryBlobBuilder {
         EntryBlobBuilder::default()
     }
 
-    /// Adds one entry.
+    /// Adds one entry. A skip with bytes is an [event](Entry::event).
     ///
     /// # Panics
-    /// The command exceeds [`MAX_COMMAND_BYTES`], or a skip has a command. Entries are checked
-    /// before they are proposed.
+    /// The command exceeds [`MAX_COMMAND_BYTES`]. Entries are checked before they are proposed.
     pub fn push(&mut self, header: &EntryHeader, command: &[u8]) {
         assert!(
             command.len() <= MAX_COMMAND_BYTES,
             "command of {} bytes exceeds the limit",
             command.len()
         );
-        assert!(
-            header.kind == EntryKind::Command || command.is_empty(),
-            "a skipped entry has no command"
-        );
+        let is_event = header.kind == EntryKind::Skip && !command.is_empty();
         self.records.reserve(ENTRY_HEADER_BYTES + command.len());
         self.records
             .put_u32_le(u32::try_from(command.len()).expect("the limit is far below 4 GiB"));
-        self.records.put_u8(header.kind as u8);
+        self.records.put_u8(if is_event { EVENT } else { header.kind as u8 });
         self.records.put_u64_le(header.term);
         self.records.put_u64_le(header.time_ms);
         self.records.put_u64_le(header.session);

@@ -12,6 +12,7 @@
 //!
 //! Indexes and terms refer to the Raft log; 0 means "none yet".
 
+pub mod agenda;
 pub mod entries;
 pub mod failure;
 pub mod snapshot;

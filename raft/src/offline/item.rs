@@ -141,6 +141,8 @@ fn kind_name(kind: Kind) -> &'static str {
         Kind::SetTime => "set-time",
         Kind::Level => "level",
         Kind::Switch => "switch",
+        Kind::Event => "event",
+        Kind::Resume => "resume-effects",
     }
 }
 

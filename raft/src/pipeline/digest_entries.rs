@@ -5,6 +5,7 @@
 //! the log and the peers, then the rest. It never waits for a full queue. When a limit is reached,
 //! callers get `Busy`, and the timers continue.
 
+mod agenda;
 mod committed;
 mod comparison;
 mod condition;
@@ -20,12 +21,14 @@ mod switch;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use protocol::client::effects::EffectsStatus;
 use protocol::client::{QueryError, SubmitError};
 use protocol::level::Level;
 use tokio::sync::oneshot;
 
 pub use self::events::{EntriesActions, EntriesEvent, FetchFor, Submission};
 
+use self::agenda::Duties;
 use self::comparison::Copies;
 pub use self::comparison::Verdicts;
 use self::condition::Pace;
@@ -88,6 +91,8 @@ pub struct DigestEntries {
     programs: Programs,
     copies: Copies,
     exceptions: Exceptions,
+    duties: Duties,
+    effects_of_leader: Option<(NodeId, EffectsStatus)>,
     pace: Pace,
     starts: Starts,
     /// Tick since which this node is refused, and has a peer to ask for the majority.
@@ -137,6 +142,8 @@ impl DigestEntries {
             programs: Programs::default(),
             copies: Copies::default(),
             exceptions: Exceptions::default(),
+            duties: Duties::default(),
+            effects_of_leader: None,
             pace: Pace::default(),
             starts: Starts::default(),
             refused_at: None,
@@ -192,7 +199,7 @@ impl DigestEntries {
     ) -> EntriesActions {
         self.clock.advance(clock_ms, steady_ms);
         let mut actions = EntriesActions::default();
-        let mut proposals = Vec::new();
+        let (mut proposals, tick_before) = (Vec::new(), self.now);
         for event in events.drain(..) {
             self.handle_event(event, &mut proposals, &mut actions);
         }
@@ -201,6 +208,10 @@ impl DigestEntries {
         if !proposals.is_empty() {
             self.step(Input::Propose(proposals), &mut actions);
         }
+        if self.now > tick_before {
+            self.follow_agenda(&mut actions);
+        }
+        self.commits.time_ms = self.clock.next_stamp_ms();
         if !self.transfers.is_empty() {
             let status = self.raft().status();
             self.transfers.settle(&status, self.now);
@@ -256,6 +267,10 @@ impl DigestEntries {
             }
             EntriesEvent::Condition(reply) => drop(reply.send(self.condition())),
             EntriesEvent::Compare { asks, reply } => drop(reply.send(self.comparison(asks))),
+            EntriesEvent::Effects(request, reply) => {
+                drop(reply.send(self.operate_effects(&request)));
+            }
+            EntriesEvent::EffectDropped(position) => self.forget_effect(position),
             EntriesEvent::OwnFiles(own) => self.programs.own = own.map(|own| *own),
             EntriesEvent::Submit(submission) => self.admit(submission, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
@@ -452,7 +467,9 @@ impl DigestEntries {
             return None;
         }
         let (kind, body) = (Kind::SetTime, Bytes::new());
-        let command = Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body };
+        let back_ms = self.clock.next_stamp_ms().saturating_sub(time_ms);
+        let sequence = if self.has_events() { back_ms } else { 0 };
+        let command = Command { kind, time_ms, session: 0, sequence, acked_below: 0, body };
         Some(self.proposal(&command))
     }
 
@@ -463,10 +480,15 @@ impl DigestEntries {
     }
 
     fn step(&mut self, input: Input, actions: &mut EntriesActions) {
+        let output = self.step_core(input);
+        self.handle_output(output, actions);
+    }
+
+    fn step_core(&mut self, input: Input) -> Output {
         let raft = self.raft.take().expect("no step is running");
         let (raft, output) = raft.step(input);
         self.raft = Some(raft);
-        self.handle_output(output, actions);
+        output
     }
 
     fn handle_output(&mut self, output: Output, actions: &mut EntriesActions) {
@@ -499,9 +521,11 @@ impl DigestEntries {
             }
         }
         for (id, read_index) in output.reads {
+            self.duties.confirm(id);
             self.commits.reads.confirm(id, read_index);
         }
         for (id, refusal) in output.refused_reads {
+            self.duties.refuse(id);
             self.commits.reads.refuse(id, stage_error(refusal, QueryError::Busy));
         }
         let core_reads = |fetch| (FetchFor::Core, fetch, MAX_FETCH_BYTES);

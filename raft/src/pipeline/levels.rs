@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use protocol::kv;
 use protocol::level::{self, FIRST_OF_STORE, Level, LevelStatus};
-use protocol::machine::KV_TYPE;
+use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
 
 use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Index, Membership, NodeId, Payload};
@@ -23,8 +23,10 @@ pub(super) struct Levels {
     own: Level,
     raft: Level,
     has_attached: bool,
-    /// `None` for other state machines: their rules do not depend on the level.
-    store: Option<Level>,
+    /// Of the key-value store, or of the process that gives a program its events. `None` for other
+    /// state machines: their rules do not depend on the level.
+    machine: Option<Level>,
+    is_store: bool,
     peers: BTreeMap<NodeId, Option<Level>>,
     unreadable: Option<Index>,
 }
@@ -45,7 +47,7 @@ impl Levels {
     }
 
     pub(super) fn status(&self) -> LevelStatus {
-        let known = self.store.map_or(self.raft, |store| store.min(self.raft));
+        let known = self.machine.map_or(self.raft, |machine| machine.min(self.raft));
         LevelStatus { cluster: self.cluster, known: self.has_attached.then_some(known) }
     }
 
@@ -61,7 +63,12 @@ impl Levels {
 
     pub(super) fn note_machine(&mut self, name: &str, version: &str) {
         self.has_attached = true;
-        self.store = (name == KV_TYPE).then(|| level::of_store(version));
+        self.is_store = name == KV_TYPE;
+        self.machine = match name {
+            KV_TYPE => Some(level::of_store(version)),
+            PROGRAM_TYPE => Some(level::named_in(version)),
+            _ => None,
+        };
     }
 
     /// The peer may be the only source of the level: a newer snapshot can be unreadable here.
@@ -92,10 +99,10 @@ impl Levels {
                 self.cluster
             )
         };
-        let cause = match (self.unreadable, self.store) {
+        let cause = match (self.unreadable, self.machine) {
             _ if self.raft < self.cluster => lacks("raft", self.raft),
             (Some(index), _) => format!("this raft cannot read entry {index}"),
-            (None, Some(store)) if store < self.cluster => lacks("state-machine", store),
+            (None, Some(known)) if known < self.cluster => lacks("state-machine", known),
             (None, _) => return None,
         };
         Some(format!("{cause}. Upgrade Outrigger on this node, and keep its data"))
@@ -105,7 +112,7 @@ impl Levels {
     /// store that knows a higher level might execute what older stores refuse, or have refused.
     pub(super) fn refusal(&self, command: &Bytes, level: Level) -> Option<String> {
         let level = level.max(FIRST_OF_STORE);
-        self.store.filter(|store| *store > level)?;
+        self.machine.filter(|store| self.is_store && *store > level)?;
         match kv::command::Command::decode(command).map(|command| command.level()) {
             Ok(needed) if needed <= level => None,
             Ok(needed) => Some(format!(

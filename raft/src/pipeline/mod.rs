@@ -20,6 +20,7 @@ pub mod backlog;
 mod clock;
 pub mod digest_commits;
 pub mod digest_entries;
+mod effects;
 pub mod entries;
 pub mod leadership_transfer;
 mod levels;

@@ -98,6 +98,8 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
 /// Logs what the author of the program must know. `outrigger dev` shows the lines of [`AUTHOR`].
 struct ProgramNews {
     skipped: Option<String>,
+    /// The logged warnings about timers and effects, and when new ones may follow.
+    effects: (Vec<String>, Option<Instant>),
     is_difference_logged: bool,
     is_difference_stored: bool,
     split: Alarm,
@@ -109,6 +111,7 @@ impl ProgramNews {
     fn new() -> Self {
         Self {
             skipped: None,
+            effects: (Vec::new(), None),
             is_difference_logged: false,
             is_difference_stored: false,
             split: Alarm::new(REPEAT_WARNING),
@@ -125,6 +128,16 @@ impl ProgramNews {
             if let Some(text) = self.skipped.as_ref().filter(|_| leads) {
                 tracing::warn!(target: AUTHOR, "{text}");
             }
+        }
+        let (logged, quiet_until) = &mut self.effects;
+        if let Some(effects) =
+            condition.effects.as_ref().filter(|_| leads && *quiet_until <= Some(now))
+        {
+            for text in effects.warnings.iter().filter(|text| !logged.contains(text)) {
+                tracing::warn!(target: AUTHOR, "{text}");
+                *quiet_until = Some(now + REPEAT_ERROR);
+            }
+            logged.clone_from(&effects.warnings);
         }
         if let Some(text) = difference {
             if !std::mem::replace(&mut self.is_difference_logged, true) {

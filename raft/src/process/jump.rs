@@ -110,6 +110,8 @@ pub(super) fn attempt(
     let mut sessions = Sessions::from_table(session_table);
     sessions.advance(index);
     sessions.compacted(index);
+    // The old cluster may have performed them, or may still run.
+    sessions.hold_effects();
     let state = store.read(&whole)?;
     let last = LogId::new(wal.last().term, index);
     let meta = SnapshotMeta { last, membership_index: index, ..whole.meta };

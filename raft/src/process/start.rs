@@ -189,6 +189,7 @@ impl Opened {
         let log_time_ms = session_table.as_ref().map_or(0, SessionTable::time_ms);
         let (remembered, to_store) = watch::channel(self.remembered);
         let second_stage = DigestCommits::new(first, session_table)
+            .with_loading(self.jump.is_some())
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick))
             .with_compare_interval(config.compare_interval.map(|time| in_ticks(time, config.tick)));
         let stage = entries_stage(&config, &node, restored, second_stage)

@@ -15,7 +15,7 @@
 //! machine gets only the [`public_session_id`].
 //!
 //! A session expires when it is unused for longer than its time to live. Time is *log time*: the
-//! time stamp of the latest command. So sessions do not expire in an idle cluster.
+//! time stamp of the latest command. In an idle cluster, the leader writes an event for that.
 //!
 //! Snapshots contain the table as a [`SessionTable`].
 
@@ -32,6 +32,7 @@ use std::sync::Arc;
 pub use protocol::client::CommandId;
 use protocol::client::{Outcome, SubmitError};
 use protocol::level::Level;
+use protocol::machine::KV_TYPE;
 use protocol::machine::versions::Version;
 use ring::digest;
 
@@ -122,6 +123,8 @@ pub enum Verdict {
     LevelRaised,
     /// The program has another version. Nothing to apply.
     Switched,
+    /// An event, or the end of the hold on effects. No result is expected.
+    Noted,
     /// Not applied, for this reason.
     Refused(SubmitError),
 }
@@ -201,6 +204,21 @@ impl Sessions {
         &self.table.switches
     }
 
+    /// Whether the cluster must perform no effects.
+    pub fn holds_effects(&self) -> bool {
+        self.table.holds_effects
+    }
+
+    /// Holds all effects until an entry resumes them. The key-value store has none.
+    pub(crate) fn hold_effects(&mut self) {
+        self.table.holds_effects = &*self.table.machine != KV_TYPE;
+    }
+
+    /// The first session expires at an entry with a later time.
+    pub(crate) fn first_deadline_ms(&self) -> Option<u64> {
+        self.deadlines.first().map(|(deadline_ms, _)| *deadline_ms)
+    }
+
     /// Whether the state machine must skip the command at `index`.
     pub fn skips(&self, index: Index) -> bool {
         self.table.skipped.contains(&index)
@@ -264,6 +282,11 @@ impl Sessions {
                 let from = from.filter(|from| *from <= index).unwrap_or(index.next());
                 self.table.switches.add(Switch { from, version });
                 Verdict::Switched
+            }
+            Kind::Event => Verdict::Noted,
+            Kind::Resume => {
+                self.table.holds_effects = false;
+                Verdict::Noted
             }
             Kind::Apply if command.session == 0 => Verdict::Apply,
             Kind::Apply => self.fold_numbered(index, command),

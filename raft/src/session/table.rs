@@ -2,7 +2,7 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 2 | version: 5 with versions of a program, else 3 at level 0, else 4 |
+//! | 0 | 2 | version: 6 while effects are held, else 5 with versions of a program, else 3 at level 0, else 4 |
 //! | 2 | 8 | last entry in the table |
 //! | 10 | 8 | log time, milliseconds since 1970 |
 //! | 18 | 4 | number of sessions |
@@ -14,7 +14,7 @@
 //! | … | 8 each | indexes of the commands that must not be applied, ascending |
 //! | … | 1 | length of the type of the cluster's state machine; not in version 1 |
 //! | … | … | this type |
-//! | … | 4 | number of versions of the program; only in version 5 |
+//! | … | 4 | number of versions of the program; from version 5 on |
 //! | … | 16 each | the first entry of a version, ascending, and its checksum |
 //!
 //! A session:
@@ -56,7 +56,8 @@ use super::window::{Applied, Session};
 use super::{MAX_REMEMBERED_COMMANDS, MAX_SESSIONS, MAX_TTL_MS};
 use crate::consensus::{Index, SnapshotMeta};
 
-const VERSION: u16 = 5;
+const VERSION: u16 = 6;
+const WITHOUT_HOLD: u16 = 5;
 const WITHOUT_SWITCHES: u16 = 4;
 const WITHOUT_LEVEL: u16 = 3;
 
@@ -83,6 +84,8 @@ pub struct SessionTable {
     /// For each level from 1 on, the entry that raised the cluster to it.
     pub(super) raises: Vec<Index>,
     pub(super) switches: Switches,
+    /// From `--load` until an operator resumes the effects.
+    pub(super) holds_effects: bool,
 }
 
 /// Summary of a session table, from its first bytes.
@@ -195,9 +198,11 @@ impl SessionTable {
         let mut buffer = Vec::new();
         // The level decides, not this program: every member must be able to install the snapshot.
         let version = match (self.level(), self.switches.newest()) {
+            // A loaded cluster begins with this node alone.
+            _ if self.holds_effects => VERSION,
             (0, None) => WITHOUT_LEVEL,
             (_, None) => WITHOUT_SWITCHES,
-            (_, Some(_)) => VERSION,
+            (_, Some(_)) => WITHOUT_HOLD,
         };
         buffer.put_u16_le(version);
         buffer.put_u64_le(self.last_index.0);
@@ -260,7 +265,8 @@ impl SessionTable {
             return Err(SessionTableError::UnknownVersion { version });
         }
         let (last_index, time_ms) = (Index(reader.u64()?), reader.u64()?);
-        let table = Self { last_index, time_ms, ..Self::default() };
+        let holds_effects = version > WITHOUT_HOLD;
+        let table = Self { last_index, time_ms, holds_effects, ..Self::default() };
         let (users, places) = (BTreeSet::new(), BTreeSet::new());
         Decoder { table, reader, version, users, places }.finish()
     }
@@ -404,7 +410,8 @@ impl Decoder<'_> {
             self.reader.require(fits, "versions of the program out of order")?;
             self.table.switches.add(Switch { from, version });
         }
-        self.reader.require(self.table.switches.newest().is_some(), "no version of the program")
+        let has_reason = self.table.switches.newest().is_some() || self.table.holds_effects;
+        self.reader.require(has_reason, "no version of the program")
     }
 
     fn read_session(&mut self) -> Result<(), SessionTableError> {

@@ -329,6 +329,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Kind::SetTime),
         1 => Just(Kind::Level),
         1 => Just(Kind::Switch),
+        1 => prop_oneof![Just(Kind::Event), Just(Kind::Resume)],
     ];
     let numbers = (0..24u64, 0..12u64, 0..8u64);
     (kind, numbers, 0..400u64, 1..60u64, 0..9usize).prop_map(
@@ -337,7 +338,7 @@ fn step() -> impl Strategy<Value = Step> {
             command.kind = kind;
             match kind {
                 Kind::OpenSession => command.body = Command::ttl_body(ttl_ms),
-                Kind::RenewSession | Kind::CloseSession | Kind::SetTime => {
+                Kind::RenewSession | Kind::CloseSession | Kind::SetTime | Kind::Resume => {
                     command.body = Bytes::new();
                 }
                 Kind::Quarantine => command.body = Command::quarantine_body(Index(ttl_ms)),
@@ -345,6 +346,7 @@ fn step() -> impl Strategy<Value = Step> {
                 Kind::Switch => {
                     command.body = Command::switch_body(Version(ttl_ms), Some(Index(ttl_ms / 2)));
                 }
+                Kind::Event => command.body = "{}".into(),
                 Kind::Machine => command.body = Bytes::from(format!("m{ttl_ms}")),
                 Kind::Apply => command.body = Bytes::from((ttl_ms / 40).to_string()),
             }

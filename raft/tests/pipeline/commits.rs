@@ -94,7 +94,7 @@ impl World {
                 MachineTask::Restore(meta) => self.restores.push(meta.last.index.0),
                 MachineTask::Refuse(reason) => self.refused.push(reason),
                 MachineTask::Discard(reason) => self.discarded.push(reason),
-                MachineTask::Checksum(_) => panic!("no comparison"),
+                MachineTask::Checksum(_) | MachineTask::Review(_) => panic!("unexpected: {task:?}"),
             }
         }
     }

@@ -92,7 +92,9 @@ impl Node {
                 self.is_discarded = self.stored.is_some();
                 (reason, None)
             }
-            other @ (MachineTask::Query { .. } | MachineTask::Restore(_)) => panic!("{other:?}"),
+            other @ (MachineTask::Query { .. }
+            | MachineTask::Restore(_)
+            | MachineTask::Review(_)) => panic!("{other:?}"),
         };
         self.count = None;
         Some(MachineEvent::Detached { reason, poison })

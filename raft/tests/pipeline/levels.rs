@@ -18,6 +18,8 @@ use crate::pipeline::entries::{settle, stage_of, submission};
 use crate::support::log::LogContent;
 use crate::support::membership;
 
+pub(super) const NEXT: Level = KNOWN + 1;
+
 fn store(level: Level, applied: LogId) -> MachineEvent {
     let (name, version) = ("kv".to_owned(), format!("9.0.0+level.{level}"));
     MachineEvent::Attached { attachment: 0, applied, name, version }
@@ -40,14 +42,14 @@ impl Node {
         Self { stage, inbox: Vec::new(), from_store, applied, commands: Vec::new() }
     }
 
-    /// Restarts the node with its data, and with programs that know level 2.
+    /// Restarts the node with its data, and with programs that know the next level.
     pub(super) fn upgrade(&mut self) {
         let (raft, status) = (self.stage.raft(), self.stage.raft().status());
         let entries = raft.cached_entries(Index(1), status.last.index, usize::MAX);
         let log = LogContent { hard_state: raft.hard_state(), entries, ..LogContent::default() };
         *self = Self {
             commands: self.commands.clone(),
-            ..Self::new(status.id, (2, 2), log.restored(usize::MAX), self.applied)
+            ..Self::new(status.id, (NEXT, NEXT), log.restored(usize::MAX), self.applied)
         };
     }
 }
@@ -76,9 +78,9 @@ impl Member for Node {
     }
 }
 
-/// Nodes 1 and 2 know level 2. Node 1 leads.
+/// Nodes 1 and 2 know the next level. Node 1 leads.
 pub(super) fn cluster(third: (Level, Level)) -> [Node; 3] {
-    let mut nodes = [(1, (2, 2)), (2, (2, 2)), (3, third)]
+    let mut nodes = [(1, (NEXT, NEXT)), (2, (NEXT, NEXT)), (3, third)]
         .map(|(id, known)| Node::new(NodeId(id), known, Restored::default(), LogId::default()));
     nodes[0].inbox.push(EntriesEvent::Bootstrap(membership(&[1, 2, 3], &[])));
     run(&mut nodes, 200);
@@ -91,34 +93,41 @@ fn levels(nodes: &mut [Node; 3]) -> [Level; 3] {
 
 #[test]
 fn level_rises_once_when_the_last_program_is_upgraded() {
-    for third in [(1, 2), (2, 1)] {
+    for third in [(KNOWN, NEXT), (NEXT, KNOWN)] {
         let mut nodes = cluster(third);
-        assert_eq!(levels(&mut nodes), [1; 3]);
+        assert_eq!(levels(&mut nodes), [KNOWN; 3]);
         let warning = nodes[0].condition().level_warning().unwrap();
-        assert!(warning.ends_with("1 because of n3 (knows 1: upgrade it)"), "{warning}");
+        assert!(
+            warning.ends_with(&format!("{KNOWN} because of n3 (knows {KNOWN}: upgrade it)")),
+            "{warning}"
+        );
 
         nodes[2].upgrade();
         run(&mut nodes, 50);
-        assert_eq!((levels(&mut nodes), nodes[0].condition().level_warning()), ([2; 3], None));
+        assert_eq!((levels(&mut nodes), nodes[0].condition().level_warning()), ([NEXT; 3], None));
         nodes.iter_mut().for_each(Node::upgrade);
         run(&mut nodes, 300);
-        assert_eq!(nodes[0].applied.index, Index(5), "the membership, two no-ops, two raises");
+        let entries = Index(3 + u64::from(NEXT));
+        assert_eq!(nodes[0].applied.index, entries, "the membership, two no-ops, the raises");
     }
 }
 
 #[test]
 fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade() {
-    for (third, program) in [((1, 2), "raft"), ((2, 1), "state-machine")] {
+    for (third, program) in [((KNOWN, NEXT), "raft"), ((NEXT, KNOWN), "state-machine")] {
         let mut nodes = cluster(third);
         run(&mut nodes[..2], 2_900);
-        assert_eq!(levels(&mut nodes), [1; 3], "it does not count as dead yet");
+        assert_eq!(levels(&mut nodes), [KNOWN; 3], "it does not count as dead yet");
         run(&mut nodes[..2], 200);
-        assert_eq!(levels(&mut nodes), [2, 2, 1]);
+        assert_eq!(levels(&mut nodes), [NEXT, NEXT, KNOWN]);
 
         nodes[0].inbox.push(submission("PUT a 1".into()).0);
         run(&mut nodes, 200);
         let halt = nodes[2].condition().halt.unwrap();
-        assert_contains!(halt, format!("level 2, but this {program} knows only level 1"));
+        assert_contains!(
+            halt,
+            format!("level {NEXT}, but this {program} knows only level {KNOWN}")
+        );
         assert_eq!(nodes.each_ref().map(|node| node.commands.len()), [1, 1, 0]);
 
         let (target, (reply, mut transfer)) = (Some(NodeId(3)), oneshot::channel());
@@ -137,7 +146,7 @@ fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade()
 /// Found by review.
 #[test]
 fn level_from_a_wrong_greeting_is_not_passed_on() {
-    let mut nodes = cluster((2, 2));
+    let mut nodes = cluster((NEXT, NEXT));
     let level = LevelStatus { cluster: 9, known: None };
     nodes[2].inbox.push(greet(2, Greeting { level, ..Greeting::default() }));
     run(&mut nodes, 10);
@@ -147,7 +156,7 @@ fn level_from_a_wrong_greeting_is_not_passed_on() {
 #[test]
 fn nothing_is_applied_after_an_unknown_level_or_an_unreadable_entry() {
     for (unknown, cause) in [
-        (entry_of(2, Kind::Level, (0, 0), Command::level_body(KNOWN + 1)), "raft knows only"),
+        (entry_of(2, Kind::Level, (0, 0), Command::level_body(NEXT)), "raft knows only"),
         (entry(2, Payload::Command(vec![200; 40].into())), "cannot read entry 2"),
         (entry_of(2, Kind::SetTime, (0, 0), "a new field"), "cannot read entry 2"),
     ] {
@@ -162,9 +171,21 @@ fn nothing_is_applied_after_an_unknown_level_or_an_unreadable_entry() {
     }
 }
 
+/// Its program would get no events, and so differ from the others.
+#[test]
+fn program_behind_a_state_machine_of_an_earlier_release_gets_no_entry_at_level_2() {
+    for (version, is_refused) in [("0.1.0", true), ("0.1.0+level.2", false)] {
+        let mut world = World::new();
+        world.feed(&[entry_of(1, Kind::Level, (0, 0), Command::level_body(2))]);
+        let (applied, name, version) = (LogId::default(), "program".to_owned(), version.to_owned());
+        world.machine(MachineEvent::Attached { attachment: 0, applied, name, version });
+        assert_eq!(world.stage.status().machine.contains("knows only level 1"), is_refused);
+    }
+}
+
 #[test]
 fn snapshot_of_an_unknown_level_is_not_restored() {
-    let (kind, body) = (Kind::Level, Command::level_body(KNOWN + 1));
+    let (kind, body) = (Kind::Level, Command::level_body(NEXT));
     let mut sessions = Sessions::default();
     sessions.fold(
         Index(5),
@@ -183,12 +204,12 @@ fn snapshot_of_an_unknown_level_is_not_restored() {
 #[test]
 fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
     let mut world = World::new();
-    world.stage = DigestCommits::new(Index(1), None).with_known_level(2);
+    world.stage = DigestCommits::new(Index(1), None).with_known_level(NEXT);
     let apply = |index, line| entry_of(index, Kind::Apply, (0, 0), line);
-    let raise = entry_of(3, Kind::Level, (0, 0), Command::level_body(2));
+    let raise = entry_of(3, Kind::Level, (0, 0), Command::level_body(NEXT));
     let log = [apply(1, "PUT a 1"), apply(2, "NEW a"), raise, apply(4, "NEW a")];
     for _ in ["first run", "replay"] {
-        world.machine(store(2, LogId::default()));
+        world.machine(store(NEXT, LogId::default()));
         world.start_feed();
         let mut answers = log.clone().map(|entry| world.commit_one(entry));
         world.answer_all();
@@ -201,7 +222,7 @@ fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
 /// Found by review. The leader's state machine needs 600 ms for each of 30 commands.
 #[test]
 fn all_nodes_know_when_a_slow_leader_is_behind_by_the_request_timeout() {
-    let (mut nodes, mut answers) = (cluster((2, 2)), Vec::new());
+    let (mut nodes, mut answers) = (cluster((NEXT, NEXT)), Vec::new());
     let (applied, name, version) = (nodes[0].applied, "slow".to_owned(), String::new());
     let slow = MachineEvent::Attached { attachment: 1, applied, name, version };
     nodes[0].from_store.push(CommitsEvent::Machine(slow));

@@ -13,7 +13,7 @@ use rand::{RngExt, SeedableRng};
 use super::commits::{World, command, entry_of, id};
 use super::condition::{Member, run};
 use super::entries::submission;
-use super::levels::cluster;
+use super::levels::{NEXT, cluster};
 
 fn switch(index: u64, version: u64, from: Option<u64>) -> Entry {
     let body = Command::switch_body(Version(version), from.map(Index));
@@ -118,7 +118,7 @@ fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
     };
     // The leader, or a follower. After a restart, it may have applied the entry (found by a review).
     for (lacking, restarts) in [(0, false), (2, false), (2, true)] {
-        let mut nodes = cluster((2, 2));
+        let mut nodes = cluster((NEXT, NEXT));
         for node in &mut nodes {
             node.inbox.push(files(broken, None));
         }

@@ -124,6 +124,7 @@ fn hint(op: &str) -> &'static str {
             "; does the program read its input, and flush its output? If it needs more time: \
              --state-machine-flags=--answer-timeout-ms=MS"
         }
+        "perform" => ". If effects need more time: --state-machine-flags=--answer-timeout-ms=MS",
         "snapshot" | "restore" => {
             " after its last progress. If the program needs more time: \
              --state-machine-flags=--answer-timeout-ms=MS"

@@ -40,7 +40,7 @@ fn requests(encoding: Encoding) -> Vec<Vec<u8>> {
     let (empty, state, command) = (Bytes::new(), Bytes::from("40"), Bytes::from("2"));
     let applied = LogId { term: 2, index: 20 }.into();
     let others = [
-        Request::Query { query: &empty },
+        Request::Query { query: &empty, time_ms: None },
         Request::Snapshot { file: "/data/machine/snapshot-4.tmp" },
         Request::Restore { state: Some(&state), file: None, applied },
         Request::Sync,

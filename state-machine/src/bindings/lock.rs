@@ -24,6 +24,9 @@ use tracing::warn;
 use super::error::ProgramError;
 use super::processes::{Seen, wait_for};
 
+/// Name of the locked file, in the directory of a state machine.
+pub(crate) const LOCK_FILE: &str = "program.lock";
+
 const DOING: &str = "lock the program's directory";
 const HIDDEN: &str = "a process that this user cannot inspect holds program.lock. It may be an \
     earlier copy of the program: end it. If it is not, delete the file";
@@ -52,6 +55,16 @@ pub(super) fn acquire(path: &Path) -> Result<File, ProgramError> {
     file.set_len(0).map_err(ProgramError::system(DOING))?;
     rustix::io::fcntl_setfd(&file, FdFlags::empty()).map_err(ProgramError::system(DOING))?;
     Ok(file)
+}
+
+/// Kills the program that holds this lock, if there is one.
+pub(super) fn end_holder(path: &Path) {
+    if File::open(path).is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
+        && let Ok(holders) = earlier_copy(path)
+    {
+        // The next `acquire` tries again, and reports an error.
+        let _ = holders.iter().try_for_each(kill);
+    }
 }
 
 /// Writes id, session, start and input pipe of the program into the file. Call it before the first

@@ -6,7 +6,9 @@ use std::io::Write;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use protocol::machine::agenda::{self, Agenda, Event};
 use protocol::machine::entries::{Entry, EntryKind};
+use protocol::machine::failure::one_line;
 use protocol::machine::{CommandResult, LogId};
 use serde::de::{self, Deserializer};
 use serde::ser::{SerializeMap, Serializer};
@@ -97,6 +99,18 @@ pub(super) enum Request<'a> {
     Query {
         #[serde(skip)]
         query: &'a Bytes,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        time_ms: Option<u64>,
+    },
+    Effects {
+        from: agenda::Position,
+        limit: usize,
+    },
+    Perform {
+        /// JSON.
+        #[serde(skip)]
+        effect: &'a Bytes,
+        attempt: u32,
     },
     Snapshot {
         file: &'a str,
@@ -150,10 +164,12 @@ impl<'a> Request<'a> {
     /// Returns the raw bytes of the request, if it has any, and the name of their JSON field.
     fn bytes(&self) -> Option<(&'static str, &'a Bytes)> {
         match self {
-            Request::Query { query } => Some(("query", query)),
+            Request::Query { query, .. } => Some(("query", query)),
+            Request::Perform { effect, .. } => Some(("effect", effect)),
             Request::Validate { command } => Some(("command", command)),
             Request::Restore { state, .. } => state.map(|state| ("state", state)),
             Request::Hello { .. }
+            | Request::Effects { .. }
             | Request::Snapshot { .. }
             | Request::Sync
             | Request::Leader { .. }
@@ -166,7 +182,7 @@ impl<'a> Request<'a> {
         if let Some((name, bytes)) = self.bytes() {
             json.pop();
             json.extend_from_slice(format!(r#","{name}":"#).as_bytes());
-            if matches!(self, Request::Restore { .. }) {
+            if matches!(self, Request::Restore { .. } | Request::Perform { .. }) {
                 json.extend_from_slice(bytes);
             } else {
                 serde_json::to_writer(&mut json, &Text(bytes))
@@ -203,9 +219,7 @@ impl ApplyRequest {
     /// it. There is always room for the first one.
     pub(super) fn push(&mut self, index: u64, entry: &Entry) -> bool {
         match self {
-            ApplyRequest::Line(line) => {
-                entry.header.kind == EntryKind::Skip || line.push(index, entry)
-            }
+            ApplyRequest::Line(line) => !is_work(entry) || line.push(index, entry),
             ApplyRequest::Frame(frame) => frame.push(entry),
         }
     }
@@ -219,7 +233,12 @@ impl ApplyRequest {
     }
 }
 
-/// An `apply` request as a line. Contains only entries with a command.
+/// Whether an entry has a command or an event.
+pub(super) fn is_work(entry: &Entry) -> bool {
+    entry.header.kind == EntryKind::Command || !entry.command.is_empty()
+}
+
+/// An `apply` request as a line. Contains only entries with a command or an event.
 pub(super) struct ApplyLine {
     line: Vec<u8>,
     max_bytes: usize,
@@ -238,7 +257,10 @@ impl ApplyLine {
             time_ms: u64,
             #[serde(skip_serializing_if = "Option::is_none")]
             session: Option<String>,
-            command: Text<'a>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            command: Option<Text<'a>>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            event: Option<Event>,
         }
         let before = self.line.len();
         let is_first = self.line.ends_with(b"[");
@@ -247,8 +269,9 @@ impl ApplyLine {
         }
         let session = entry.header.session;
         let session = (session != 0).then(|| format!("{session:016x}"));
-        let time_ms = entry.header.time_ms;
-        let entry = Line { index, time_ms, session, command: Text(&entry.command) };
+        let (time_ms, event) = (entry.header.time_ms, entry.event());
+        let command = event.is_none().then_some(Text(&entry.command));
+        let entry = Line { index, time_ms, session, command, event };
         serde_json::to_writer(&mut self.line, &entry)
             .expect("strings and numbers can be encoded, and memory can be written");
         // The first entry is always sent, even if the line is too long for the program: a committed
@@ -296,6 +319,10 @@ pub struct Answer {
     pub(super) compare: serde_json::Value,
     /// With `error`: the command that is its cause. Any value, for the same reason.
     pub(super) entry: serde_json::Value,
+    /// These three describe the agenda. Any values, for the same reason.
+    pub(super) wake_at_ms: serde_json::Value,
+    pub(super) effects: serde_json::Value,
+    pub(super) warning: serde_json::Value,
     pub(super) max_line_bytes: Option<usize>,
     /// Body of a frame. `results`, `result` and `state` are in it.
     #[serde(skip)]
@@ -404,6 +431,23 @@ impl Answer {
                 Err("\"state\" must be true; write the state itself into the body".to_owned())
             }
             Some(_) => Ok(Answer { body: Some(body), ..answer }),
+        }
+    }
+
+    /// Brings an agenda up to date, with an answer that describes the state at this time.
+    pub(super) fn update(&self, agenda: &mut Agenda, time_ms: u64) {
+        if self.is_too_long {
+            // Its fields are unknown. The answer to the wake-up has them.
+            agenda.wake_at_ms = Some(0);
+            return;
+        }
+        // A fraction is rounded up, and a negative time is due.
+        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
+        let whole = |number: f64| number.ceil() as u64;
+        agenda.wake_at_ms = self.wake_at_ms.as_f64().map(whole);
+        agenda.effects = self.effects.as_f64().map_or(0, whole);
+        if let Some(text) = self.warning.as_str() {
+            agenda.warning = Some((one_line(text), time_ms));
         }
     }
 

@@ -11,9 +11,11 @@
 //! | [`program`] | the program as a `Machine`: sends it entries, starts it again when it fails |
 //! | [`process`] | the conversation with a running program: requests, answers, deadlines |
 //! | [`socket`] | waits for a program to connect to the Unix socket |
+//! | `performers` | further processes of the program, which perform its effects |
 //! | `child` | the child process: its start and its end |
 //! | [`executable`], `stderr` | why a file cannot run; what the program prints |
 //! | `lock`, `processes` | ends an earlier copy of the program; the processes of the system |
+//! | `running` | requests to a running program, and the checks of its answers |
 //! | `message` | requests and answers; their encoding as JSON lines |
 //! | `frame` | the encoding of requests and answers as frames |
 //! | `snapshot` | the state as a stream of bytes |
@@ -35,13 +37,16 @@ mod frame;
 mod late;
 mod lock;
 mod message;
+pub(crate) mod performers;
 mod processes;
 mod progress;
+mod running;
 mod snapshot;
 mod stderr;
 pub(crate) mod timing;
 
 pub(crate) use child::PROGRAM_VARIABLE;
+pub(crate) use lock::LOCK_FILE;
 pub use message::{Answer, Encoding, Message, NoAnswer};
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use protocol::machine::agenda::{Agenda, Attempt, Effect, Position};
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::versions::Version;
 use protocol::machine::{CommandResult, LogId, Notice, PROGRAM_TYPE, ValidationResult, failure};
@@ -17,14 +18,16 @@ use tracing::{error, info, warn};
 use super::error::ProgramError;
 use super::failures::Failures;
 use super::frame::MAX_BODY_BYTES;
-use super::message::{
-    Answer, AnyText, ApplyRequest, Encoding, MAX_LINE_BYTES, Message, PROTOCOL, Request,
-};
+use super::message::{ApplyRequest, Encoding, MAX_LINE_BYTES, PROTOCOL, Request, is_work};
+pub use super::running::Conversation;
+use super::running::{Running, check_results, one_result};
 use super::snapshot::{ReceivedState, RestoredState, SnapshotStream};
-use super::timing::{CHECK_INTERVAL, Timing};
+use super::timing::{CHECK_INTERVAL, EFFECT_FACTOR, Timing};
 use crate::attachment::Attachment;
 use crate::files::create_directory;
-use crate::machine::{Comparable, Equality, Machine, MachineError, RestoreFailure};
+use crate::machine::{
+    Comparable, Equality, Listed, Machine, MachineError, RestoreFailure, failed_attempt,
+};
 use crate::versions::Introduction;
 use crate::versions::choice::Choice;
 
@@ -38,41 +41,16 @@ const ENVELOPE_BYTES: usize = 256;
 /// Longest JSON text of one byte: `\u0000`.
 const MAX_ESCAPE_BYTES: usize = 6;
 
-/// Sends messages to a running program.
-pub trait Conversation: Send + 'static {
-    /// Sends a request and waits for the answer with this id.
-    ///
-    /// # Errors
-    /// After an error, the caller must stop the program.
-    fn ask(
+/// Performs the effects of a program. Simulations have a scripted one.
+pub trait Performer: Send + 'static {
+    /// Begins an attempt with this version of the program, and returns at once.
+    fn begin(
         &mut self,
-        op: &'static str,
-        id: u64,
-        message: &Message,
-        limit: Duration,
-    ) -> Result<Answer, ProgramError>;
-
-    /// Sends a request whose answer may come after the answers to newer requests. If the program
-    /// makes no progress for `limit`, the receiver gets an error or is disconnected.
-    ///
-    /// # Errors
-    /// After an error, the caller must stop the program.
-    fn ask_late(
-        &mut self,
-        op: &'static str,
-        id: u64,
-        message: &Message,
-        limit: Duration,
-    ) -> Result<Receiver<Answer>, ProgramError>;
-
-    /// Checks that the program runs.
-    ///
-    /// # Errors
-    /// The program does not run.
-    fn check(&mut self) -> Result<(), ProgramError>;
-
-    /// Ends the program at once.
-    fn kill(&mut self);
+        effect: Effect,
+        attempt: u32,
+        owner: Attachment,
+        version: Option<Version>,
+    ) -> Receiver<Attempt>;
 }
 
 /// Starts programs. Simulations start scripted ones.
@@ -102,54 +80,6 @@ pub trait Launcher: Send + 'static {
     }
 }
 
-/// A running program, and the fields of its answer to `hello`.
-struct Running<C> {
-    conversation: RefCell<C>,
-    last_id: Cell<u64>,
-    started: Instant,
-    version: Option<Version>,
-    is_durable: bool,
-    /// `None`: its copies are not compared.
-    equality: Option<Equality>,
-    can_validate: bool,
-    wants_notices: bool,
-    encoding: Encoding,
-    /// Longest line or body.
-    max_line_bytes: usize,
-}
-
-impl<C: Conversation> Running<C> {
-    fn new_id(&self) -> u64 {
-        self.last_id.set(self.last_id.get() + 1);
-        self.last_id.get()
-    }
-
-    fn ask(
-        &self,
-        op: &'static str,
-        request: &Request<'_>,
-        limit: Duration,
-    ) -> Result<Answer, ProgramError> {
-        let id = self.new_id();
-        self.send(op, id, &request.encode(self.encoding, id), limit)
-    }
-
-    fn send(
-        &self,
-        op: &'static str,
-        id: u64,
-        message: &Message,
-        limit: Duration,
-    ) -> Result<Answer, ProgramError> {
-        let answer = self.conversation.borrow_mut().ask(op, id, message, limit)?;
-        let Some(AnyText(text)) = answer.error else { return Ok(answer) };
-        Err(match answer.entry.as_u64().filter(|_| op == "apply") {
-            Some(entry) => ProgramError::Raised { entry, text },
-            None => ProgramError::Reported(text),
-        })
-    }
-}
-
 /// A program in any language as the state machine.
 pub struct Program<L: Launcher> {
     launcher: L,
@@ -167,6 +97,8 @@ pub struct Program<L: Launcher> {
     versions: Option<Choice>,
     /// The needed version at the last start. `failures` are its failures.
     last_needed: Option<Version>,
+    /// `None` in trials and checks, so they cannot carry out an effect.
+    performer: Option<Box<dyn Performer>>,
 }
 
 impl<L: Launcher> Program<L> {
@@ -196,11 +128,18 @@ impl<L: Launcher> Program<L> {
             failures: Failures::default(),
             versions: None,
             last_needed: None,
+            performer: None,
         })
     }
 
     pub(crate) fn with_versions(self, versions: Option<Choice>) -> Self {
         Self { versions, ..self }
+    }
+
+    /// Sets who performs the effects.
+    #[must_use]
+    pub fn with_performer(self, performer: impl Performer) -> Self {
+        Self { performer: Some(Box::new(performer)), ..self }
     }
 
     fn needed(&self) -> Option<Version> {
@@ -241,6 +180,8 @@ impl<L: Launcher> Program<L> {
             equality: None,
             can_validate: false,
             wants_notices: false,
+            agenda: None,
+            owner: *owner,
             encoding,
             max_line_bytes: match encoding {
                 Encoding::Lines => DEFAULT_LINE_BYTES,
@@ -283,6 +224,11 @@ impl<L: Launcher> Program<L> {
         running.equality = Equality::from_hello(&answer.compare, running.is_durable);
         running.can_validate = answer.can.iter().any(|name| name == "validate");
         running.wants_notices = answer.can.iter().any(|name| name == "notice");
+        running.agenda = answer.can.iter().any(|name| name == "events").then(Agenda::default);
+        running.agenda.iter_mut().for_each(|agenda| answer.update(agenda, 0));
+        if running.agenda.is_none() && !answer.wake_at_ms.is_null() {
+            warn!("the program gets no wake-ups: its answer to hello needs \"can\": [\"events\"]");
+        }
         if running.is_durable {
             // The program may have applied entries without making them durable.
             running.ask("sync", &Request::Sync, self.answer_limit)?;
@@ -338,29 +284,51 @@ impl<L: Launcher> Program<L> {
         }))
     }
 
+    fn ask_query(
+        &self,
+        query: &Bytes,
+        time_ms: Option<u64>,
+    ) -> Result<CommandResult, MachineError> {
+        let running = self.running.as_ref().ok_or_else(not_running)?;
+        let id = running.new_id();
+        let message = Request::Query { query, time_ms }.encode(running.encoding, id);
+        if message.len() > running.max_line_bytes {
+            return Ok(CommandResult::Refused(too_long(running.max_line_bytes).into()));
+        }
+        Ok(one_result("query", running.send("query", id, &message, self.answer_limit)?)?)
+    }
+
+    /// Makes this process perform an effect. After an error, it must not be used again.
+    pub(super) fn attempt(&self, effect: &Effect, attempt: u32) -> Result<Attempt, MachineError> {
+        let running = self.running.as_ref().ok_or_else(not_running)?;
+        Ok(running.perform(effect, attempt, EFFECT_FACTOR * self.answer_limit)?)
+    }
+
     /// Applies as many entries as fit into one request. Returns their results.
     fn apply_some(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
-        let running = self.running.as_ref().ok_or_else(not_running)?;
+        let running = self.running.as_mut().ok_or_else(not_running)?;
         let first = self.applied.index + 1;
         let id = running.new_id();
         let mut request = ApplyRequest::new(running.encoding, id, first, running.max_line_bytes);
-        let (mut taken, mut expected) = (0, 0);
+        // `work` also counts the events, which take time but get no result.
+        let (mut taken, mut work, mut expected, mut time_ms) = (0, 0, 0, 0);
         let most_commands = self.timing.most_commands();
         let mut commands: Option<RangeInclusive<u64>> = None;
         for (index, entry) in (first..).zip(entries) {
-            let is_command = entry.header.kind == EntryKind::Command;
+            let entry = &entry.for_machine(running.agenda.is_some());
             let is_separate =
                 |before: &RangeInclusive<u64>| self.failures.separates(*before.end(), index);
-            if is_command
-                && (expected >= most_commands || commands.as_ref().is_some_and(is_separate))
+            if is_work(entry)
+                && (work >= most_commands || commands.as_ref().is_some_and(is_separate))
                 || !request.push(index, entry)
             {
                 break;
             }
-            if is_command {
+            if is_work(entry) {
                 let begin = commands.map_or(index, |before| *before.start());
                 commands = Some(begin..=index);
-                expected += 1;
+                (work, time_ms) = (work + 1, entry.header.time_ms);
+                expected += usize::from(entry.header.kind == EntryKind::Command);
             }
             taken += 1;
         }
@@ -368,14 +336,17 @@ impl<L: Launcher> Program<L> {
         let upto = LogId { term: last.header.term, index: first - 1 + taken as u64 };
         let mut results = Vec::new();
         if commands.is_some() || running.is_durable {
-            let (limit, began) = (self.timing.apply_limit(expected), self.launcher.now());
+            let (limit, began) = (self.timing.apply_limit(work), self.launcher.now());
             let answer = running.send("apply", id, &request.finish(upto), limit);
             self.timing.applied(self.launcher.now() - began);
+            if let (Ok(answer), Some(agenda)) = (&answer, &mut running.agenda) {
+                answer.update(agenda, time_ms);
+            }
             results = match answer.and_then(|answer| check_results("apply", answer, expected)) {
                 Ok(results) => results,
                 Err(error) => {
                     if matches!(error, ProgramError::Silent { .. }) && !running.is_durable {
-                        self.timing.apply_timed_out(expected);
+                        self.timing.apply_timed_out(work);
                     }
                     return Err(MachineError::Program(self.failures.of_apply(error, commands)));
                 }
@@ -404,22 +375,6 @@ fn remove_temporary(directory: &Path) {
 
 fn not_running() -> MachineError {
     MachineError::Program("the program does not run".to_owned())
-}
-
-fn check_results(
-    op: &'static str,
-    answer: Answer,
-    expected: usize,
-) -> Result<Vec<CommandResult>, ProgramError> {
-    if answer.is_too_long {
-        return Ok(vec![CommandResult::Skipped; expected]);
-    }
-    let results = answer.into_results().map_err(|reason| ProgramError::Mismatch { op, reason })?;
-    if results.len() != expected {
-        let reason = format!("{} results instead of {expected}", results.len());
-        return Err(ProgramError::Mismatch { op, reason });
-    }
-    Ok(results)
 }
 
 impl<L: Launcher> Machine for Program<L> {
@@ -496,19 +451,32 @@ impl<L: Launcher> Machine for Program<L> {
     }
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
-        let running = self.running.as_ref().ok_or_else(not_running)?;
-        let id = running.new_id();
-        let message = Request::Query { query }.encode(running.encoding, id);
-        if message.len() > running.max_line_bytes {
-            return Ok(CommandResult::Refused(too_long(running.max_line_bytes).into()));
+        self.ask_query(query, None)
+    }
+
+    fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
+        self.ask_query(query, Some(time_ms).filter(|_| self.agenda().is_some()))
+    }
+
+    fn agenda(&self) -> Option<Agenda> {
+        self.running.as_ref()?.agenda.clone()
+    }
+
+    fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
+        Ok(self.running.as_ref().ok_or_else(not_running)?.effects(
+            from,
+            limit,
+            self.answer_limit,
+        )?)
+    }
+
+    fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
+        match self.performer.as_mut().zip(self.running.as_ref()) {
+            Some((performer, running)) => {
+                performer.begin(effect, attempt, running.owner, running.version)
+            }
+            None => failed_attempt("only a program that Outrigger starts can perform".to_owned()),
         }
-        let answer = running.send("query", id, &message, self.answer_limit)?;
-        if answer.is_too_long {
-            let reason = format!("the answer has more than {MAX_LINE_BYTES} bytes");
-            return Ok(CommandResult::Refused(reason.into()));
-        }
-        let mut results = check_results("query", answer, 1)?;
-        Ok(results.pop().expect("the number was checked"))
     }
 
     fn sync(&mut self) -> Result<(), MachineError> {
@@ -555,7 +523,7 @@ impl<L: Launcher> Machine for Program<L> {
         let Some(received) = self.restoring.take() else {
             return Err(RestoreFailure::BadSnapshot("no restore was started".to_owned()));
         };
-        let running = self.running.as_ref().ok_or_else(not_running)?;
+        let running = self.running.as_mut().ok_or_else(not_running)?;
         let restored = received.finish(running.encoding)?;
         let (state, path) = match &restored {
             RestoredState::Content(state) => (Some(state), None),
@@ -569,7 +537,8 @@ impl<L: Launcher> Machine for Program<L> {
         let answer = running.ask("restore", &request, self.timing.state_limit());
         self.timing.restore_ended(self.launcher.now() - began);
         self.versions.iter().for_each(|choice| choice.restored(answer.is_ok()));
-        answer.map_err(MachineError::from)?;
+        let answer = answer.map_err(MachineError::from)?;
+        running.agenda.iter_mut().for_each(|agenda| answer.update(agenda, 0));
         if let RestoredState::File(path) = restored {
             // The program may have moved it.
             drop(fs::remove_file(path));

@@ -17,6 +17,8 @@ const COMMANDS_PER_SNAPSHOT_TIME: u32 = 20;
 const STATE_FACTOR: u32 = 12;
 /// A program has this many times the limit of an answer to start.
 pub(super) const START_FACTOR: u32 = 5;
+/// An attempt at an effect has this many times the limit of an answer.
+pub(super) const EFFECT_FACTOR: u32 = 30;
 /// A batch gets the limit of an answer once more for this number of further commands.
 const COMMANDS_PER_LIMIT: u32 = 40;
 

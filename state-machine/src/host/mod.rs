@@ -7,6 +7,7 @@
 //! the ticket back with the answer. If a method returns `Err`, the state machine is broken: the
 //! process ends, and the call is not acknowledged.
 
+mod attempts;
 mod pinned;
 mod transfer;
 mod waiting;
@@ -14,14 +15,17 @@ mod waiting;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
+use protocol::level;
 use protocol::machine::entries::Entry;
 use protocol::machine::{
     AccessError, Applied, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION, CommandResult,
-    Discard, Info, MAX_RESULT_BYTES, Notify, Query, QueryError, Validate, ValidationResult,
+    Discard, Info, MAX_RESULT_BYTES, Notify, PROGRAM_TYPE, Query, QueryError, Validate,
+    ValidationResult, agenda,
 };
 
 use crate::attachment::{Attachment, AttachmentStore};
 use crate::machine::{Machine, MachineError};
+use attempts::Attempts;
 pub use pinned::PinnedSnapshot;
 pub use transfer::SNAPSHOT_IDLE;
 use transfer::{Pinned, Restore};
@@ -46,6 +50,7 @@ pub struct Host<M, T> {
     waiting: WaitingBatches<T>,
     snapshot: Option<Pinned>,
     restore: Option<Restore>,
+    attempts: Attempts,
     /// Id of the next snapshot or restore.
     next_transfer: u64,
     /// Entries that the state machine is applying. A panic leaves them here.
@@ -67,6 +72,7 @@ impl<M: Machine, T> Host<M, T> {
             waiting: WaitingBatches::new(),
             snapshot: None,
             restore: None,
+            attempts: Attempts::default(),
             next_transfer: 1,
             applying: None,
             suspects: None,
@@ -157,11 +163,15 @@ impl<M: Machine, T> Host<M, T> {
     }
 
     fn info(&self) -> Info {
-        let (applied, version) = (self.machine.applied(), self.machine.version());
+        let (applied, mut version) = (self.machine.applied(), self.machine.version().to_owned());
+        if self.machine.name() == PROGRAM_TYPE {
+            version = level::added_to(&version);
+        }
+        version.extend(self.machine.agenda().map(|_| agenda::MARK));
         let program = self.machine.program_version();
         Info {
             name: self.machine.name().to_owned(),
-            version: program.map_or_else(|| version.to_owned(), |it| it.added_to(version)),
+            version: program.map(|it| it.added_to(&version)).unwrap_or(version),
             contract: CONTRACT_VERSION,
             applied_term: applied.term,
             applied_index: applied.index,
@@ -299,10 +309,25 @@ impl<M: Machine, T> Host<M, T> {
         &self,
         request: &Query,
     ) -> Result<Result<CommandResult, QueryError>, MachineError> {
+        self.query_at(request, None)
+    }
+
+    /// Like [`Host::query`], with the cluster's time if raft has sent it.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    pub fn query_at(
+        &self,
+        request: &Query,
+        time_ms: Option<u64>,
+    ) -> Result<Result<CommandResult, QueryError>, MachineError> {
         if let Err(refused) = self.check_query(request) {
             return Ok(Err(refused));
         }
-        let answer = self.machine.query(&request.query)?;
+        let answer = match time_ms {
+            Some(time_ms) => self.machine.query_at(&request.query, time_ms)?,
+            None => self.machine.query(&request.query)?,
+        };
         let bytes = result_bytes(&answer);
         if bytes > MAX_RESULT_BYTES {
             return Ok(Err(QueryError::TooLarge { bytes: bytes as u64 }));

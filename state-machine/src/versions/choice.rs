@@ -48,6 +48,11 @@ impl Choice {
         Self { shelf, situation: watch::Sender::new(Situation { needed, ..Situation::default() }) }
     }
 
+    /// Returns the choice for another process, whose failures are not those of this node.
+    pub(crate) fn apart(&self, version: Version) -> Self {
+        Self::new(Arc::clone(&self.shelf), Some(version))
+    }
+
     pub(crate) fn needed(&self) -> Option<Version> {
         self.situation.borrow().needed
     }

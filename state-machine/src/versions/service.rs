@@ -351,7 +351,7 @@ impl VersionService for Caller {
         info!(%version, path = %directory.display(), "starting a trial");
         let (stop, stopped) = oneshot::channel();
         *self.trial.lock().unwrap_or_else(PoisonError::into_inner) = Some(stop);
-        let choice = Choice::new(Arc::clone(&self.keeper.choice.shelf), Some(version));
+        let choice = self.keeper.choice.apart(version);
         let socket = directory.join("machine.sock");
         // The socket exists a moment before it accepts connections.
         let ready = directory.join(READY_FILE);

@@ -20,7 +20,7 @@ use std::time::Instant;
 use protocol::machine::{AccessError, Applied, ApplyError};
 use tokio::sync::{Notify, oneshot};
 
-pub(crate) use self::panic::Panic;
+pub(crate) use self::panic::{Panic, panic_text};
 pub use self::sync_timer::SyncPolicy;
 use self::sync_timer::SyncTimer;
 use crate::host::{ApplyAnswers, Host};

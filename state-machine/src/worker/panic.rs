@@ -25,12 +25,16 @@ pub(crate) struct Panic {
     blames_command: bool,
 }
 
+/// Returns the message of a panic, in one line.
+pub(crate) fn panic_text(payload: &(dyn Any + Send)) -> String {
+    let message = payload.downcast_ref::<String>().map(String::as_str);
+    one_line(message.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("no message"))
+}
+
 impl Panic {
     pub(super) fn new<M: Machine>(payload: &(dyn Any + Send), host: &LiveHost<M>) -> Panic {
-        let message = payload.downcast_ref::<String>().map(String::as_str);
-        let message = message.or_else(|| payload.downcast_ref::<&str>().copied());
         let entries = host.applying.clone();
-        let text = at_entries(&one_line(message.unwrap_or("no message")), entries.as_ref());
+        let text = at_entries(&panic_text(payload), entries.as_ref());
         let first = entries.as_ref().map(|entries| *entries.start());
         let blames_command = first.is_some() && host.machine().panics_only_at_commands();
         Panic {

@@ -1,6 +1,7 @@
 //! A state machine whose type is chosen for each run.
 
 use std::io::Read;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,7 +10,9 @@ use protocol::machine::entries::Entry;
 use protocol::machine::failure::SWITCHING;
 use protocol::machine::versions::Version;
 use state_machine::attachment::Attachment;
-use state_machine::machine::{LogId, Machine, MachineError, RestoreFailure};
+use state_machine::machine::{
+    Agenda, Attempt, Effect, Listed, LogId, Machine, MachineError, Position, RestoreFailure,
+};
 
 use super::{MachineDisk, Script, SharedState, Shelf, new_program};
 
@@ -76,6 +79,22 @@ impl Machine for AnyMachine {
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
         self.0.query(query)
+    }
+
+    fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
+        self.0.query_at(query, time_ms)
+    }
+
+    fn agenda(&self) -> Option<Agenda> {
+        self.0.agenda()
+    }
+
+    fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
+        self.0.effects(from, limit)
+    }
+
+    fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
+        self.0.perform(effect, attempt)
     }
 
     fn sync(&mut self) -> Result<(), MachineError> {

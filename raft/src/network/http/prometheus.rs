@@ -89,6 +89,7 @@ impl Collector for Scrape {
         self.encode_node(&mut page)?;
         self.encode_health(&mut page)?;
         self.encode_level(&mut page)?;
+        self.encode_effects(&mut page)?;
         self.encode_raft(&mut page)?;
         self.encode_requests(&mut page)?;
         self.encode_log(&mut page)?;
@@ -175,6 +176,13 @@ impl Scrape {
             "name",
             names,
         )
+    }
+
+    fn encode_effects(&self, page: &mut Page<'_>) -> fmt::Result {
+        let effects = self.readiness.condition.effects.clone().unwrap_or_default();
+        page.gauge("outrigger_effects_waiting", "Effects that are not done yet", effects.waiting)?;
+        let held = u64::from(effects.is_held);
+        page.gauge("outrigger_effects_held", "1 if a loaded cluster performs no effects", held)
     }
 
     fn encode_raft(&self, page: &mut Page<'_>) -> fmt::Result {

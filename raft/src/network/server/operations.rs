@@ -3,9 +3,12 @@
 
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+use protocol::client::effects::{EffectsAnswer, EffectsRequest};
 use protocol::client::health::Comparison;
 use protocol::client::operation::{Operate, Operation, OperationError, OperationOutcome};
 use protocol::client::{LeaderHint, Submit, SubmitError};
+use protocol::machine::agenda::{Event, Position};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout_at};
 
@@ -102,18 +105,58 @@ impl ClientServer {
         if index <= applied {
             return refused("the state machine of the leader has applied it".to_owned());
         }
+        let body = Command::quarantine_body(Index(index));
+        let Index(quarantined_at) = self.write_entry(due, Kind::Quarantine, body).await?;
+        Ok(OperationOutcome::Quarantined { index, quarantined_at })
+    }
+
+    /// Lists, retries, drops or resumes effects, if this node leads.
+    pub(super) async fn operate_effects(
+        &self,
+        due: Instant,
+        request: EffectsRequest,
+    ) -> Result<EffectsAnswer, String> {
+        let text = |error: OperationError| error.to_string();
+        let answer = self.ask(|reply| EntriesEvent::Effects(request.clone(), reply)).await;
+        let answer = answer.map_err(text)??;
+        match (&request, answer.effects.first()) {
+            (EffectsRequest::Drop(_), Some(effect)) => {
+                let id = &effect.summary.id;
+                let event = Event::outcome(id, Err("dropped by an operator".to_owned()));
+                self.write_entry(due, Kind::Event, event.encode()).await.map_err(text)?;
+                tracing::info!(id, name = effect.summary.name, "an operator has dropped an effect");
+                let dropped = EntriesEvent::EffectDropped(Position::of(id).unwrap_or_default());
+                drop(self.shared.inbox.send(dropped).await);
+            }
+            (EffectsRequest::Resume, _) if answer.status.is_held => {
+                self.write_entry(due, Kind::Resume, Bytes::new()).await.map_err(text)?;
+                tracing::info!(
+                    waiting = answer.status.waiting,
+                    "an operator has resumed the effects"
+                );
+            }
+            _ => {}
+        }
+        Ok(answer)
+    }
+
+    /// Returns when an operator's entry is committed.
+    async fn write_entry(
+        &self,
+        due: Instant,
+        kind: Kind,
+        command: Bytes,
+    ) -> Result<Index, OperationError> {
         let request = Submit {
             session: 0,
             sequence: 0,
             acked_below: 0,
-            command: Command::quarantine_body(Index(index)),
+            command,
             forward: false,
             for_kv: false,
         };
-        match self.submit_locally(due, Kind::Quarantine, request).await {
-            Ok((Index(quarantined_at), _)) => {
-                Ok(OperationOutcome::Quarantined { index, quarantined_at })
-            }
+        match self.submit_locally(due, kind, request).await {
+            Ok((index, _)) => Ok(index),
             Err(StageError::NotLeader { leader }) => Err(self.not_leader(leader)),
             Err(StageError::NotReady | StageError::Final(SubmitError::Busy)) => {
                 Err(OperationError::Busy)

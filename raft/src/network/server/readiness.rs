@@ -10,6 +10,7 @@ use std::fmt::Write;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
 use protocol::client::health::{Comparison, Health, HealthService, MonitorService};
 use protocol::client::{ClientService, NodeStatus};
 use protocol::level::LevelStatus;
@@ -76,6 +77,7 @@ impl ClientServer {
         warnings.extend(condition.program_warning());
         let Verdicts { rebuilt, split, .. } = &condition.copies;
         warnings.extend([split, rebuilt, &condition.skipped].into_iter().flatten().cloned());
+        warnings.extend(condition.effects.iter().flat_map(|effects| effects.warnings.clone()));
         let snapshot = metrics.snapshot_failure.borrow().clone();
         warnings.extend(snapshot.map(|reason| format!("the last snapshot failed: {reason}")));
         if let seconds @ SLOW_SNAPSHOT_S.. = metrics.snapshot_running_s.load(Ordering::Relaxed) {
@@ -127,6 +129,20 @@ impl MonitorService for ClientServer {
     async fn compare(self, context: Context) -> Result<Comparison, String> {
         self.role.require(Role::Write).map_err(|denied| denied.to_string())?;
         self.compare_until(answer_deadline(context)).await
+    }
+
+    async fn effects_status(self, _: Context) -> Option<EffectsStatus> {
+        self.condition().await?.effects
+    }
+
+    async fn effects(
+        self,
+        context: Context,
+        request: EffectsRequest,
+    ) -> Result<EffectsAnswer, String> {
+        let needed = if request == EffectsRequest::List { Role::Read } else { Role::Admin };
+        self.role.require(needed).map_err(|denied| denied.to_string())?;
+        self.operate_effects(answer_deadline(context), request).await
     }
 }
 

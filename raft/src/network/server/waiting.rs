@@ -167,7 +167,7 @@ fn entry_kind(kind: Kind) -> EntryKind {
         Kind::Quarantine => EntryKind::Quarantine,
         Kind::Machine => EntryKind::Machine,
         // Released clients cannot decode a new kind.
-        Kind::SetTime | Kind::Level | Kind::Switch => EntryKind::Noop,
+        Kind::SetTime | Kind::Level | Kind::Switch | Kind::Event | Kind::Resume => EntryKind::Noop,
     }
 }
 

@@ -66,6 +66,7 @@ impl Sessions {
                     | Verdict::MachineRecorded
                     | Verdict::LevelRaised
                     | Verdict::Switched
+                    | Verdict::Noted
                     | Verdict::TimeSet => settled(index),
                     Verdict::Refused(error) => refused(error),
                 }
@@ -85,6 +86,8 @@ impl Sessions {
             | Kind::Machine
             | Kind::Level
             | Kind::Switch
+            | Kind::Event
+            | Kind::Resume
             | Kind::SetTime => settled(index),
             Kind::RenewSession if self.is_open(command.session) => settled(index),
             Kind::RenewSession => refused(SubmitError::SessionExpired { session: command.session }),
@@ -126,18 +129,25 @@ impl Sessions {
         kept.cloned().unwrap_or(Outcome::AlreadyApplied)
     }
 
-    /// Prepares an entry for the state machine: a command to apply, or an entry to skip.
-    pub(super) fn prepare(&self, id: LogId, command: Option<Command>) -> Prepared {
+    /// Prepares an entry for the state machine: a command to apply, an event, or an entry to skip.
+    pub(super) fn prepare(
+        &self,
+        id: LogId,
+        command: Option<Command>,
+        has_agenda: bool,
+    ) -> Prepared {
         let LogId { index, term: Term(term) } = id;
         let command = command.filter(|_| !self.skips(index));
         let Some(Command { kind: Kind::Apply, time_ms, session, sequence, body, .. }) = command
         else {
+            let event = command.as_ref().filter(|_| has_agenda);
+            let event = event.and_then(|command| Some((command.time_ms, command.event()?)));
+            let (time_ms, event) = event.unwrap_or_default();
             // See `EntryHeader::index_floor`.
             let record = command.filter(|command| command.kind == Kind::Machine);
             let sequence = record.map_or(0, |record| record.sequence);
-            let (kind, time_ms, session) = (EntryKind::Skip, 0, 0);
-            let header = EntryHeader { kind, term, time_ms, session, sequence };
-            return Prepared { id, header, command: Bytes::new(), refusal: None };
+            let header = EntryHeader { kind: EntryKind::Skip, term, time_ms, session: 0, sequence };
+            return Prepared { id, header, command: event, refusal: None };
         };
         let header = EntryHeader { kind: EntryKind::Command, term, time_ms, session, sequence };
         Prepared { id, header, command: body, refusal: None }

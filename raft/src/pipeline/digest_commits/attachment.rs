@@ -132,6 +132,7 @@ impl DigestCommits {
         self.reason = Arc::from(reason);
         self.batches.abandon();
         self.reads.ask_again();
+        self.reviews.abandon();
         self.checksums.answered(Index(0), Err(reason.to_owned()), self.now);
         self.health.detached();
     }

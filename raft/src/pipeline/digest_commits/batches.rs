@@ -105,7 +105,9 @@ impl Batches {
             && let Some(entry) = self.unsent.pop_front()
         {
             self.unsent_bytes -= weight_bytes(&entry);
-            commands += usize::from(entry.header.kind == EntryKind::Command);
+            // An event can take as long as a command.
+            commands +=
+                usize::from(entry.header.kind == EntryKind::Command || !entry.command.is_empty());
             // The state machine may reveal the session id to other clients.
             let session = public_session_id(entry.header.session);
             blob.push(&EntryHeader { session, ..entry.header }, &entry.command);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::machine::CommandResult;
+use protocol::machine::agenda::{Report, Review};
 use protocol::machine::entries::EntryBlob;
 
 use super::super::Reply;
@@ -90,6 +91,8 @@ pub enum MachineEvent {
         /// The error says why there is none.
         checksum: Result<u64, String>,
     },
+    /// The state machine has answered [`MachineTask::Review`].
+    Reviewed(Box<Report>),
     /// The state machine has loaded the snapshot.
     Restored {
         /// The snapshot's last entry.
@@ -124,7 +127,11 @@ pub enum MachineTask {
         read_index: Index,
         /// The query.
         bytes: Bytes,
+        /// The cluster's time, for a state machine with an agenda.
+        time_ms: Option<u64>,
     },
+    /// Report the agenda, and start effects.
+    Review(Review),
     /// Compute a checksum of the state after this entry, the last one of the batch before.
     Checksum(Index),
     /// Load this snapshot. No batch is in flight, and none is sent before the answer.

@@ -16,6 +16,7 @@ mod health;
 mod pace;
 mod quarantine;
 mod reads;
+mod reviews;
 mod stall;
 mod switch;
 
@@ -25,9 +26,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
 use protocol::level::{self, Level};
-use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
 use protocol::machine::versions::Version;
+use protocol::machine::{CommandResult, agenda};
 
 pub use self::batches::MAX_QUEUED_BYTES;
 pub use self::checksums::Findings;
@@ -47,6 +48,7 @@ use self::captures::Captures;
 use self::checksums::Checksums;
 use self::health::Health;
 use self::quarantine::Exception;
+use self::reviews::Reviews;
 use self::stall::Unanswered;
 use self::switch::Switching;
 use super::HOUSEKEEPING_TICKS;
@@ -85,6 +87,8 @@ pub struct DigestCommits {
     captures: Captures,
     /// The first stage compares them with those of the peers.
     pub(super) checksums: Checksums,
+    /// The first stage asks for them, and takes their reports.
+    pub(super) reviews: Reviews,
     health: Health,
     switching: Switching,
     /// Whether the state machine cannot continue, because an entry breaks it each time.
@@ -101,6 +105,8 @@ pub struct DigestCommits {
     discarded_at: Option<u64>,
     /// End of the log at the start. This process does not know which of these entries were applied.
     pub(super) inherited: Index,
+    /// Whether this node still has the indexes of the cluster that it has loaded.
+    pub(super) is_loading: bool,
     unanswered: Option<Unanswered>,
     /// Highest entry that a state machine has applied since the start of this process. `applied`
     /// can be lower: a program that keeps its state in memory loses it at each restart.
@@ -114,6 +120,8 @@ pub struct DigestCommits {
     /// The leader, if it is another node.
     other_leader: Option<NodeId>,
     now: u64,
+    /// The cluster's time, for queries. The first stage sets it.
+    pub(super) time_ms: u64,
 }
 
 impl DigestCommits {
@@ -139,6 +147,7 @@ impl DigestCommits {
             reads: Reads::default(),
             captures: Captures::default(),
             checksums: Checksums::default(),
+            reviews: Reviews::default(),
             health: Health::new(MACHINE_TIMEOUT_TICKS),
             switching: Switching::default(),
             is_stuck: false,
@@ -148,12 +157,14 @@ impl DigestCommits {
             held: None,
             discarded_at: None,
             inherited: Index(0),
+            is_loading: false,
             unanswered: None,
             highest_applied: Index(0),
             maybe_applied: BTreeMap::new(),
             caught_up_at: Index(0),
             other_leader: None,
             now: 0,
+            time_ms: 0,
         }
     }
 
@@ -161,6 +172,11 @@ impl DigestCommits {
     #[must_use]
     pub fn with_machine_timeout(self, ticks: u64) -> Self {
         Self { health: Health::new(ticks), ..self }
+    }
+
+    /// While it loads, a node fires no timer: the old cluster may have used the ids of its effects.
+    pub(crate) fn with_loading(self, is_loading: bool) -> Self {
+        Self { is_loading, ..self }
     }
 
     /// Sets the highest level that this `raft` knows, to simulate another release.
@@ -209,7 +225,7 @@ impl DigestCommits {
             }
         }
         if self.is_attached() && index > self.last_given() && self.is_before_switch(index) {
-            let mut prepared = self.sessions.prepare(entry.id, command);
+            let mut prepared = self.sessions.prepare(entry.id, command, self.reviews.has_agenda);
             if prepared.header.kind == EntryKind::Command
                 && let Some(reason) =
                     self.levels.refusal(&prepared.command, self.sessions.level_at(index))
@@ -227,6 +243,9 @@ impl DigestCommits {
         match command.filter(|_| index > self.sessions.last_index()) {
             Some(it) if it.is_comparison() => self.checksums.note_comparison(index, self.now),
             Some(it) if it.kind == Kind::Apply => self.checksums.is_touched = true,
+            Some(it) if it.kind == Kind::Event => {
+                self.checksums.is_touched |= self.reviews.has_agenda;
+            }
             Some(it) if it.kind == Kind::Switch && self.newest_switch().is_some() => {
                 self.checksums.note_switch();
             }
@@ -303,6 +322,10 @@ impl DigestCommits {
         self.sessions.last_index()
     }
 
+    pub(super) fn sessions(&self) -> &Sessions {
+        &self.sessions
+    }
+
     /// Type of the cluster's state machine; empty until it is recorded.
     pub(super) fn cluster_machine(&self) -> &str {
         self.sessions.machine()
@@ -339,6 +362,7 @@ impl DigestCommits {
                 self.detach("attaching");
                 self.machine_name = name;
                 self.switching.running = Version::named_in(&version);
+                self.reviews.has_agenda = agenda::is_announced(&version);
                 self.attachment = attachment;
                 self.machine = Machine::Attaching { applied };
             }
@@ -359,6 +383,7 @@ impl DigestCommits {
             MachineEvent::Checksum { index, checksum } => {
                 self.checksums.answered(index, checksum, self.now);
             }
+            MachineEvent::Reviewed(report) => self.reviews.answered(*report),
             MachineEvent::Restored { applied } => {
                 self.checksums.is_touched = true;
                 if matches!(self.machine, Machine::Restoring) {
@@ -449,8 +474,10 @@ impl DigestCommits {
     }
 
     fn ask_ready_reads(&mut self) {
+        let time_ms = self.reviews.has_agenda.then_some(self.time_ms);
         while self.is_attached()
-            && let Some(task) = self.reads.next_ready(self.applied.index, self.batches.given())
+            && let Some(task) =
+                self.reads.next_ready(self.applied.index, self.batches.given(), time_ms)
         {
             self.call(task);
         }

@@ -121,7 +121,12 @@ impl Reads {
 
     /// Returns the next read for the state machine, which has applied `applied`, and marks it as
     /// sent. Refuses the reads of a client that does not read its answers.
-    pub(super) fn next_ready(&mut self, applied: Index, given: Index) -> Option<MachineTask> {
+    pub(super) fn next_ready(
+        &mut self,
+        applied: Index,
+        given: Index,
+        time_ms: Option<u64>,
+    ) -> Option<MachineTask> {
         let unanswered_bytes: usize = self.unanswered.values().map(|sent| sent.bytes).sum();
         if self.unanswered.len() >= MAX_QUERIES_IN_FLIGHT
             || unanswered_bytes >= MAX_QUERY_BYTES_IN_FLIGHT
@@ -135,7 +140,7 @@ impl Reads {
                 read.times_asked += 1;
                 let bytes = read.query.clone();
                 self.unanswered.insert(id, Sent { after: given, bytes: bytes.len() });
-                return Some(MachineTask::Query { query: id.0, read_index, bytes });
+                return Some(MachineTask::Query { query: id.0, read_index, bytes, time_ms });
             }
             self.end(id, Err(QueryError::Busy.into()));
         }
@@ -243,7 +248,7 @@ mod tests {
     fn asked() -> (Reads, oneshot::Receiver<QueryOutcome>) {
         let (mut reads, (reply, outcome)) = (Reads::default(), oneshot::channel());
         reads.add(ID, Read::new(Bytes::new(), 9, Backlog::default(), reply), Some(INDEX));
-        assert!(reads.next_ready(INDEX, INDEX).is_some());
+        assert!(reads.next_ready(INDEX, INDEX, None).is_some());
         (reads, outcome)
     }
 

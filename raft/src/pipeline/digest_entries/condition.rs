@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use protocol::client::effects::EffectsStatus;
 use protocol::level::{Level, LevelStatus};
 use protocol::machine::versions::{ProgramStatus, Stage};
 use serde::{Deserialize, Serialize};
@@ -69,6 +70,8 @@ pub struct Condition {
     pub copies: Verdicts,
     /// A sentence about the last command that was skipped after an exception.
     pub skipped: Option<String>,
+    /// What the leader says about timers and effects.
+    pub effects: Option<EffectsStatus>,
 }
 
 impl Condition {
@@ -225,6 +228,7 @@ impl DigestEntries {
             program: self.program_status(&status),
             copies: self.verdicts(&status),
             skipped: self.skipped(),
+            effects: self.effects_status(),
             failure: self.failure(&status, &majority, &missing.join(", ")),
             is_leader_behind: majority.is_behind,
             refusal: self.starts.refusal(),

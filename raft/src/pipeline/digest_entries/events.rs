@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use protocol::client::effects::{EffectsAnswer, EffectsRequest};
 use protocol::client::health::Comparison;
+use protocol::machine::agenda::Position;
 use tokio::sync::oneshot;
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
@@ -169,6 +171,10 @@ pub enum EntriesEvent {
         /// Gets the newest comparison, and whether it is complete.
         reply: Reply<(Comparison, bool)>,
     },
+    /// An operator asks about effects.
+    Effects(EffectsRequest, Reply<Result<EffectsAnswer, String>>),
+    /// The entry that drops this effect is committed.
+    EffectDropped(Position),
     /// The files of the program on this node; `None` if it keeps no versions.
     OwnFiles(Option<Box<OwnFiles>>),
 }

@@ -1,5 +1,6 @@
 //! Greetings in the first stage: what this node tells a peer, and what it learns from the peer.
 
+use protocol::client::effects::EffectsStatus;
 use protocol::level::LevelStatus;
 use protocol::wire::or_default;
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,9 @@ pub struct Greeting {
     /// The command that the sender's program has blamed for its failure, and the error.
     #[serde(deserialize_with = "or_default")]
     pub raised: Option<(Raised, String)>,
+    /// From a leader: the timers and effects of its program.
+    #[serde(deserialize_with = "or_default")]
+    pub effects: Option<EffectsStatus>,
 }
 
 /// A greeting from a peer.
@@ -96,6 +100,7 @@ impl DigestEntries {
             program: self.standing(&status),
             findings: Some(self.commits.findings()),
             raised: self.raised().map(|(raised, text)| (raised, text.to_owned())),
+            effects: self.effects_status().filter(|_| status.leader == Some(status.id)),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }
@@ -152,6 +157,7 @@ impl DigestEntries {
         }
         if status.leader == Some(peer) && greeting.majority.leader == Some(peer) {
             self.pace.of_leader = greeting.majority;
+            self.effects_of_leader = greeting.effects.map(|effects| (peer, effects));
         }
         greeting.about_you.start == Some(self.starts.own())
     }

@@ -18,6 +18,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
+use protocol::machine::agenda::{self, Report};
 use protocol::machine::failure::{ENDED, PANICKED, STARTING, SWITCHING};
 use protocol::machine::{
     self as contract, AccessError, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION,
@@ -305,10 +306,17 @@ impl Link {
                         .await;
                 batches.push_back(call);
             }
-            MachineTask::Query { query, read_index, bytes } => {
-                let request = Query { boot, min_applied_index: read_index.0, query: bytes };
+            MachineTask::Query { query, read_index, bytes, time_ms } => {
+                let mut request = Query { boot, min_applied_index: read_index.0, query: bytes };
+                if let Some(time_ms) = time_ms {
+                    request = agenda::Call::QueryAt(request, time_ms).into_query();
+                }
                 let call = send_now(ask(client, query, request, limit(QUERY_TIMEOUT))).await;
                 others.push(call);
+            }
+            MachineTask::Review(request) => {
+                let request = agenda::Call::Review(boot, request).into_query();
+                others.push(review(client, request).boxed());
             }
             MachineTask::Checksum(index) => {
                 let call = send_now(checksum(client, index)).await;
@@ -407,6 +415,20 @@ async fn checksum(client: StateMachineServiceClient, index: Index) -> CallResult
         Err(error) => Err(error.to_string()),
     };
     Ok(MachineEvent::Checksum { index, checksum })
+}
+
+/// It waits behind the batches, whose own limit detects a state machine that hangs.
+async fn review(client: StateMachineServiceClient, request: Query) -> CallResult {
+    let broken = match client.query(deadline(MAX_DEADLINE), request).await {
+        Ok(Ok(result)) => match Report::of(&result) {
+            Some(report) => return Ok(MachineEvent::Reviewed(Box::new(report))),
+            None => "reported an invalid agenda".to_owned(),
+        },
+        Ok(Err(contract::QueryError::Access(AccessError::Stopping))) => return Err(Down::Ended),
+        Ok(Err(error)) => format!("did not report its agenda: {error}"),
+        Err(error) => format!("no answer about its agenda: {error}"),
+    };
+    Err(Down::Broken(broken))
 }
 
 async fn ask(

@@ -143,7 +143,12 @@ impl World {
     }
 
     async fn value(&mut self) -> Bytes {
-        let task = MachineTask::Query { query: 5, read_index: Index(0), bytes: Bytes::new() };
+        let task = MachineTask::Query {
+            query: 5,
+            read_index: Index(0),
+            bytes: Bytes::new(),
+            time_ms: None,
+        };
         self.call(1, task).await;
         let answered = self.next().await;
         let MachineEvent::Answered { query: 5, result: CommandResult::Done(value) } = answered
@@ -190,7 +195,8 @@ async fn process_answers_pings_while_its_machine_is_busy() {
         Ok(())
     };
     world.machine.as_ref().unwrap().send(0, busy).unwrap();
-    let task = MachineTask::Query { query: 5, read_index: Index(0), bytes: Bytes::new() };
+    let task =
+        MachineTask::Query { query: 5, read_index: Index(0), bytes: Bytes::new(), time_ms: None };
     world.call(1, task).await;
     for _ in 0..2 {
         assert!(matches!(world.hear().await, MachineEvent::Alive));

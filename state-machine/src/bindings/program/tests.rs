@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::*;
+use crate::bindings::{Answer, Message};
 use crate::test_support::{attach, attached, batch, done, entries};
 
 const OWNER: Attachment = Attachment { cluster: 1, node: 2, boot: 3 };

@@ -1,0 +1,241 @@
+//! The *agenda* of a state machine: when it wants to be woken, and the effects that wait in it.
+//!
+//! The agenda is part of the replicated state. The leader's `raft` reads it with a [`Review`], and
+//! answers it with [`Event`]s in the log. Only a state machine that [announces](is_announced) an
+//! agenda gets either.
+//!
+//! Released programs implement [`StateMachineService`](super::StateMachineService), so it cannot
+//! get new calls. A [`Call`] travels as a query with boot 0, which no `raft` has.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use super::{CommandResult, Query};
+use crate::level::Level;
+
+/// The cluster writes events from this level on.
+pub const LEVEL: Level = 2;
+/// With this many effects waiting, a command that adds one is refused.
+pub const MAX_WAITING_EFFECTS: usize = 10_000;
+/// Most effects that a node performs at a time.
+pub const MAX_RUNNING_EFFECTS: usize = 16;
+/// Most effects in one [`Report`].
+pub const MAX_LISTED_EFFECTS: usize = 100;
+/// Longest data of an effect, and longest result, in bytes (64 KiB).
+pub const MAX_EFFECT_BYTES: usize = 64 << 10;
+/// Part of [`Info::version`](super::Info::version).
+pub const MARK: &str = "+agenda";
+
+/// Returns whether the state machine with this [version](super::Info::version) has an agenda.
+pub fn is_announced(version: &str) -> bool {
+    version.split('+').skip(1).any(|part| part == &MARK[1..])
+}
+
+/// What a state needs from its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Agenda {
+    /// When it needs an entry, by the cluster's time.
+    pub wake_at_ms: Option<u64>,
+    /// Number of effects that wait.
+    pub effects: u64,
+    /// The last text for operators, and the time of its entry.
+    pub warning: Option<(String, u64)>,
+}
+
+/// Orders effects and timers: the index of the entry that has added one, and its number there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Position(pub u64, pub u64);
+
+impl Position {
+    /// Reads the beginning of an id, such as `12-0-9f3a51c2`.
+    pub fn of(id: &str) -> Option<Self> {
+        let mut numbers = id.split('-').map(|number| number.parse().ok());
+        Some(Self(numbers.next()??, numbers.next()??))
+    }
+
+    /// Returns the lowest later position.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0, self.1.saturating_add(1))
+    }
+}
+
+/// Something that must happen outside of the cluster. Encoded as JSON.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Effect {
+    /// The same in every attempt, so that the receiver can drop repetitions. Begins with the
+    /// [`Position`].
+    pub id: String,
+    /// Its kind, for example `mail`.
+    pub name: String,
+    /// Time of the entry that has added it.
+    pub time_ms: u64,
+    /// What to do, as JSON.
+    pub data: Box<RawValue>,
+}
+
+impl Effect {
+    /// Decodes the data.
+    ///
+    /// # Errors
+    /// It is not of this type.
+    pub fn data<'a, T: Deserialize<'a>>(&'a self) -> serde_json::Result<T> {
+        serde_json::from_str(self.data.get())
+    }
+}
+
+/// What `raft` keeps of an effect. The texts are short, and have one line.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// See [`Effect::id`].
+    pub id: String,
+    /// See [`Effect::name`].
+    pub name: String,
+    /// See [`Effect::time_ms`].
+    pub time_ms: u64,
+    /// The beginning of [`Effect::data`].
+    pub data: String,
+}
+
+/// An entry that the cluster gives itself. Encoded as JSON. Without a field, time has passed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Event {
+    /// Id of an effect that has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub effect: Option<String>,
+    /// That effect is done.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result: Option<String>,
+    /// That effect was given up, or dropped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The cluster's time was set back by this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub back_ms: Option<u64>,
+}
+
+impl Event {
+    /// The effect with this id has ended.
+    pub fn outcome(id: &str, outcome: Result<String, String>) -> Self {
+        let (result, error) = outcome.map_or_else(|it| (None, Some(it)), |it| (Some(it), None));
+        Self { effect: Some(id.to_owned()), result, error, back_ms: None }
+    }
+
+    /// The cluster's time was set back.
+    pub fn set_back(back_ms: u64) -> Self {
+        Self { back_ms: Some(back_ms), ..Self::default() }
+    }
+
+    /// Returns its JSON, which is never empty.
+    pub fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("strings and numbers can be encoded").into()
+    }
+}
+
+/// A call for a state machine with an agenda. New calls go at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Call {
+    /// A query, with the cluster's time in milliseconds.
+    QueryAt(Query, u64),
+    /// With the boot counter from `attach`. The answer is a [`Report`].
+    Review(u64, Review),
+}
+
+impl Call {
+    /// Returns the query that carries this call.
+    pub fn into_query(self) -> Query {
+        Query { boot: 0, min_applied_index: 0, query: encode(&self) }
+    }
+
+    /// Returns the call that a query carries.
+    pub fn of(query: &Query) -> Option<Self> {
+        let is_call = query.boot == 0 && query.min_applied_index == 0;
+        is_call.then(|| postcard::from_bytes(&query.query).ok())?
+    }
+}
+
+/// Asks for the agenda, and starts effects. It is answered at once, so a lost call loses no result.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Review {
+    /// Lists the effects from this position on.
+    pub list_from: Option<Position>,
+    /// Effects to perform, each with the number of its attempt. One that runs, or has succeeded
+    /// here, is not performed again.
+    pub start: Vec<(Position, u32)>,
+    /// Effects that were started before.
+    pub running: Vec<Position>,
+}
+
+/// The answer to a [`Review`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// Last applied entry.
+    pub applied_index: u64,
+    /// The agenda after it.
+    pub agenda: Agenda,
+    /// At most [`MAX_LISTED_EFFECTS`], by position.
+    pub listed: Vec<(Position, Summary)>,
+    /// Why the effects cannot be listed.
+    pub problem: Option<String>,
+    /// Those of `start` and `running` that have ended.
+    pub ended: Vec<(Position, Attempt)>,
+}
+
+impl Report {
+    /// Returns the answer of the query.
+    pub fn into_result(self) -> CommandResult {
+        CommandResult::Done(encode(&self))
+    }
+
+    /// Reads what [`Report::into_result`] has returned.
+    pub fn of(result: &CommandResult) -> Option<Self> {
+        let CommandResult::Done(bytes) = result else { return None };
+        postcard::from_bytes(bytes).ok()
+    }
+}
+
+/// How an attempt at an effect has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Attempt {
+    /// With this result.
+    Done(String),
+    /// The program wants no further attempt, for this reason.
+    GivenUp(String),
+    /// It must be repeated.
+    Failed(String),
+    /// The effect no longer waits.
+    Gone,
+}
+
+fn encode(message: &impl Serialize) -> Bytes {
+    postcard::to_stdvec(message).expect("memory can be written").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn id_begins_with_its_position() {
+        let ids = ["12-3-9f3a51c2", "12-3", "12", "12-x", "", "-1-2"];
+        let position = Some(Position(12, 3));
+        assert_eq!(ids.map(Position::of), [position, position, None, None, None, None]);
+    }
+
+    #[test]
+    fn only_a_whole_mark_announces_an_agenda() {
+        let versions = ["0.1.0+agenda", "1+level.2+agenda+program.ab", "agenda", "1+agendas"];
+        assert_eq!(versions.map(is_announced), [true, true, false, false]);
+    }
+
+    #[test]
+    fn pings_and_checksums_are_no_calls() {
+        let call = Call::Review(7, Review::default());
+        assert_eq!(Call::of(&call.clone().into_query()), Some(call.clone()));
+        assert_eq!(Call::of(&Query { boot: 1, ..call.into_query() }), None);
+        assert_eq!([0, 9].map(|index| Call::of(&Query::for_checksum(index))), [None, None]);
+    }
+}

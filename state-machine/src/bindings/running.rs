@@ -1,0 +1,179 @@
+//! Requests to a running program, and the checks of its answers.
+
+use std::cell::{Cell, RefCell};
+use std::sync::mpsc::Receiver;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use protocol::machine::CommandResult;
+use protocol::machine::agenda::{Agenda, Attempt, Effect, Position};
+use protocol::machine::versions::Version;
+
+use super::error::ProgramError;
+use super::message::{Answer, AnyText, Encoding, MAX_LINE_BYTES, Message, Request};
+use crate::attachment::Attachment;
+use crate::machine::{Equality, Listed};
+
+/// Sends messages to a running program.
+pub trait Conversation: Send + 'static {
+    /// Sends a request and waits for the answer with this id.
+    ///
+    /// # Errors
+    /// After an error, the caller must stop the program.
+    fn ask(
+        &mut self,
+        op: &'static str,
+        id: u64,
+        message: &Message,
+        limit: Duration,
+    ) -> Result<Answer, ProgramError>;
+
+    /// Sends a request whose answer may come after the answers to newer requests. If the program
+    /// makes no progress for `limit`, the receiver gets an error or is disconnected.
+    ///
+    /// # Errors
+    /// After an error, the caller must stop the program.
+    fn ask_late(
+        &mut self,
+        op: &'static str,
+        id: u64,
+        message: &Message,
+        limit: Duration,
+    ) -> Result<Receiver<Answer>, ProgramError>;
+
+    /// Checks that the program runs.
+    ///
+    /// # Errors
+    /// The program does not run.
+    fn check(&mut self) -> Result<(), ProgramError>;
+
+    /// Ends the program at once.
+    fn kill(&mut self);
+}
+
+/// A running program, and the fields of its answer to `hello`.
+pub(super) struct Running<C> {
+    pub(super) conversation: RefCell<C>,
+    pub(super) last_id: Cell<u64>,
+    pub(super) started: Instant,
+    pub(super) version: Option<Version>,
+    pub(super) is_durable: bool,
+    /// `None`: its copies are not compared.
+    pub(super) equality: Option<Equality>,
+    pub(super) can_validate: bool,
+    pub(super) wants_notices: bool,
+    /// `None`: it has not asked for events.
+    pub(super) agenda: Option<Agenda>,
+    pub(super) owner: Attachment,
+    pub(super) encoding: Encoding,
+    /// Longest line or body.
+    pub(super) max_line_bytes: usize,
+}
+
+impl<C: Conversation> Running<C> {
+    pub(super) fn new_id(&self) -> u64 {
+        self.last_id.set(self.last_id.get() + 1);
+        self.last_id.get()
+    }
+
+    pub(super) fn ask(
+        &self,
+        op: &'static str,
+        request: &Request<'_>,
+        limit: Duration,
+    ) -> Result<Answer, ProgramError> {
+        let id = self.new_id();
+        self.send(op, id, &request.encode(self.encoding, id), limit)
+    }
+
+    pub(super) fn send(
+        &self,
+        op: &'static str,
+        id: u64,
+        message: &Message,
+        limit: Duration,
+    ) -> Result<Answer, ProgramError> {
+        let answer = self.conversation.borrow_mut().ask(op, id, message, limit)?;
+        let Some(AnyText(text)) = answer.error else { return Ok(answer) };
+        Err(match answer.entry.as_u64().filter(|_| op == "apply") {
+            Some(entry) => ProgramError::Raised { entry, text },
+            None => ProgramError::Reported(text),
+        })
+    }
+
+    /// A wrong answer restarts nothing: it would stop the commands, too, on one leader after another.
+    pub(super) fn effects(
+        &self,
+        from: Position,
+        limit: usize,
+        time: Duration,
+    ) -> Result<Listed, ProgramError> {
+        let answer = match self.ask("effects", &Request::Effects { from, limit }, time) {
+            Err(ProgramError::Reported(reason)) => return Ok(Err(reason)),
+            answer => answer?,
+        };
+        Ok(match one_result("effects", answer) {
+            Ok(CommandResult::Done(list)) => {
+                serde_json::from_slice(&list).map_err(|it| it.to_string())
+            }
+            Ok(other) => Err(text(&other)),
+            Err(error) => Err(error.to_string()),
+        })
+    }
+
+    pub(super) fn perform(
+        &self,
+        effect: &Effect,
+        attempt: u32,
+        time: Duration,
+    ) -> Result<Attempt, ProgramError> {
+        let mut json = serde_json::to_vec(effect).expect("strings and numbers can be encoded");
+        // In JSON, they can only be white space. A list in a frame may have them.
+        json.retain(|byte| *byte != b'\n' && *byte != b'\r');
+        let answer = match self.ask(
+            "perform",
+            &Request::Perform { effect: &Bytes::from(json), attempt },
+            time,
+        ) {
+            Err(ProgramError::Reported(reason)) => return Ok(Attempt::Failed(reason)),
+            answer => answer?,
+        };
+        Ok(match one_result("perform", answer)? {
+            refused @ CommandResult::Refused(_) => Attempt::GivenUp(text(&refused)),
+            done @ (CommandResult::Done(_) | CommandResult::Skipped) => Attempt::Done(text(&done)),
+        })
+    }
+}
+
+fn text(result: &CommandResult) -> String {
+    match result {
+        CommandResult::Done(bytes) | CommandResult::Refused(bytes) => {
+            String::from_utf8_lossy(bytes).into_owned()
+        }
+        CommandResult::Skipped => String::new(),
+    }
+}
+
+pub(super) fn one_result(op: &'static str, answer: Answer) -> Result<CommandResult, ProgramError> {
+    if answer.is_too_long {
+        let reason = format!("the answer has more than {MAX_LINE_BYTES} bytes");
+        return Ok(CommandResult::Refused(reason.into()));
+    }
+    Ok(check_results(op, answer, 1)?.pop().expect("the number was checked"))
+}
+
+pub(super) fn check_results(
+    op: &'static str,
+    answer: Answer,
+    expected: usize,
+) -> Result<Vec<CommandResult>, ProgramError> {
+    if answer.is_too_long {
+        return Ok(vec![CommandResult::Skipped; expected]);
+    }
+    let results = answer.into_results().map_err(|reason| ProgramError::Mismatch { op, reason })?;
+    if results.len() != expected {
+        let reason = format!("{} results instead of {expected}", results.len());
+        return Err(ProgramError::Mismatch { op, reason });
+    }
+    Ok(results)
+}

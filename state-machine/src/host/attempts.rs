@@ -1,0 +1,151 @@
+//! Answers the [`Review`]s of raft, and remembers the attempts at effects that they start.
+//!
+//! An attempt outlives connections, restarts of the program and terms. So an effect that runs here,
+//! or has succeeded, is not repeated because raft has missed that.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::{Receiver, TryRecvError};
+
+use protocol::machine::AccessError;
+use protocol::machine::agenda::{
+    Attempt, Effect, MAX_EFFECT_BYTES, MAX_LISTED_EFFECTS, MAX_RUNNING_EFFECTS, Position, Report,
+    Review, Summary,
+};
+use protocol::machine::failure::one_line;
+
+use super::Host;
+use crate::machine::{Machine, MachineError};
+
+/// Number of ended attempts that are kept after raft has stopped asking for them.
+const KEPT_ATTEMPTS: usize = 4 * MAX_RUNNING_EFFECTS;
+const MAX_ID_BYTES: usize = 100;
+/// Characters of the data that operators see.
+const SHOWN_CHARS: usize = 60;
+const LOST: &str = "the attempt was lost, probably in a restart of state-machine";
+const NO_PLACE: &str = "earlier attempts still run, and leave no room for this one";
+
+#[derive(Debug, Default)]
+pub(super) struct Attempts {
+    running: BTreeMap<Position, Receiver<Attempt>>,
+    /// The newest is the last.
+    ended: Vec<(Position, Attempt)>,
+}
+
+impl Attempts {
+    fn collect(&mut self) {
+        self.running.retain(|position, running| {
+            let attempt = match running.try_recv() {
+                Ok(attempt) => attempt,
+                Err(TryRecvError::Empty) => return true,
+                Err(TryRecvError::Disconnected) => Attempt::Failed(LOST.to_owned()),
+            };
+            self.ended.push((*position, bounded(attempt)));
+            false
+        });
+    }
+
+    /// `None` while it runs.
+    fn end_of(&self, position: Position) -> Option<Attempt> {
+        let ended = self.ended.iter().rfind(|(it, _)| *it == position).map(|(_, it)| it.clone());
+        let lost = || Attempt::Failed(LOST.to_owned());
+        (!self.running.contains_key(&position)).then(|| ended.unwrap_or_else(lost))
+    }
+}
+
+impl<M: Machine, T> Host<M, T> {
+    /// Reports the agenda, and starts effects.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    pub fn review(
+        &mut self,
+        boot: u64,
+        Review { list_from, start, running }: &Review,
+    ) -> Result<Result<Report, AccessError>, MachineError> {
+        if let Err(refused) = self.check_boot(boot) {
+            return Ok(Err(refused));
+        }
+        // A program that has ended has no agenda. That does not make its effects gone.
+        let Some(agenda) = self.machine.agenda() else { return Ok(Err(AccessError::Stopping)) };
+        let applied_index = self.machine.applied().index;
+        let mut report = Report { applied_index, agenda, ..Report::default() };
+        if let Some(from) = list_from.filter(|_| report.agenda.effects > 0) {
+            match self.effects(from, MAX_LISTED_EFFECTS)? {
+                Ok(all) => report.listed = all.iter().map(|(at, it)| (*at, summary(it))).collect(),
+                Err(reason) => report.problem = Some(reason),
+            }
+        }
+        self.attempts.collect();
+        for (position, attempt) in start {
+            let ended = self.start(*position, *attempt)?;
+            report.ended.extend(ended.map(|attempt| (*position, attempt)));
+        }
+        let ended = running.iter().filter_map(|it| Some((*it, self.attempts.end_of(*it)?)));
+        report.ended.extend(ended);
+        let old = self.attempts.ended.len().saturating_sub(KEPT_ATTEMPTS);
+        self.attempts.ended.drain(..old);
+        Ok(Ok(report))
+    }
+
+    /// Returns the end of an attempt that does not begin.
+    fn start(&mut self, position: Position, number: u32) -> Result<Option<Attempt>, MachineError> {
+        let effect = match self.effects(position, 1)?.map(|mut first| first.pop()) {
+            Ok(Some((at, effect))) if at == position => effect,
+            Ok(_) => return Ok(Some(Attempt::Gone)),
+            Err(reason) => return Ok(Some(Attempt::Failed(reason))),
+        };
+        Ok(match self.attempts.end_of(position) {
+            Some(Attempt::Failed(_)) if self.attempts.running.len() >= MAX_RUNNING_EFFECTS => {
+                Some(Attempt::Failed(NO_PLACE.to_owned()))
+            }
+            Some(Attempt::Failed(_)) => {
+                self.attempts.running.insert(position, self.machine.perform(effect, number));
+                None
+            }
+            running_or_final => running_or_final,
+        })
+    }
+
+    /// Asks the state machine, and checks its answer.
+    fn effects(&self, mut from: Position, limit: usize) -> Result<Checked, MachineError> {
+        let listed = self.machine.effects(from, limit)?;
+        let check = |effect: Effect| {
+            let is_short = effect.id.len() <= MAX_ID_BYTES && one_line(&effect.id) == effect.id;
+            let position =
+                Position::of(&effect.id).filter(|position| is_short && *position >= from);
+            let position = position.ok_or_else(|| {
+                format!(
+                    "the id {:?} must begin with INDEX-NUMBER, in rising order, and have at most \
+                     {MAX_ID_BYTES} bytes",
+                    one_line(&effect.id)
+                )
+            })?;
+            from = position.next();
+            Ok((position, effect))
+        };
+        Ok(match listed {
+            Ok(effects) => effects.into_iter().take(limit).map(check).collect(),
+            Err(reason) => Err(one_line(&reason)),
+        })
+    }
+}
+
+type Checked = Result<Vec<(Position, Effect)>, String>;
+
+fn summary(Effect { id, name, time_ms, data }: &Effect) -> Summary {
+    let mut shown: String = one_line(data.get()).chars().take(SHOWN_CHARS).collect();
+    shown.extend((shown.len() < data.get().len()).then_some('…'));
+    Summary { id: id.clone(), name: one_line(name), time_ms: *time_ms, data: shown }
+}
+
+/// Outcomes must fit into an entry, and errors into a line of `status`.
+fn bounded(mut attempt: Attempt) -> Attempt {
+    match &mut attempt {
+        Attempt::Done(text) | Attempt::GivenUp(text) => {
+            text.truncate(text.floor_char_boundary(MAX_EFFECT_BYTES));
+        }
+        Attempt::Failed(reason) => *reason = one_line(reason),
+        Attempt::Gone => {}
+    }
+    attempt
+}
