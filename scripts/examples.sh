@@ -62,7 +62,7 @@ break_program() {
 
 break_program
 if is_installed python3; then
-  python3 -m unittest discover -s examples/python
+  python3 -m unittest discover --buffer -s examples/python
   replicate python python3 examples/python/counter.py
 fi
 if is_installed node; then

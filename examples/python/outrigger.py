@@ -1439,14 +1439,28 @@ class _Session:
                 self.answered.notify_all()
 
 
-@contextlib.contextmanager
-def _holding(lock: Any, deadline: float, error: Exception) -> Iterator[None]:
-    if not lock.acquire(timeout=min(max(deadline - time.monotonic(), 0), threading.TIMEOUT_MAX)):
-        raise error
-    try:
-        yield
-    finally:
-        lock.release()
+class _Places:
+    """A semaphore that serves threads in order. With that of Python, busy threads starve others."""
+
+    def __init__(self, count: int) -> None:
+        self.count, self.lock = count, threading.Lock()
+        self.queue: list[threading.Event] = []  # The first `count` have a place.
+
+    @contextlib.contextmanager
+    def take(self, deadline: float, error: type[Exception]) -> Iterator[None]:
+        turn = threading.Event()
+        try:
+            with self.lock:
+                self.queue.append(turn)
+                if len(self.queue) <= self.count:
+                    turn.set()
+            if not turn.wait(deadline - time.monotonic()):
+                raise error("not sent: earlier requests have no answer yet")
+            yield
+        finally:
+            with self.lock, contextlib.suppress(ValueError, IndexError):
+                self.queue.remove(turn)
+                self.queue[self.count - 1].set()
 
 
 class _Link:
@@ -1456,11 +1470,11 @@ class _Link:
         self.nodes, self.in_use = nodes, 0  # A request begins at the node with this position.
         self.attempt_seconds = attempt_seconds
         self.session = None
-        self.opening, self.places = threading.Lock(), threading.Semaphore(_MAX_REQUESTS)
+        self.opening, self.places = _Places(1), _Places(_MAX_REQUESTS)
 
     def submit(self, data, deadline):
         answer = None
-        with _holding(self.places, deadline, Refused("not sent: earlier requests have no answer")):
+        with self.places.take(deadline, Refused):
             while answer is None:
                 session = self.open_session(deadline)
                 with session.next_command(deadline) as headers:
@@ -1468,7 +1482,7 @@ class _Link:
         return answer
 
     def query(self, data, deadline):
-        with _holding(self.places, deadline, Unknown("not sent: earlier requests have no answer")):
+        with self.places.take(deadline, Unknown):
             return self.request("query?", data, deadline, Unknown, {})
 
     def wait(self, data: bytes, deadline: float, after_index: int) -> Any:
@@ -1477,7 +1491,7 @@ class _Link:
 
     def open_session(self, deadline):
         """Returns the session. If there is none, one thread opens it."""
-        with _holding(self.opening, deadline, Refused("not sent, because no session was opened")):
+        with self.opening.take(deadline, Refused):
             if self.session and not self.session.has_ended:
                 return self.session
             is_first = self.session is None

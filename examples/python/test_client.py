@@ -2,8 +2,10 @@
 
 import http.server
 import json
+import os
 import queue
 import threading
+import time
 import unittest
 import unittest.mock
 import urllib.parse
@@ -87,6 +89,21 @@ class Client(unittest.TestCase):
             self.assertIn(request, first)  # One object serves a connection.
             request.answer(request.body)
         self.assertEqual([result.result() for result in results], [str(n) for n in range(40)])
+
+    def test_busy_thread_does_not_overtake_one_that_waits(self):
+        """With 200 threads on a cluster, one of them got no turn for 12 seconds."""
+        with unittest.mock.patch.object(outrigger, "_MAX_REQUESTS", 1):
+            _, request = self.begin(lambda: [self.client.query("busy") for _ in range(2)])
+            self.threads.submit(self.client.query, "waits")
+            deadline = time.monotonic() + PATIENCE_S
+            while len(self.client._link().places.queue) < 2:
+                self.assertLess(time.monotonic(), deadline)
+                os.sched_yield()
+            for body in ("waits", "busy"):
+                request.answer("")
+                request = self.next_request()
+                self.assertEqual(request.body, body)
+            request.answer("")
 
     def test_unanswered_command_is_not_acknowledged_and_limits_the_window(self):
         with unittest.mock.patch.object(outrigger, "_WINDOW", 3):
