@@ -41,6 +41,12 @@ def until(what: str, is_so: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
+def skip(what: str) -> None:
+    print(f"skipped, not possible on this machine: {what}")
+    with open(os.environ.get("SKIPPED_TESTS", os.devnull), "a") as skipped:
+        print(f"{what}: not possible on this machine", file=skipped)
+
+
 def pids_in(table: str, name: str = "") -> list[int]:
     """Reads the output of `outrigger ps`, for one node or all."""
     rows = [row.split() for row in table.splitlines() if row.startswith(name)]
@@ -104,6 +110,7 @@ class Node:
         self.disk = root / self.name
         self.data, self.clock = self.disk / "data", root / f"{self.name}.clock"
         self.process: subprocess.Popen[bytes] | None = None
+        self.group: int | None = None  # Of its processes, for rules of a firewall.
         self.written_at: list[float] = []
         self.green_at: list[float] = []
         self.disk.mkdir()
@@ -126,15 +133,21 @@ class Node:
             "OUTRIGGER_SNAPSHOT_FLOOR_MIB": "4",
             "OUTRIGGER_KEEP_TRAILING_MIB": "1",
         }
-        command = [self.program, "node", str(self.data), "--name", self.name, *flags]
+        command = [self.program, "node", str(self.data), "--name", self.name]
         with self.clock.with_suffix(".log").open("a") as log:
-            command += ["--port-base", str(self.port)]
-            self.process = subprocess.Popen(command, stderr=log, env=os.environ | variables)
+            command += ["--port-base", str(self.port), *flags]
+            environment = os.environ | variables
+            self.process = subprocess.Popen(command, stderr=log, env=environment, group=self.group)
 
     def stop(self) -> None:
         if self.process:
             self.process.terminate()
             self.process.wait()
+
+    def remove(self) -> None:
+        self.stop()
+        if self.has_small_disk:
+            subprocess.call(["umount", "--lazy", self.disk])
 
     def command(self, *words: str) -> str:
         command = [self.program, "--data", str(self.data), *words]
@@ -320,9 +333,7 @@ def run(nodes: list[Node], seconds: float) -> None:
         if turn >= len(mishaps) and time.monotonic() > began + seconds:
             break
         if not is_possible:
-            print(f"skipped, not possible on this machine: {mishap.__name__}")
-            with open(os.environ.get("SKIPPED_TESTS", os.devnull), "a") as skipped:
-                print(f"{mishap.__name__}: not possible on this machine", file=skipped)
+            skip(mishap.__name__)
             continue
         node = random.choice(cluster.nodes)
         print(f"{time.monotonic() - began:4.0f} s  {mishap.__name__} {node.name}", flush=True)
@@ -348,9 +359,7 @@ def main() -> None:
         run(nodes, given.seconds)
     finally:
         for node in nodes:
-            node.stop()
-            if node.has_small_disk:
-                subprocess.call(["umount", "--lazy", node.disk])
+            node.remove()
     shutil.rmtree(root)
 
 
