@@ -25,7 +25,7 @@ else
   export SEEDS=${SEEDS:-50} RUSTC_WORKSPACE_WRAPPER=clippy-driver
   # Parts of the names of tests that compute or wait for long.
   slow=(
-    {check,determinism,members,middle,programs,restore,snapshots,versions}::slow_
+    {check,determinism,effects,members,middle,programs,restore,snapshots,versions}::slow_
     simulation_detects_ same_seed_gives simulated_clusters_survive size:: safety::
     kv::crash_tests damage::flips damage::images wal_crash::crash::power_cut_loses
     simultaneous_joins_ releases::{dev_opens_three,node_opens,directory_of,snapshot_of}_
@@ -190,6 +190,7 @@ if [[ -n $all ]]; then
   meanwhile beside_release
   stage mishaps scripts/mishaps.py 0 --outrigger "$target/release/outrigger"
   stage upgrades scripts/upgrades.py 4 --outrigger "$target/release/outrigger"
+  stage effects scripts/effects.py 600 --outrigger "$target/release/outrigger"
   stage web-service web_service
   stage containers containers
   wait_for_background

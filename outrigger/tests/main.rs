@@ -37,6 +37,7 @@ mod command {
     mod copies;
     mod determinism;
     mod dev;
+    mod effects;
     mod levels;
     mod names;
     mod panics;

@@ -28,7 +28,7 @@ pub enum Role {
     Read,
     /// Also write data
     Write,
-    /// Also operate the cluster: leadership, membership, snapshots, quarantine, log filters
+    /// Also operate the cluster: leadership, membership, snapshots, quarantine, effects, log filters
     Admin,
     /// Also get the cluster key, to join as a node
     Join,

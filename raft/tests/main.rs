@@ -34,6 +34,7 @@ mod support;
 
 /// Tests of the two pipeline stages without tasks, network or disk: events in, actions out.
 mod pipeline {
+    mod agenda;
     mod commits;
     mod condition;
     mod copies;

@@ -198,9 +198,22 @@ mod tests {
     }
 
     #[test]
+    fn timers_and_effects_after_the_state_count() {
+        let with = |state, timer| {
+            let saved = format!("{state}\n{{\"timers\":[{timer}]}}\n[\"{TRAILER_MARK}\",  9]\n");
+            sum(saved.leak(), Json).unwrap()
+        };
+        for state in ["1", "\"outrigger-x\"\n[1,2]"] {
+            assert_eq!(with(state, 5), with(state, 5));
+            assert_ne!(with(state, 5), with(state, 6));
+            assert_ne!(with(state, 5), with("2", 5));
+        }
+    }
+
+    #[test]
     fn other_formats_have_no_checksum_as_json() {
         let deep = "[".repeat(100_000).leak();
-        for saved in ["", "SQLite format 3", "{\"a\":1}\n{\"b\":2}", "[1,", deep] {
+        for saved in ["", "SQLite format 3", "{\"a\":1}\n{\"b\":2}", "[1,", "1 2 [\"x\",3]", deep] {
             assert!(sum(saved, Json).unwrap_err().contains("is not JSON"), "{saved:.20}");
         }
     }

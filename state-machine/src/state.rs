@@ -5,6 +5,8 @@
 //! without a cluster.
 
 mod agenda;
+#[cfg(test)]
+mod agenda_tests;
 mod context;
 mod simulation;
 
@@ -195,7 +197,7 @@ impl<S: State> InMemory<S> {
 
     /// At a limit, only the end of a command shows whether it must be refused. So it needs a copy.
     fn run_command(&mut self, command: &[u8], context: &mut Context) -> Outcome {
-        let before = self.plans.is_full().then(|| self.save_exactly()).transpose()?;
+        let before = self.plans.is_full().then(|| self.state.save()).transpose()?;
         let answer = self.state.apply(command, context)?;
         let changes = context.take_changes();
         if let Some((before, reason)) =

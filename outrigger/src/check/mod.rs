@@ -25,6 +25,7 @@ use trial::{FAILURE, NOT_JSON, PAUSES_MIN, REFUSED, Subject, Trial, at_once, sho
 /// Longest time to look for a shorter list of commands that shows the same difference.
 const SHORTEN_LIMIT: Duration = Duration::from_secs(3);
 const MAX_FILE_BYTES: u64 = 1 << 30;
+const TIMERS: &str = "the timers after the commands";
 
 /// Arguments of `outrigger check`.
 #[derive(Args, Debug)]
@@ -69,6 +70,7 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode, CommandError> {
     let expected = subject.answers(&commands, Trial::OneByOne)?;
     if let Some(failure) = failure_in(&expected) {
         let what = match request_at(expected.len() - 1, &commands, &subject.queries) {
+            Some(request) if request == TIMERS => format!("fails at {request}"),
             Some(request) => format!("fails at {request}. It must answer or refuse every request"),
             None => "cannot save its state".to_owned(),
         };
@@ -198,7 +200,7 @@ fn request_at(index: usize, commands: &[Bytes], queries: &[Bytes]) -> Option<Str
     Some(match (index / round, commands.get(index % round)) {
         (0, Some(command)) => format!("the command \"{}\"", shown(command)),
         (1, Some(command)) => format!("the command \"{}\" (sent a second time)", shown(command)),
-        (0 | 1, None) => "the timers after the commands".to_owned(),
+        (0 | 1, None) => TIMERS.to_owned(),
         _ => format!("the query \"{}\"", shown(queries.get(index - 2 * round)?)),
     })
 }

@@ -467,6 +467,7 @@ impl DigestEntries {
             return None;
         }
         let (kind, body) = (Kind::SetTime, Bytes::new());
+        self.duties.note_set_back();
         let back_ms = self.clock.next_stamp_ms().saturating_sub(time_ms);
         let sequence = if self.has_events() { back_ms } else { 0 };
         let command = Command { kind, time_ms, session: 0, sequence, acked_below: 0, body };

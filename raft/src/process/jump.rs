@@ -122,6 +122,9 @@ pub(super) fn attempt(
     let path = data_dir.path().join(FILE);
     let removed = disk.remove(&path).and_then(|()| disk.sync_dir(data_dir.path()));
     removed.map_err(|source| IdentityError::Io { path, source })?;
+    if sessions.holds_effects() {
+        tracing::info!("effects of the program are held until `outrigger effects resume`");
+    }
     tracing::info!(old = jump.after.0, new = index.0, "the loaded log continues at a new index");
     Ok(None)
 }

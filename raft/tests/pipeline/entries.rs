@@ -61,10 +61,18 @@ fn sync(stage: &mut DigestEntries, actions: &EntriesActions) {
 }
 
 /// Runs the first stage until it has nothing to do. Its writes are synced at once.
-pub(crate) fn settle(stage: &mut DigestEntries, mut events: Vec<EntriesEvent>) -> EntriesActions {
+pub(crate) fn settle(stage: &mut DigestEntries, events: Vec<EntriesEvent>) -> EntriesActions {
+    settle_at(stage, events, 1_000)
+}
+
+pub(crate) fn settle_at(
+    stage: &mut DigestEntries,
+    mut events: Vec<EntriesEvent>,
+    clock_ms: u64,
+) -> EntriesActions {
     let mut all = EntriesActions::default();
     loop {
-        let actions = stage.handle(&mut events, 1_000);
+        let actions = stage.handle(&mut events, clock_ms);
         events.extend(synced(stage, &actions));
         all.fetch.extend(actions.fetch);
         all.send.extend(actions.send);

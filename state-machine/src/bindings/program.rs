@@ -301,7 +301,13 @@ impl<L: Launcher> Program<L> {
     /// Makes this process perform an effect. After an error, it must not be used again.
     pub(super) fn attempt(&self, effect: &Effect, attempt: u32) -> Result<Attempt, MachineError> {
         let running = self.running.as_ref().ok_or_else(not_running)?;
-        Ok(running.perform(effect, attempt, EFFECT_FACTOR * self.answer_limit)?)
+        let mut attempt = running.perform(effect, attempt, EFFECT_FACTOR * self.answer_limit)?;
+        if let Attempt::Done(text) | Attempt::GivenUp(text) = &mut attempt {
+            // All copies must be able to read the outcome. The second envelope is for the id.
+            let most_bytes = (running.max_line_bytes - 2 * ENVELOPE_BYTES) / MAX_ESCAPE_BYTES;
+            text.truncate(text.floor_char_boundary(most_bytes));
+        }
+        Ok(attempt)
     }
 
     /// Applies as many entries as fit into one request. Returns their results.
@@ -336,8 +342,13 @@ impl<L: Launcher> Program<L> {
         let upto = LogId { term: last.header.term, index: first - 1 + taken as u64 };
         let mut results = Vec::new();
         if commands.is_some() || running.is_durable {
-            let (limit, began) = (self.timing.apply_limit(work), self.launcher.now());
+            // Many timers can fire at one entry.
+            let wake_at_ms = running.agenda.as_ref().and_then(|agenda| agenda.wake_at_ms);
+            let size =
+                if wake_at_ms.is_some_and(|at_ms| at_ms <= time_ms) { usize::MAX } else { work };
+            let (limit, began) = (self.timing.apply_limit(size), self.launcher.now());
             let answer = running.send("apply", id, &request.finish(upto), limit);
+            let answer = answer.map_err(|error| without_blame_on_event(error, first, entries));
             self.timing.applied(self.launcher.now() - began);
             if let (Ok(answer), Some(agenda)) = (&answer, &mut running.agenda) {
                 answer.update(agenda, time_ms);
@@ -361,6 +372,17 @@ impl<L: Launcher> Program<L> {
         };
         Ok(entries[..taken].iter().map(result_of).collect())
     }
+}
+
+/// The cluster would skip the event, and write it again. `first` is the index of `entries[0]`.
+fn without_blame_on_event(error: ProgramError, first: u64, entries: &[Entry]) -> ProgramError {
+    let ProgramError::Raised { entry, text } = &error else { return error };
+    if (first..).zip(entries).any(|(index, it)| index == *entry && it.event().is_some()) {
+        return ProgramError::Reported(format!(
+            "{text}; at an event, which comes again if it is skipped"
+        ));
+    }
+    error
 }
 
 /// Removes temporary snapshots. Open ones can still be read.

@@ -1,7 +1,7 @@
 //! The timers and effects of a state, and how they are saved after it.
 //!
-//! The trailer is that of the helper files: a line of JSON, and a last line of a fixed size with
-//! the length of that. Without timers and effects there is none, so older snapshots load.
+//! The trailer has a line of JSON, and a last line of a fixed size with the length of that. Helper
+//! files write the same last line. Without timers and effects there is none, so older snapshots load.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -179,7 +179,8 @@ impl Scrape {
     }
 
     fn encode_effects(&self, page: &mut Page<'_>) -> fmt::Result {
-        let effects = self.readiness.condition.effects.clone().unwrap_or_default();
+        // Without the word of a leader, a 0 could be untrue.
+        let Some(effects) = &self.readiness.condition.effects else { return Ok(()) };
         page.gauge("outrigger_effects_waiting", "Effects that are not done yet", effects.waiting)?;
         let held = u64::from(effects.is_held);
         page.gauge("outrigger_effects_held", "1 if a loaded cluster performs no effects", held)

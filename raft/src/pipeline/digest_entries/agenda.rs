@@ -20,6 +20,8 @@ use crate::pipeline::effects::Effects;
 const EXPIRY_INTERVAL_MS: u64 = 1_000;
 /// A round of heartbeats proves nothing after this time: this process may have been suspended.
 const ROUND_MS: u64 = 2_000;
+/// Pause after the program has failed to list its effects.
+const RELIST_MS: u64 = 1_000;
 /// A state that stays due for this long is shown.
 const RESTLESS_MS: u64 = 10_000;
 
@@ -38,7 +40,8 @@ pub(super) struct Duties {
     is_list_stale: bool,
     /// Whether the last review has asked for them.
     is_listing: bool,
-    problem: Option<String>,
+    /// Why the last listing has failed, and when.
+    problem: Option<(String, u64)>,
     last_wake: Wake,
     /// Since when each wake-up has left the state due.
     restless_since_ms: Option<u64>,
@@ -68,6 +71,10 @@ impl Duties {
         self.round.take_if(|round| round.id == id);
     }
 
+    pub(super) fn note_set_back(&mut self) {
+        self.last_wake.time_ms = 0;
+    }
+
     fn digest(&mut self, report: Report, now_ms: u64) {
         let Report { applied_index, agenda, listed, problem, ended } = report;
         if Index(applied_index) >= self.last_wake.index {
@@ -76,7 +83,8 @@ impl Duties {
         }
         self.agenda = Some((agenda, Index(applied_index)));
         if self.is_listing {
-            (self.is_list_stale, self.problem) = (listed.len() >= MAX_LISTED_EFFECTS, problem);
+            self.is_list_stale = listed.len() >= MAX_LISTED_EFFECTS || problem.is_some();
+            self.problem = problem.map(|why| (why, now_ms));
         }
         for (position, summary) in listed {
             self.list_from = position.next();
@@ -105,6 +113,10 @@ impl DigestEntries {
         // Otherwise it answers a review of an earlier term.
         if let Some(report) = report.filter(|_| self.duties.asked.is_some()) {
             self.duties.digest(report, self.running_ms());
+        }
+        if !self.commits.reviews.has_agenda && self.duties.agenda.is_some() {
+            // Another version of the program runs now.
+            self.duties = Duties { term, ..Duties::default() };
         }
         if self.has_events() {
             self.write_events(actions);
@@ -173,7 +185,8 @@ impl DigestEntries {
         }
         let has_changed = before != Some(asked);
         duties.is_list_stale |= has_changed;
-        duties.is_listing = duties.is_list_stale && duties.effects.has_room();
+        let may_list = duties.problem.as_ref().is_none_or(|(_, at_ms)| now_ms >= at_ms + RELIST_MS);
+        duties.is_listing = duties.is_list_stale && may_list && duties.effects.has_room();
         let running = duties.effects.running();
         let start = if may_start { duties.effects.start(now_ms) } else { Vec::new() };
         if has_changed || duties.is_listing || !running.is_empty() || !start.is_empty() {
@@ -222,7 +235,9 @@ impl DigestEntries {
             warnings.push(restless.to_owned());
         }
         let problem = self.duties.problem.iter();
-        warnings.extend(problem.map(|why| format!("the program does not list its effects: {why}")));
+        warnings.extend(
+            problem.map(|(why, _)| format!("the program does not list its effects: {why}")),
+        );
         let is_recent = |at_ms: u64| self.clock.next_stamp_ms().abs_diff(at_ms) < HOUR_MS;
         warnings.extend(agenda.warning.clone().filter(|it| is_recent(it.1)).map(|it| it.0));
         Some(EffectsStatus { waiting: agenda.effects, is_held, warnings })
@@ -234,6 +249,14 @@ impl DigestEntries {
         request: &EffectsRequest,
     ) -> Result<EffectsAnswer, String> {
         let status = self.effects_status().filter(|_| self.duties.agenda.is_some());
+        // A program that has no effects yet may get some later.
+        let may_resume = *request == EffectsRequest::Resume
+            && !self.commits.reviews.has_agenda
+            && self.commits.status().is_attached()
+            && self.raft().role() == RoleName::Leader;
+        let is_held = self.commits.sessions().holds_effects();
+        let status =
+            status.or(may_resume.then(|| EffectsStatus { is_held, ..EffectsStatus::default() }));
         let status = status.ok_or_else(|| self.why_no_agenda().to_owned())?;
         let (now_ms, time_ms) = (self.running_ms(), self.clock.next_stamp_ms());
         let id = match request {

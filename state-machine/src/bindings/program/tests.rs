@@ -10,6 +10,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::bindings::{Answer, Message};
+use crate::machine::Event;
 use crate::test_support::{attach, attached, batch, done, entries};
 
 const OWNER: Attachment = Attachment { cluster: 1, node: 2, boot: 3 };
@@ -69,7 +70,14 @@ impl Adder {
                 let commands: Vec<String> = entries.iter().map(text).collect();
                 script.lines.push(commands.clone());
                 let mut results = Vec::new();
-                for command in commands {
+                for (entry, command) in entries.iter().zip(commands) {
+                    if entry["event"]["error"].is_string() {
+                        return Ok(json!({"error": "KeyError", "entry": entry["index"]}));
+                    }
+                    if entry["event"].is_object() {
+                        script.elapsed = script.elapsed.saturating_add(script.slow);
+                        continue;
+                    }
                     if script.poison == Some(&command) {
                         return Err(ProgramError::Closed("output"));
                     }
@@ -102,6 +110,7 @@ impl Adder {
                 self.sum = state.unwrap_or_else(|| from_file(request["file"].as_str().unwrap()));
                 json!({})
             }
+            "perform" => json!({ "result": "\0".repeat(1000) }),
             "validate" if request["command"] == "odd" => json!({"refused": "odd"}),
             _ => json!({}),
         })
@@ -358,4 +367,48 @@ fn program_gets_past_several_batches_that_take_too_long() {
         (0..3).all(|_| apply(&mut program, &["0"; 16]).is_ok())
     };
     assert!((0..3).any(attempt));
+}
+
+#[test]
+fn only_a_program_that_asks_gets_events() {
+    for (can, lines) in [("events", 1), ("notice", 0)] {
+        let Fixture { mut program, script, .. } = started(json!({"can": [can], "wake_at_ms": 4.2}));
+        assert_eq!(program.agenda().map(|it| it.wake_at_ms), (lines == 1).then_some(Some(5)));
+        let results = program.apply(&[Entry::with_event(&Event::default(), 5)]).unwrap();
+        assert_eq!(
+            (results, script.lock().unwrap().lines.len()),
+            (vec![CommandResult::Skipped], lines)
+        );
+        assert_eq!(program.agenda().and_then(|it| it.wake_at_ms), None);
+    }
+}
+
+/// Found by review: the entry would have broken the program on all nodes.
+#[test]
+fn entry_at_which_timers_are_due_has_the_time_of_a_batch() {
+    for (wake_at_ms, is_in_time) in [(5, true), (6, false)] {
+        let Fixture { mut program, script, .. } =
+            started(json!({"can": ["events"], "wake_at_ms": wake_at_ms}));
+        script.lock().unwrap().slow = Duration::from_secs(5);
+        assert_eq!(program.apply(&[Entry::with_event(&Event::default(), 5)]).is_ok(), is_in_time);
+    }
+}
+
+/// Found by review: the leader would write it again, and skip it again, for ever.
+#[test]
+fn event_is_never_blamed_like_a_command() {
+    let Fixture { mut program, .. } = started(json!({"can": ["events"]}));
+    let event = Event::outcome("1-0", Err(String::new()));
+    let reason = program.apply(&[Entry::with_event(&event, 5)]).unwrap_err().to_string();
+    assert!(!failure::blames_command(&reason) && reason.contains("KeyError"), "{reason}");
+}
+
+/// Found by review.
+#[test]
+fn outcome_of_an_effect_fits_into_a_line_of_the_program() {
+    let Fixture { program, .. } = started(json!({"max_line_bytes": 2048}));
+    let effect = serde_json::from_str(r#"{"id":"1-0","name":"n","time_ms":0,"data":0}"#).unwrap();
+    let Attempt::Done(result) = program.attempt(&effect, 1).unwrap() else { panic!("not done") };
+    let bytes = Event::outcome(&"1".repeat(100), Ok(result)).encode().len();
+    assert!((1024..2048 - ENVELOPE_BYTES).contains(&bytes), "{bytes}");
 }

@@ -1,0 +1,230 @@
+//! Timers and effects of real programs.
+
+use std::fs;
+
+use crate::harness::command::{Cluster, fail, is_alive, is_installed, run, succeed};
+use crate::harness::wait::wait_until;
+
+const HELPER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/outrigger.py");
+/// An effect appends a line to the file `sent`. It fails while the file `down` exists.
+const PROGRAM: &str = r#"import os, sys, threading
+from outrigger import Machine, Refused, run
+
+class Mailer(Machine):
+    state = []
+
+    def apply(self, command, entry):
+        match command.split(" ", 2):
+            case ["in", ms, then]: entry.after(then, ms=int(ms))
+            case ["do", name, count]: return [entry.effect(name) for _ in range(int(count))][0]
+            case ["raise"]: raise KeyError("seat")
+            case _: self.state.append(command)
+
+    def query(self, query, time_ms):
+        return time_ms if query else " ".join(self.state)
+
+    def perform(self, effect):
+        os.chdir(sys.argv[1])
+        if effect.name == "hang":
+            print(os.getpid(), file=open("hangs", "a"), flush=True)
+            threading.Event().wait()
+        if effect.name == "exit":
+            os._exit(3)
+        if effect.name == "never":
+            raise Refused("no such address")
+        if os.path.exists("down"):
+            raise OSError("server is down")
+        print(effect.id, "v1", file=open("sent", "a"), flush=True)
+        return "ok"
+
+    def performed(self, effect, entry):
+        self.state.append(effect.result or effect.error)
+
+run(Mailer())
+"#;
+/// Has no helper file, and uses frames. It wakes once, and has one effect.
+const FRAMES: &str = r#"import json, os, socket, struct
+link = socket.socket(socket.AF_UNIX)
+link.connect(os.environ["OUTRIGGER_MACHINE_SOCKET"])
+stream, state = link.makefile("rwb"), {"wake_at_ms": None, "effects": 0, "seen": []}
+def result(text):
+    return struct.pack("<IB", len(text), 0) + text.encode()
+while lengths := stream.read(8):
+    head, body = map(stream.read, struct.unpack("<II", lengths))
+    head, answer = json.loads(head), b""
+    while head["op"] == "apply" and body:
+        length, kind, _, time_ms = struct.unpack_from("<IBQQ", body)
+        content, body = body[37:37 + length], body[37 + length:]
+        if kind == 1:
+            state["wake_at_ms"], answer = time_ms + 50.5, answer + result("")
+        if kind == 2:
+            state["seen"].append(json.loads(content))
+            state.update(wake_at_ms=None, effects=int(content == b"{}"))
+    match head["op"]:
+        case "query": answer = result(json.dumps(state["seen"]))
+        case "effects": answer = result(json.dumps([{"id": "1-0", "name": "n", "time_ms": 0, "data": [7]}], indent=1))
+        case "perform": answer = result(f"{json.loads(body)['data']} at {head['attempt']}")
+    head = json.dumps({"id": head["id"], "can": ["events"], **state}).encode()
+    stream.write(struct.pack("<II", len(head), len(answer)) + head + answer)
+    stream.flush()
+"#;
+
+fn prepare() -> Option<Cluster> {
+    let cluster = is_installed("python3").then(Cluster::new)?;
+    fs::copy(HELPER, cluster.path("outrigger.py")).unwrap();
+    fs::write(cluster.path("mailer.py"), PROGRAM).unwrap();
+    Some(cluster)
+}
+
+fn launch(cluster: &Cluster, flags: &[&str]) {
+    let program = ["--", "python3", &cluster.path("mailer.py"), &cluster.path("")];
+    cluster.start(&[flags, &program].concat());
+}
+
+fn start(flags: &[&str]) -> Option<Cluster> {
+    prepare().inspect(|cluster| launch(cluster, flags))
+}
+
+fn operate(cluster: &Cluster, words: &[&str]) -> String {
+    succeed(&[&["--data", &cluster.data()], words].concat())
+}
+
+fn wait_for(cluster: &Cluster, words: &[&str], text: &str) {
+    wait_until(text, || run(&[&["--data", &cluster.data()], words].concat()).1.contains(text));
+}
+
+fn lines(cluster: &Cluster, file: &str) -> Vec<String> {
+    fs::read_to_string(cluster.path(file)).unwrap_or_default().lines().map(str::to_owned).collect()
+}
+
+#[test]
+fn timer_fires_after_a_restart_and_its_effect_is_repeated_until_it_works() {
+    let Some(cluster) = start(&[]) else { return };
+    fs::write(cluster.path("down"), "").unwrap();
+    for command in ["in 1500 do mail 1", "in 0 raise", "in 0 a", "in 86400000 never"] {
+        cluster.client(&["submit", command]);
+    }
+    wait_for(&cluster, &["status", "--all"], "the timer \"raise\" failed and was dropped");
+    assert!(cluster.client(&["query", "time"]).trim().parse::<u64>().unwrap() > 1_700_000_000_000);
+    operate(&cluster, &["snapshot"]);
+    cluster.control(&["stop"]);
+    launch(&cluster, &[]);
+    wait_for(
+        &cluster,
+        &["status"],
+        "(mail) has failed, and is tried again: OSError: server is down",
+    );
+    wait_for(&cluster, &["compare"], "All 3 copies are equal");
+    fs::remove_file(cluster.path("down")).unwrap();
+    operate(&cluster, &["effects", "retry"]);
+    wait_for(&cluster, &["query"], "a ok");
+    assert_eq!(lines(&cluster, "sent").len(), 1);
+}
+
+#[test]
+fn effect_that_hangs_ends_or_gives_up_stops_no_other_and_leaves_no_process() {
+    let Some(cluster) = start(&["--nodes", "1"]) else { return };
+    let hanging = cluster.client(&["submit", "do hang 1"]);
+    for command in ["do exit 1", "do never 1"] {
+        cluster.client(&["submit", command]);
+    }
+    wait_for(&cluster, &["query"], "no such address");
+    wait_for(&cluster, &["effects"], "the program ended (exit status: 3)");
+    wait_until("the effect hangs", || !lines(&cluster, "hangs").is_empty());
+    let endpoint = format!("--endpoints=127.0.0.1:{}", cluster.port(1, 4));
+    fail(&[&endpoint, "effects", "drop", hanging.trim()], "needs the role admin");
+    fail(&["--data", &cluster.data(), "effects", "drop", "1-0"], "no effect \"1-0\" waits");
+    assert!(operate(&cluster, &["effects", "drop", hanging.trim()]).contains("may still succeed"));
+    wait_for(&cluster, &["query"], "no such address dropped by an operator");
+    cluster.client(&["submit", "do hang 1"]);
+    wait_until("a second effect hangs", || lines(&cluster, "hangs").len() == 2);
+    cluster.control(&["kill", "1", "state-machine"]);
+    wait_until("it is tried again", || lines(&cluster, "hangs").len() == 3);
+    cluster.control(&["stop"]);
+    for pid in lines(&cluster, "hangs") {
+        wait_until("its process ends", || !is_alive(pid.parse().unwrap()));
+    }
+}
+
+#[test]
+fn slow_effect_that_hangs_is_killed_after_its_time() {
+    let flags = ["--nodes", "1", "--state-machine-flags=--answer-timeout-ms=500"];
+    let Some(cluster) = start(&flags) else { return };
+    cluster.client(&["submit", "do hang 1"]);
+    wait_for(&cluster, &["effects"], "no answer to perform within 15 s");
+    wait_until("it is tried again", || lines(&cluster, "hangs").len() == 2);
+    assert!(!is_alive(lines(&cluster, "hangs")[0].parse().unwrap()));
+}
+
+#[test]
+fn slow_cluster_from_a_backup_sends_nothing_until_it_is_told_to() {
+    let Some((old, new)) = start(&["--nodes", "1"]).zip(prepare()) else { return };
+    fs::write(old.path("down"), "").unwrap();
+    old.client(&["submit", "do mail 100"]);
+    old.control(&["save", &new.path("backup")]);
+    old.control(&["stop"]);
+    for source in [old.path("data/node1"), new.path("backup")] {
+        drop(fs::remove_dir_all(new.data()));
+        launch(&new, &["--load", &source]);
+        // A timer needs as many ticks as an effect would. Then all of that again, from a snapshot.
+        for _ in 0..2 {
+            new.client(&["submit", "in 300 woken"]);
+            wait_for(&new, &["query"], "woken");
+            wait_for(&new, &["status", "--all"], "100 wait (held until");
+            new.control(&["stop"]);
+            launch(&new, &[]);
+        }
+        assert_eq!(lines(&new, "sent"), [""; 0]);
+        wait_for(&new, &["effects", "resume"], "100 were held");
+        wait_for(&new, &["effects"], "Effects: none waits\n");
+        assert_eq!(lines(&new, "sent").len(), 100);
+        new.control(&["stop"]);
+        fs::remove_file(new.path("sent")).unwrap();
+    }
+}
+
+#[test]
+fn slow_effects_are_performed_by_the_version_in_force_and_never_by_a_trial() {
+    let Some(cluster) = start(&["--nodes", "1"]) else { return };
+    let send = |count| {
+        cluster.client(&["submit", "in 1 do mail 1"]);
+        wait_until("it is sent", || lines(&cluster, "sent").len() >= count);
+        wait_for(&cluster, &["effects"], "none waits");
+    };
+    send(1);
+    fs::write(cluster.path("mailer.py"), PROGRAM.replace("v1", "v2")).unwrap();
+    // New processes must come from the copy.
+    cluster.client(&["submit", "do exit 1"]);
+    wait_for(&cluster, &["effects"], "exit status: 3");
+    let list = cluster.client(&["effects"]);
+    operate(
+        &cluster,
+        &["effects", "drop", list.lines().nth(1).unwrap().split(' ').next().unwrap()],
+    );
+    send(2);
+    cluster.control(&["upgrade"]);
+    send(3);
+    let versions: Vec<_> =
+        lines(&cluster, "sent").iter().map(|it| it[it.len() - 2..].to_owned()).collect();
+    assert_eq!(versions, ["v1", "v1", "v2"]);
+}
+
+#[test]
+fn program_with_frames_and_no_helper_is_woken_and_performs() {
+    let Some(cluster) = prepare() else { return };
+    fs::write(cluster.path("frames.py"), FRAMES).unwrap();
+    let flags = ["--nodes", "1", "--state-machine-flags=--frames"];
+    cluster.start(&[&flags[..], &["--", "python3", &cluster.path("frames.py")]].concat());
+    cluster.client(&["submit", "x"]);
+    wait_for(&cluster, &["query"], r#"[{}, {"effect": "1-0", "result": "[7] at 1"}]"#);
+}
+
+#[test]
+fn check_lets_time_pass_and_carries_out_nothing() {
+    let Some(cluster) = prepare() else { return };
+    let (commands, program) = (cluster.path("commands"), cluster.path("mailer.py"));
+    let check = ["check", "--commands", &commands, "--", "python3", &program, &cluster.path("")];
+    fs::write(&commands, "do mail 1\nin 86400000 raise\n").unwrap();
+    fail(&check, "fails at the timers after the commands");
+    assert_eq!(lines(&cluster, "sent"), [""; 0]);
+}
