@@ -191,6 +191,7 @@ if [[ -n $all ]]; then
   stage mishaps scripts/mishaps.py 0 --outrigger "$target/release/outrigger"
   stage upgrades scripts/upgrades.py 4 --outrigger "$target/release/outrigger"
   stage effects scripts/effects.py 600 --outrigger "$target/release/outrigger"
+  stage cinema scripts/cinema.py --seconds 5 --late-ms 1000 --outrigger "$target/release/outrigger"
   stage web-service web_service
   stage containers containers
   wait_for_background

@@ -247,10 +247,17 @@ impl Foreground {
         } else {
             "Ctrl-C               # stops all nodes".to_owned()
         };
+        let held = if self.cluster.load.is_some() && self.cluster.programs.title().is_some() {
+            format!(
+                "A loaded cluster holds its effects, such as mails, until: {outrigger} effects resume\n"
+            )
+        } else {
+            String::new()
+        };
         let nodes = if *nodes == 1 { "1 node".to_owned() } else { format!("{nodes} nodes") };
         format!(
             "{nodes}, {machine}. Leader: {leader}. {data}\n  {examples}{others}\n  {outrigger} status \
-             --all\n  {outrigger} kill leader  # kill -9; the others answer\n  {end}\n"
+             --all\n  {outrigger} kill leader  # kill -9; the others answer\n  {end}\n{held}"
         )
     }
 

@@ -210,6 +210,11 @@ impl<S: State> InMemory<S> {
         Ok(answer)
     }
 
+    fn with_plans(&self, saved: Bytes) -> Box<dyn Read + Send> {
+        let trailer = self.plans.trailer(&saved);
+        Box::new(Cursor::new(saved).chain(Cursor::new(trailer)))
+    }
+
     fn save_exactly(&self) -> Result<Bytes, String> {
         let saved = self.state.save().map_err(|error| format!("`save` failed: {error}"))?;
         let loaded = S::load(&saved).map_err(|error| format!("`load` failed: {error}"))?;
@@ -285,7 +290,7 @@ impl<S: State> Machine for InMemory<S> {
         let (began, saved) = (Instant::now(), self.save_exactly());
         self.timing.snapshot_ended(began.elapsed());
         Ok(match saved {
-            Ok(saved) => Box::new(Cursor::new(saved).chain(Cursor::new(self.plans.trailer()))),
+            Ok(saved) => self.with_plans(saved),
             Err(reason) => Box::new(Unsaved(reason)),
         })
     }
@@ -297,7 +302,7 @@ impl<S: State> Machine for InMemory<S> {
     fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
         let Some(equality) = S::EQUALITY else { return Ok(None) };
         let saved: Box<dyn Read + Send> = match self.state.save() {
-            Ok(saved) => Box::new(Cursor::new(saved).chain(Cursor::new(self.plans.trailer()))),
+            Ok(saved) => self.with_plans(saved),
             Err(error) => Box::new(Unsaved(error.to_string())),
         };
         Ok(Some(Comparable { saved, equality }))

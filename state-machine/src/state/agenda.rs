@@ -99,8 +99,9 @@ impl Plans {
             self.timers.iter().map(|(position, (at_ms, _))| (*at_ms, *position)).collect();
     }
 
-    pub(super) fn trailer(&self) -> Vec<u8> {
-        if self.timers.is_empty() && self.effects.is_empty() {
+    /// A saved state can end in a client's text that looks like a trailer. It gets an empty one.
+    pub(super) fn trailer(&self, state: &[u8]) -> Vec<u8> {
+        if self.timers.is_empty() && self.effects.is_empty() && footer(state).is_none() {
             return Vec::new();
         }
         let timers = self.timers.iter().map(|(position, (at_ms, command))| {
@@ -114,10 +115,8 @@ impl Plans {
 
     /// Divides a snapshot into the saved state and the plans.
     pub(super) fn split_off(snapshot: &[u8]) -> Outcome<(&[u8], Self)> {
-        let (rest, last) = snapshot.split_at(snapshot.len().saturating_sub(last_line(0).len()));
-        let footer = serde_json::from_slice::<(&str, usize)>(last).ok();
         let mut plans = Self::default();
-        let Some((TRAILER_MARK, bytes)) = footer else { return Ok((snapshot, plans)) };
+        let Some((rest, bytes)) = footer(snapshot) else { return Ok((snapshot, plans)) };
         let start = rest.len().checked_sub(bytes).ok_or("the timers and effects are cut off")?;
         let Saved { timers, effects } = serde_json::from_slice(&rest[start..])?;
         let position = |id: &str| Position::of(id).ok_or_else(|| format!("{id:?} is not an id"));
@@ -133,6 +132,13 @@ impl Plans {
         }
         Ok((&rest[..start], plans))
     }
+}
+
+/// Returns what is before the last line of a trailer, and the length that this line names.
+fn footer(snapshot: &[u8]) -> Option<(&[u8], usize)> {
+    let (rest, last) = snapshot.split_at(snapshot.len().checked_sub(last_line(0).len())?);
+    let (mark, bytes) = serde_json::from_slice::<(&str, usize)>(last).ok()?;
+    (mark == TRAILER_MARK).then_some((rest, bytes))
 }
 
 fn last_line(bytes: usize) -> String {

@@ -129,6 +129,16 @@ fn outcome_counts_once_and_a_state_without_an_agenda_is_saved_as_before() {
     assert_eq!(io::read_to_string(saved).unwrap(), "[]");
 }
 
+#[test]
+fn saved_state_that_ends_like_a_trailer_is_restored_whole() {
+    let mut machine = InMemory::new(Steps::default());
+    machine.apply(&[Entry::with_command("do mail")]).unwrap();
+    let state = io::read_to_string(machine.snapshot().unwrap()).unwrap().into_bytes();
+    let saved = [state.clone(), Plans::default().trailer(&state)].concat();
+    let (restored, plans) = Plans::split_off(&saved).unwrap();
+    assert_eq!((restored, plans.agenda()), (&state[..], Agenda::default()));
+}
+
 /// Starts an attempt, and waits for its end.
 fn attempt(host: &mut Host<InMemory<Steps>, ()>, position: Position, number: u32) -> Attempt {
     let mut review = Review { start: vec![(position, number)], ..Review::default() };
