@@ -44,7 +44,7 @@ pub(crate) struct Cluster {
     called_from: PathBuf,
     pub(crate) programs: Programs,
     /// Saved file, or directory of a node, with the initial state. `None` after it was loaded.
-    load: Option<PathBuf>,
+    pub(crate) load: Option<PathBuf>,
 }
 
 impl Cluster {

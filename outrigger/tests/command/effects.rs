@@ -76,13 +76,13 @@ fn prepare() -> Option<Cluster> {
     Some(cluster)
 }
 
-fn launch(cluster: &Cluster, flags: &[&str]) {
+fn launch(cluster: &Cluster, flags: &[&str]) -> String {
     let program = ["--", "python3", &cluster.path("mailer.py"), &cluster.path("")];
-    cluster.start(&[flags, &program].concat());
+    cluster.start(&[flags, &program].concat())
 }
 
 fn start(flags: &[&str]) -> Option<Cluster> {
-    prepare().inspect(|cluster| launch(cluster, flags))
+    prepare().inspect(|cluster| drop(launch(cluster, flags)))
 }
 
 fn operate(cluster: &Cluster, words: &[&str]) -> String {
@@ -165,7 +165,7 @@ fn slow_cluster_from_a_backup_sends_nothing_until_it_is_told_to() {
     old.control(&["stop"]);
     for source in [old.path("data/node1"), new.path("backup")] {
         drop(fs::remove_dir_all(new.data()));
-        launch(&new, &["--load", &source]);
+        assert!(launch(&new, &["--load", &source]).contains("effects resume"));
         // A timer needs as many ticks as an effect would. Then all of that again, from a snapshot.
         for _ in 0..2 {
             new.client(&["submit", "in 300 woken"]);
