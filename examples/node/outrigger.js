@@ -290,9 +290,9 @@ class Runner {
     try {
       checkNotAsync(changes.record(() => call(new Entry(step, changes, undefined, timer))));
     } catch (error) {
-      if (isOfTheMachine(error)) throw error;
       isRefused = error instanceof Refused;
       if (!isRefused) {
+        if (isOfTheMachine(error)) throw error;
         if (before) this.#guard.undo(before);
         else this.#guard.check();
         return this.#warn(`${what} failed and was dropped: ${error}${before ? '' : '; its changes stay'}`, error);
@@ -446,8 +446,9 @@ function report(error) {
 function isOfTheMachine(error) {
   const errors = new Set([error]);
   for (const cause of errors) { // The set grows meanwhile.
-    const text = `${cause?.code} ${cause?.message}`;
-    if (cause?.syscall || /^\w*(SQLITE|MODULE_NOT_FOUND)|allocation.failed/i.test(text)) return true;
+    if (cause?.syscall || /^\w*(SQLITE|MODULE_NOT_FOUND|ALLOCATION_FAILED)/i.test(cause?.code)) return true;
+    // Other messages can contain the text of a client.
+    if (cause instanceof RangeError && cause.message === 'Array buffer allocation failed') return true;
     if (cause?.cause) errors.add(cause.cause);
     if (cause instanceof AggregateError) cause.errors.forEach((other) => errors.add(other));
   }

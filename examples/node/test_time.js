@@ -158,6 +158,19 @@ test('error of the machine in a timer ends the program and names no entry', asyn
   assert.match(machine.stderr, /ENOSPC/);
 });
 
+test('text in the error of a timer does not make it one of the machine', async (t) => {
+  for (const code of ['throw new Refused("allocation failed")', 's.none["allocation failed"]',
+    'throw new Refused("no", { cause: { syscall: "open" } })']) {
+    const machine = await start(t);
+    const answered = machine.at(0, `e.after(${JSON.stringify(code)}, 0)`, '7');
+    assert.equal(await machine.end(), 0, code);
+    assert.deepEqual((await answered).results, ['1-0', '7']);
+  }
+  const machine = await start(t);
+  machine.at(0, 'e.after("new ArrayBuffer(2 ** 52)", 0)', '7');
+  assert.equal(await machine.end(), 1);
+});
+
 test('query gets the time only if it declares the parameter', async (t) => {
   assert.equal(await (await start(t)).look('timeMs'), '77');
   assert.equal(await (await start(t, '{ query: (query, limit = 10) => limit }')).look(''), '10');
