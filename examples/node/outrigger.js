@@ -187,7 +187,15 @@ async function perform(machine, { effect, attempt }) {
   }
 }
 
-const outcomeText = (value) => fromWire(result(() => value ?? '')).toString();
+/** The effect has happened. An error would repeat it for ever; an answer that is too long would give it up. */
+function outcomeText(value) {
+  try {
+    return wellFormed(fromWire(result(() => value ?? '')).toString().slice(0, MAX_DATA_BYTES));
+  } catch (error) {
+    return JSON.stringify({ error: `done, but the result is not JSON: ${report(error)}` });
+  }
+}
+
 const toEffect = ({ id, name, time_ms, data }) => ({ id, name, timeMs: time_ms, data });
 
 /** Gives entries and queries to a machine, in a cluster or in a `Simulation`. */
