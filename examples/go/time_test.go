@@ -85,6 +85,8 @@ func (s *script) Perform(effect outrigger.Effect) (any, error) {
 	switch effect.Name {
 	case "nothing":
 		return nil, nil
+	case "huge":
+		return strings.Repeat("x", 17<<20), nil
 	case "describe":
 		return []any{effect.ID, effect.TimeMs, effect.Attempt, effect.Data}, nil
 	}
@@ -331,6 +333,7 @@ func TestPerformIsDoneGivesUpOrIsRepeated(t *testing.T) {
 	p := startScript(t)
 	for name, expected := range map[string]string{
 		"describe": `{"result":"[\"1-0-a\",5,2,[1]]"}`,
+		"huge":     `{"result":"` + strings.Repeat("x", 65536) + `"}`,
 		"nothing":  `{"result":""}`,
 		"note a":   `{"result":"a"}`,
 		"refuse":   `{"result":{"refused":"no: refused"}}`,

@@ -203,7 +203,11 @@ func outcomeText(result any) string {
 	if result == nil {
 		return ""
 	}
-	return string(toBytes(result))
+	data := toBytes(result)
+	if len(data) > maxDataBytes { // An answer that is too long would count as giving up.
+		data = data[:maxDataBytes]
+	}
+	return string(data)
 }
 
 func isRefused(err error) bool { return errors.As(err, new(Refused)) }
