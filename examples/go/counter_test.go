@@ -64,6 +64,8 @@ func TestMain(m *testing.M) {
 	case "store":
 		outrigger.Register(registered{})
 		outrigger.Run(&store{})
+	case "tally":
+		outrigger.Run(&tally{})
 	case "script":
 		outrigger.Run(&script{})
 	case "callback":

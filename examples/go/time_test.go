@@ -316,6 +316,22 @@ func TestErrorOfTheMachineInATimerEndsTheProgramAndNamesNoEntry(t *testing.T) {
 	}
 }
 
+// tally returns bytes of its state, which the next command or timer changes.
+type tally struct {
+	dice
+	Bytes [2]byte
+}
+
+func (t *tally) Apply([]byte, *outrigger.Entry) (any, error) {
+	t.Bytes[0], t.Bytes[1] = 255, t.Bytes[1]+1
+	return t.Bytes[:], nil
+}
+
+func TestBinaryResultDoesNotDependOnTheBatch(t *testing.T) {
+	start(t, "tally").ask(`{"op":"apply","entries":[{"index":1,"command":""},{"index":2,"command":""}]}`,
+		`{"results":[{"base64":"/wE="},{"base64":"/wI="}]}`)
+}
+
 // ---- Effects ----
 
 func TestEffectsAreListedByPosition(t *testing.T) {

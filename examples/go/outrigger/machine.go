@@ -232,7 +232,7 @@ func toWire(data []byte) any {
 	if utf8.Valid(data) {
 		return string(data)
 	}
-	return map[string][]byte{"base64": data}
+	return map[string][]byte{"base64": append([]byte{}, data...)} // It can be a part of the state.
 }
 
 // encode converts a result for the protocol.
