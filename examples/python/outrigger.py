@@ -82,6 +82,7 @@ class Machine:
     `perform(self, effect)` carries out an `Effect`, at least once. It runs in another process on
     the leader's node, without the state, and may use the network. It returns a text when it is
     done, or raises `Refused` to give up. After any other exception, it is called again later.
+    It can be `async`.
 
     `performed(self, effect, entry)` is optional. It gets `effect.result` or `effect.error`, once
     and on all nodes. The rules of `apply` hold for it.
@@ -459,7 +460,8 @@ class _Program:
         """Runs a timer or `performed`. To skip the entry would not help if they fail."""
         entry._agenda, is_refused, problem = self.agenda, False, None
         try:
-            method(argument, entry)
+            if inspect.iscoroutine(method(argument, entry)):
+                raise TypeError("apply and performed must not be async")
         except Refused:
             is_refused = True
         except Exception as error:
@@ -798,6 +800,10 @@ def _perform(machine: Any, effect: Effect) -> Any:
     machine.__class__ = type(kind.__name__, (kind,), {"state": property(no_state, no_state)})
     try:
         result = machine.perform(effect)
+        if inspect.iscoroutine(result):
+            import asyncio  # Slows down the start.
+
+            result = asyncio.run(result)
     except Refused as reason:
         return {"refused": str(reason)[:_MAX_ITEM_BYTES]}
     finally:

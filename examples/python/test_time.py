@@ -213,6 +213,18 @@ class Effects(TimeTest):
             effect = {"id": "1-0-c1", "name": "a", "time_ms": 5, "data": {"code": code}}
             self.assertEqual(program.ask("perform", effect=effect, attempt=2), answer)
 
+    def test_async_perform_is_carried_out_and_async_performed_is_an_error(self):
+        program = self.evaluator("""
+    async def perform(self, effect):
+        return "sent"
+    async def performed(self, effect, entry):
+        pass""")
+        entry(program, 0, "e.effect('a')")
+        answer = program.ask("perform", effect=effects(program)[0], attempt=1)
+        self.assertEqual(answer, {"result": "sent"})
+        answer = entry(program, 0, {"effect": "1-0-c1", "result": ""})
+        self.assertIn("must not be async", answer["warning"])
+
     def test_version_without_perform_keeps_its_effects_and_accepts_their_outcome(self):
         program, counter = self.evaluator(), self.start("counter.py")
         entry(program, 0, "e.effect('a')")
