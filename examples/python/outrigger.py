@@ -680,7 +680,9 @@ class _Agenda:
 
     def overflow(self, full: dict[type, str]) -> str | None:
         """Returns the reason, if the running command has added to what is full."""
-        return next((full[kind] for kind in map(type, self.changes.values()) if kind in full), None)
+        added = collections.Counter(map(type, self.changes.values()))
+        added[list] -= added[type(None)]  # Cancelled timers make room.
+        return next((reason for kind, reason in full.items() if added[kind] > 0), None)
 
     def commit(self) -> None:
         for key, item in self.changes.items():

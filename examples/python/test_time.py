@@ -250,6 +250,14 @@ class Limits(TimeTest):
         self.assertEqual(entry(program, 0, "e.effect('a')")["results"], ["null"])
         self.assertEqual(log(program)[0], 3)
 
+    def test_at_the_limit_of_timers_a_command_can_still_replace_one(self):
+        program = self.evaluator()
+        entry(program, 0, "o._MAX_TIMERS = 1; e.after('', ms=5)")
+        answer = entry(program, 0, "e.cancel('1-0'); e.after('', ms=6); e.after('', ms=6)")
+        self.assertEqual(answer["results"], [{"refused": "1 timers are waiting"}])
+        answer = entry(program, 0, "e.cancel('1-0'); e.after('', ms=7)")
+        self.assertEqual(answer, {"results": ["null"], "wake_at_ms": 7})
+
     def test_without_an_undo_no_command_runs_at_the_limit(self):
         for methods, size in [("", 100_001), (OWN_FORMAT, 0)]:
             program = self.evaluator(methods)
