@@ -501,8 +501,8 @@ class _Program:
     def save(self, file: str) -> None:
         self.machine.save(file)
         # A program's own format can end with the text of a client, which can look like a trailer.
-        if not self.is_durable and (self.agenda.timers or self.agenda.effects or (
-                _overrides(self.machine, "save") and _trailer_start(file) is not None)):
+        if not self.is_durable and (self.agenda.timers or self.agenda.effects
+                                    or _trailer_start(file) is not None):
             with open(file, "ab") as output:
                 output.write(self.agenda.trailer())
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import pathlib
 import unittest
 
 from sqlite import Sqlite
@@ -306,6 +307,16 @@ class Snapshots(TimeTest):
             self.saved(program)
             self.assertEqual(program.ask("restore", file=self.file, applied=APPLIED), answer)
             self.assertEqual(log(program), [text])
+
+    def test_own_format_is_also_protected_if_save_is_an_attribute(self):
+        text = f'\n{{}}\n["outrigger-agenda-1",{4:20}]\n'
+        machine = outrigger.Machine()
+        machine._loaded = []
+        simulation = Simulation(machine)
+        machine.save = lambda file: pathlib.Path(file).write_text(text)
+        machine.load = lambda file: machine._loaded.append(pathlib.Path(file).read_text())
+        simulation.restart()
+        self.assertEqual(machine._loaded, [text])
 
     def test_forked_process_saves_many_timers(self):
         program = self.evaluator()
