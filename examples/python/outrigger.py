@@ -734,7 +734,7 @@ class _Agenda:
 
     def move_back(self, back_ms: int) -> None:
         timers, self.timers, self.heap = self.timers, {}, []
-        for at_ms, _, _, key, command in timers.values():
+        for at_ms, _, _, key, command in sorted(timers.values()):  # As all copies store them.
             self.put(key, [max(at_ms - back_ms, 0), key, command])
 
     def effects_from(self, first: tuple[int, ...], limit: int) -> list[Any]:

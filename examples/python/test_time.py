@@ -346,6 +346,22 @@ class Durable(TimeTest):
             self.assertEqual(entry(program, 999), {"results": []})
             self.assertEqual(program.query("SELECT count(*) AS n FROM t"), '[{"n": 2}]')
 
+    def test_moved_timers_are_stored_in_the_same_order_after_a_restart(self):
+        class Backwards(Sqlite):
+            def load_pending(self):
+                return super().load_pending()[::-1]
+
+        tables = []
+        for name in ("running", "restarted"):
+            os.mkdir(directory := os.path.join(self.directory, name))
+            copy = Simulation(Backwards(), directory=directory)
+            copy.submit("SELECT run_after(5, 'a'), run_after(6, 'b')")
+            if name == "restarted":
+                copy.restart()
+            copy._apply(event={"back_ms": 1})
+            tables.append(copy.query("SELECT * FROM outrigger_pending"))
+        self.assertEqual(*tables)
+
     def test_effects_are_loaded_in_the_order_of_their_positions(self):
         class Mailer(Sqlite):
             perform = None
