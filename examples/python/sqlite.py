@@ -160,6 +160,9 @@ def execute(db, text):
         # These make the whole transaction fail, with the other commands in it.
         if word := re.search(r"\b(rollback|deferred)\b", sql, re.IGNORECASE):
             raise Refused(f"{word[0]} is not supported. Text with this word must be a value")
+        # The authorizer does not learn the new name of a table.
+        if "outrigger_pending" in sql.lower() and "rename" in sql.lower():
+            raise Refused("the name outrigger_pending is reserved")
         # The space keeps these statements apart from our own in the statement cache.
         cursor = db.execute(" " + sql, values)
         names = [column[0] for column in cursor.description or ()]

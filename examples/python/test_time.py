@@ -362,6 +362,13 @@ class Durable(TimeTest):
             tables.append(copy.query("SELECT * FROM outrigger_pending"))
         self.assertEqual(*tables)
 
+    def test_client_cannot_rename_a_table_to_that_of_the_timers(self):
+        sqlite = Simulation(Sqlite(), directory=self.directory)
+        sqlite.submit("CREATE TABLE t (a)")
+        self.assertRaises(Refused, sqlite.submit, "ALTER TABLE t RENAME TO [Outrigger_Pending]")
+        sqlite.restart()
+        sqlite.submit("SELECT run_after(5, 'SELECT * FROM t')")
+
     def test_effects_are_loaded_in_the_order_of_their_positions(self):
         class Mailer(Sqlite):
             perform = None
