@@ -334,6 +334,16 @@ func TestBinaryResultDoesNotDependOnTheBatch(t *testing.T) {
 
 // ---- Effects ----
 
+// Otherwise an answer of more than 16 MiB restarts the program, and does so again after the restart.
+func TestAnswerBeginsWithItsID(t *testing.T) {
+	p := startScript(t)
+	fmt.Fprintln(p.stdin, `{"id":2,"op":"apply","entries":[{"index":1,"command":"effects 1"}]}`)
+	var answer json.RawMessage
+	if p.answers.Decode(&answer); !strings.HasPrefix(string(answer), `{"id":2,`) {
+		t.Error(string(answer))
+	}
+}
+
 func TestEffectsAreListedByPosition(t *testing.T) {
 	p := startScript(t)
 	p.at(5, "effects 11", `{"results":[""],"effects":11}`)

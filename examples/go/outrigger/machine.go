@@ -92,8 +92,9 @@ type event struct {
 // Run runs a machine until standard input ends. The machine must be a pointer. Text that the program
 // prints goes to standard error, because standard output is for answers only.
 func Run(machine Machine) {
-	requests, answers := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	requests, answers := json.NewDecoder(os.Stdin), os.Stdout
 	var runner *runner
+	var id uint64
 	var answer map[string]any
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -101,7 +102,7 @@ func Run(machine Machine) {
 			switch reason.(type) {
 			case runtime.Error, misuse:
 				if runner != nil && runner.applying > 0 {
-					_ = answers.Encode(map[string]any{"id": answer["id"], "error": fmt.Sprint(reason), "entry": runner.applying})
+					_ = writeAnswer(answers, id, map[string]any{"error": fmt.Sprint(reason), "entry": runner.applying})
 				}
 			}
 			os.Exit(1)
@@ -119,10 +120,20 @@ func Run(machine Machine) {
 			return
 		}
 		must(err)
-		answer = map[string]any{"id": request.ID}
+		id, answer = request.ID, map[string]any{}
 		runner.handle(&request, answer)
-		must(answers.Encode(answer))
+		must(writeAnswer(answers, id, answer))
 	}
+}
+
+// writeAnswer puts the id first. Only then does Outrigger recognise an answer that is too long.
+func writeAnswer(answers io.Writer, id uint64, fields map[string]any) error {
+	separator := ","
+	if len(fields) == 0 {
+		separator = ""
+	}
+	_, err := fmt.Fprintf(answers, "{\"id\":%d%s%s\n", id, separator, valid(json.Marshal(fields))[1:])
+	return err
 }
 
 // handle adds the fields of the answer.
