@@ -46,8 +46,8 @@ class Unknown extends Error {
  *   value. For a bad command, it throws `Refused` before it changes the state. Any other error
  *   restarts the program, on every node. The command is then skipped, and its client gets the error.
  *   After an error of a system call, the command is repeated until it works.
- * - `query(query, timeMs)` (optional): reads the state and returns a result. An error refuses the
- *   query. It gets the cluster's time only if it declares the parameter, without a default value.
+ * - `query(query)` (optional): reads the state and returns a result. An error refuses the query.
+ *   To get the cluster's time, write `queryWithTime(query, timeMs)` instead.
  * - `perform(effect)` (optional, may be async): carries out an effect; see `Entry.effect`. `effect`
  *   has `id`, `name`, `data`, `timeMs` and `attempt`. It runs on the leader's node, in another
  *   process, which has no state. It returns a text or a JSON value, or throws `Refused` to give up.
@@ -232,9 +232,9 @@ class Runner {
   query(query, timeMs) {
     return result(() => {
       const [machine, decoded] = [this.#machine, this.#decode(query)];
+      if (machine.queryWithTime) return machine.queryWithTime(decoded, timeMs);
       if (!machine.query) throw new Refused('this program has no queries');
-      // A parameter with a default value can have another meaning.
-      return machine.query.length > 1 ? machine.query(decoded, timeMs) : machine.query(decoded);
+      return machine.query(decoded);
     });
   }
 

@@ -12,7 +12,7 @@ function evaluator(fields) {
   return {
     state: { log: [] },
     apply(code, e) { const s = this.state; return eval(code); },
-    query(code, timeMs) { const s = this.state; return eval(code); },
+    queryWithTime(code, timeMs) { const s = this.state; return eval(code); },
     async perform(effect) { return eval(effect.data); },
     performed(effect, e) { const s = this.state; return eval(effect.data); },
     ...fields,
@@ -173,7 +173,7 @@ test('text in the error of a timer does not make it one of the machine', async (
 
 test('query gets the time only if it declares the parameter', async (t) => {
   assert.equal(await (await start(t)).look('timeMs'), '77');
-  assert.equal(await (await start(t, '{ query: (query, limit = 10) => limit }')).look(''), '10');
+  assert.equal(await (await start(t, '{ queryWithTime: null, query: (query, limit) => limit ?? 10 }')).look(''), '10');
 });
 
 // ---- Effects ----

@@ -108,7 +108,7 @@ class Machine:
         """Reads the state, and must not change it. Returns a result like `apply`.
 
         An exception refuses the query. The program continues. To get the cluster's time, add a
-        parameter with the name `time_ms`.
+        parameter with the name `time_ms`, and no default.
         """
         raise Refused("this program has no queries")
 
@@ -341,8 +341,10 @@ class _Program:
         self.applying: int | None = None  # Index of the entry, while a client's command runs.
         self.warning: str | None = None  # For the next answer.
         self.query_has_time = False
-        with contextlib.suppress(TypeError, ValueError):  # It has no signature.
-            self.query_has_time = "time_ms" in inspect.signature(machine.query).parameters
+        with contextlib.suppress(KeyError, TypeError, ValueError):  # It has no such parameter.
+            time_ms = inspect.signature(machine.query).parameters["time_ms"]
+            # With a default, it can have another meaning in an older program.
+            self.query_has_time = time_ms.default is time_ms.empty
 
     def answer(self, request: dict[str, Any]) -> dict[str, Any]:
         operation = request["op"]

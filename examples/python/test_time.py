@@ -417,6 +417,13 @@ class Script(outrigger.Machine):
 
 
 class Simulations(unittest.TestCase):
+    def test_older_query_keeps_the_default_of_its_parameter(self):
+        class Older(Script):
+            def query(self, query, time_ms=7):
+                return time_ms
+
+        self.assertEqual(Simulation(Older()).query(), "7")
+
     def test_each_timer_fires_at_its_own_time_also_after_a_restart(self):
         script = Simulation(Script(), time_ms=1000)
         script.submit("[e.after('s.append(e.time_ms)', seconds=n) for n in (2, 1, 60, 61)]")
