@@ -10,14 +10,15 @@
 # (network), strace (failing syncs) or libfaketime (clock jumps).
 #
 # A run fails if the history is not linearizable, a process ends unexpectedly, the cluster does not
-# recover, or too little happened. Slow machines get twice the time. Logs of a failed run are kept.
+# recover, or too little happened. With EXEC, each timer must fire once and not early, and each effect
+# must arrive. Slow machines get twice the time. Logs of a failed run are kept.
 # Environment:
 #
 #   BIN        directory of built programs; builds only the nemesis if it is missing there
 #   NODES      number of nodes      [5]
 #   CLIENTS    number of clients    [10]
 #   NO_CLOCK   1: no clock jumps, and no libfaketime in the processes
-#   EXEC       1: the state machines are programs, started by `state-machine exec`
+#   EXEC       1: the state machines are programs with timers and effects, started by `state-machine exec`
 #   EMBEDDED   1: each node is one program with an embedded replica
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1

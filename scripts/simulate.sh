@@ -4,6 +4,7 @@
 #
 #   scripts/simulate.sh --minutes 10        before a release: 50 cluster hours, 500 seeds (2 cores)
 #   scripts/simulate.sh --seeds 300         for every commit
+#   scripts/simulate.sh --effects           every cluster has a program with timers and effects
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

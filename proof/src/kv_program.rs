@@ -1,17 +1,29 @@
 //! The key-value state machine as a program that speaks the machine protocol. See
 //! `docs/machine-protocol.md`.
 
+mod engine;
+mod plans;
+mod receipts;
+
 use std::io::Read as _;
+use std::sync::mpsc::{self, Sender};
 
 use anyhow::Context as _;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use protocol::kv::command::{Command, decode_value};
+use protocol::machine::agenda::Event;
 use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::{CommandResult, LogId};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 use state_machine::kv::{Engine, Kv};
 use state_machine::machine::Machine as _;
+
+use self::engine::WithPlans;
+pub use self::plans::{KEY, Plans, Timer};
+pub use self::receipts::Receipts;
 
 /// The longest line that a program can read, so that large states fit.
 const MAX_LINE_BYTES: usize = 16 << 20;
@@ -24,15 +36,26 @@ pub fn refuses(rule: u64, index: u64) -> bool {
 /// Answers requests, without any input or output of its own.
 #[derive(Debug)]
 pub struct KvProgram<E> {
-    kv: Kv<E>,
+    kv: Kv<WithPlans<E>>,
+    /// For the next write of the store.
+    changed_plans: Sender<Vec<u8>>,
     is_durable: bool,
     rule: Option<u64>,
+    plans_every: Option<u64>,
 }
 
 impl<E: Engine> KvProgram<E> {
     /// Takes an opened engine. A durable program continues after a restart.
     pub fn new(engine: E, is_durable: bool) -> Self {
-        Self { kv: Kv::new(engine), is_durable, rule: None }
+        let (changed_plans, received) = mpsc::channel();
+        let kv = Kv::new(WithPlans(engine, received));
+        Self { kv, changed_plans, is_durable, rule: None, plans_every: None }
+    }
+
+    /// Gives the program [timers and effects](Plans). One command in `every` can add some.
+    #[must_use]
+    pub fn with_plans(self, every: Option<u64>) -> Self {
+        Self { plans_every: every, ..self }
     }
 
     /// Gives the program a rule of its own, from 0 to 7. See [`refuses`].
@@ -48,15 +71,26 @@ impl<E: Engine> KvProgram<E> {
 
     /// Answers a request. Both are JSON lines, the answer without its end.
     pub fn answer(&mut self, line: &[u8]) -> String {
+        self.answer_with(line, |_| anyhow::bail!("this program performs no effects"))
+    }
+
+    /// The same, with a function that answers `perform`.
+    pub fn answer_with(
+        &mut self,
+        line: &[u8],
+        perform: impl FnOnce(&Value) -> anyhow::Result<Value>,
+    ) -> String {
         let request: Value = serde_json::from_slice(line).unwrap_or_default();
-        let answer = self.handle(&request);
+        let answer =
+            if request["op"] == "perform" { perform(&request) } else { self.handle(&request) };
         let mut answer = answer.unwrap_or_else(|error| json!({"error": format!("{error:#}")}));
         answer["id"] = request["id"].clone();
         answer.to_string()
     }
 
     fn handle(&mut self, request: &Value) -> anyhow::Result<Value> {
-        Ok(match request["op"].as_str().context("no \"op\"")? {
+        let op = request["op"].as_str().context("no \"op\"")?;
+        let mut answer = match op {
             "hello" if self.is_durable => {
                 let LogId { index, term } = self.kv.applied();
                 let applied = json!({"index": index, "term": term});
@@ -81,8 +115,44 @@ impl<E: Engine> KvProgram<E> {
                 self.kv.sync()?;
                 json!({})
             }
+            "effects" => {
+                let (from, limit) = (&request["from"], &request["limit"]);
+                json!({"result": self.plans()?.list(<_>::deserialize(from)?, <_>::deserialize(limit)?)})
+            }
             _ => json!({}),
-        })
+        };
+        if self.plans_every.is_some() && ["hello", "restore", "apply"].contains(&op) {
+            self.plans()?.describe(&mut answer);
+        }
+        Ok(answer)
+    }
+
+    fn plans(&self) -> anyhow::Result<Plans> {
+        let get = Command::Get { key: KEY.into() }.encode()?;
+        let CommandResult::Done(answer) = self.kv.query(&get)? else { anyhow::bail!("no plans") };
+        Ok(Plans::decode(decode_value(&answer)?.as_deref())?)
+    }
+
+    fn refuses(&self, index: u64) -> bool {
+        self.rule.is_some_and(|rule| refuses(rule, index))
+    }
+
+    fn follow_plans(&self, entries: &[Value]) -> anyhow::Result<()> {
+        let Some(every) = self.plans_every.filter(|_| !entries.is_empty()) else { return Ok(()) };
+        let mut plans = self.plans()?;
+        for entry in entries {
+            let (index, event) = (u64::deserialize(&entry["index"])?, &entry["event"]);
+            let time_ms = u64::deserialize(&entry["time_ms"])?;
+            plans.begin_entry(
+                index,
+                time_ms,
+                &Option::<Event>::deserialize(event)?.unwrap_or_default(),
+            );
+            if event.is_null() && !self.refuses(index) && index.is_multiple_of(every) {
+                plans.plan(index / every);
+            }
+        }
+        Ok(self.changed_plans.send(postcard::to_stdvec(&plans)?)?)
     }
 
     fn apply(&mut self, request: &Value) -> anyhow::Result<Vec<Value>> {
@@ -98,16 +168,18 @@ impl<E: Engine> KvProgram<E> {
             sequence: 0,
         };
         let mut entries = vec![Entry { header, command: Bytes::new() }; new];
-        for sent in request["entries"].as_array().context("no \"entries\"")? {
+        let sent = request["entries"].as_array().context("no \"entries\"")?;
+        for sent in sent.iter().filter(|sent| sent["event"].is_null()) {
             let index = sent["index"].as_u64().context("no \"index\"")?;
             let entry = place(index).and_then(|place| entries.get_mut(place.checked_sub(1)?));
             let entry = entry.context("an entry is already applied, or after \"upto\"")?;
             (entry.header.kind, entry.command) = (EntryKind::Command, to_bytes(&sent["command"])?);
-            if self.rule.is_some_and(|rule| refuses(rule, index)) {
+            if self.refuses(index) {
                 // The store refuses an empty command.
                 entry.command.clear();
             }
         }
+        self.follow_plans(sent)?;
         let results = self.kv.apply(&entries)?;
         let commands = entries.iter().zip(&results);
         let commands = commands.filter(|(entry, _)| entry.header.kind == EntryKind::Command);
@@ -151,7 +223,7 @@ mod tests {
 
     #[test]
     fn state_and_position_survive_a_snapshot() {
-        let increment = protocol::kv::command::Command::Incr { key: "k".into(), by: 2 };
+        let increment = Command::Incr { key: "k".into(), by: 2 };
         let command = to_json(&CommandResult::Done(increment.encode().unwrap()));
         let apply = |index: u64| {
             let upto = json!({"index": index + 1, "term": 1});

@@ -7,7 +7,7 @@
 //! | [`nemesis`] | injects faults into real processes and containers | `scripts/nemesis.sh`, `scripts/soak.sh` |
 //! | [`mutants`] | adds known bugs to a copy of the sources; the tests must fail | `scripts/mutants.sh` |
 //! | [`decoders`] | all decoders as targets for a fuzzer | `tests/decoders.rs`, `scripts/fuzz.sh` |
-//! | [`kv_program`] | the key-value store as a separate program | `world`, `nemesis` |
+//! | [`kv_program`] | the key-value store as a separate program, with timers and effects | `world`, `nemesis` |
 //!
 //! # Two simulators
 //!

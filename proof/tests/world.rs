@@ -34,7 +34,9 @@ fn simulated_clusters_survive_all_faults() {
 fn same_seed_gives_the_same_run() {
     let mut traces = Vec::new();
     for seed in 1..=3 {
-        let trace = || run(seed, &Plan::of(seed, CHAOS_SECONDS), false).unwrap().trace;
+        let plan = Plan::of(seed, CHAOS_SECONDS);
+        let plan = if seed == 3 { plan.with_agenda() } else { plan };
+        let trace = || run(seed, &plan, false).unwrap().trace;
         let first = trace();
         assert_eq!(first, trace(), "seed {seed}");
         traces.push(first);
@@ -48,7 +50,9 @@ fn find(plant: PlantedBug) -> String {
     let mut failures = (1..=60).filter_map(|seed| {
         let plan = Plan { plant: Some(plant), ..Plan::of(seed, CHAOS_SECONDS) };
         let needs_versions = plant == PlantedBug::NewRulesForOldEntries;
-        run(seed, &if needs_versions { plan.with_versions() } else { plan }, false).err()
+        let plan = if needs_versions { plan.with_versions() } else { plan };
+        let plan = if plant == PlantedBug::HideResults { plan.with_agenda() } else { plan };
+        run(seed, &plan, false).err()
     });
     failures.next().expect("sixty seeds do not find the bug")
 }
@@ -84,4 +88,10 @@ fn simulation_detects_retry_applied_twice() {
 fn simulation_detects_old_entries_with_new_rules() {
     let what = find(PlantedBug::NewRulesForOldEntries);
     assert!(what.contains("slot 0 applies entry") && what.contains("another version"), "{what}");
+}
+
+#[test]
+fn simulation_detects_effect_repeated_without_a_reason() {
+    let what = find(PlantedBug::HideResults);
+    assert!(what.contains("repeats the finished effect"), "{what}");
 }

@@ -4,7 +4,7 @@
 use std::env;
 use std::fs;
 use std::io::{self, BufRead as _, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -12,13 +12,16 @@ use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use proof::kv_program::KvProgram;
 use proof::nemesis::{
-    Containers, Kind, NodeKind, Plan, Processes, Report, in_namespaces, obstacle_to_networks, run,
+    Containers, Kind, NodeKind, Plan, Processes, Report, in_namespaces, obstacle_to_networks,
+    perform, run,
 };
 use state_machine::kv::MemoryEngine;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Environment variable that is set for the process in the namespaces.
 const INSIDE: &str = "OUTRIGGER_NEMESIS_INSIDE";
+/// One command in this many can add timers and effects: about twenty effects per second.
+const PLANS_EVERY: u64 = 2;
 
 /// Injects faults into a cluster, one after another, and checks what the clients saw.
 #[derive(Debug, Parser)]
@@ -58,7 +61,7 @@ enum Where {
         /// No clock jumps, and no libfaketime in the processes
         #[arg(long)]
         no_clock: bool,
-        /// Run the key-value store as a program behind the state machines
+        /// Run the key-value store as a program with timers and effects, behind the state machines
         #[arg(long)]
         exec: bool,
         /// Run each node as one program with an embedded replica
@@ -78,14 +81,17 @@ enum Where {
         small_disk: Option<PathBuf>,
     },
     /// Run the key-value store as a program that speaks the machine protocol
-    Program,
+    Program {
+        /// Directory that receives the effects
+        receiver: PathBuf,
+    },
 }
 
 #[tokio::main]
 async fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if matches!(arguments.site, Where::Program) {
-        return serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    if let Where::Program { receiver } = &arguments.site {
+        return serve(receiver).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
     let outcome = tokio::select! {
         // Check this first: the same signal may have ended the processes in the namespaces.
@@ -97,11 +103,11 @@ async fn main() -> ExitCode {
     outcome.unwrap_or_else(|error| print_error(&error))
 }
 
-fn serve() -> io::Result<()> {
-    let mut program = KvProgram::new(MemoryEngine::new(), false);
+fn serve(receiver: &Path) -> io::Result<()> {
+    let mut program = KvProgram::new(MemoryEngine::new(), false).with_plans(Some(PLANS_EVERY));
     let mut output = io::stdout().lock();
     for line in io::stdin().lock().split(b'\n') {
-        writeln!(output, "{}", program.answer(&line?))?;
+        writeln!(output, "{}", program.answer_with(&line?, |request| perform(receiver, request)))?;
     }
     Ok(())
 }
@@ -130,22 +136,25 @@ async fn run_faults(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let is_inside = env::var_os(INSIDE).is_some();
     let no_networks = match arguments.site {
         Where::Processes { .. } if !is_inside => obstacle_to_networks().await,
-        Where::Processes { .. } | Where::Containers { .. } | Where::Program => None,
+        Where::Processes { .. } | Where::Containers { .. } | Where::Program { .. } => None,
     };
     if matches!(arguments.site, Where::Processes { .. }) && !is_inside && no_networks.is_none() {
         return run_in_namespaces().await;
     }
-    let plan = Plan {
+    let mut plan = Plan {
         length: Duration::from_secs(arguments.seconds),
         seed: arguments.seed,
         kinds: arguments.faults,
         clients: arguments.clients,
+        receiver: None,
     };
     let (report, history) = match arguments.site {
         Where::Processes { binaries, work, nodes, no_clock, exec, embedded } => {
             let node_kind = if exec {
                 let this = env::current_exe()?.to_string_lossy().into_owned();
-                NodeKind::Program(vec![this, "program".to_owned()])
+                let receiver = plan.receiver.insert(std::path::absolute(&work)?.join("received"));
+                fs::create_dir_all(&receiver)?;
+                NodeKind::Program(vec![this, "program".to_owned(), receiver.display().to_string()])
             } else if embedded {
                 NodeKind::Embedded
             } else {
@@ -160,7 +169,7 @@ async fn run_faults(arguments: Arguments) -> anyhow::Result<ExitCode> {
             let mut site = Containers::find(project, compose, small_disk).await?;
             run(&mut site, &plan).await?
         }
-        Where::Program => anyhow::bail!("this command does not inject faults"),
+        Where::Program { .. } => anyhow::bail!("this command does not inject faults"),
     };
     show(&report);
     if let Some(path) = arguments.history {

@@ -34,6 +34,9 @@ struct Options {
     /// Give every cluster a program with versions [default: one in six]
     #[arg(long)]
     versions: bool,
+    /// Give every cluster a program with timers and effects [default: one in six]
+    #[arg(long)]
+    effects: bool,
     /// Print all events
     #[arg(long)]
     trace: bool,
@@ -82,6 +85,7 @@ fn main() -> ExitCode {
                     let seed = first + number;
                     let plan = Plan::of(seed, options.chaos);
                     let plan = if options.versions { plan.with_versions() } else { plan };
+                    let plan = if options.effects { plan.with_agenda() } else { plan };
                     let end = run(seed, &plan, options.trace);
                     let mut tally = tally.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
                     match end {
@@ -104,8 +108,9 @@ fn main() -> ExitCode {
 
 fn repeat(seed: u64, options: &Options) -> String {
     let (chaos, versions) = (options.chaos, if options.versions { " --versions" } else { "" });
+    let effects = if options.effects { " --effects" } else { "" };
     format!(
-        "cargo run --release -p proof --bin simulate -- --seed {seed} --chaos {chaos}{versions}"
+        "cargo run --release -p proof --bin simulate -- --seed {seed} --chaos {chaos}{versions}{effects}"
     )
 }
 
@@ -163,7 +168,7 @@ impl Tally {
         let hours = self.counted_us / SECOND / 3_600;
         let mut missing = self.coverage.missing();
         // This almost never takes effect on a program.
-        missing.retain(|what| !options.versions || *what != MACHINE_REFUSAL);
+        missing.retain(|what| !(options.versions || options.effects) || *what != MACHINE_REFUSAL);
         let is_long = options.minutes.is_some() || self.seeds >= 100;
         if self.seeds < options.floor_seeds.max(1)
             || hours < options.floor_hours

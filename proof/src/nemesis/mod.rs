@@ -12,12 +12,14 @@
 //! | `network` | packets dropped, lost and delayed in the network of a node |
 //! | `failing`, `small_disk`, `clock` | failing syncs, a full disk, clock jumps |
 //! | `workload` | clients and their histories |
+//! | `effects` | receiver of the effects of a program; checks its timers and effects |
 //! | `monitor` | polls the status of all nodes |
 //! | `report` | settings and results of a run, and whether enough happened |
 //! | `tools` | runs external programs |
 
 mod clock;
 mod containers;
+mod effects;
 mod engine;
 mod exits;
 mod failing;
@@ -43,6 +45,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{Instant, sleep};
 
 pub use containers::Containers;
+pub use effects::perform;
 pub use fault::Kind;
 pub use node::NodeKind;
 pub use places::{in_namespaces, obstacle_to_networks};
@@ -83,6 +86,12 @@ pub async fn run<S: Site>(site: &mut S, plan: &Plan) -> anyhow::Result<(Report, 
     }
     let ended = workload.finish().await;
     ended.errors.into_iter().for_each(|what| report.error(what));
+    if let Some(receiver) = &plan.receiver {
+        match effects::check(receiver, &workload::client(&site.endpoints(), 0)).await {
+            Ok(counts) => report.add_counts(counts),
+            Err(why) => report.error(format!("timers and effects: {why:#}")),
+        }
+    }
     if let Some(leaders) = monitor.second_leader() {
         report.error(leaders);
     }

@@ -31,6 +31,9 @@ const MEMBER_FLAGS: &str =
 /// File with the addresses of all embedded nodes, beside their directories.
 pub(super) const PEERS_FILE: &str = "peers.json";
 
+/// Has a directory for each process that performs effects.
+const PERFORMERS: &str = "effects";
+
 /// Time limit for a node to end. Its supervisor waits for 20 s after SIGTERM.
 const END: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -160,10 +163,19 @@ impl Node {
         signal_all(self.main_pid().filter(|_| !self.is_embedded()), signal);
     }
 
-    /// Signals the program that the `state-machine` process has started. Returns whether it was
-    /// running.
+    /// Signals the program that the `state-machine` process has started, and the processes that
+    /// perform its effects. Returns whether any was running.
     pub(super) fn signal_program(&self, signal: Signal) -> bool {
         signal_all(self.pid(Program::StateMachine).into_iter().flat_map(children), signal)
+    }
+
+    /// Continues the processes that perform effects. `state-machine` would wait minutes for them.
+    pub(super) fn continue_performers(&self) {
+        let places = fs::read_dir(self.data().join(PERFORMERS)).into_iter().flatten().flatten();
+        let locks = places.flat_map(|place| fs::read_to_string(place.path().join("program.lock")));
+        let pid_in = |lock: String| Pid::from_raw(lock.split(' ').next()?.parse().ok()?);
+        let ours = self.pid(Program::StateMachine).map(children).unwrap_or_default();
+        signal_all(locks.filter_map(pid_in).filter(|pid| ours.contains(pid)), Signal::CONT);
     }
 
     fn main_pid(&self) -> Option<Pid> {

@@ -310,6 +310,7 @@ impl Site for Processes {
         for node in &self.nodes {
             node.signal_supervisor(Signal::CONT);
             node.signal(&Program::ALL, Signal::CONT);
+            node.continue_performers();
             clock::reset(&node.clock())?;
         }
         self.restart_ended().await

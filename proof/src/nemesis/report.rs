@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::fault::{Fault, Kind};
@@ -31,6 +32,8 @@ pub struct Plan {
     pub kinds: Vec<Kind>,
     /// Number of clients. Each runs one operation at a time.
     pub clients: u64,
+    /// The directory that receives the effects, if the nodes run a program.
+    pub receiver: Option<PathBuf>,
 }
 
 /// Results of a run.
@@ -97,6 +100,10 @@ impl Report {
 
     pub(super) fn error(&mut self, what: String) {
         self.errors.push(what);
+    }
+
+    pub(super) fn add_counts(&mut self, counts: Counts) {
+        self.counts.extend(counts);
     }
 
     pub(super) fn add_results(
@@ -210,7 +217,7 @@ mod tests {
     use super::*;
 
     fn report(chosen: &[Kind], length: Duration) -> Report {
-        let plan = Plan { length, seed: 1, kinds: chosen.to_vec(), clients: 1 };
+        let plan = Plan { length, seed: 1, kinds: chosen.to_vec(), clients: 1, receiver: None };
         let mut report = Report::new(&plan);
         report.set_possible(if chosen.is_empty() { Kind::value_variants() } else { chosen });
         report

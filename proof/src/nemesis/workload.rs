@@ -267,7 +267,7 @@ async fn load_ballast(client: Client) {
 }
 
 /// Creates a client. Each client starts with another node.
-fn client(endpoints: &[Endpoint], number: u64) -> Client {
+pub(super) fn client(endpoints: &[Endpoint], number: u64) -> Client {
     let mut endpoints = endpoints.to_vec();
     let first = usize::try_from(number).unwrap_or_default() % endpoints.len();
     endpoints.rotate_left(first);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::World;
-use super::machine::PROGRAM_FAULTS;
+use super::machine::{EFFECT_FAULTS, PROGRAM_FAULTS};
 use super::nemesis::{CRASH, DAMAGE, REFUSAL, fault_names};
 use crate::support::simulated_disk::{Fault, Hit};
 
@@ -20,7 +20,7 @@ pub struct Coverage {
 }
 
 /// Counters that must be above zero after a long run.
-const EXPECTED: [&str; 27] = [
+const EXPECTED: [&str; 30] = [
     "role changes",
     "configuration changes",
     "power cuts",
@@ -48,7 +48,14 @@ const EXPECTED: [&str; 27] = [
     "nodes that missed two upgrades",
     "nodes that started over for lack of a version",
     "upgrades to a version that cannot load the state",
+    REPEATED_EFFECTS,
+    IDLE_WAKE_UPS,
+    SET_BACK_TIMERS,
 ];
+
+pub(super) const REPEATED_EFFECTS: &str = "effects that were repeated after their outcome";
+pub(super) const IDLE_WAKE_UPS: &str = "wake-ups in an idle cluster";
+pub(super) const SET_BACK_TIMERS: &str = "timers whose time was set back";
 
 // Switches count as faults, so that short runs require them too.
 pub(super) const SWITCHES: &str = "switches to a new version";
@@ -89,7 +96,10 @@ impl Coverage {
 
     /// Returns the kinds of faults that never took effect.
     pub fn missing_faults(&self) -> Vec<&'static str> {
-        let all = fault_names().chain(PROGRAM_FAULTS).chain([SWITCHES, SWITCHES_BACK]);
+        let all = fault_names()
+            .chain(PROGRAM_FAULTS)
+            .chain(EFFECT_FAULTS)
+            .chain([SWITCHES, SWITCHES_BACK]);
         all.filter(|what| !self.faults.contains_key(what)).collect()
     }
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 use rand::RngExt;
 
 use raft::wal::Disk;
+use state_machine::machine::{Agenda, Machine as _, Position};
 
 use super::World;
 use super::event::Part;
@@ -14,6 +15,7 @@ use super::network::Conditions;
 use super::queue::{MS, SECOND, Time};
 use crate::history::kv::text;
 use crate::history::{Limit, Verdict, check, check_appends};
+use crate::kv_program::{KEY, Plans};
 
 /// All processes have started again after this time.
 const STARTS: Time = 3 * SECOND;
@@ -31,6 +33,10 @@ const HANG: Time = 8 * SECOND;
 const RELIEF: Time = 3 * SECOND;
 /// Then all state machines must reach the same state within this time.
 const AGREEMENT: Time = 60 * SECOND;
+/// Before that, all timers and effects must end within this time. It allows for long pauses.
+const AGENDA: Time = 90 * SECOND;
+/// After that, no event may be written for this time.
+const QUIET: Time = 3 * SECOND;
 
 impl World {
     /// Ends all faults.
@@ -77,12 +83,48 @@ impl World {
         self.require("switch to the installed version", PROGRESS, Self::is_upgraded);
         let goal = self.clients.answered + OPERATIONS;
         self.require("progress", PROGRESS, |world| world.clients.answered >= goal);
+        if self.plan.has_agenda {
+            self.check_old_effects_end();
+        }
         self.check_leader_change();
         self.clients.stopped = true;
         self.require("end of all operations", PROGRESS, |world| world.clients.are_idle());
+        if self.plan.has_agenda {
+            self.check_agenda_ends();
+        }
         self.require("agreement of all state machines", AGREEMENT, Self::machines_agree);
         self.check_snapshot_count();
         self.check_history();
+    }
+
+    /// Requires that this leader ends the waiting effects. The next one would hide that it forgot any.
+    fn check_old_effects_end(&mut self) {
+        let machine = self.leader().and_then(|slot| self.slots[slot].machine.as_ref());
+        let listed = machine.map(|it| it.host.machine().effects(Position::default(), usize::MAX));
+        let Some(Ok(Ok(effects))) = listed else { return };
+        for position in effects.iter().filter_map(|effect| Position::of(&effect.id)) {
+            let what = format!("end of the effect at {position:?}");
+            self.require(&what, AGENDA, |world| world.invariants.effects.has_ended(position));
+        }
+    }
+
+    /// Requires that an idle cluster fires all timers, ends all effects, and then writes no event.
+    fn check_agenda_ends(&mut self) {
+        self.invariants.effects.idle_after = Some(self.invariants.committed.last());
+        self.require("end of all timers and effects", AGENDA, |world| {
+            let machine = world.leader().and_then(|slot| world.slots[slot].machine.as_ref());
+            machine.and_then(|it| it.host.machine().agenda()) == Some(Agenda::default())
+                && world.machines_agree()
+        });
+        // An event that is on its way may come twice.
+        self.run_for(SECOND);
+        let events = self.invariants.effects.events;
+        self.run_for(QUIET);
+        assert_eq!(self.invariants.effects.events, events, "an idle cluster writes events");
+        let slot = self.leader().expect("there is a leader");
+        let value = self.slots[slot].machine.as_ref().expect("its machine runs").value(KEY);
+        let plans = Plans::decode(value.as_deref()).expect("the program has written them");
+        self.invariants.effects.check_complete(&plans);
     }
 
     /// Requires a new leader when the state machine of the current one hangs or has a full disk,
@@ -210,6 +252,10 @@ impl World {
                         status.last,
                         raft.entries.commits().status().machine,
                     );
+                    let machine = slot.machine.as_ref();
+                    if let Some(agenda) = machine.and_then(|it| it.host.machine().agenda()) {
+                        let _ = write!(text, " {agenda:?}");
+                    }
                     let _ = write!(
                         text,
                         " voters {:?} outgoing {:?} learners {:?}",

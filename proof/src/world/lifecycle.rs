@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 use super::World;
 use super::event::{Event, LinkEvent, Part, Process};
 use super::gossip_link::raft_address;
-use super::machine::MachineProcess;
+use super::machine::{Attempts, LOST_ATTEMPTS, MachineProcess};
 use super::nemesis::{MACHINE_CRASH, MACHINE_REFUSAL};
 use super::plan::PlantedBug;
 use super::queue::{MS, SECOND, Time};
@@ -201,8 +201,10 @@ impl World {
         self.at(MS, Event::Connect(process));
         self.at(300 * MS, Event::CheckSnapshot(process));
         self.at(MS, Event::GossipLink(process));
-        if self.plan.has_versions {
+        if self.plan.has_versions || self.plan.has_agenda {
             self.at(MS, Event::Greet(process));
+        }
+        if self.plan.has_versions {
             self.at(MS, Event::FollowVersions(process));
         }
         if let Some(raft) = &mut self.slots[slot].raft {
@@ -306,6 +308,10 @@ impl World {
             self.coverage.count("ends of a state machine during a restore");
         }
         drop(machine);
+        let script = self.slots[slot].script.as_ref();
+        if script.and_then(|script| script.attempts(Attempts::lose_all)) == Some(true) {
+            self.coverage.fault(LOST_ATTEMPTS);
+        }
         self.slots[slot].machine_disk.process_ends();
         self.slots[slot].starts[Part::Machine as usize] += 1;
         let pause = self.rng.random_range(20 * MS..2 * SECOND);

@@ -101,6 +101,9 @@ impl World {
         if let MachineTask::Apply { first, .. } = call.task {
             raft.link.batches.push_back((first.0, None));
         }
+        if let MachineTask::Review(review) = &call.task {
+            self.check_review(slot, review);
+        }
         match call.task {
             MachineTask::Refuse(reason) if reason.starts_with(SWITCHING) => {
                 let pause = self.rng.random_range(20 * MS..300 * MS);
@@ -295,7 +298,9 @@ impl World {
             }
             MachineTask::Review(review) => {
                 let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
-                let event = match machine.host.review(boot, &review)? {
+                let answer = machine.host.review(boot, &review);
+                self.check_attempts(slot);
+                let event = match answer? {
                     Ok(report) => LinkEvent::Event(ticket.1, MachineEvent::Reviewed(report.into())),
                     Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
                 };

@@ -33,8 +33,9 @@
 //! - Queues have no bounds.
 //! - Only append requests are encoded and decoded.
 //! - The identity file never fails.
-//! - Nodes greet each other only in runs with versions, and all starts of a node look alike.
+//! - Nodes greet each other only in runs with versions or effects, and all starts of a node look alike.
 //! - The copies of a program and the trial of a version are modelled. No operator uses `--recompute`.
+//! - The processes that perform effects are modelled. No operator retries or drops an effect.
 //! - The store of a state machine never tears a write.
 //! - A snapshot for a program is received into a real file, which never fails.
 //! - Needless elections are not detected. The time without a leader is limited only after all

@@ -22,6 +22,8 @@ pub enum PlantedBug {
     RetryUnderNewNumber,
     /// One node runs the changed files of its program, where it must run the copy of an old version.
     NewRulesForOldEntries,
+    /// An effect succeeds, but its process reports no result.
+    HideResults,
 }
 
 /// Settings of a run. Times are in microseconds.
@@ -63,6 +65,8 @@ pub struct Plan {
     pub has_programs: bool,
     /// Whether the programs have versions, which an operator upgrades. Needs `has_programs`.
     pub has_versions: bool,
+    /// Whether the programs have timers and effects. Needs `has_programs`.
+    pub has_agenda: bool,
     /// The planted violation, if any.
     pub plant: Option<PlantedBug>,
 }
@@ -114,14 +118,22 @@ impl Plan {
             fault_every: pick([1_500 * MS, 2_500 * MS, 5 * SECOND], rng),
             has_programs: rng.random_ratio(1, 4),
             has_versions: false,
+            has_agenda: false,
             plant: None,
         };
-        Self { has_versions: plan.has_programs && rng.random_ratio(2, 3), ..plan }
+        let has_versions = plan.has_programs && rng.random_ratio(2, 3);
+        Self { has_versions, has_agenda: plan.has_programs && rng.random_ratio(2, 3), ..plan }
     }
 
     /// Returns this plan with programs that have versions.
     #[must_use]
     pub fn with_versions(self) -> Self {
         Self { has_programs: true, has_versions: true, ..self }
+    }
+
+    /// Returns this plan with programs that have timers and effects.
+    #[must_use]
+    pub fn with_agenda(self) -> Self {
+        Self { has_programs: true, has_agenda: true, ..self }
     }
 }

@@ -14,7 +14,7 @@ use super::clients::Clients;
 use super::coverage::Coverage;
 use super::event::{ClientTimer, Event, Part};
 use super::invariants::Invariants;
-use super::machine::{FIRST_VERSION, MachineDisk, Script, Shelf};
+use super::machine::{Attempts, FIRST_VERSION, MachineDisk, Script, Shelf};
 use super::nemesis::Nemesis;
 use super::network::Network;
 use super::plan::{Plan, PlantedBug};
@@ -138,7 +138,9 @@ fn new_slot(seed: u64, slot: usize, plan: &Plan, epoch: Instant, rng: &mut super
     let drift = rng.random_range(970..=1_030);
     let ignores_copies = slot == 0 && plan.plant == Some(PlantedBug::NewRulesForOldEntries);
     let shelf = plan.has_versions.then(|| Shelf::new(FIRST_VERSION, ignores_copies));
-    let script = || Script::new(epoch, stream(seed, &format!("program {slot}")), shelf);
+    let hides_results = plan.plant == Some(PlantedBug::HideResults);
+    let attempts = plan.has_agenda.then(|| Attempts::new(hides_results));
+    let script = || Script::new(epoch, stream(seed, &format!("program {slot}")), shelf, attempts);
     Slot {
         node: node_id(seed, slot, 0),
         generation: 0,

@@ -113,7 +113,7 @@ impl World {
     /// first.
     pub(super) fn check_committed(&mut self, slot: usize, before: &Before) {
         let Some(raft) = &self.slots[slot].raft else { return };
-        let core = raft.entries.raft();
+        let (core, mut events) = (raft.entries.raft(), Vec::new());
         let commit = core.commit_index();
         let before = &before.core;
         let led = before.role == RoleName::Leader;
@@ -137,7 +137,11 @@ impl World {
                     self.coverage.count("switches at an entry that breaks the program");
                 }
             }
+            events.extend(written.event.clone().map(|event| (term, event)));
             self.invariants.committed.push(One { term, written, committed_in });
+        }
+        for (term, event) in events {
+            self.check_event(term, &event);
         }
         if let Some(membership) = self.invariants.committed.newest_membership() {
             let places = &self.places;

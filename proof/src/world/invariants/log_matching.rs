@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::hash::Hasher;
 
+use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, Membership, Payload, RoleName, Term};
@@ -24,6 +25,10 @@ pub struct Written {
     pub membership: Option<Box<Membership>>,
     /// The version of a switch, and its first entry if that is not the next one.
     pub switch: Option<(Version, Option<Index>)>,
+    /// The time of a command; zero for other entries.
+    pub time_ms: u64,
+    /// The event, if the entry has one.
+    pub event: Option<Box<Event>>,
 }
 
 /// Every entry that any node has written, with the term of the entry before it.
@@ -55,9 +60,24 @@ pub fn digest_of(payload: &Payload) -> u64 {
     }
 }
 
-fn switch_in(payload: &Payload) -> Option<(Version, Option<Index>)> {
-    let Payload::Command(bytes) = payload else { return None };
-    Command::decode(bytes).filter(|command| command.kind == Kind::Switch).map(|it| it.switch())
+impl Written {
+    fn of(payload: &Payload) -> Self {
+        let (decoded, membership) = match payload {
+            Payload::Noop => (None, None),
+            Payload::Command(bytes) => (Command::decode(bytes), None),
+            Payload::Membership(membership) => (None, Some(membership.clone())),
+        };
+        let decoded = decoded.as_ref();
+        let event = decoded.and_then(Command::event);
+        Self {
+            digest: digest_of(payload),
+            command: World::command(payload),
+            membership,
+            switch: decoded.filter(|it| it.kind == Kind::Switch).map(Command::switch),
+            time_ms: decoded.map_or(0, |it| it.time_ms),
+            event: event.map(|json| serde_json::from_slice(&json).expect("an event is JSON")),
+        }
+    }
 }
 
 impl World {
@@ -79,13 +99,7 @@ impl World {
             });
             raft.planned.append(persist);
             for Entry { id, payload } in &persist.append {
-                let membership = match payload {
-                    Payload::Membership(membership) => Some(membership.clone()),
-                    Payload::Noop | Payload::Command(_) => None,
-                };
-                let (command, switch) = (Self::command(payload), switch_in(payload));
-                let written = Written { digest: digest_of(payload), command, membership, switch };
-                let written = (term_before.unwrap_or_default(), written);
+                let written = (term_before.unwrap_or_default(), Written::of(payload));
                 let known = self.invariants.logs.0.entry(*id).or_insert_with(|| written.clone());
                 assert_eq!(*known, written, "slot {slot} writes another entry {id}");
                 term_before = Some(id.term);

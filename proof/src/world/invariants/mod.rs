@@ -6,12 +6,14 @@
 //! | `support::invariants` | shared with the simulation of cores: one leader per term; one vote per node and term; term, vote and commit index never decrease; a leader has all committed entries; majorities of successive configurations overlap; a node answers only after its sync |
 //! | `committed_stays` | committed entries never change, on any node; acknowledged entries are committed |
 //! | `committed_entries_are_durable` | committed entries are on a majority of disks |
+//! | `effects_happen` | timers fire once, and not early; leaders perform committed effects, and repeat none without a reason |
 //! | `log_matching` | logs that share an entry are equal before it; no leader truncates its log |
 //! | `machines_agree` | every state machine gets the committed entries in order and reaches the same state; each entry is applied by the version that the log names |
 //! | `nothing_goes_back` | disks never lose durable data, also across restarts; the log is dropped only up to a durable snapshot |
 
 mod committed_entries_are_durable;
 mod committed_stays;
+mod effects_happen;
 mod log_matching;
 mod machines_agree;
 mod nothing_goes_back;
@@ -40,6 +42,8 @@ pub struct Invariants {
     /// All committed entries.
     pub committed: Committed,
     states: machines_agree::States,
+    /// Attempts and outcomes.
+    pub effects: effects_happen::Effects,
 }
 
 /// State of a node before the first stage ran.
@@ -74,6 +78,7 @@ impl World {
         self.invariants.leaders.check(node, 0, core);
         let committed = self.invariants.committed.newest(NEWEST);
         invariants::check_completeness(node, &before.core, core, committed);
+        self.note_leader(slot);
         self.check_logs(slot, before, actions);
         self.check_compaction(slot, actions);
         self.check_commit(slot, before, actions);

@@ -4,6 +4,7 @@
 mod any;
 mod disk;
 mod engine;
+mod performer;
 mod program;
 mod shelf;
 
@@ -20,6 +21,7 @@ use state_machine::machine::{Machine as _, MachineError};
 use self::any::AnyMachine;
 pub use self::disk::{MachineDisk, MachineFault};
 pub use self::engine::{MachineState, SharedState, WorldEngine};
+pub use self::performer::{Attempts, Begun, EFFECT_FAULTS, LOST_ATTEMPTS};
 use self::program::new_program;
 pub use self::program::{PROGRAM_FAULTS, Script};
 pub use self::shelf::{BREAKING_VERSION, FIRST_VERSION, Shelf, UNFIT_VERSION};

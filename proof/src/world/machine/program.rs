@@ -5,11 +5,13 @@ use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use protocol::machine::agenda::{Attempt, Effect};
 use protocol::machine::versions::Version;
 use rand::RngExt;
 use serde_json::{Value, json};
+use state_machine::attachment::Attachment;
 use state_machine::bindings::error::ProgramError;
-use state_machine::bindings::program::{Conversation, Launcher, Program};
+use state_machine::bindings::program::{Conversation, Launcher, Performer, Program};
 use state_machine::bindings::{Answer, Message};
 use state_machine::machine::MachineError;
 use tempfile::TempDir;
@@ -17,6 +19,7 @@ use tempfile::TempDir;
 use super::super::random::{Rng, pick};
 use super::disk::MachineDisk;
 use super::engine::{SharedState, WorldEngine};
+use super::performer::Attempts;
 use super::shelf::{BREAKING_VERSION, Shelf};
 use crate::kv_program::KvProgram;
 
@@ -38,7 +41,7 @@ const LACKS_RESULTS: &str = "answers of a program without results";
 pub const PROGRAM_FAULTS: [&str; 7] =
     [ENDS_BEFORE, ENDS_AFTER, ENDS_IDLE, HANGS, IS_LATE, BREAKS_OFF, LACKS_RESULTS];
 
-/// Clock, faults and versions of the programs on one machine. Clones share them.
+/// Clock, faults, versions and effects of the programs on one machine. Clones share them.
 #[derive(Clone)]
 pub struct Script(Arc<Mutex<State>>);
 
@@ -52,11 +55,21 @@ struct State {
     /// Injected faults that were not counted yet.
     faults: Vec<&'static str>,
     shelf: Option<Shelf>,
+    /// `None`: the program has no timers and effects.
+    attempts: Option<Attempts>,
 }
 
 impl Script {
-    pub fn new(now: Instant, rng: Rng, shelf: Option<Shelf>) -> Self {
-        let state = State { now, rng, risk: 0.0, faults_stopped: false, faults: Vec::new(), shelf };
+    pub fn new(now: Instant, rng: Rng, shelf: Option<Shelf>, attempts: Option<Attempts>) -> Self {
+        let state = State {
+            now,
+            rng,
+            risk: 0.0,
+            faults_stopped: false,
+            faults: Vec::new(),
+            shelf,
+            attempts,
+        };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -69,9 +82,15 @@ impl Script {
         self.state().shelf.as_mut().map(with)
     }
 
+    /// Uses the attempts, if the program has effects.
+    pub fn attempts<T>(&self, with: impl FnOnce(&mut Attempts) -> T) -> Option<T> {
+        self.state().attempts.as_mut().map(with)
+    }
+
     /// Sets the clock before a call to the state machine.
     pub fn set_clock(&self, now: Instant) {
         self.state().now = now;
+        self.attempts(|attempts| attempts.advance(now));
     }
 
     /// Returns the time that the program has taken since then.
@@ -87,6 +106,24 @@ impl Script {
     /// Injects no more faults.
     pub fn stop_faults(&self) {
         self.state().faults_stopped = true;
+    }
+}
+
+impl Performer for Script {
+    fn begin(
+        &mut self,
+        effect: Effect,
+        _: u32,
+        _: Attachment,
+        _: Option<Version>,
+    ) -> Receiver<Attempt> {
+        let State { now, rng, faults_stopped, attempts, .. } = &mut *self.state();
+        attempts.as_mut().expect("the program has effects").begin(
+            effect,
+            *now,
+            !*faults_stopped,
+            rng,
+        )
     }
 }
 
@@ -123,8 +160,8 @@ pub fn new_program(
     let directory = tempfile::tempdir().map_err(MachineError::storage("creating a directory"))?;
     let path = directory.path().to_owned();
     let (script, disk, view) = (script.clone(), disk.clone(), view.clone());
-    let launcher = ScriptedLauncher { script, disk, view, _directory: directory };
-    Program::new(launcher, &path, ANSWER_LIMIT)
+    let launcher = ScriptedLauncher { script: script.clone(), disk, view, _directory: directory };
+    Ok(Program::new(launcher, &path, ANSWER_LIMIT)?.with_performer(script))
 }
 
 impl Launcher for ScriptedLauncher {
@@ -136,6 +173,7 @@ impl Launcher for ScriptedLauncher {
         let missing = || ProgramError::Version("this node has no copy of the version".to_owned());
         let rules = self.script.shelf(|shelf| shelf.launch().ok_or_else(missing)).transpose()?;
         let program = KvProgram::new(engine, self.disk.keeps()).with_rule(rules.map(|it| it.0));
+        let program = program.with_plans(self.script.attempts(|_| 1));
         let (script, disk, view) = (self.script.clone(), self.disk.clone(), self.view.clone());
         Ok(RunningProgram { program, rules, script, disk, view })
     }
@@ -154,7 +192,7 @@ pub struct RunningProgram {
     view: SharedState,
 }
 
-/// Returns whether a request has a command at which [`BREAKING_VERSION`] ends.
+/// Returns whether a request has an entry at which [`BREAKING_VERSION`] ends.
 fn breaks(message: &Message) -> bool {
     let request: Value = serde_json::from_slice(&message.head).unwrap_or_default();
     let mut entries = request["entries"].as_array().into_iter().flatten();

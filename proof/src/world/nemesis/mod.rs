@@ -256,6 +256,12 @@ impl World {
     }
 
     fn fault_clock_jump(&mut self) -> bool {
+        // Only a majority of the clocks moves the cluster's time, and so the timers.
+        if self.plan.has_agenda && self.nemesis.rng.random_bool(0.6) {
+            let jump = self.nemesis.rng.random_range(-60_000..30_000);
+            self.slots.iter_mut().for_each(|slot| slot.wall_offset_ms = jump);
+            return true;
+        }
         let slot = self.likely_leader();
         let jump = self.nemesis.rng.random_range(-3_600_000..3_600_000);
         self.slots[slot].wall_offset_ms = jump;
