@@ -66,7 +66,7 @@ fn text(request: &EffectsRequest, EffectsAnswer { status, effects }: &EffectsAns
             format!("Success! {} is tried again now", it.summary.id)
         }
         (EffectsRequest::Retry(None), Some(_)) => {
-            format!("Success! All are tried again now: {}", line(status))
+            format!("Success! All effects are tried again now ({})", line(status))
         }
         (EffectsRequest::Drop(_), Some(it)) => {
             let running =
@@ -126,8 +126,7 @@ fn to_json(
 pub(super) fn line(status: &EffectsStatus) -> String {
     let held = if status.is_held { " (held until `outrigger effects resume`)" } else { "" };
     match status.waiting {
-        0 => format!("none waits{held}"),
-        1 => format!("1 waits{held}"),
-        count => format!("{count} wait{held}"),
+        0 => format!("none waiting{held}"),
+        count => format!("{count} waiting{held}"),
     }
 }

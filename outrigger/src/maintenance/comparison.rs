@@ -116,7 +116,8 @@ async fn compare(old: &Trial, new: &Trial, history: &History) -> Comparison {
         let (old, new) = tokio::join!(old.apply(index, entry), new.apply(index, entry));
         let has_failed = old.is_err() || new.is_err();
         if has_failed || entry.header.kind == EntryKind::Command {
-            comparison.add(index, &entry.command, &old, &new);
+            let what = entry.event().map_or(&entry.command[..], |_| b"(a timer or an effect)");
+            comparison.add(index, what, &old, &new);
         }
         if has_failed {
             let end = if old.is_ok() { End::NewFails(index) } else { End::OldFails(index) };
@@ -131,7 +132,8 @@ async fn compare_states(old: &Trial, new: &Trial, history: &History) -> Option<S
     let (old, new) = tokio::join!(old.query(history.time_ms), new.query(history.time_ms));
     (matches!(old, Ok(CommandResult::Done(_))) && old != new).then(|| {
         let both = side_by_side(&old, &new);
-        format!("An empty query differs. Check that the new version understands the state.\n{both}")
+        format!("An empty query differs. Check that the new version understands the state. The state of \
+             the cluster stays that of the old one.\n{both}")
     })
 }
 

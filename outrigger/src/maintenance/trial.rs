@@ -88,6 +88,15 @@ impl Trial {
         let request = Apply { boot: BOOT, first_index: index, entries: batch.finish() };
         let mut applied =
             self.call(self.machine.client.apply(within(APPLY_LIMIT), request)).await?;
+        if self.has_agenda {
+            // A program continues after an error in a timer, and only warns.
+            let review = agenda::Call::Review(BOOT, agenda::Review::default()).into_query();
+            let report = self.call(self.machine.client.query(within(APPLY_LIMIT), review)).await?;
+            if let Some((warning, _)) = agenda::Report::of(&report).and_then(|it| it.agenda.warning)
+            {
+                return Err(warning);
+            }
+        }
         Ok(applied.results.pop().unwrap_or(CommandResult::Skipped))
     }
 

@@ -170,13 +170,13 @@ fn slow_cluster_from_a_backup_sends_nothing_until_it_is_told_to() {
         for _ in 0..2 {
             new.client(&["submit", "in 300 woken"]);
             wait_for(&new, &["query"], "woken");
-            wait_for(&new, &["status", "--all"], "100 wait (held until");
+            wait_for(&new, &["status", "--all"], "100 waiting (held until");
             new.control(&["stop"]);
             launch(&new, &[]);
         }
         assert_eq!(lines(&new, "sent"), [""; 0]);
         wait_for(&new, &["effects", "resume"], "100 were held");
-        wait_for(&new, &["effects"], "Effects: none waits\n");
+        wait_for(&new, &["effects"], "Effects: none waiting\n");
         assert_eq!(lines(&new, "sent").len(), 100);
         new.control(&["stop"]);
         fs::remove_file(new.path("sent")).unwrap();
@@ -189,7 +189,7 @@ fn slow_effects_are_performed_by_the_version_in_force_and_never_by_a_trial() {
     let send = |count| {
         cluster.client(&["submit", "in 1 do mail 1"]);
         wait_until("it is sent", || lines(&cluster, "sent").len() >= count);
-        wait_for(&cluster, &["effects"], "none waits");
+        wait_for(&cluster, &["effects"], "none waiting");
     };
     send(1);
     fs::write(cluster.path("mailer.py"), PROGRAM.replace("v1", "v2")).unwrap();
@@ -207,6 +207,26 @@ fn slow_effects_are_performed_by_the_version_in_force_and_never_by_a_trial() {
     let versions: Vec<_> =
         lines(&cluster, "sent").iter().map(|it| it[it.len() - 2..].to_owned()).collect();
     assert_eq!(versions, ["v1", "v1", "v2"]);
+}
+
+/// Found by trying it as a new user would.
+#[test]
+fn slow_upgrade_refuses_a_version_whose_timers_fail_and_keeps_the_warning_of_the_old_one() {
+    let Some(cluster) = start(&["--nodes", "1"]) else { return };
+    cluster.client(&["submit", "in 1 woken"]);
+    wait_for(&cluster, &["query"], "woken");
+    let mistyped = PROGRAM.replace("self.state.append(command)", "self.state.append(comand)");
+    fs::write(cluster.path("mailer.py"), mistyped).unwrap();
+    fail(&["upgrade", "--data", &cluster.data()], "NameError");
+
+    cluster.client(&["submit", "in 1 raise"]);
+    wait_for(&cluster, &["status"], "was dropped");
+    fs::write(cluster.path("mailer.py"), PROGRAM.replace("v1", "v2")).unwrap();
+    cluster.control(&["upgrade"]);
+    fs::write(cluster.path("down"), "").unwrap();
+    cluster.client(&["submit", "do mail 1"]);
+    wait_for(&cluster, &["status"], "server is down");
+    assert!(operate(&cluster, &["status"]).contains("was dropped"));
 }
 
 #[test]

@@ -71,6 +71,14 @@ impl Node {
         }
     }
 
+    fn attach_again(&mut self, mark: &str) {
+        let (name, version) = ("program".to_owned(), level::added_to("2") + mark);
+        let applied = self.stage.raft().last();
+        let attached = MachineEvent::Attached { attachment: 1, applied, name, version };
+        self.answers.push(CommitsEvent::Machine(attached));
+        self.pass_ms(100);
+    }
+
     fn submit(&mut self) {
         self.inbox.push(submission("x".into()).0);
     }
@@ -228,13 +236,20 @@ fn version_without_an_agenda_shows_no_effects_and_can_be_resumed() {
     let mut node = Node::alone(KNOWN, MARK);
     node.submit();
     node.pass_ms(100);
-    let (name, version) = ("program".to_owned(), level::added_to("2"));
-    let applied = node.stage.raft().last();
-    let attached = MachineEvent::Attached { attachment: 1, applied, name, version };
-    node.answers.push(CommitsEvent::Machine(attached));
-    node.pass_ms(100);
+    node.attach_again("");
     assert_eq!(node.condition().effects, None);
     node.ask(|reply| EntriesEvent::Effects(EffectsRequest::Resume, reply)).unwrap();
+}
+
+/// Found by trying it as a new user would.
+#[test]
+fn corrected_program_need_not_wait_for_the_end_of_a_pause() {
+    let mut node = Node::alone(KNOWN, MARK);
+    node.outcome = Some(Attempt::Failed(String::new()));
+    node.submit();
+    node.pass_ms(100);
+    node.attach_again(MARK);
+    assert_eq!(node.started.len(), 2);
 }
 
 #[test]

@@ -97,6 +97,8 @@ pub struct Program<L: Launcher> {
     versions: Option<Choice>,
     /// The needed version at the last start. `failures` are its failures.
     last_needed: Option<Version>,
+    /// From the agenda of the last process. A snapshot does not bring it back.
+    warning: Option<(String, u64)>,
     /// `None` in trials and checks, so they cannot carry out an effect.
     performer: Option<Box<dyn Performer>>,
 }
@@ -128,6 +130,7 @@ impl<L: Launcher> Program<L> {
             failures: Failures::default(),
             versions: None,
             last_needed: None,
+            warning: None,
             performer: None,
         })
     }
@@ -158,6 +161,7 @@ impl<L: Launcher> Program<L> {
     /// Forgets the running program, and returns it. Dropping it tells it to stop.
     fn take_running(&mut self) -> Option<Running<L::Running>> {
         let running = self.running.take()?;
+        self.warning = running.agenda.as_ref().and_then(|agenda| agenda.warning.clone());
         (self.applied, self.durable_index, self.restoring) = (LogId::default(), 0, None);
         Some(running)
     }
@@ -224,7 +228,8 @@ impl<L: Launcher> Program<L> {
         running.equality = Equality::from_hello(&answer.compare, running.is_durable);
         running.can_validate = answer.can.iter().any(|name| name == "validate");
         running.wants_notices = answer.can.iter().any(|name| name == "notice");
-        running.agenda = answer.can.iter().any(|name| name == "events").then(Agenda::default);
+        let agenda = Agenda { warning: self.warning.clone(), ..Agenda::default() };
+        running.agenda = answer.can.iter().any(|name| name == "events").then_some(agenda);
         running.agenda.iter_mut().for_each(|agenda| answer.update(agenda, 0));
         if running.agenda.is_none() && !answer.wake_at_ms.is_null() {
             warn!("the program gets no wake-ups: its answer to hello needs \"can\": [\"events\"]");

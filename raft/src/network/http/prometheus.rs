@@ -182,6 +182,8 @@ impl Scrape {
         // Without the word of a leader, a 0 could be untrue.
         let Some(effects) = &self.readiness.condition.effects else { return Ok(()) };
         page.gauge("outrigger_effects_waiting", "Effects that are not done yet", effects.waiting)?;
+        let warnings = effects.warnings.len() as u64;
+        page.gauge("outrigger_effects_warnings", "Warnings about timers and effects", warnings)?;
         let held = u64::from(effects.is_held);
         page.gauge("outrigger_effects_held", "1 if a loaded cluster performs no effects", held)
     }

@@ -180,8 +180,9 @@ impl DigestEntries {
         let duties = &mut self.duties;
         let before = duties.asked.replace(asked);
         if before.is_none_or(|(earlier, _)| earlier != attachment) {
-            // The state was rebuilt, perhaps without an entry, or by another version.
+            // The state was rebuilt, perhaps without an entry, or by a corrected version.
             duties.list_from = Position::default();
+            duties.effects.retry(None, now_ms);
         }
         let has_changed = before != Some(asked);
         duties.is_list_stale |= has_changed;
