@@ -7,9 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use protocol::client::{
-    ClientServiceClient, CommandId, LogFilter, MAX_COMMAND_BYTES, MemberStatus, NodeStatus,
-    OpenSession, Outcome, Query, SESSION_WINDOW, SessionChange, SessionOpened, Submit, Submitted,
-    Watch, WatchResponse,
+    CommandId, LogFilter, MAX_COMMAND_BYTES, MemberStatus, NodeStatus, OpenSession, Outcome, Query,
+    SESSION_WINDOW, SessionChange, SessionOpened, Submit, Submitted, Watch, WatchResponse,
 };
 use protocol::wire::Endpoint;
 use tarpc::client::RpcError;
@@ -17,6 +16,7 @@ use tarpc::context::Context;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Error, Refusal, Tried};
+use crate::link::NodeClient;
 use crate::options::Options;
 use crate::renewal;
 use crate::retry::{AttemptMode, Retrier};
@@ -136,7 +136,7 @@ impl Client {
         check_size(&query)?;
         let (forward, for_kv) = (self.retrier.options.forward, self.for_kv);
         let request = Query { query, after_index: 0, forward, for_kv };
-        let ask = |client: ClientServiceClient, context| {
+        let ask = |client: NodeClient, context| {
             let request = request.clone();
             async move { client.query(context, request).await }
         };
@@ -156,7 +156,7 @@ impl Client {
     /// and the call fails at its timeout.
     pub async fn watch(&self, from: u64) -> Result<WatchResponse, Error> {
         let hedging_delay = self.retrier.options.hedging_delay;
-        let ask = |client: ClientServiceClient, mut context: Context| async move {
+        let ask = |client: NodeClient, mut context: Context| async move {
             // Without new entries, the node answers before the client asks another node.
             context.deadline = context.deadline.min((Instant::now() + hedging_delay).into_std());
             client.watch(context, Watch { from }).await
@@ -212,7 +212,7 @@ impl Client {
     /// # Errors
     /// No node answers, or the filter is not valid. [`Error::Undecided`]: the node may have set it.
     pub async fn log_filter(&self, filter: Option<String>) -> Result<LogFilter, Error> {
-        let ask = |client: ClientServiceClient, context| {
+        let ask = |client: NodeClient, context| {
             let filter = filter.clone();
             async move { client.log_filter(context, filter).await.map(Ok::<_, Infallible>) }
         };
@@ -258,7 +258,7 @@ impl Client {
         let ttl = self.retrier.options.session_ttl.as_millis();
         let ttl_ms = u64::try_from(ttl).unwrap_or(u64::MAX);
         let request = OpenSession { forward: self.retrier.options.forward, ttl_ms };
-        let ask = |client: ClientServiceClient, context| async move {
+        let ask = |client: NodeClient, context| async move {
             client.open_session(context, request).await
         };
         let opened = self.retrier.retry(deadline, ask).await;
@@ -273,7 +273,7 @@ impl Client {
         acked_below: impl Fn() -> u64,
         command: Bytes,
     ) -> Result<Receipt<Bytes>, Error> {
-        let ask = |client: ClientServiceClient, context| {
+        let ask = |client: NodeClient, context| {
             let request = Submit {
                 session: command_id.session,
                 sequence: command_id.sequence,
@@ -331,14 +331,14 @@ impl Client {
 }
 
 async fn ask_status(
-    client: ClientServiceClient,
+    client: NodeClient,
     context: Context,
 ) -> Result<Result<NodeStatus, Infallible>, RpcError> {
     client.status(context).await.map(Ok)
 }
 
 pub(crate) async fn ask_members(
-    client: ClientServiceClient,
+    client: NodeClient,
     context: Context,
 ) -> Result<Result<Vec<MemberStatus>, Infallible>, RpcError> {
     client.members(context).await.map(Ok)

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use protocol::client::{ClientServiceClient, connect};
 use protocol::wire::{Credentials, Endpoint};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
+use crate::link::{NodeClient, connect};
 use crate::options::Options;
 use crate::retry_rules::AttemptError;
 use crate::session::lock;
 
 /// A connection that may still be opening. All requests that wait for it share the outcome.
-type Slot = Arc<OnceCell<Result<ClientServiceClient, AttemptError>>>;
+type Slot = Arc<OnceCell<Result<NodeClient, AttemptError>>>;
 
 #[derive(Debug)]
 pub(crate) struct Connections {
@@ -29,7 +29,7 @@ pub(crate) struct Connections {
 /// An open connection, as returned to one request.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
-    pub(crate) client: ClientServiceClient,
+    pub(crate) client: NodeClient,
     /// Whether this request opened the connection.
     pub(crate) fresh: bool,
     slot: Slot,
@@ -91,16 +91,16 @@ impl Connections {
         }
     }
 
-    async fn open(&self, endpoint: &Endpoint) -> Result<ClientServiceClient, AttemptError> {
+    async fn open(&self, endpoint: &Endpoint) -> Result<NodeClient, AttemptError> {
         let ours = self.cluster();
         let opening = connect(endpoint, self.credentials.as_ref(), ours, self.limit);
         let Ok(outcome) = tokio::time::timeout(self.limit, opening).await else {
             return Err(AttemptError::connect_timed_out());
         };
-        let opened = outcome.map_err(|error| AttemptError::not_connected(&error, ours))?;
-        let theirs = opened.theirs.cluster;
+        let (client, hello) = outcome.map_err(|error| AttemptError::not_connected(&error, ours))?;
+        let theirs = hello.cluster;
         match self.pin(theirs) {
-            pinned if theirs == 0 || theirs == pinned => Ok(opened.client),
+            pinned if theirs == 0 || theirs == pinned => Ok(client),
             pinned => Err(AttemptError::foreign_cluster(endpoint, pinned, theirs)),
         }
     }

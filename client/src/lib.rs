@@ -28,7 +28,7 @@
 //! | `retry` | attempts and pauses of a request; learns the addresses of other nodes |
 //! | `retry_rules` | whether a failed command may have been applied, and where to retry (no I/O) |
 //! | `endpoint_selector`, `backoff` | where and when to retry (no I/O) |
-//! | `connections` | shared connections |
+//! | `connections`, `link` | shared connections; the batches on one of them |
 //! | `endpoints` | finds the list of nodes |
 //! | [`mod@bench`] | load generator |
 //! | [`command`] | the command `raft-client` |
@@ -42,6 +42,7 @@ mod endpoint_selector;
 mod endpoints;
 mod error;
 mod kv;
+mod link;
 mod operation;
 mod options;
 mod quarantine;

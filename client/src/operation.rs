@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use protocol::client::LeaderHint;
 use protocol::client::operation::{Operate, Operation, OperationError, OperationOutcome};
-use protocol::client::{ClientServiceClient, LeaderHint};
 use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::{Error, Refusal};
+use crate::link::NodeClient;
 use crate::quarantine;
 use crate::retry::AttemptMode;
 use crate::retry_rules::FailedRequest;
@@ -110,9 +111,8 @@ impl Client {
         limit: Duration,
     ) -> Result<OperationOutcome, Error> {
         let request = Operate { operation, forward: self.retrier.options.forward };
-        let ask = |client: ClientServiceClient, context| async move {
-            client.operate(context, request).await
-        };
+        let ask =
+            |client: NodeClient, context| async move { client.operate(context, request).await };
         let now = Instant::now();
         let deadline = now + self.retrier.options.timeout.min(limit);
         let outcome = self.retrier.run(deadline, AttemptMode::Sequential(now + limit), ask).await;

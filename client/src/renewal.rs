@@ -3,11 +3,12 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use protocol::client::{ChangeSession, ClientServiceClient, SessionChange};
+use protocol::client::{ChangeSession, SessionChange};
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
 use crate::error::Refusal;
+use crate::link::NodeClient;
 use crate::retry::Retrier;
 use crate::retry_rules::FailedRequest;
 use crate::session::Session;
@@ -74,9 +75,8 @@ pub(crate) async fn change(
     deadline: Instant,
 ) -> Result<(), FailedRequest> {
     let request = ChangeSession { session, change, forward: retrier.options.forward };
-    let ask = |client: ClientServiceClient, context| async move {
-        client.change_session(context, request).await
-    };
+    let ask =
+        |client: NodeClient, context| async move { client.change_session(context, request).await };
     retrier.retry(deadline, ask).await
 }
 

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use protocol::client::ClientServiceClient;
 use protocol::wire::Endpoint;
 use tarpc::client::RpcError;
 use tarpc::context::Context;
@@ -21,6 +20,7 @@ use crate::backoff::Backoff;
 use crate::connections::Connections;
 use crate::endpoint_selector::EndpointSelector;
 use crate::error::Refusal;
+use crate::link::NodeClient;
 use crate::options::Options;
 use crate::retry_rules::{AttemptError, Certainty, FailedRequest, History, Next};
 use crate::session::lock;
@@ -64,7 +64,7 @@ impl Retrier {
     pub(crate) async fn retry<T, E, F>(
         self: &Arc<Self>,
         deadline: Instant,
-        ask: impl Fn(ClientServiceClient, Context) -> F,
+        ask: impl Fn(NodeClient, Context) -> F,
     ) -> Result<T, FailedRequest>
     where
         E: Into<AttemptError>,
@@ -78,7 +78,7 @@ impl Retrier {
         self: &Arc<Self>,
         deadline: Instant,
         mode: AttemptMode,
-        ask: impl Fn(ClientServiceClient, Context) -> F,
+        ask: impl Fn(NodeClient, Context) -> F,
     ) -> Result<T, FailedRequest>
     where
         E: Into<AttemptError>,
@@ -136,7 +136,7 @@ impl Retrier {
         self: &Arc<Self>,
         endpoint: Endpoint,
         until: Instant,
-        ask: impl Fn(ClientServiceClient, Context) -> F,
+        ask: impl Fn(NodeClient, Context) -> F,
     ) -> (Endpoint, Result<T, AttemptError>)
     where
         E: Into<AttemptError>,
@@ -172,10 +172,12 @@ impl Retrier {
 
     /// Asks a node for the addresses of the leader and of the other members. They can be outdated:
     /// the client skips addresses that do not answer.
-    async fn discover(self: Arc<Self>, client: ClientServiceClient) {
+    async fn discover(self: Arc<Self>, client: NodeClient) {
         let mut context = tarpc::context::current();
-        context.deadline = (Instant::now() + DISCOVERY_TIMEOUT).into_std();
-        let (status, members) = tokio::join!(client.status(context), client.members(context));
+        let until = Instant::now() + DISCOVERY_TIMEOUT;
+        context.deadline = until.into_std();
+        let asking = async { tokio::join!(client.status(context), client.members(context)) };
+        let Ok((status, members)) = timeout_at(until, asking).await else { return };
         let mut selector = self.selector();
         for member in members.iter().flatten().filter(|member| member.configured != "none") {
             if let Ok(endpoint) = member.raft_address.parse() {
