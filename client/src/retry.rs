@@ -299,7 +299,8 @@ mod tests {
         let deadline = Instant::now() + Duration::from_mins(1);
         let answer_hello = async {
             let mut io = listener.accept().await.unwrap();
-            Hello::new(Service::Client, 1, 1, 1).answer(&mut io, |_| Ok(())).await.unwrap();
+            let hello = Hello { versions: (3, 3), ..Hello::new(Service::Client, 1, 1, 1) };
+            hello.answer(&mut io, |_| Ok(())).await.unwrap();
             io
         };
         let (_io, connection) =

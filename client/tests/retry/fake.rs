@@ -9,7 +9,7 @@ use protocol::client::operation::{Operate, OperationError, OperationOutcome};
 use protocol::client::{
     Answer, ChangeSession, ClientService, JoinResponse, LeaderHint, LogFilter, MemberStatus,
     NodeStatus, OpenSession, Outcome, Query, QueryError, SessionChange, SessionOpened, Submit,
-    SubmitError, Submitted, Watch, WatchError, WatchResponse, serve,
+    SubmitError, Submitted, Watch, WatchError, WatchResponse, batch, serve,
 };
 use protocol::token::{Denied, Role};
 use protocol::wire::{Hello, Listener, Service};
@@ -42,6 +42,7 @@ pub(crate) struct Fake {
 /// What the node will answer, and what it was asked. When a queue is empty, requests succeed.
 #[derive(Default)]
 pub(crate) struct State {
+    pub(crate) lacks_batches: bool,
     steps: VecDeque<Step>,
     pub(crate) failing_openings: VecDeque<SubmitError>,
     pub(crate) failing_changes: VecDeque<SubmitError>,
@@ -136,13 +137,21 @@ async fn listen(listener: Listener, cluster: u128, state: Arc<Mutex<State>>) {
         let connection = Connection { state: Arc::clone(&state), closed: Arc::default() };
         let closed = Arc::clone(&connection.closed);
         connections.spawn(async move {
-            let hello = Hello::new(Service::Client, cluster, 1, 1);
-            if hello.answer(&mut io, |_| Ok(())).await.is_err() {
-                return;
-            }
+            let mut hello = Hello::new(Service::Client, cluster, 1, 1);
+            let is_old = connection.state.lock().unwrap().lacks_batches;
+            hello.versions.1 = if is_old { hello.versions.1 } else { batch::VERSION };
+            let Ok(theirs) = hello.answer(&mut io, |_| Ok(())).await else { return };
+            assert_eq!(theirs.versions.0 < batch::VERSION, is_old);
             connection.state.lock().unwrap().connections += 1;
+            let serving = async {
+                if is_old {
+                    serve(io, connection).await
+                } else {
+                    batch::serve(io, connection.serve()).await
+                }
+            };
             tokio::select! {
-                _ = serve(io, connection) => {}
+                _ = serving => {}
                 () = closed.notified() => {}
             }
         });

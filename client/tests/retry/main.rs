@@ -132,6 +132,13 @@ async fn command_keeps_number_after_reconnect() {
 }
 
 #[tokio::test]
+async fn node_of_a_release_without_batches_gets_single_calls() {
+    let node = Fake::with(|state| state.lacks_batches = true).await.then([Step::Break]);
+    submitted(&client(&[&node])).await;
+    assert_eq!(node.command_ids().len(), 2, "it is repeated on a new connection");
+}
+
+#[tokio::test]
 async fn node_that_does_not_run_is_skipped() {
     let (nobody, node) = (dead().await, Fake::start().await);
     let client = Client::new(options(&[&nobody, &node.endpoint]));
