@@ -159,7 +159,9 @@ impl Client {
         let ask = |client: NodeClient, mut context: Context| async move {
             // Without new entries, the node answers before the client asks another node.
             context.deadline = context.deadline.min((Instant::now() + hedging_delay).into_std());
-            client.watch(context, Watch { from }).await
+            let watching =
+                timeout_at(context.deadline.into(), client.watch(context, Watch { from }));
+            watching.await.unwrap_or(Err(RpcError::DeadlineExceeded))
         };
         let watched = self.retrier.retry(self.deadline(), ask).await;
         watched.map_err(FailedRequest::into_read_error)

@@ -94,7 +94,7 @@ impl Connections {
     async fn open(&self, endpoint: &Endpoint) -> Result<NodeClient, AttemptError> {
         let ours = self.cluster();
         let opening = connect(endpoint, self.credentials.as_ref(), ours, self.limit);
-        let Ok(outcome) = tokio::time::timeout(self.limit, opening).await else {
+        let Some(outcome) = opening.await else {
             return Err(AttemptError::connect_timed_out());
         };
         let (client, hello) = outcome.map_err(|error| AttemptError::not_connected(&error, ours))?;

@@ -17,6 +17,7 @@ use tarpc::client::stub::Stub;
 use tarpc::client::{Channel, RpcError};
 use tarpc::context::Context;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::{timeout, timeout_at};
 
 use crate::session::lock;
 
@@ -48,27 +49,29 @@ struct Queued {
 /// The callers of sent calls, by id. The node answers each call by its deadline.
 type Waiting = Mutex<BTreeMap<u64, oneshot::Sender<ClientServiceResponse>>>;
 
-/// Returns the connection, and the hello of the node. `cluster`: zero accepts any.
+/// Returns the connection, and the hello of the node; `None` if the node is silent for `limit`.
+/// `cluster`: zero accepts any.
 pub(crate) async fn connect(
     endpoint: &Endpoint,
     credentials: Option<&Credentials>,
     cluster: u128,
     limit: Duration,
-) -> Result<(NodeClient, Hello), ConnectError> {
-    let (link, theirs) = match batch::connect(endpoint, credentials, cluster, limit).await {
-        Ok((sender, receiver, theirs)) => (Link::start(sender, receiver), theirs),
+) -> Option<Result<(NodeClient, Hello), ConnectError>> {
+    let batched =
+        timeout(limit, batch::connect(endpoint, credentials, cluster, limit)).await.ok()?;
+    Some(match batched {
+        Ok((sender, receiver, theirs)) => Ok((Link::start(sender, receiver).into(), theirs)),
         Err(ConnectError::Hello {
             source: HelloError::RefusedByPeer { refusal: HelloRefusal::Version, .. },
             ..
         }) => {
             let hello = Hello::new(Service::Client, cluster, 0, 0);
-            let old =
-                wire::connect(endpoint, credentials, hello, limit, tarpc::client::new).await?;
-            (Link::Single(old.client), old.theirs)
+            let single = wire::connect(endpoint, credentials, hello, limit, tarpc::client::new);
+            let single = timeout(limit, single).await.ok()?;
+            single.map(|old| (Link::Single(old.client).into(), old.theirs))
         }
-        Err(error) => return Err(error),
-    };
-    Ok((link.into(), theirs))
+        Err(error) => Err(error),
+    })
 }
 
 impl Link {
@@ -113,6 +116,7 @@ async fn send(
 ) -> io::Result<()> {
     let (mut queued, mut ids) = (Vec::new(), 0..);
     while queue.recv_many(&mut queued, MAX_BATCH_ITEMS).await > 0 {
+        let latest = queued.iter().map(|queued| queued.deadline).max().unwrap_or_else(Instant::now);
         let calls = {
             let (now, mut waiting) = (Instant::now(), lock(waiting));
             let wanted = queued.drain(..).filter(|queued| !queued.answer.is_closed());
@@ -123,7 +127,8 @@ async fn send(
             };
             wanted.zip(&mut ids).map(call).collect()
         };
-        sender.send(calls).await?;
+        // A node that does not read would keep all queued commands in memory.
+        timeout_at(latest.into(), sender.send(calls)).await??;
     }
     Ok(())
 }

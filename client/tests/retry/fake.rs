@@ -43,6 +43,8 @@ pub(crate) struct Fake {
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) lacks_batches: bool,
+    /// This many of the first connections are never read after their hello.
+    pub(crate) deaf_connections: u64,
     steps: VecDeque<Step>,
     pub(crate) failing_openings: VecDeque<SubmitError>,
     pub(crate) failing_changes: VecDeque<SubmitError>,
@@ -62,6 +64,12 @@ pub(crate) struct State {
 struct Connection {
     state: Arc<Mutex<State>>,
     closed: Arc<Notify>,
+}
+
+impl State {
+    fn is_deaf(&self) -> bool {
+        self.connections <= self.deaf_connections
+    }
 }
 
 impl Fake {
@@ -143,6 +151,9 @@ async fn listen(listener: Listener, cluster: u128, state: Arc<Mutex<State>>) {
             let Ok(theirs) = hello.answer(&mut io, |_| Ok(())).await else { return };
             assert_eq!(theirs.versions.0 < batch::VERSION, is_old);
             connection.state.lock().unwrap().connections += 1;
+            if connection.state.lock().unwrap().is_deaf() {
+                std::future::pending::<()>().await;
+            }
             let serving = async {
                 if is_old {
                     serve(io, connection).await

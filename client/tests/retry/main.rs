@@ -138,6 +138,15 @@ async fn node_of_a_release_without_batches_gets_single_calls() {
     assert_eq!(node.command_ids().len(), 2, "it is repeated on a new connection");
 }
 
+/// Found by review.
+#[tokio::test]
+async fn watch_leaves_a_silent_connection_after_the_hedging_delay() {
+    let node = Fake::with(|state| state.deaf_connections = 1).await;
+    let options =
+        Options { timeout: 8 * SHORT, hedging_delay: SHORT, ..options(&[&node.endpoint]) };
+    assert_eq!(Client::new(options).watch(7).await.unwrap().next, 7);
+}
+
 #[tokio::test]
 async fn node_that_does_not_run_is_skipped() {
     let (nobody, node) = (dead().await, Fake::start().await);

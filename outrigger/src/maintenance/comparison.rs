@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use protocol::machine::CommandResult;
-use protocol::machine::entries::EntryKind;
+use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::versions::Version;
 use raft::snapshots::storage::SnapshotReader;
 use tokio::task::spawn_blocking;
@@ -113,7 +113,7 @@ async fn compare(old: &Trial, new: &Trial, history: &History) -> Comparison {
         if since.elapsed() > TIME_LIMIT {
             return Comparison { end: End::Limit, ..comparison };
         }
-        let (old, new) = tokio::join!(old.apply(index, entry), new.apply(index, entry));
+        let (old, new) = apply_with_both(old, new, index, entry).await;
         let has_failed = old.is_err() || new.is_err();
         if has_failed || entry.header.kind == EntryKind::Command {
             let what = entry.event().map_or(&entry.command[..], |_| b"(a timer or an effect)");
@@ -125,6 +125,18 @@ async fn compare(old: &Trial, new: &Trial, history: &History) -> Comparison {
         }
     }
     Comparison { end: if history.is_complete { End::Complete } else { End::Limit }, ..comparison }
+}
+
+/// A timer that fails only with the new version counts as its failure.
+async fn apply_with_both(old: &Trial, new: &Trial, index: u64, entry: &Entry) -> (Answer, Answer) {
+    let answers = tokio::join!(old.apply(index, entry), new.apply(index, entry));
+    if answers.1.is_ok()
+        && let Some(warning) = new.warning_at(entry.header.time_ms).await
+        && old.warning_at(entry.header.time_ms).await.is_none()
+    {
+        return (answers.0, Err(warning));
+    }
+    answers
 }
 
 /// A version that misreads the state can still give a few commands the same answers.

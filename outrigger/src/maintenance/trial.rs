@@ -21,8 +21,8 @@ use tarpc::client::RpcError;
 use super::nodes::{ANSWER_LIMIT, Node, within};
 use super::{INTERVAL, STALL_LIMIT};
 
-/// Longest time for one command.
-const APPLY_LIMIT: Duration = Duration::from_secs(30);
+/// Longest time for one entry, with its timers.
+const APPLY_LIMIT: Duration = Duration::from_secs(80);
 const NODE: u64 = 1;
 const BOOT: u64 = 1;
 
@@ -88,16 +88,16 @@ impl Trial {
         let request = Apply { boot: BOOT, first_index: index, entries: batch.finish() };
         let mut applied =
             self.call(self.machine.client.apply(within(APPLY_LIMIT), request)).await?;
-        if self.has_agenda {
-            // A program continues after an error in a timer, and only warns.
-            let review = agenda::Call::Review(BOOT, agenda::Review::default()).into_query();
-            let report = self.call(self.machine.client.query(within(APPLY_LIMIT), review)).await?;
-            if let Some((warning, _)) = agenda::Report::of(&report).and_then(|it| it.agenda.warning)
-            {
-                return Err(warning);
-            }
-        }
         Ok(applied.results.pop().unwrap_or(CommandResult::Skipped))
+    }
+
+    /// Returns the warning of an entry with this time. After an error in a timer, a program only warns.
+    pub(super) async fn warning_at(&self, time_ms: u64) -> Option<String> {
+        let review =
+            self.has_agenda.then(|| agenda::Call::Review(BOOT, agenda::Review::default()))?;
+        let report = self.machine.client.query(within(APPLY_LIMIT), review.into_query());
+        let (text, at_ms) = agenda::Report::of(&self.call(report).await.ok()?)?.agenda.warning?;
+        (at_ms == time_ms).then_some(text)
     }
 
     /// Asks the empty query, which many programs answer with a summary of their state.

@@ -221,6 +221,11 @@ fn slow_upgrade_refuses_a_version_whose_timers_fail_and_keeps_the_warning_of_the
 
     cluster.client(&["submit", "in 1 raise"]);
     wait_for(&cluster, &["status"], "was dropped");
+    // Found by review: the dropped timer must not end the comparison.
+    cluster.client(&["submit", "late"]);
+    let late = PROGRAM.replace("case [\"raise\"]", "case [\"raise\" | \"late\"]");
+    fs::write(cluster.path("mailer.py"), late).unwrap();
+    fail(&["upgrade", "--data", &cluster.data()], "the new version fails at entry");
     fs::write(cluster.path("mailer.py"), PROGRAM.replace("v1", "v2")).unwrap();
     cluster.control(&["upgrade"]);
     fs::write(cluster.path("down"), "").unwrap();

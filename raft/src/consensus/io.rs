@@ -60,7 +60,7 @@ impl Config {
             max_append_bytes: MAX_APPEND_BYTES,
             window_messages: WINDOW_MESSAGES,
             window_bytes: WINDOW_BYTES,
-            log_cache_bytes: 64 * 1024 * 1024,
+            log_cache_bytes: 16 * 1024 * 1024,
             max_uncommitted_bytes: MAX_UNCOMMITTED_BYTES,
         }
     }

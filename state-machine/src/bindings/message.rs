@@ -434,7 +434,8 @@ impl Answer {
         }
     }
 
-    /// Brings an agenda up to date, with an answer that describes the state at this time.
+    /// Brings an agenda up to date, with an answer that describes the state at this time. Only
+    /// the answer to an entry has a time, and can warn.
     pub(super) fn update(&self, agenda: &mut Agenda, time_ms: u64) {
         if self.is_too_long {
             // Its fields are unknown. The answer to the wake-up has them.
@@ -446,7 +447,7 @@ impl Answer {
         let whole = |number: f64| number.ceil() as u64;
         agenda.wake_at_ms = self.wake_at_ms.as_f64().map(whole);
         agenda.effects = self.effects.as_f64().map_or(0, whole);
-        if let Some(text) = self.warning.as_str() {
+        if let Some(text) = self.warning.as_str().filter(|_| time_ms > 0) {
             agenda.warning = Some((one_line(text), time_ms));
         }
     }
