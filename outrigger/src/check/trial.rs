@@ -217,12 +217,14 @@ fn log_of(commands: &[Bytes]) -> Vec<Entry> {
 
 impl Copy<'_> {
     fn run(&mut self, log: &[Entry], trial: Trial) -> Result<(), MachineError> {
+        // Snapshots and earlier states must lack some commands of the first round.
+        let commands = log.len() / 2 - PAUSES_MIN.len();
         match trial {
             Trial::OneByOne | Trial::OtherEnvironment => self.apply(log, 1),
             Trial::InBatches(size) => self.apply(log, size),
             Trial::Snapshots => self.move_by_snapshots(log),
             Trial::RestoreOverLaterState => {
-                let (before, after) = log.split_at(log.len() / 3);
+                let (before, after) = log.split_at(2 * commands / 3);
                 self.apply(before, 1)?;
                 let (snapshot, answers) = (self.snapshot()?, self.answers.clone());
                 self.apply(after, 1)?;
@@ -234,7 +236,7 @@ impl Copy<'_> {
                 self.apply(before, 1)?;
                 let (snapshot, answers) = (self.snapshot()?, self.answers.clone());
                 self.replace_process(trial)?;
-                self.apply(&before[..before.len().div_ceil(2)], 1)?;
+                self.apply(&before[..commands.div_ceil(2)], 1)?;
                 self.restore(&snapshot, answers)?;
                 self.apply(after, 1)
             }
