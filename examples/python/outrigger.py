@@ -1119,7 +1119,7 @@ def _can_fork():
 
 def _fork_and_save(program, file):
     """Returns the id of the child, and the pipe with its report."""
-    parent, collects = os.getpid(), gc.isenabled()
+    collects = gc.isenabled()
     reader, writer = os.pipe()
     # The child must run no finalizer and no signal handler of the program.
     gc.disable()
@@ -1128,7 +1128,7 @@ def _fork_and_save(program, file):
         if child := os.fork():
             return child, reader
         try:
-            _save_in_child(program, file, parent, writer)
+            _save_in_child(program, file, writer)
         finally:
             os._exit(0)  # Runs no `atexit` handler, and flushes no buffer of the parent.
     except BaseException:
@@ -1141,7 +1141,7 @@ def _fork_and_save(program, file):
         signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
 
 
-def _save_in_child(program, file, parent, pipe):
+def _save_in_child(program, file, pipe):
     import fcntl  # Not on Windows, where the client must work.
 
     # Among them are the pipes of the protocol, and the lock that the program has inherited.
@@ -1153,8 +1153,10 @@ def _save_in_child(program, file, parent, pipe):
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGIO])
     fcntl.fcntl(pipe, fcntl.F_SETOWN, os.getpid())
     fcntl.fcntl(pipe, fcntl.F_SETFL, os.O_ASYNC)
-    if os.getppid() != parent:
-        return
+    with selectors.PollSelector() as selector:
+        selector.register(pipe, selectors.EVENT_READ)
+        if selector.select(0):  # An error: the reader has gone already.
+            return
     with contextlib.suppress(OSError), open("/proc/self/oom_score_adj", "w") as score:
         score.write("1000")  # If memory runs out, the kernel kills the child first.
     try:

@@ -81,7 +81,7 @@ class ProgramTest(unittest.TestCase):
         directory = os.path.join(self.directory, directory)
         os.makedirs(directory, exist_ok=True)
         program = Program(file, directory, hash_seed)
-        self.addCleanup(program.process.communicate)
+        self.addCleanup(program.process.communicate, timeout=30)
         self.addCleanup(program.process.kill)
         return program
 
@@ -503,6 +503,16 @@ class LargeSnapshot(ProgramTest):
         self.assertEqual(self.children(program), [])
         program.apply("os.fork = lambda: os._exit(1)")
         self.assertEqual(program.ask("snapshot", file=self.file), {"file": True})
+
+    def test_child_ends_if_its_parent_has_closed_the_pipe_before_it_is_ready(self):
+        """A killed parent closes its files a moment before the child gets another parent."""
+        program = self.large()
+        program.apply(
+            "os.pipe = lambda pipe=os.pipe, os=os: "
+            "(os.close((ends := pipe())[0]), os.open(os.devnull, os.O_RDONLY), ends[1])[1:]")
+        pipe = os.path.join(self.directory, "pipe")
+        os.mkfifo(pipe)
+        self.assertIn("without a result", program.ask("snapshot", file=pipe)["error"])
 
     def test_newer_snapshot_ends_the_older_one(self):
         program = self.large()
