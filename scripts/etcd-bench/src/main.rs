@@ -1,30 +1,47 @@
-//! Runs the load of `raft-client bench` against etcd, with the same clients, clocks and histograms.
-//! `scripts/bench.sh` runs it.
+//! Runs the load of `raft-client bench` against etcd, the bare log or our HTTP port, with the same
+//! clients, clocks and histograms. `scripts/bench.sh` runs it.
 
+mod bare_log;
 mod etcd;
+mod http_port;
 mod proto;
 
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 use raft_client::bench::{self, BenchError, Data, Workload};
 use serde_json::{Value, json};
 
+use bare_log::BareLog;
 use etcd::{Etcd, Leader};
+use http_port::Http;
 
-/// Measures etcd with the load of `raft-client bench`, and prints the results as JSON
+/// Measures a system with the load of `raft-client bench`, and prints the results as JSON
 #[derive(Parser)]
 struct Arguments {
     #[command(flatten)]
     workload: Workload,
+    /// What to measure
+    #[arg(long, value_enum, default_value = "etcd")]
+    system: System,
     /// Client addresses of the nodes, as host:port, separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
     endpoints: Vec<String>,
     /// Time limit for an answer, 1–3600000 ms
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     timeout_ms: u64,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum System {
+    /// etcd, by gRPC
+    Etcd,
+    /// The program bare-log. The first endpoint is its leader. Only puts
+    BareLog,
+    /// The HTTP port of Outrigger. Each client has its own connection
+    Http,
 }
 
 fn main() -> ExitCode {
@@ -52,20 +69,62 @@ fn main() -> ExitCode {
 }
 
 async fn measure(arguments: &Arguments) -> Result<Value, BenchError> {
-    let Arguments { workload, endpoints, timeout_ms } = arguments;
+    let Arguments { workload, system, endpoints, timeout_ms } = arguments;
     let timeout = Duration::from_millis(*timeout_ms);
+    let data = Arc::new(Data::new(workload));
+    let mut json = match system {
+        System::Etcd => measure_etcd(workload, endpoints, &data, timeout).await?,
+        System::BareLog => measure_bare_log(workload, &endpoints[0], &data, timeout).await?,
+        System::Http => measure_http(workload, endpoints, &data, timeout).await?,
+    };
+    json["clients"] = json!(workload.clients);
+    json["connections"] = match system {
+        System::Etcd | System::BareLog => json!(workload.connections()),
+        System::Http => json!(workload.clients),
+    };
+    Ok(json)
+}
+
+async fn measure_etcd(
+    workload: &Workload,
+    endpoints: &[String],
+    data: &Arc<Data>,
+    timeout: Duration,
+) -> Result<Value, BenchError> {
     let before = etcd::leader(endpoints, timeout).await?;
     let channels = etcd::connections(&before, workload.connections(), timeout).await?;
-    let data = Arc::new(Data::new(workload));
     let client =
-        |number: usize| Etcd::new(channels[number % channels.len()].clone(), Arc::clone(&data));
+        |number: usize| Etcd::new(channels[number % channels.len()].clone(), Arc::clone(data));
     let report = bench::run(workload, (0..workload.clients).map(client).collect()).await?;
     let after = etcd::leader(endpoints, timeout).await?;
     let mut json = report.json();
     let leader = |leader: &Leader| json!({ "leader": leader.endpoint, "term": leader.term });
-    json["clients"] = json!(workload.clients);
-    json["connections"] = json!(workload.connections());
     json["before"] = leader(&before);
     json["after"] = leader(&after);
     Ok(json)
+}
+
+async fn measure_bare_log(
+    workload: &Workload,
+    leader: &str,
+    data: &Arc<Data>,
+    timeout: Duration,
+) -> Result<Value, BenchError> {
+    let mut connections = Vec::new();
+    for _ in 0..workload.connections() {
+        connections.push(BareLog::connect(leader, Arc::clone(data), timeout).await?);
+    }
+    let clients = connections.into_iter().cycle().take(workload.clients).collect();
+    Ok(bench::run(workload, clients).await?.json())
+}
+
+async fn measure_http(
+    workload: &Workload,
+    endpoints: &[String],
+    data: &Arc<Data>,
+    timeout: Duration,
+) -> Result<Value, BenchError> {
+    let leader = http_port::leader(endpoints, data, timeout).await?;
+    let client = |_number| Http::new(&leader, Arc::clone(data), timeout);
+    Ok(bench::run(workload, (0..workload.clients).map(client).collect()).await?.json())
 }
