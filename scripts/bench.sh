@@ -4,25 +4,28 @@
 #
 #   bench.sh [--against etcd] [--turns N] [--seconds N] [--quick]
 #
-# Each turn measures a new cluster that has the machine for itself: ours, then etcd. Both get the
-# same load (`raft-client bench`) at their leader, over one and over eight connections. The table
-# shows the number of connections with which etcd is faster. Values are medians of all turns.
+# Each turn measures new clusters, one at a time: ours, the bare log, then etcd. All get the same
+# load (`raft-client bench`) at their leader, over eight connections. Over HTTP, each client has its
+# own connection. Figures are medians of all turns.
 #
-#   --against etcd   also measure etcd
+#   --against etcd   also measure etcd, and a bare replicated log without Raft
 #   --turns N        number of turns [3]
-#   --seconds N      duration of each measurement, after 2 s of warm-up [5]
+#   --seconds N      duration of each measurement, after 1 s of warm-up [4]
 #   --quick          one turn, 2 s each, fewer cases
 #
 # etcd is $ETCD, the one in $PATH, or Debian's package, downloaded but not installed. Environment:
 #
 #   PORT_BASE        first of 300 ports [22000]
+#   BIN              directory of the built `outrigger`; skips its build
 set -euo pipefail
+[[ ${BIN:-/} == /* ]] || BIN=$PWD/$BIN
 cd "${BASH_SOURCE[0]%/*}/.."
 
-readonly nodes=3 port_base=${PORT_BASE:-22000} warm_up_s=2
+readonly nodes=3 port_base=${PORT_BASE:-22000} warm_up_s=1 connections=8 value_bytes=256
 work=target/bench
 data=$work/run
-etcd_pids=()
+# The running processes of etcd or of the bare log.
+children=()
 
 fail() {
   echo "bench.sh: $*" >&2
@@ -30,7 +33,7 @@ fail() {
 }
 
 usage() {
-  sed -n '5,16s/^#   //p' "$0" >&2
+  sed -n '5,19s/^#   //p' "$0" >&2
   exit 2
 }
 
@@ -54,14 +57,21 @@ if [[ -n $quick ]]; then
   cases=('put 1' 'put 64' 'put 256' 'get 1' 'get 64')
   turns=${turns:-1} seconds=${seconds:-2}
 else
-  cases=('put 1' 'put 16' 'put 64' 'put 256' 'put 1000' 'get 1' 'get 64' 'get 256')
-  turns=${turns:-3} seconds=${seconds:-5}
+  cases=('put 1' 'put 64' 'put 256' 'put 1000' 'get 1' 'get 64' 'get 1000')
+  turns=${turns:-3} seconds=${seconds:-4}
 fi
-readonly against turns seconds cases
+readonly against turns seconds cases http_cases=('put 64' 'get 64')
+
+stop_children() {
+  local pid
+  for pid in "${children[@]}"; do kill "$pid" 2>/dev/null || true; done
+  for pid in "${children[@]}"; do wait "$pid" 2>/dev/null || true; done
+  children=()
+}
 
 clean_up() {
-  stop_etcd
-  if [[ -e $data/ours ]] && ! DATA_DIR=$data/ours scripts/cluster.sh down >/dev/null; then
+  stop_children
+  if [[ -e $data/ours ]] && ! DATA_DIR=$data/ours BIN=$bin scripts/cluster.sh down >/dev/null; then
     echo "bench.sh: some processes did not stop; see $data/ours" >&2
     return
   fi
@@ -71,9 +81,10 @@ clean_up() {
 # --- Our cluster ----------------------------------------------------------------------------------
 
 build() {
-  cargo build --release --locked -p outrigger
-  ln -sf outrigger "$bin/raft-client"
-  [[ -z $against ]] || cargo build --release --locked --manifest-path scripts/etcd-bench/Cargo.toml --target-dir "$target"
+  [[ -n ${BIN:-} ]] || cargo build --release --locked -p outrigger
+  [[ -x $bin/outrigger ]] || fail "$bin/outrigger not found"
+  ln -s "$(realpath "$bin/outrigger")" "$data/raft-client"
+  cargo build --release --locked --manifest-path scripts/etcd-bench/Cargo.toml --target-dir "$target"
 }
 
 start_ours() {
@@ -82,19 +93,65 @@ start_ours() {
 }
 
 stop_ours() {
-  DATA_DIR=$data/ours scripts/cluster.sh down --wipe >/dev/null
+  DATA_DIR=$data/ours BIN=$bin scripts/cluster.sh down --wipe >/dev/null
 }
 
 # The three processes of each node, without the supervisor, which only sleeps.
-pids_of_ours() {
+pids_of_ours() { # [PROCESS]
   local file pid
   for file in "$data"/ours/node*/run/{member,state-machine,raft}.pid; do
+    [[ -z ${1:-} || $file == */$1.pid ]] || continue
     read -r pid _ <"$file" && echo "$pid"
   done
 }
 
 load_ours() { # FLAGS…
-  "$bin/raft-client" --output json bench --endpoints-file "$data/ours/endpoints" "$@"
+  "$data/raft-client" --output json bench --endpoints-file "$data/ours/endpoints" "$@"
+}
+
+pids_of_http() {
+  pids_of_ours
+}
+
+load_http() { # FLAGS…
+  local node list=''
+  for ((node = 0; node < nodes; node++)); do list+=,127.0.0.1:$((port_base + 10 * node + 3)); done
+  "$tools/etcd-bench" --system http --endpoints "${list#,}" "$@"
+}
+
+# --- The bare log ---------------------------------------------------------------------------------
+
+bare_address() { # NODE
+  echo "127.0.0.1:$((port_base + 150 + $1))"
+}
+
+spawn_bare() { # ARGUMENTS…
+  "$tools/bare-log" "$@" </dev/null >>"$data/bare/output" 2>&1 &
+  children+=($!)
+}
+
+start_bare() {
+  local directory=$data/bare
+  mkdir "$directory"
+  spawn_bare state-machine "$directory/socket"
+  spawn_bare follower "$(bare_address 2)" "$directory/2"
+  spawn_bare follower "$(bare_address 3)" "$directory/3"
+  spawn_bare leader "$(bare_address 1)" "$directory/1" "$directory/socket" "$(bare_address 2)" "$(bare_address 3)"
+  load_bare --clients 1 --operations 10 --warm-up-s 0 >"$data/up.log" 2>&1 ||
+    fail "the bare log did not start: $(cat "$data/up.log" "$directory/output")"
+}
+
+stop_bare() {
+  stop_children
+  rm -rf "$data/bare"
+}
+
+pids_of_bare() {
+  printf '%s\n' "${children[@]}"
+}
+
+load_bare() { # FLAGS…
+  "$tools/etcd-bench" --system bare-log --endpoints "$(bare_address 1)" "$@"
 }
 
 # --- etcd -----------------------------------------------------------------------------------------
@@ -144,7 +201,7 @@ start_etcd() {
       --listen-client-urls "$url" --advertise-client-urls "$url" \
       --listen-peer-urls "$(peer_url $node)" --initial-advertise-peer-urls "$(peer_url $node)" \
       --logger zap --log-level error </dev/null >"$data/etcd/node$node.log" 2>&1 &
-    etcd_pids+=($!)
+    children+=($!)
   done
   # Waits for a leader.
   load_etcd --clients 1 --operations 10 --warm-up-s 0 >"$data/up.log" 2>&1 ||
@@ -152,19 +209,16 @@ start_etcd() {
 }
 
 stop_etcd() {
-  local pid
-  for pid in "${etcd_pids[@]}"; do kill "$pid" 2>/dev/null || true; done
-  for pid in "${etcd_pids[@]}"; do wait "$pid" 2>/dev/null || true; done
-  etcd_pids=()
+  stop_children
   rm -rf "$data/etcd"
 }
 
 pids_of_etcd() {
-  printf '%s\n' "${etcd_pids[@]}"
+  printf '%s\n' "${children[@]}"
 }
 
 load_etcd() { # FLAGS…
-  "$bin/etcd-bench" --endpoints "$(etcd_endpoints)" "$@"
+  "$tools/etcd-bench" --endpoints "$(etcd_endpoints)" "$@"
 }
 
 # --- Measuring ------------------------------------------------------------------------------------
@@ -180,14 +234,15 @@ ticks() { # PID…
   echo "$sum"
 }
 
-resident_kib() { # PID…
+# Appends a line to the results: the name, and the resident memory of the processes in KiB.
+note_memory() { # NAME <PIDS
   local pid name kib rest sum=0
-  for pid in "$@"; do
+  while read -r pid; do
     while read -r name kib rest; do
       [[ $name != VmRSS: ]] || sum=$((sum + kib))
     done <"/proc/$pid/status" || exit 1
   done
-  echo "$sum"
+  printf '%s\t%s\n' "$1" "$sum" >>"$data/resident"
 }
 
 # Prints the number NAME of a JSON text, from the top level or from OBJECT.
@@ -198,51 +253,50 @@ pick() { # JSON NAME [OBJECT]
   echo "${BASH_REMATCH[1]}"
 }
 
-# Runs one case and appends a line to the results: system, kind, clients, connections, requests/s,
-# p50 and p99 (µs), CPU of the servers and of the load per request (µs), errors.
-measure() { # SYSTEM KIND CLIENTS CONNECTIONS
-  local system=$1 kind=$2 json before after cpu_us load_us total per_s p50_us p99_us errors share=0
+# Runs one case and appends a line to the results: system, kind, clients, requests/s, p50 and p99
+# (µs), CPU of the servers and of the load per request (µs), errors.
+measure() { # SYSTEM CASE
+  local system=$1 kind=${2% *} clients=${2#* } json before after cpu_us load_us total per_s p50_us p99_us errors share=0
   local -a pids
   mapfile -t pids < <("pids_of_$system")
   [[ $kind == put ]] || share=1
   before=$(ticks "${pids[@]}")
   # shellcheck disable=SC2034 # bash reads it
   local TIMEFORMAT='%U %S'
-  { time "load_$system" --clients "$3" --connections "$4" --read-share "$share" --warm-up-s $warm_up_s \
-    --duration-s "$seconds" >"$data/json" 2>"$data/load.log"; } 2>"$data/time" ||
+  { time "load_$system" --clients "$clients" --connections $connections --read-share "$share" \
+    --value-bytes $value_bytes --warm-up-s $warm_up_s --duration-s "$seconds" >"$data/json" 2>"$data/load.log"; } 2>"$data/time" ||
     fail "the load on $system failed: $(cat "$data/load.log" "$data/json")"
   after=$(ticks "${pids[@]}")
   json=$(<"$data/json")
   total=$(pick "$json" total_operations)
+  ((total > 0)) || fail "no request to $system succeeded: $json"
   errors=$(pick "$json" error_count)
   per_s=$(pick "$json" per_s "${kind}s")
   p50_us=$(pick "$json" p50_us "${kind}s")
   p99_us=$(pick "$json" p99_us "${kind}s")
-  cpu_us=$(((after - before) * 1000000 / ticks_per_s / total))
-  load_us=$(awk -v n="$total" '{ printf "%d", ($1 + $2) * 1e6 / n }' "$data/time")
-  printf '%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n' "$system" "$kind" "$3" "$4" "$per_s" "$p50_us" "$p99_us" \
+  cpu_us=$(awk -v n="$total" -v us=$(((after - before) * 1000000 / ticks_per_s)) 'BEGIN { print us / n }')
+  load_us=$(awk -v n="$total" '{ print ($1 + $2) * 1e6 / n }' "$data/time")
+  printf '%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n' "$system" "$kind" "$clients" "$per_s" "$p50_us" "$p99_us" \
     "$cpu_us" "$load_us" "$errors" >>"$data/results"
   tail -n 1 "$data/results" |
-    awk -F'\t' '{ printf "  %-4s %s %4d clients, %d connections: %8.0f/s, p50 %7.3f ms, p99 %8.3f ms, %d errors\n",
-                  $1, $2, $3, $4, $5, $6 / 1000, $7 / 1000, $10 }'
+    awk -F'\t' '{ printf "  %-4s %s %4d clients: %8.0f/s, p50 %7.3f ms, p99 %8.3f ms, CPU %6.1f µs, %d errors\n",
+                  $1, $2, $3, $4, $5 / 1000, $6 / 1000, $7, $9 }'
 }
 
 take_turn() { # SYSTEM
-  local case kind clients connections kib
-  local -a pids
+  local case process
   "start_$1"
   for case in "${cases[@]}"; do
-    read -r kind clients <<<"$case"
-    for connections in 1 8; do
-      ((clients >= connections)) || continue
-      measure "$1" "$kind" "$clients" "$connections"
-    done
+    [[ $1 == bare && $case == get* ]] || measure "$1" "$case"
   done
-  mapfile -t pids < <("pids_of_$1")
-  kib=$(resident_kib "${pids[@]}")
-  printf '%s\t%s\n' "$1" "$kib" >>"$data/resident"
+  # Before the cases of HTTP, so that we and etcd have had the same load.
+  "pids_of_$1" | note_memory "$1"
+  if [[ $1 == ours ]]; then
+    for process in raft state-machine member; do pids_of_ours $process | note_memory $process; done
+    for case in "${http_cases[@]}"; do measure http "$case"; done
+  fi
   "stop_$1"
-  # Pending writes of one system must not slow down the other.
+  # Pending writes of one system must not slow down the next.
   sync
 }
 
@@ -255,52 +309,67 @@ machine() {
 }
 
 table() {
-  awk -F'\t' -v against="$against" -v cases="$(printf '%s,' "${cases[@]}")" '
+  awk -F'\t' -v against="$against" \
+    -v rows="$(printf 'ours %s,' "${cases[@]}" && printf 'http %s,' "${http_cases[@]}")" '
     function median(list, n, parts, i, j, t) {
       n = split(list, parts, " ")
       for (i = 2; i <= n; i++)
         for (j = i; j > 1 && parts[j - 1] + 0 > parts[j] + 0; j--) { t = parts[j]; parts[j] = parts[j - 1]; parts[j - 1] = t }
       return n % 2 ? parts[(n + 1) / 2] + 0 : (parts[n / 2] + parts[n / 2 + 1]) / 2
     }
-    function of(who, kind, clients, connections, what) { return median(seen[who, kind, clients, connections, what]) }
+    function of(who, column) { return median(seen[who, kind, clients, column]) }
+    function has(who) { return (who, kind, clients) in measured }
+    function cell(text) { printf " %s |", text }
+    function rate(who) { return has(who) ? sprintf("%.0f", of(who, RATE)) : "" }
+    function cpu(who) { return has(who) ? sprintf("%.1f", of(who, CPU)) : "" }
+    function latency(who) { return has(who) ? sprintf("%.2f, %.2f", of(who, P50) / 1000, of(who, P99) / 1000) : "" }
+    function ratio(who, column, format) { return has(who) && of(who, column) ? sprintf(format, of(we, column) / of(who, column)) : "" }
+    function mib(who) { return median(resident[who]) / 1024 }
+    BEGIN { RATE = 4; P50 = 5; P99 = 6; CPU = 7; LOAD = 8; ERRORS = 9 }
     FILENAME ~ /resident$/ { resident[$1] = resident[$1] " " $2; next }
     {
-      for (i = 5; i <= 9; i++) seen[$1, $2, $3, $4, i] = seen[$1, $2, $3, $4, i] " " $i
-      errors[$1] += $10
+      measured[$1, $2, $3]
+      for (i = RATE; i <= LOAD; i++) seen[$1, $2, $3, i] = seen[$1, $2, $3, i] " " $i
+      errors[$1] += $ERRORS
     }
     END {
       if (against) {
-        print "| | clients | connections | etcd /s | ours /s | ratio | etcd p50, p99 ms | ours p50, p99 ms | p50 ratio | etcd CPU µs | ours | ratio |"
-        print "|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|"
+        print "| | clients | ours /s | etcd /s | ratio | bare log /s | share | ours p50, p99 ms | etcd p50, p99 ms | p50 ratio | ours CPU µs | etcd | ratio |"
+        print "|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|"
       } else {
-        print "| | clients | connections | ours /s | p50, p99 ms | CPU µs |"
-        print "|---|---:|---:|---:|---:|---:|"
+        print "| | clients | ours /s | p50, p99 ms | CPU µs |"
+        print "|---|---:|---:|---:|---:|"
       }
-      n = split(cases, list, ",")
-      for (c = 1; c < n; c++) {
-        split(list[c], it, " ")
-        kind = it[1]; clients = it[2]
-        suited = against ? "etcd" : "ours"
-        at = 1
-        if (clients >= 8 && of(suited, kind, clients, 8, 5) > of(suited, kind, clients, 1, 5)) at = 8
-        for (i = 5; i <= 9; i++) { o[i] = of("ours", kind, clients, at, i); e[i] = of("etcd", kind, clients, at, i) }
-        if (kind == "put") last = sprintf("%d clients: %.0f µs", clients, o[9]) (against ? sprintf(" (etcd: %.0f µs)", e[9]) : "")
-        if (!against) {
-          cpu = kind == "put" ? sprintf("%.0f", o[8]) : ""
-          printf "| %s | %d | %d | %.0f | %.2f, %.2f | %s |\n", kind, clients, at, o[5], o[6] / 1000, o[7] / 1000, cpu
-          continue
-        }
-        cpu = kind == "put" ? sprintf("%.0f | %.0f | %.2f", e[8], o[8], o[8] / e[8]) : " | | "
-        printf "| %s | %d | %d | %.0f | %.0f | **%.2f** | %.2f, %.2f | %.2f, %.2f | %.2f | %s |\n", kind, clients, at,
-          e[5], o[5], o[5] / e[5], e[6] / 1000, e[7] / 1000, o[6] / 1000, o[7] / 1000, o[6] / e[6], cpu
+      n = split(rows, list, ",")
+      for (row = 1; row < n; row++) {
+        split(list[row], it, " ")
+        we = it[1]; kind = it[2]; clients = it[3]
+        # The rows of HTTP are compared with nothing.
+        etcd = we == "ours" ? "etcd" : ""; bare = we == "ours" ? "bare" : ""
+        printf "| %s%s | %d |", kind, we == "http" ? ", HTTP" : "", clients
+        cell(rate(we))
+        if (against) { cell(rate(etcd)); cell(ratio(etcd, RATE, "**%.2f**")); cell(rate(bare)); cell(ratio(bare, RATE, "**%.2f**")) }
+        cell(latency(we))
+        if (against) { cell(latency(etcd)); cell(ratio(etcd, P50, "%.2f")) }
+        cell(cpu(we))
+        if (against) { cell(cpu(etcd)); cell(ratio(etcd, CPU, "%.2f")) }
+        print ""
+        if (kind != "put") continue
+        if (we == "http") { http_load = sprintf("%.1f µs with %d clients", of(we, LOAD), clients); continue }
+        load = sprintf("%d clients: %.1f µs", clients, of(we, LOAD))
+        if (against) load = load sprintf(" (etcd %.1f, bare log %.1f)", of(etcd, LOAD), of(bare, LOAD))
+        if (against) bare_cpu = bare_cpu (bare_cpu ? ", " : "") cpu(bare)
       }
       print ""
-      print "CPU: all server processes, per put. CPU of the load per put, at " last "."
-      printf "Memory of all processes at the end of a turn: ours %.0f MiB", median(resident["ours"]) / 1024
-      if (against) printf ", etcd %.0f MiB, ratio %.2f", median(resident["etcd"]) / 1024, median(resident["ours"]) / median(resident["etcd"])
+      print "CPU: all server processes, per request. The rows of gets include 1,000 puts, which write the keys."
+      if (against) print "CPU of the bare log, in the rows of puts: " bare_cpu " µs."
+      print "CPU of the load per put, with " load ". Over HTTP: " http_load "."
+      printf "Memory of all processes after the cases without HTTP: ours %.0f MiB", mib("ours")
+      printf " (raft %.0f, state-machine %.0f, member %.0f)", mib("raft"), mib("state-machine"), mib("member")
+      if (against) printf ", etcd %.0f MiB, ratio %.2f; bare log %.0f MiB", mib("etcd"), mib("ours") / mib("etcd"), mib("bare")
       print "."
-      printf "Failed requests: ours %d", errors["ours"]
-      if (against) printf ", etcd %d", errors["etcd"]
+      printf "Failed requests: ours %d, over HTTP %d", errors["ours"], errors["http"]
+      if (against) printf ", etcd %d, bare log %d", errors["etcd"], errors["bare"]
       print "."
     }' "$data/resident" "$data/results"
 }
@@ -313,19 +382,22 @@ main() {
     echo "Turn $turn of $turns: ours"
     take_turn ours
     [[ -n $against ]] || continue
+    echo "Turn $turn of $turns: the bare log"
+    take_turn bare
     echo "Turn $turn of $turns: etcd"
     take_turn etcd
   done
   echo
-  echo "Values of 16 bytes. $nodes nodes and the load on $(machine). Load average before: $load."
-  echo "Ours: $("$bin/raft-client" --version)${against:+; etcd: $("$etcd" --version | head -n 1)}. Medians of $turns turns, $seconds s per case."
+  echo "Values of $value_bytes bytes, $connections connections. $nodes nodes and the load on $(machine). Load average before: $load."
+  echo "Ours: $("$data/raft-client" --version)${against:+; etcd: $("$etcd" --version | head -n 1)}. Medians of $turns turns, $seconds s per case."
   echo
   table
 }
 
 [[ -e /proc/self/stat ]] || fail "this needs Linux, because it reads /proc"
 target=${CARGO_TARGET_DIR:-target}
-bin=$target/release
+tools=$target/release
+bin=${BIN:-$tools}
 ticks_per_s=$(getconf CLK_TCK)
 etcd=''
 [[ ! -e $data ]] || fail "$data exists. Wait for the other run to end. If it was killed, stop its processes and delete $data"
