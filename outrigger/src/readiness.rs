@@ -84,7 +84,7 @@ impl Readiness {
             if let Some(state) = self.program_failure(status, node) {
                 return state;
             }
-            if let Some(reason) = missing(status, cluster) {
+            if let Some(reason) = missing(status, cluster.nodes.len()) {
                 return State::Starting(format!("{}: {reason}", node.name));
             }
             if status.role == "leader" {
@@ -204,10 +204,10 @@ pub(crate) async fn problems(cluster: &Description, wanted: u64) -> Vec<Problem>
 }
 
 /// Returns why a node is not ready: it cannot serve, or voters are missing.
-fn missing(status: &NodeStatus, cluster: &Description) -> Option<String> {
-    let voters = expected_voters(cluster.nodes.len());
+fn missing(status: &NodeStatus, nodes: usize) -> Option<String> {
+    let voters = expected_voters(nodes);
     let is_complete =
-        status.voters.len() == voters && status.outgoing.is_empty() && status.membership_committed;
+        status.voters.len() >= voters && status.outgoing.is_empty() && status.membership_committed;
     let incomplete = || format!("{} of {voters} nodes vote", status.voters.len().min(voters));
     problem_of(status).or_else(|| (!is_complete).then(incomplete))
 }
@@ -271,6 +271,22 @@ mod tests {
             ..NodeStatus::default()
         };
         assert_eq!(problem_of(&status), None);
+    }
+
+    /// `dev --nodes 7 --raft-flags=--target-voters=7` waited for exactly five voters.
+    #[test]
+    fn cluster_with_more_voters_than_the_default_is_ready() {
+        let with = |voters| NodeStatus {
+            leader: Some(protocol::client::LeaderHint { node: 1, address: "h:1".to_owned() }),
+            state_machine: "attached".to_owned(),
+            voters: vec![String::new(); voters],
+            membership_committed: true,
+            ..NodeStatus::default()
+        };
+        assert_eq!(
+            [3, 5, 7].map(|voters| missing(&with(voters), 7).is_none()),
+            [false, true, true]
+        );
     }
 
     #[test]
