@@ -21,7 +21,7 @@ use crate::options::Options;
 use crate::renewal;
 use crate::retry::{AttemptMode, Retrier};
 use crate::retry_rules::FailedRequest;
-use crate::session::{Session, Sessions};
+use crate::session::{Session, Sessions, Ticket};
 
 /// A handle to a cluster, cheap to clone. Clones share their connections and one session. Any
 /// number of requests can run at the same time.
@@ -33,7 +33,6 @@ pub struct Client {
     pub(crate) retrier: Arc<Retrier>,
     sessions: Arc<Sessions>,
     repeated: Option<CommandId>,
-    for_kv: bool,
 }
 
 /// Result of an applied command.
@@ -64,7 +63,7 @@ impl Client {
     /// If `options` has no endpoint.
     pub fn new(options: Options) -> Self {
         let retrier = Arc::new(Retrier::new(options));
-        Self { retrier, sessions: Arc::default(), repeated: None, for_kv: false }
+        Self { retrier, sessions: Arc::default(), repeated: None }
     }
 
     /// Returns a handle that repeats an earlier command, perhaps of another process. The cluster
@@ -78,32 +77,42 @@ impl Client {
         Self { repeated: Some(command_id), ..self.clone() }
     }
 
-    /// Returns a handle for the key-value store. Other state machines refuse its requests.
-    pub(crate) fn for_kv(&self) -> Self {
-        Self { for_kv: true, ..self.clone() }
-    }
-
     /// Applies a command once, and returns the answer of the state machine. The first command of a
     /// client opens its session.
     ///
     /// # Errors
     /// [`Error`] says whether the command was, or may be, applied.
     pub async fn submit(&self, command: Bytes) -> Result<Receipt<Bytes>, Error> {
+        self.submit_to(false, command).await
+    }
+
+    /// `for_kv`: other state machines than the key-value store refuse the command.
+    pub(crate) async fn submit_to(
+        &self,
+        for_kv: bool,
+        command: Bytes,
+    ) -> Result<Receipt<Bytes>, Error> {
         check_size(&command)?;
-        let deadline = self.deadline();
+        let mut sent = Instant::now();
+        let deadline = sent + self.retrier.options.timeout;
         if let Some(command_id) = self.repeated {
             let acked_below = command_id.sequence.saturating_sub(SESSION_WINDOW - 1).max(1);
-            return self.submit_until(deadline, command_id, || acked_below, command).await;
+            let again = self.submit_until(deadline, command_id, || acked_below, for_kv, &command);
+            return Box::pin(again).await;
         }
         loop {
             let session = self.sessions.current();
-            let id = self.session_id(&session, deadline).await?;
-            let ticket = timeout_at(deadline, session.ticket());
-            let ticket = ticket.await.map_err(|_elapsed| Refusal::WindowFull)?;
+            let ready = session.id.get().and_then(|id| Some((*id, session.try_ticket()?)));
+            let (id, ticket) = if let Some(ready) = ready {
+                ready
+            } else {
+                let ready = Box::pin(self.wait_for_ticket(&session, deadline)).await?;
+                sent = Instant::now();
+                ready
+            };
             let command_id = CommandId { session: id, sequence: ticket.sequence() };
             let acked_below = || ticket.acked_below();
-            let sent = Instant::now();
-            match self.submit_until(deadline, command_id, acked_below, command.clone()).await {
+            match self.submit_until(deadline, command_id, acked_below, for_kv, &command).await {
                 // The command was not applied under the expired session, so a new session is safe.
                 Err(Error::Refused(Refusal::SessionExpired { .. })) => self.sessions.forget(id),
                 outcome => {
@@ -133,8 +142,16 @@ impl Client {
     /// # Errors
     /// [`Error`]. A read changes nothing.
     pub async fn query(&self, query: Bytes) -> Result<Answer<Bytes>, Error> {
+        self.query_of(false, query).await
+    }
+
+    pub(crate) async fn query_of(
+        &self,
+        for_kv: bool,
+        query: Bytes,
+    ) -> Result<Answer<Bytes>, Error> {
         check_size(&query)?;
-        let (forward, for_kv) = (self.retrier.options.forward, self.for_kv);
+        let forward = self.retrier.options.forward;
         let request = Query { query, after_index: 0, forward, for_kv };
         let ask = |client: NodeClient, context| {
             let request = request.clone();
@@ -231,8 +248,19 @@ impl Client {
         told.map_err(|reason| Refusal::LogFilter { reason }.into())
     }
 
-    fn deadline(&self) -> Instant {
+    pub(crate) fn deadline(&self) -> Instant {
         Instant::now() + self.retrier.options.timeout
+    }
+
+    /// Waits until the session is open, and has room for a command. Also returns its id.
+    async fn wait_for_ticket(
+        &self,
+        session: &Arc<Session>,
+        deadline: Instant,
+    ) -> Result<(u64, Ticket), Error> {
+        let id = self.session_id(session, deadline).await?;
+        let ticket = timeout_at(deadline, session.ticket()).await;
+        Ok((id, ticket.map_err(|_elapsed| Refusal::WindowFull)?))
     }
 
     async fn session_id(&self, session: &Arc<Session>, deadline: Instant) -> Result<u64, Error> {
@@ -273,7 +301,8 @@ impl Client {
         deadline: Instant,
         command_id: CommandId,
         acked_below: impl Fn() -> u64,
-        command: Bytes,
+        for_kv: bool,
+        command: &Bytes,
     ) -> Result<Receipt<Bytes>, Error> {
         let ask = |client: NodeClient, context| {
             let request = Submit {
@@ -282,7 +311,7 @@ impl Client {
                 acked_below: acked_below(),
                 command: command.clone(),
                 forward: self.retrier.options.forward,
-                for_kv: self.for_kv,
+                for_kv,
             };
             async move { client.submit(context, request).await }
         };
@@ -347,7 +376,7 @@ pub(crate) async fn ask_members(
 }
 
 /// Returns the answer of the state machine; `None` if it is no longer kept.
-fn answer_of(outcome: Outcome) -> Result<Option<Bytes>, Refusal> {
+pub(crate) fn answer_of(outcome: Outcome) -> Result<Option<Bytes>, Refusal> {
     match outcome {
         Outcome::Done(result) => Ok(Some(result)),
         Outcome::Refused(reason) => Err(Refusal::Machine(reason)),
@@ -356,7 +385,7 @@ fn answer_of(outcome: Outcome) -> Result<Option<Bytes>, Refusal> {
 }
 
 /// Refuses requests that every node would refuse.
-fn check_size(bytes: &Bytes) -> Result<(), Refusal> {
+pub(crate) fn check_size(bytes: &Bytes) -> Result<(), Refusal> {
     if bytes.len() <= MAX_COMMAND_BYTES {
         return Ok(());
     }

@@ -19,6 +19,8 @@ type Slot = Arc<OnceCell<Result<NodeClient, AttemptError>>>;
 #[derive(Debug)]
 pub(crate) struct Connections {
     slots: Mutex<BTreeMap<Endpoint, Slot>>,
+    /// The last result of [`Connections::route`], until a connection breaks.
+    route: Mutex<Option<Arc<Route>>>,
     /// Id of the cluster; zero until the first node has answered.
     cluster: Mutex<u128>,
     credentials: Option<Credentials>,
@@ -35,11 +37,19 @@ pub(crate) struct Connection {
     slot: Slot,
 }
 
+/// An open connection with its endpoint.
+#[derive(Debug)]
+pub(crate) struct Route {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) connection: Connection,
+}
+
 impl Connections {
     /// Opens no connection yet.
     pub(crate) fn new(options: &Options) -> Self {
         Self {
             slots: Mutex::default(),
+            route: Mutex::default(),
             cluster: Mutex::new(options.cluster),
             credentials: options.credentials.clone(),
             limit: options.connect_timeout,
@@ -49,6 +59,17 @@ impl Connections {
     /// Returns the expected cluster id; zero if no node has answered yet.
     pub(crate) fn cluster(&self) -> u128 {
         *lock(&self.cluster)
+    }
+
+    /// Returns the connection to an endpoint, if it is open.
+    pub(crate) fn route(&self, endpoint: &Endpoint) -> Option<Arc<Route>> {
+        let mut route = lock(&self.route);
+        if route.as_ref().is_none_or(|last| last.endpoint != *endpoint) {
+            let slot = Arc::clone(lock(&self.slots).get(endpoint)?);
+            let connection = Connection { client: slot.get()?.clone().ok()?, fresh: false, slot };
+            *route = Some(Arc::new(Route { endpoint: endpoint.clone(), connection }));
+        }
+        route.clone()
     }
 
     /// Returns the connection to an endpoint, and opens it if necessary.
@@ -85,7 +106,8 @@ impl Connections {
     }
 
     fn forget(&self, endpoint: &Endpoint, slot: &Slot) {
-        let mut slots = lock(&self.slots);
+        let (mut route, mut slots) = (lock(&self.route), lock(&self.slots));
+        *route = None;
         if slots.get(endpoint).is_some_and(|present| Arc::ptr_eq(present, slot)) {
             slots.remove(endpoint);
         }

@@ -39,6 +39,10 @@ impl EndpointSelector {
         self.preferred.iter().chain(rotated).find(|endpoint| !avoid.contains(endpoint)).cloned()
     }
 
+    pub(crate) fn preferred(&self) -> Option<&Endpoint> {
+        self.preferred.as_ref()
+    }
+
     /// Prefers an endpoint that has answered, unless another one is preferred.
     pub(crate) fn prefer(&mut self, endpoint: &Endpoint) {
         if self.preferred.is_none() {

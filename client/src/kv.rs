@@ -99,7 +99,7 @@ impl Client {
         query: &Command,
         decode: impl FnOnce(&Bytes) -> Result<T, MalformedAnswer>,
     ) -> Result<Answer<T>, Error> {
-        let Answer { read_index, result } = self.for_kv().query(encode(query)?).await?;
+        let Answer { read_index, result } = self.query_of(true, encode(query)?).await?;
         Ok(Answer { read_index, result: decode(&result)? })
     }
 
@@ -108,7 +108,7 @@ impl Client {
         command: &Command,
         decode: impl FnOnce(&Bytes) -> Result<T, MalformedAnswer>,
     ) -> Result<Receipt<T>, Error> {
-        let Receipt { command_id, index, result } = self.for_kv().submit(encode(command)?).await?;
+        let Receipt { command_id, index, result } = self.submit_to(true, encode(command)?).await?;
         let result = result.map(|answer| decode(&answer)).transpose()?;
         Ok(Receipt { command_id, index, result })
     }
@@ -120,7 +120,7 @@ fn number<T: FromStr>(answer: &Bytes) -> Result<T, MalformedAnswer> {
 }
 
 /// Refuses keys and values over their limits, as the state machine would.
-fn encode(command: &Command) -> Result<Bytes, Refusal> {
+pub(crate) fn encode(command: &Command) -> Result<Bytes, Refusal> {
     command.encode().map_err(|error: CommandError| Refusal::Machine(error.to_string().into()))
 }
 

@@ -22,6 +22,7 @@
 //! | module | content |
 //! |---|---|
 //! | `client`, `kv` | requests, and commands of the key-value state machine |
+//! | `recent` | reads of a known age |
 //! | `operation`, `quarantine` | leadership transfer, removal of nodes, snapshots, skipped entries |
 //! | `session` | sessions and sequence numbers |
 //! | `renewal` | keeps idle sessions from expiring |
@@ -46,6 +47,7 @@ mod link;
 mod operation;
 mod options;
 mod quarantine;
+mod recent;
 mod renewal;
 mod retry;
 mod retry_rules;
@@ -67,3 +69,4 @@ pub use protocol::kv::command::CasResult;
 pub use protocol::kv::list::{DEFAULT_LIST_PAIRS, KeyValue, List, MAX_LIST_PAIRS, Range};
 pub use protocol::token::{Role, Token};
 pub use protocol::wire::{Credentials, Endpoint, EndpointError};
+pub use recent::Recent;

@@ -5,11 +5,15 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use protocol::client::batch::{self, Call, MAX_BATCH_ITEMS, Reply};
-use protocol::client::{ClientServiceClient, ClientServiceRequest, ClientServiceResponse};
+use protocol::client::recent::{RecentAnswer, RecentQuery};
+use protocol::client::{
+    ClientServiceClient, ClientServiceRequest, ClientServiceResponse, QueryError,
+};
 use protocol::wire::{
     self, ConnectError, Credentials, Endpoint, Hello, HelloError, HelloRefusal, Service,
 };
@@ -21,11 +25,51 @@ use tokio::time::{timeout, timeout_at};
 
 use crate::session::lock;
 
-/// The calls of a node.
-pub(crate) type NodeClient = ClientServiceClient<Link>;
-
-/// Clones share the connection. It closes with the last one.
+/// The calls of a node. Clones share the connection. It closes with the last one.
 #[derive(Clone, Debug)]
+pub(crate) struct NodeClient(Arc<Calls>);
+
+#[derive(Debug)]
+struct Calls {
+    service: ClientServiceClient<Link>,
+    /// `None` for a release without reads of a known age.
+    recent: Option<Arc<Queue>>,
+}
+
+impl Deref for NodeClient {
+    type Target = ClientServiceClient<Link>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0.service
+    }
+}
+
+impl NodeClient {
+    fn new(link: Link, theirs: &Hello) -> Self {
+        let recent = match &link {
+            Link::Batched(queue) if theirs.versions.1 >= batch::RECENT_VERSION => Some(queue),
+            Link::Batched(_) | Link::Single(_) => None,
+        };
+        Self(Arc::new(Calls { recent: recent.cloned(), service: link.into() }))
+    }
+
+    /// An earlier release gets a linearizable read instead.
+    pub(crate) async fn recent_query(
+        &self,
+        context: Context,
+        request: RecentQuery,
+    ) -> Result<Result<RecentAnswer, QueryError>, RpcError> {
+        let Some(queue) = &self.0.recent else {
+            return Ok(self.query(context, request.linearizable()).await?.map(RecentAnswer::from));
+        };
+        match queue.call(context.deadline, Request::Recent(request)).await? {
+            Reply::RecentQuery { response, .. } => Ok(response),
+            Reply::Client { .. } | _ => Err(RpcError::Shutdown),
+        }
+    }
+}
+
+#[derive(Debug)]
 pub(crate) enum Link {
     Batched(Arc<Queue>),
     /// To a release without batches.
@@ -41,13 +85,30 @@ pub(crate) struct Queue {
 
 #[derive(Debug)]
 struct Queued {
-    request: ClientServiceRequest,
+    request: Request,
     deadline: Instant,
-    answer: oneshot::Sender<ClientServiceResponse>,
+    answer: oneshot::Sender<Reply>,
+}
+
+#[derive(Debug)]
+enum Request {
+    Client(ClientServiceRequest),
+    Recent(RecentQuery),
+}
+
+impl Queue {
+    async fn call(&self, deadline: Instant, request: Request) -> Result<Reply, RpcError> {
+        let (answer, answered) = oneshot::channel();
+        if let Err(refused) = self.calls.try_send(Queued { request, deadline, answer }) {
+            let sending = Box::pin(self.calls.send(refused.into_inner()));
+            sending.await.map_err(|_closed| RpcError::Shutdown)?;
+        }
+        answered.await.map_err(|_closed| RpcError::Shutdown)
+    }
 }
 
 /// The callers of sent calls, by id. The node answers each call by its deadline.
-type Waiting = Mutex<BTreeMap<u64, oneshot::Sender<ClientServiceResponse>>>;
+type Waiting = Mutex<BTreeMap<u64, oneshot::Sender<Reply>>>;
 
 /// Returns the connection, and the hello of the node; `None` if the node is silent for `limit`.
 /// `cluster`: zero accepts any.
@@ -60,7 +121,9 @@ pub(crate) async fn connect(
     let batched =
         timeout(limit, batch::connect(endpoint, credentials, cluster, limit)).await.ok()?;
     Some(match batched {
-        Ok((sender, receiver, theirs)) => Ok((Link::start(sender, receiver).into(), theirs)),
+        Ok((sender, receiver, theirs)) => {
+            Ok((NodeClient::new(Link::start(sender, receiver), &theirs), theirs))
+        }
         Err(ConnectError::Hello {
             source: HelloError::RefusedByPeer { refusal: HelloRefusal::Version, .. },
             ..
@@ -68,7 +131,7 @@ pub(crate) async fn connect(
             let hello = Hello::new(Service::Client, cluster, 0, 0);
             let single = wire::connect(endpoint, credentials, hello, limit, tarpc::client::new);
             let single = timeout(limit, single).await.ok()?;
-            single.map(|old| (Link::Single(old.client).into(), old.theirs))
+            single.map(|old| (NodeClient::new(Link::Single(old.client), &old.theirs), old.theirs))
         }
         Err(error) => Err(error),
     })
@@ -102,10 +165,11 @@ impl Stub for Link {
             // Boxed, so that it does not make the future of every call large.
             Self::Single(channel) => return Box::pin(channel.call(context, request)).await,
         };
-        let (answer, answered) = oneshot::channel();
-        let queued = Queued { request, deadline: context.deadline, answer };
-        queue.calls.send(queued).await.map_err(|_closed| RpcError::Shutdown)?;
-        answered.await.map_err(|_closed| RpcError::Shutdown)
+        match queue.call(context.deadline, Request::Client(request)).await? {
+            Reply::Client { response, .. } => Ok(response),
+            // Like any other malformed answer, it ends the connection.
+            Reply::RecentQuery { .. } | _ => Err(RpcError::Shutdown),
+        }
     }
 }
 
@@ -123,7 +187,11 @@ async fn send(
             let call = |(Queued { request, deadline, answer }, id)| {
                 waiting.insert(id, answer);
                 let timeout_ms = deadline.saturating_duration_since(now).as_millis();
-                Call::Client { id, timeout_ms: timeout_ms.try_into().unwrap_or(u32::MAX), request }
+                let timeout_ms = timeout_ms.try_into().unwrap_or(u32::MAX);
+                match request {
+                    Request::Client(request) => Call::Client { id, timeout_ms, request },
+                    Request::Recent(request) => Call::RecentQuery { id, timeout_ms, request },
+                }
             };
             wanted.zip(&mut ids).map(call).collect()
         };
@@ -138,10 +206,10 @@ async fn receive(mut receiver: batch::Receiver<Reply>, waiting: &Waiting) -> io:
         let replies = receiver.receive().await?;
         let mut waiting = lock(waiting);
         for reply in replies {
-            if let Reply::Client { id, response } = reply
+            if let Reply::Client { id, .. } | Reply::RecentQuery { id, .. } = reply
                 && let Some(answer) = waiting.remove(&id)
             {
-                drop(answer.send(response));
+                drop(answer.send(reply));
             }
         }
     }

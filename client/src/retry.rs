@@ -5,19 +5,22 @@
 //! the same command id, so the cluster applies the command once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::Pending;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use protocol::wire::Endpoint;
 use tarpc::client::RpcError;
 use tarpc::context::Context;
+use tokio::time::error::Elapsed;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::{debug, warn};
 
 use crate::backoff::Backoff;
-use crate::connections::Connections;
+use crate::connections::{Connection, Connections, Route};
 use crate::endpoint_selector::EndpointSelector;
 use crate::error::Refusal;
 use crate::link::NodeClient;
@@ -47,13 +50,18 @@ pub(crate) struct Retrier {
     pub(crate) options: Options,
     pub(crate) connections: Connections,
     selector: Mutex<EndpointSelector>,
+    /// Copied for each call. To get a new one from tarpc takes longer.
+    context: Context,
 }
+
+/// Outcome of an attempt, with its endpoint.
+type Attempted<T> = (Endpoint, Result<T, AttemptError>);
 
 impl Retrier {
     pub(crate) fn new(options: Options) -> Self {
         let connections = Connections::new(&options);
         let selector = Mutex::new(EndpointSelector::new(&options.endpoints));
-        Self { options, connections, selector }
+        Self { options, connections, selector, context: tarpc::context::current() }
     }
 
     pub(crate) fn selector(&self) -> MutexGuard<'_, EndpointSelector> {
@@ -70,7 +78,52 @@ impl Retrier {
         E: Into<AttemptError>,
         F: Future<Output = Result<Result<T, E>, RpcError>>,
     {
-        self.run(deadline, AttemptMode::Hedged, ask).await
+        // Almost every request ends with its first attempt, on the connection of the one before.
+        // That needs one timer, and none of the state of the loop.
+        let now = Instant::now();
+        let Some(route) = self.route().filter(|_| now < deadline) else {
+            return Box::pin(self.run(deadline, AttemptMode::Hedged, ask)).await;
+        };
+        let (until, next) = self.limits(AttemptMode::Hedged, now, deadline);
+        let mut asking = pin!(ask(route.connection.client.clone(), self.context(until)));
+        let failed = match timeout_at(next.min(until), &mut asking).await {
+            Ok(Ok(Ok(answer))) => return Ok(answer),
+            Ok(failed) => Some(failed),
+            Err(_elapsed) => None,
+        };
+        let (route, ask) = (&route, &ask);
+        Box::pin(async move {
+            let first = async {
+                let outcome = match failed {
+                    Some(failed) => Ok(failed),
+                    None => timeout_at(until, asking).await,
+                };
+                (route.endpoint.clone(), self.judge(&route.endpoint, &route.connection, outcome))
+            };
+            let begun = (route.endpoint.clone(), next, first);
+            self.continue_after(Some(begun), deadline, AttemptMode::Hedged, ask).await
+        })
+        .await
+    }
+
+    /// Returns the preferred endpoint, if its connection is open.
+    fn route(&self) -> Option<Arc<Route>> {
+        self.connections.route(self.selector().preferred()?)
+    }
+
+    /// Returns when an attempt that begins `now` ends, and when the next one begins.
+    fn limits(&self, mode: AttemptMode, now: Instant, deadline: Instant) -> (Instant, Instant) {
+        let delay = self.options.hedging_delay;
+        match mode {
+            AttemptMode::Hedged => (deadline.min(now + delay * LONGEST_ATTEMPT), now + delay),
+            AttemptMode::Sequential(until) => (until, until),
+        }
+    }
+
+    fn context(&self, until: Instant) -> Context {
+        let mut context = self.context;
+        context.deadline = until.into_std();
+        context
     }
 
     /// Does the same as [`retry`](Self::retry), in one of two modes.
@@ -84,21 +137,35 @@ impl Retrier {
         E: Into<AttemptError>,
         F: Future<Output = Result<Result<T, E>, RpcError>>,
     {
+        self.continue_after(None::<(_, _, Pending<_>)>, deadline, mode, ask).await
+    }
+
+    /// `begun` is an open attempt, with its endpoint and the start of the next one.
+    async fn continue_after<T, E, F>(
+        self: &Arc<Self>,
+        begun: Option<(Endpoint, Instant, impl Future<Output = Attempted<T>>)>,
+        deadline: Instant,
+        mode: AttemptMode,
+        ask: impl Fn(NodeClient, Context) -> F,
+    ) -> Result<T, FailedRequest>
+    where
+        E: Into<AttemptError>,
+        F: Future<Output = Result<Result<T, E>, RpcError>>,
+    {
         let mut retry = RetryLoop::new(self, deadline);
         let mut attempts = FuturesUnordered::new();
         let mut start = Instant::now();
+        if let Some((endpoint, next, attempt)) = begun {
+            retry.open.push(endpoint);
+            attempts.push(attempt.left_future());
+            start = next;
+        }
         loop {
             let now = Instant::now();
             // The first attempt starts without a timer, which could delay it by a millisecond.
             if start <= now && now < deadline {
-                let hedging_delay = self.options.hedging_delay;
-                let (until, next) = match mode {
-                    AttemptMode::Hedged => {
-                        (deadline.min(now + hedging_delay * LONGEST_ATTEMPT), now + hedging_delay)
-                    }
-                    AttemptMode::Sequential(until) => (until, until),
-                };
-                attempts.push(self.attempt(retry.next_endpoint(), until, &ask));
+                let (until, next) = self.limits(mode, now, deadline);
+                attempts.push(self.attempt(retry.next_endpoint(), until, &ask).right_future());
                 start = next;
             }
             if now >= deadline && attempts.is_empty() {
@@ -137,7 +204,7 @@ impl Retrier {
         endpoint: Endpoint,
         until: Instant,
         ask: impl Fn(NodeClient, Context) -> F,
-    ) -> (Endpoint, Result<T, AttemptError>)
+    ) -> Attempted<T>
     where
         E: Into<AttemptError>,
         F: Future<Output = Result<Result<T, E>, RpcError>>,
@@ -149,33 +216,42 @@ impl Retrier {
         if connection.fresh && self.options.discover {
             tokio::spawn(Arc::clone(self).discover(connection.client.clone()));
         }
-        let mut context = tarpc::context::current();
-        context.deadline = until.into_std();
-        let outcome = match timeout_at(until, ask(connection.client.clone(), context)).await {
+        let outcome = timeout_at(until, ask(connection.client.clone(), self.context(until))).await;
+        let outcome = self.judge(&endpoint, &connection, outcome);
+        (endpoint, outcome)
+    }
+
+    /// Returns the answer of an attempt, or its failure. Forgets a connection that is broken.
+    #[allow(clippy::result_large_err, reason = "the callers return it unboxed")]
+    fn judge<T, E: Into<AttemptError>>(
+        &self,
+        endpoint: &Endpoint,
+        connection: &Connection,
+        outcome: Result<Result<Result<T, E>, RpcError>, Elapsed>,
+    ) -> Result<T, AttemptError> {
+        match outcome {
             Ok(Ok(Ok(answer))) => Ok(answer),
             Ok(Ok(Err(refused))) => Err(refused.into()),
             Ok(Err(error)) => {
                 if !matches!(error, RpcError::Server(_)) {
-                    self.connections.broken(&endpoint, &connection);
+                    self.connections.broken(endpoint, connection);
                 }
                 Err(error.into())
             }
             // The peer may be gone without closing the connection, which TCP would report only
             // after 15 minutes. New requests open another connection.
             Err(_elapsed) => {
-                self.connections.broken(&endpoint, &connection);
+                self.connections.broken(endpoint, connection);
                 Err(AttemptError::timed_out())
             }
-        };
-        (endpoint, outcome)
+        }
     }
 
     /// Asks a node for the addresses of the leader and of the other members. They can be outdated:
     /// the client skips addresses that do not answer.
     async fn discover(self: Arc<Self>, client: NodeClient) {
-        let mut context = tarpc::context::current();
         let until = Instant::now() + DISCOVERY_TIMEOUT;
-        context.deadline = until.into_std();
+        let context = self.context(until);
         let asking = async { tokio::join!(client.status(context), client.members(context)) };
         let Ok((status, members)) = timeout_at(until, asking).await else { return };
         let mut selector = self.selector();
@@ -286,7 +362,6 @@ impl<'a> RetryLoop<'a> {
 mod tests {
     use std::convert::Infallible;
 
-    use futures_util::FutureExt;
     use protocol::wire::{Hello, Listener, Service};
 
     use super::*;

@@ -59,11 +59,17 @@ impl Session {
     pub(crate) async fn ticket(self: &Arc<Self>) -> Ticket {
         loop {
             let freed = self.freed.notified();
-            if let Some(sequence) = self.window().begin() {
-                return Ticket { session: Arc::clone(self), sequence };
+            if let Some(ticket) = self.try_ticket() {
+                return ticket;
             }
             freed.await;
         }
+    }
+
+    /// Assigns the next sequence number, unless the window is full.
+    pub(crate) fn try_ticket(self: &Arc<Self>) -> Option<Ticket> {
+        let sequence = self.window().begin()?;
+        Some(Ticket { session: Arc::clone(self), sequence })
     }
 
     /// Records that a request sent at this time succeeded. The cluster counts it as a use of the

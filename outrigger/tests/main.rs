@@ -23,6 +23,7 @@ mod cluster {
     mod middle;
     mod peers;
     mod privacy;
+    mod recent_reads;
     mod refusals;
     mod security;
     mod settings;

@@ -29,6 +29,9 @@ pub(crate) const MAX_MACHINE_BYTES: usize = 255;
 /// Longest payload of an entry with a command.
 pub const MAX_PAYLOAD_BYTES: usize = HEADER_BYTES + MAX_COMMAND_BYTES;
 
+/// Size of a buffer that small payloads share.
+const SHARED_BYTES: usize = 32 * 1024;
+
 /// A command with its header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
@@ -128,14 +131,23 @@ impl Kind {
 impl Command {
     /// Encodes the payload of the entry.
     pub fn encode(&self) -> Bytes {
-        let mut buffer = BytesMut::with_capacity(HEADER_BYTES + self.body.len());
+        self.encode_in(&mut BytesMut::with_capacity(HEADER_BYTES + self.body.len()))
+    }
+
+    /// Encodes the payload in the free capacity of an empty buffer, or replaces that.
+    pub(crate) fn encode_in(&self, buffer: &mut BytesMut) -> Bytes {
+        let bytes = HEADER_BYTES + self.body.len();
+        if buffer.capacity() < bytes {
+            let is_small = bytes <= SHARED_BYTES / 16;
+            *buffer = BytesMut::with_capacity(if is_small { SHARED_BYTES } else { bytes });
+        }
         buffer.put_u8(self.kind as u8);
         buffer.put_u64(self.time_ms);
         buffer.put_u64(self.session);
         buffer.put_u64(self.sequence);
         buffer.put_u64(self.acked_below);
         buffer.put_slice(&self.body);
-        buffer.freeze()
+        buffer.split().freeze()
     }
 
     /// Reads only the time stamp of a payload; zero if there is none.

@@ -202,7 +202,7 @@ pub struct Settings {
     /// Longest time to try to leave, 100–600000 ms
     #[arg(long, env = "OUTRIGGER_LEAVE_TIMEOUT_MS", value_name = "MS", default_value_t = 15_000, value_parser = within::<u32>(100..=600_000))]
     pub leave_timeout_ms: u32,
-    /// Memory for the newest log entries, 8–4096 MiB
+    /// Most memory for log entries that a peer or the state machine still needs, 8–4096 MiB
     #[arg(long, env = "OUTRIGGER_LOG_CACHE_MIB", value_name = "MIB", default_value_t = 16, value_parser = within::<usize>(8..=4096))]
     pub log_cache_mib: usize,
     /// Size of one log file (segment), 16–1024 MiB

@@ -35,6 +35,7 @@ mod support;
 /// Tests of the two pipeline stages without tasks, network or disk: events in, actions out.
 mod pipeline {
     mod agenda;
+    mod bulk;
     mod commits;
     mod condition;
     mod copies;

@@ -1,5 +1,6 @@
 //! The trait [`Machine`] for replicated state machines. [`Host`](crate::host::Host) calls its
-//! methods. In a real process, they run on one thread that belongs to the state machine.
+//! methods. In a real process, they run on one thread that belongs to the state machine,
+//! unless it [is quick](Machine::is_quick).
 
 use std::io::{self, Read};
 use std::sync::mpsc::{self, Receiver};
@@ -153,6 +154,21 @@ pub trait Machine: Send + 'static {
     /// # Errors
     /// The state machine is broken. A failed sync is never retried.
     fn sync(&mut self) -> Result<(), MachineError>;
+
+    /// Like [`Machine::sync`], but it may end in the background. [`Machine::check`] then reports its
+    /// error.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    fn begin_sync(&mut self) -> Result<(), MachineError> {
+        self.sync()
+    }
+
+    /// Returns whether the next small batch or query needs at most a few milliseconds. It may then
+    /// run on the thread of the connection, which saves two changes of thread.
+    fn is_quick(&self) -> bool {
+        false
+    }
 
     /// Returns the present state as a stream of bytes. Another thread reads the stream while
     /// entries are applied. These entries must not change the stream. Dropping the stream releases

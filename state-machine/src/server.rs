@@ -5,9 +5,10 @@
 //! timed out, only the answer is lost. A snapshot ends with the connection that began it.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use protocol::machine::agenda::{Call, Report};
+use protocol::machine::queries::Queries;
 use protocol::machine::{
     AccessError, Applied, Apply, ApplyError, Attach, AttachError, BeginRestore, BeginSnapshot,
     CommandResult, Discard, FinishRestore, Info, Notify, Query, QueryError, ReadSnapshot,
@@ -21,8 +22,12 @@ use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
 use crate::host::{PinnedSnapshot, SNAPSHOT_IDLE};
+use crate::kv;
 use crate::machine::{Machine, MachineError};
 use crate::worker::{LiveHost, MachineHandle, deliver};
+
+/// After this time, the other reads of a call wait for the next call, so that commands get a turn.
+const QUERIES_TIME: Duration = Duration::from_millis(2);
 
 /// One connection of raft.
 pub struct Connection<M> {
@@ -75,6 +80,24 @@ impl<M: Machine> Connection<M> {
             Ok(sum) => CommandResult::Done(sum.to_be_bytes().to_vec().into()),
             Err(reason) => CommandResult::Refused(reason.into()),
         })
+    }
+
+    /// Answers a call of the key-value store with many reads.
+    async fn queries(&self, bytes: usize, request: Queries) -> Result<CommandResult, QueryError> {
+        self.check_attached(request.boot)?;
+        let (reply, answers) = oneshot::channel();
+        let may_be_slow = request.queries.iter().any(kv::is_list);
+        let work = move |host: &mut LiveHost<M>| {
+            let began = Instant::now();
+            drop(reply.send(host.queries(request, || began.elapsed() < QUERIES_TIME)?));
+            Ok(())
+        };
+        if may_be_slow {
+            self.machine.send(bytes, work)
+        } else {
+            self.machine.run_or_send(bytes, work)
+        }?;
+        Ok(answers.await.map_err(|_gone| AccessError::Stopping)??.into_result())
     }
 
     /// Reads a piece on a separate thread, because reading blocks.
@@ -142,7 +165,7 @@ impl<M: Machine> StateMachineService for Connection<M> {
     async fn apply(self, _: Context, request: Apply) -> Result<Applied, ApplyError> {
         self.check_attached(request.boot)?;
         let (ticket, answer) = oneshot::channel();
-        self.machine.send(request.entries.len_bytes(), move |host| {
+        self.machine.run_or_send(request.entries.len_bytes(), move |host| {
             deliver(host.apply(Instant::now(), &request, ticket)?);
             Ok(())
         })?;
@@ -152,6 +175,9 @@ impl<M: Machine> StateMachineService for Connection<M> {
     async fn query(self, _: Context, request: Query) -> Result<CommandResult, QueryError> {
         if let Some(index) = request.checksum_at() {
             return Ok(self.checksum(index).await?);
+        }
+        if let Some(queries) = Queries::of(&request) {
+            return self.queries(request.query.len(), queries).await;
         }
         let (request, time_ms) = match Call::of(&request) {
             None => (request, None),

@@ -84,6 +84,7 @@ pub(crate) struct TestMachine {
     pub(crate) applied: LogId,
     pub(crate) durable_index: u64,
     pub(crate) wants_snapshot: bool,
+    pub(crate) is_quick: bool,
     /// The operation that fails, as on a full disk: `applying`, `syncing`, `beginning a restore` or
     /// `finishing a restore`.
     pub(crate) failing: &'static str,
@@ -182,6 +183,10 @@ impl Machine for TestMachine {
             self.applied = LogId { term: entry.header.term, index: self.applied.index + 1 };
         }
         Ok(vec![CommandResult::Skipped; entries.len()])
+    }
+
+    fn is_quick(&self) -> bool {
+        self.is_quick
     }
 
     fn query(&self, _query: &Bytes) -> Result<CommandResult, MachineError> {

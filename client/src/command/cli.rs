@@ -90,6 +90,10 @@ pub(crate) struct Common {
     /// Send requests directly to the leader; other nodes do not forward them
     #[arg(long, global = true)]
     pub(crate) no_forward: bool,
+    /// The answer to GET, LIST or query may miss the writes of the last MS milliseconds. The first
+    /// node then answers from its own copy, even without a leader. --output json shows the age
+    #[arg(long, global = true, value_name = "MS")]
+    pub(crate) max_stale_ms: Option<u64>,
     /// KEY, PREFIX and --after are hexadecimal, two digits for each byte
     #[arg(long, global = true)]
     pub(crate) key_hex: bool,
@@ -283,6 +287,16 @@ impl Verb {
 }
 
 impl Cli {
+    /// Refuses --max-stale-ms for a command that would ignore it.
+    pub(crate) fn check_max_stale(&self) -> Result<(), String> {
+        let is_read =
+            matches!(self.verb, Verb::Query { .. } | Verb::Kv(_)) && !self.verb.is_write();
+        if self.common.max_stale_ms.is_none() || is_read {
+            return Ok(());
+        }
+        Err("--max-stale-ms works only for reads: GET, LIST and query".to_owned())
+    }
+
     /// Returns the session and sequence number of the write to retry.
     pub(crate) fn command_id(&self) -> Result<Option<CommandId>, String> {
         let Some((session, sequence)) = self.common.session.zip(self.common.sequence) else {

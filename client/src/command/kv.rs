@@ -9,14 +9,18 @@ use clap::{Arg, ArgAction, ArgMatches, Args, FromArgMatches, Subcommand, value_p
 use protocol::hex::from_hex;
 use protocol::kv::command::{Command, MAX_VALUE_BYTES, decode_cas_result, decode_value};
 use protocol::kv::json::with_bytes;
+use protocol::kv::list::decode_list;
 use protocol::kv::table::{Reply, Slot, VERBS, Verb};
 use serde_json::json;
 
+use super::cli::Common;
 use super::error::CliError;
 use super::input::{bytes_of, joined, read_input};
 use super::output::{Report, result_text};
 use super::quoting::quoted;
-use crate::{Answer, CasResult, Client, DEFAULT_LIST_PAIRS, MAX_LIST_PAIRS, Range, Receipt};
+use super::read::read;
+use crate::kv::encode;
+use crate::{Answer, CasResult, Client, DEFAULT_LIST_PAIRS, Error, MAX_LIST_PAIRS, Range, Receipt};
 
 /// A command as the user typed it.
 #[derive(Debug)]
@@ -151,12 +155,18 @@ impl FromArgMatches for KvCommand {
 
 impl KvCommand {
     /// Sends the command, and reports its answer.
-    pub(super) async fn run(self, client: &Client, key_hex: bool) -> Result<Report, CliError> {
+    pub(super) async fn run(self, client: &Client, common: &Common) -> Result<Report, CliError> {
         let Self { command, words } = self;
         let (verb, key) = (command.verb(), command.key());
         let mut json = with_bytes(json!({}), "key", Some(key));
-        if let Command::List(range) = command {
-            Ok(Report::of_list(&client.list(range).await?, key_hex))
+        if verb.is_query {
+            let query = encode(&command).map_err(Error::from)?;
+            let (Answer { read_index, result }, json) = read(client, common, true, query).await?;
+            if matches!(command, Command::List(_)) {
+                return Ok(Report::of_list(&decode_list(&result)?, json, common.key_hex));
+            }
+            let json = verb.reply.add_to(with_bytes(json, "key", Some(key)), Some(&result))?;
+            Ok(Report::new(text_of(&command, &result, read_index)?, json))
         } else if matches!(command, Command::Put { .. }) && words == ["-"] {
             let value = read_input(MAX_VALUE_BYTES)?;
             json["bytes"] = json!(value.len());
@@ -165,12 +175,6 @@ impl KvCommand {
         } else if matches!(command, Command::Cas { .. }) && words.len() < 2 {
             let usage = "CAS KEY EXPECTED VALUE, or CAS KEY --absent VALUE";
             Err(CliError::Usage(format!("the new value is missing: {usage}")))
-        } else if verb.is_query {
-            let Answer { read_index, result } =
-                client.query_kv(&command, |answer| Ok(answer.clone())).await?;
-            json["read_index"] = json!(read_index);
-            let json = verb.reply.add_to(json, Some(&result))?;
-            Ok(Report::new(text_of(&command, &result, read_index)?, json))
         } else {
             let receipt = client.submit_kv(&command, |answer| Ok(answer.clone())).await?;
             let (index, answer) = (receipt.index, receipt.result.as_ref());

@@ -14,6 +14,7 @@ mod operations;
 mod output;
 mod program;
 mod quoting;
+mod read;
 mod rotation;
 mod run;
 mod status;

@@ -8,7 +8,7 @@
 use std::fmt::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
-use crate::{Answer, CommandId, CommittedEntry, Error, KeyValue, List, MemberStatus, Receipt};
+use crate::{CommandId, CommittedEntry, Error, KeyValue, List, MemberStatus, Receipt};
 use clap::ValueEnum;
 use humantime::format_rfc3339_millis;
 use protocol::hex::to_hex;
@@ -49,10 +49,12 @@ impl Report {
         Self::new(human, json)
     }
 
-    pub(crate) fn of_list(answer: &Answer<List>, key_hex: bool) -> Self {
-        let mut json = answer.result.to_json();
-        json["read_index"] = json!(answer.read_index);
-        Self::new(lines_of_list(&answer.result, key_hex), json)
+    /// Adds the members of a list to those of `json`.
+    pub(crate) fn of_list(list: &List, mut json: Value, key_hex: bool) -> Self {
+        if let (Some(all), Value::Object(more)) = (json.as_object_mut(), list.to_json()) {
+            all.extend(more);
+        }
+        Self::new(lines_of_list(list, key_hex), json)
     }
 
     pub(crate) fn of_entry(entry: &CommittedEntry) -> Self {
@@ -259,9 +261,8 @@ mod tests {
             value: value.map(Bytes::from_static),
             index: 7,
         };
-        let listed = |pairs, more| {
-            Report::of_list(&Answer { read_index: 9, result: List { pairs, more } }, false)
-        };
+        let listed =
+            |pairs, more| Report::of_list(&List { pairs, more }, json!({ "read_index": 9 }), false);
         let some = listed(vec![pair(b"a", Some(b"1")), pair(b"b", Some(b"x\ny\xff"))], true);
         let lines = "a = 1\nb = $'x\\ny\\xff'\n… there is more: continue with --after='b'\n";
         assert_eq!(human(&some), lines);

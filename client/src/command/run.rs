@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::read::read;
 use crate::endpoints::{Sources, parse_one};
 use crate::{
     Answer, Client, DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, Endpoint, EndpointError, LogFilter, Options,
@@ -54,6 +55,7 @@ pub(crate) fn run<T>(cli: Cli, print: impl FnOnce(Result<Report, CliError>) -> T
 
 fn start(cli: &Cli) -> Result<(Runtime, Client, Options), CliError> {
     let command_id = cli.command_id().map_err(CliError::Usage)?;
+    cli.check_max_stale().map_err(CliError::Usage)?;
     let options = if let Verb::Health { endpoint, .. } = &cli.verb {
         let first = cli.common.endpoints.as_deref().and_then(|list| list.split(',').next());
         let given = || parse_one(first.unwrap_or(DEFAULT_ENDPOINT));
@@ -153,7 +155,7 @@ async fn ask(
     verb: Verb,
 ) -> Result<Report, CliError> {
     match verb {
-        Verb::Kv(command) => command.run(client, common.key_hex).await,
+        Verb::Kv(command) => command.run(client, common).await,
         Verb::LogFilter { filter } => {
             let LogFilter { node, filter } = client.log_filter(filter).await?;
             let text = format!("{node} logs {filter}");
@@ -169,9 +171,9 @@ async fn ask(
             Ok(Report::of_write(&receipt, text, json))
         }
         Verb::Query { text } => {
-            let Answer { read_index, result } =
-                client.query(text_of(&text, common.is_escaped)?).await?;
-            let json = with_bytes(json!({ "read_index": read_index }), "result", Some(&result));
+            let query = text_of(&text, common.is_escaped)?;
+            let (Answer { result, .. }, json) = read(client, common, false, query).await?;
+            let json = with_bytes(json, "result", Some(&result));
             Ok(Report::new(&result[..], json))
         }
         Verb::Log { from, follow } => log::print(client, common.output, from, follow).await,

@@ -19,6 +19,11 @@ use crate::commands::CommandError;
 use crate::logs;
 use crate::ports::RAFT_OFFSET;
 
+/// Makes the GNU C library return large buffers to the system. By default, it raises both limits
+/// after the first such buffer, and then keeps the memory of a burst for good.
+const MALLOC: [(&str, &str); 2] =
+    [("MALLOC_MMAP_THRESHOLD_", "786432"), ("MALLOC_TRIM_THRESHOLD_", "2097152")];
+
 /// New nodes vote at once, because the nodes of one machine rarely fail alone. Copies are compared
 /// often, because mistakes are made here.
 const DEV_DEFAULTS: [(&str, &str); 2] =
@@ -236,6 +241,11 @@ impl NodeSettings {
 
     fn add_settings(&self, program: Program, command: &mut Command) {
         command.arg("--data-dir").arg(&self.dir).arg("--ready-file").arg(self.ready_file(program));
+        // A user's program would inherit them from `state-machine`.
+        let is_store = self.programs.program.is_empty() && self.programs.executable.is_none();
+        if program == Program::Raft || (program == Program::StateMachine && is_store) {
+            command.envs(MALLOC.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()));
+        }
         command.envs(self.variables.iter().cloned());
         match program {
             Program::Member => self.add_member_flags(command),

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use protocol::machine::failure::SWITCHING;
+use protocol::machine::queries::{Answers, Queries};
 use protocol::machine::{
     Applied, Apply, Attach, AttachError, BeginSnapshot, CONTRACT_VERSION, Info, Query, ReadSnapshot,
 };
@@ -115,7 +116,10 @@ impl World {
             }
             MachineTask::Restore(meta) => self.begin_restore(slot, meta),
             MachineTask::Checksum(_) => unreachable!("simulated nodes ask for no comparison"),
-            MachineTask::Apply { .. } | MachineTask::Query { .. } | MachineTask::Review(_) => {
+            MachineTask::Apply { .. }
+            | MachineTask::Query { .. }
+            | MachineTask::Queries { .. }
+            | MachineTask::Review(_) => {
                 self.send_to_machine(slot, MachineWork::Task(call));
             }
         }
@@ -291,6 +295,17 @@ impl World {
                 let event = match machine.host.query_at(&request, time_ms)? {
                     Ok(result) => {
                         LinkEvent::Event(ticket.1, MachineEvent::Answered { query, result })
+                    }
+                    Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
+                };
+                self.reply_from_machine(slot, ticket, event);
+            }
+            MachineTask::Queries { call, read_index, queries } => {
+                let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
+                let request = Queries { boot, min_applied_index: read_index.0, queries };
+                let event = match machine.host.queries(request, || self.rng.random_bool(0.7))? {
+                    Ok(Answers(results)) => {
+                        LinkEvent::Event(ticket.1, MachineEvent::AnsweredSome { call, results })
                     }
                     Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
                 };

@@ -54,7 +54,7 @@ impl World {
         let mut events = std::mem::take(&mut raft.inbox);
         let mut commits_events = std::mem::take(&mut raft.commits_inbox);
         self.run_stage(slot, |stage| stage.handle(&mut events, wall_ms));
-        self.run_stage(slot, |stage| stage.digest_commits(&mut commits_events));
+        self.run_stage(slot, |stage| stage.digest_commits_in_bulk(&mut commits_events));
         while let Some(raft) = &mut self.slots[slot].raft
             && let Some(call) = raft.entries.next_call()
         {

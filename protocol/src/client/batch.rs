@@ -21,7 +21,8 @@ use tarpc::tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 
-use super::{ClientServiceRequest, ClientServiceResponse};
+use super::recent::{RecentAnswer, RecentQuery};
+use super::{ClientServiceRequest, ClientServiceResponse, QueryError};
 use crate::wire::{
     self, ConnectError, Credentials, Endpoint, Hello, Io, MAX_DEADLINE, MAX_FRAME_BYTES,
     MAX_REQUESTS_PER_CONNECTION, Service,
@@ -29,6 +30,8 @@ use crate::wire::{
 
 /// A client whose lowest version of [`Service::Client`] is at least this sends batches.
 pub const VERSION: u8 = 3;
+/// A node whose highest version is at least this takes [`Call::RecentQuery`].
+pub const RECENT_VERSION: u8 = 4;
 /// Maximum number of calls or replies in a batch.
 pub const MAX_BATCH_ITEMS: usize = 1024;
 /// When a batch has this many bytes, the next item starts a new one.
@@ -49,11 +52,29 @@ pub enum Call {
         /// The call and its arguments.
         request: ClientServiceRequest,
     },
+    /// A read that the node may answer from its own copy.
+    RecentQuery {
+        /// As above.
+        id: u64,
+        /// As above.
+        timeout_ms: u32,
+        /// The read.
+        request: RecentQuery,
+    },
+}
+
+impl Call {
+    /// Returns the time to answer, at most [`MAX_DEADLINE`].
+    pub fn timeout(&self) -> Duration {
+        let (Self::Client { timeout_ms, .. } | Self::RecentQuery { timeout_ms, .. }) = *self;
+        Duration::from_millis(timeout_ms.into()).min(MAX_DEADLINE)
+    }
 }
 
 /// Answer to a [`Call`] of the same kind.
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
+#[allow(clippy::large_enum_variant, reason = "the large one is the common one")]
 pub enum Reply {
     /// To [`Call::Client`].
     Client {
@@ -62,11 +83,23 @@ pub enum Reply {
         /// The result.
         response: ClientServiceResponse,
     },
+    /// To [`Call::RecentQuery`].
+    RecentQuery {
+        /// From the call.
+        id: u64,
+        /// The result.
+        response: Result<RecentAnswer, QueryError>,
+    },
 }
 
 /// The sending half of a connection.
 #[derive(Debug)]
-pub struct Sender<T>(WriteHalf<Io>, PhantomData<T>);
+pub struct Sender<T> {
+    writer: WriteHalf<Io>,
+    /// Size of the last item. The next ones are probably similar.
+    item_bytes: usize,
+    items: PhantomData<T>,
+}
 
 impl<T: Serialize> Sender<T> {
     /// Sends the items in as few batches as the limits allow. Receive meanwhile: a node stops
@@ -78,9 +111,12 @@ impl<T: Serialize> Sender<T> {
     pub async fn send(&mut self, items: Vec<T>) -> io::Result<()> {
         let mut items = items.into_iter();
         while items.len() > 0 {
-            let mut frame = vec![0; LENGTH_BYTES];
+            let mut frame = Vec::with_capacity(LENGTH_BYTES + self.expected_bytes(items.len()));
+            frame.resize(LENGTH_BYTES, 0);
             for item in items.by_ref().take(MAX_BATCH_ITEMS) {
+                let before = frame.len();
                 postcard::to_io(&item, &mut frame).map_err(io::Error::other)?;
+                self.item_bytes = frame.len() - before;
                 if frame.len() >= FULL_BATCH_BYTES {
                     break;
                 }
@@ -92,9 +128,13 @@ impl<T: Serialize> Sender<T> {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
             };
             frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
-            self.0.write_all(&frame).await?;
+            self.writer.write_all(&frame).await?;
         }
-        self.0.flush().await
+        self.writer.flush().await
+    }
+
+    fn expected_bytes(&self, items: usize) -> usize {
+        (self.item_bytes + 8).saturating_mul(items).min(FULL_BATCH_BYTES)
     }
 }
 
@@ -127,7 +167,8 @@ impl<T: DeserializeOwned> Receiver<T> {
 /// Divides a connection after the hellos. It closes when both halves are dropped.
 pub fn split<S, R>(io: Io) -> (Sender<S>, Receiver<R>) {
     let (reader, writer) = tokio::io::split(io);
-    (Sender(writer, PhantomData), Receiver(wire::framing().new_read(reader), PhantomData))
+    let sender = Sender { writer, item_bytes: 0, items: PhantomData };
+    (sender, Receiver(wire::framing().new_read(reader), PhantomData))
 }
 
 /// Connects like [`connect`](super::connect). Also returns the hello of the node.
@@ -148,7 +189,7 @@ pub async fn connect(
     Ok((calls, replies, theirs))
 }
 
-/// Serves one connection after the hellos. Handlers must keep their deadlines themselves. They
+/// Serves one connection of [`VERSION`] after the hellos. Handlers must keep their deadlines themselves. They
 /// continue while the client does not read, and are dropped with the connection.
 ///
 /// # Errors
@@ -164,11 +205,13 @@ where
     });
     let (done, mut ready) = mpsc::channel(MAX_BATCH_ITEMS);
     let mut context = tarpc::context::current();
-    let execute = move |Call::Client { id, timeout_ms, request }| {
+    let execute = move |call: Call| {
         let (service, done) = (service.clone(), done.clone());
-        context.deadline =
-            Instant::now() + Duration::from_millis(timeout_ms.into()).min(MAX_DEADLINE);
+        context.deadline = Instant::now() + call.timeout();
         async move {
+            let Call::Client { id, request, .. } = call else {
+                return Err(io::ErrorKind::Unsupported.into());
+            };
             let response = service.serve(context, request).await.map_err(io::Error::other)?;
             done.send(Reply::Client { id, response }).await.map_err(io::Error::other)
         }

@@ -11,6 +11,7 @@ pub mod effects;
 pub mod health;
 pub mod introduction;
 pub mod operation;
+pub mod recent;
 
 use std::fmt;
 use std::io;

@@ -266,6 +266,11 @@ impl EntryBlobBuilder {
         EntryBlobBuilder::default()
     }
 
+    /// Creates an empty batch with room for this many bytes.
+    pub fn with_capacity(bytes: usize) -> EntryBlobBuilder {
+        EntryBlobBuilder { records: BytesMut::with_capacity(bytes), entries: 0 }
+    }
+
     /// Adds one entry. A skip with bytes is an [event](Entry::event).
     ///
     /// # Panics

@@ -15,6 +15,7 @@
 pub mod agenda;
 pub mod entries;
 pub mod failure;
+pub mod queries;
 pub mod snapshot;
 pub mod versions;
 

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use futures_util::future::poll_immediate;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use postcard::ser_flavors::Size;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tarpc::server::{BaseChannel, Channel, Serve};
@@ -81,7 +82,10 @@ impl<T: Serialize> Serializer<T> for Codec {
     type Error = io::Error;
 
     fn serialize(self: Pin<&mut Self>, item: &T) -> io::Result<Bytes> {
-        postcard::to_stdvec(item).map(Bytes::from).map_err(io::Error::other)
+        // A buffer that grows would copy a large batch twice.
+        let bytes = postcard::serialize_with_flavor(item, Size::default());
+        let encoded = bytes.and_then(|bytes| postcard::to_io(item, Vec::with_capacity(bytes)));
+        encoded.map(Bytes::from).map_err(io::Error::other)
     }
 }
 

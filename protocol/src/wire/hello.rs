@@ -42,8 +42,8 @@ impl Service {
             // Version 4: `join` has no seeds.
             Self::Member => (4, 4),
             // Version 2: clients learn the type of the state machine, and their queries can wait
-            // for a change. Version 3 is taken by `client::batch`. So the next version for tarpc
-            // is 4, and the lowest version of a tarpc client stays 2.
+            // for a change. `client::batch` has versions 3 and 4. So the next version for tarpc
+            // is 5, and the lowest version of a tarpc client stays 2.
             Self::Client => (2, 2),
             // A state machine's `attach` compares `machine::CONTRACT_VERSION` instead.
             Self::StateMachine | Self::Health => (1, 1),

@@ -220,6 +220,7 @@ impl Replica<Follower> {
         let proven = Index(prev.index.0 + entries.len() as u64);
         self.replace_suffix(entries.into_iter().skip(new));
         self.common.commit_to(commit_index.min(proven));
+        self.common.release_entries(proven);
         Ok(Some(proven))
     }
 

@@ -13,6 +13,10 @@ use super::types::{
     Token,
 };
 
+/// Size of the newest entries that stay in memory although no one needs them yet: a client may read
+/// the log, and a new leader may have to send them.
+const KEPT_BYTES: usize = 1024 * 1024;
+
 /// A replica in one role. Each role owns its data, so a follower cannot count replicas and a
 /// candidate cannot propose. Only the `into_*` methods change the role (paper Figure 4).
 #[derive(Clone, Debug)]
@@ -468,6 +472,12 @@ impl Common {
         let response = VoteResponse { asked_term, granted };
         self.reply(origin, SendTime::Now, Message::PreVoteResponse(response));
         granted
+    }
+
+    /// Frees the memory of applied entries up to `sent`, except for the newest ones.
+    pub(super) fn release_entries(&mut self, sent: Index) {
+        let unneeded = sent.min(self.applied).min(self.durability.index());
+        self.log.trim_cache(KEPT_BYTES, unneeded);
     }
 
     /// Ends a step: closes the batch, updates the ready index and returns the output.

@@ -55,6 +55,8 @@ impl Replica<Leader> {
         for (&peer, progress) in &mut self.role.progress {
             replicate_to(&mut self.common, &mut self.role.fetches, peer, progress, read_seq);
         }
+        let sent = self.role.progress.values().map(|peer| peer.next_index.prev()).min();
+        self.common.release_entries(sent.unwrap_or(Index(u64::MAX)));
     }
 
     /// Sends an empty append to all peers. It confirms leadership, carries commit index and read

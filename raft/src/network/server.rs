@@ -2,10 +2,12 @@
 //! and queue them.
 
 mod audit;
+mod batches;
 mod client_service;
 mod operations;
 mod peer_service;
 mod readiness;
+mod recent;
 mod requests;
 mod shared;
 mod stopping;
@@ -91,7 +93,7 @@ impl Server {
         let mut admitted = None;
         let mut slot = None;
         let mut ours = self.shared.node.hello(Service::Client);
-        ours.versions.1 = ours.versions.1.max(batch::VERSION);
+        ours.versions.1 = ours.versions.1.max(batch::RECENT_VERSION);
         let check = |theirs: &Hello| {
             let needed = if theirs.service == Service::Peer { Role::Join } else { Role::Read };
             if role.is_none_or(|role| role < needed) {
@@ -172,7 +174,7 @@ impl Server {
         let client = address.clone().unwrap_or_else(|| "this machine".to_owned());
         let server = ClientServer::of_connection(self.shared.clone()).for_client(role, client);
         let end = if theirs.versions.0 >= batch::VERSION {
-            batch::serve(io, UntilStopping(server)).await
+            batches::serve(io, server).await
         } else {
             wire::serve_connection(io, UntilStopping(server)).await
         };

@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use protocol::client::Outcome;
 
 /// Shorter payloads are not counted. The limit of open requests per connection bounds their number.
-const SMALL_BYTES: usize = 4 * 1024;
+pub(crate) const SMALL_BYTES: usize = 4 * 1024;
 /// Maximum bytes of one connection.
 const MAX_CONNECTION_BYTES: usize = 64 * 1024 * 1024;
 /// Maximum bytes of all connections. Beyond it, each connection has [`GUARANTEED_BYTES`].

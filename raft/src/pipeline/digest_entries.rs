@@ -10,17 +10,19 @@ mod committed;
 mod comparison;
 mod condition;
 mod events;
+mod freshness;
 mod greetings;
 mod leadership;
 mod level;
 mod log_reads;
 mod quarantine;
+mod reads;
 mod snapshots;
 mod switch;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use protocol::client::effects::EffectsStatus;
 use protocol::client::{QueryError, SubmitError};
 use protocol::level::Level;
@@ -33,9 +35,12 @@ use self::comparison::Copies;
 pub use self::comparison::Verdicts;
 use self::condition::Pace;
 pub use self::condition::{Condition, Majority};
+use self::freshness::Freshness;
+pub use self::freshness::{AgedMark, CopyAge, Mark};
 pub use self::greetings::{Greeted, Greeting, Heard, Turn};
 use self::log_reads::LogReads;
 use self::quarantine::Exceptions;
+use self::reads::ReadGroups;
 use self::switch::Programs;
 use super::clock::Clock;
 use super::digest_commits::{DigestCommits, Read};
@@ -46,7 +51,7 @@ use super::{HOUSEKEEPING_TICKS, StageError, Tickets};
 use crate::command::{Command, Kind};
 use crate::consensus::{
     Entry, Envelope, Event, Index, Input, MachineState, NodeId, Output, Proposal, ProposalError,
-    ProposalId, Raft, ReadId, RoleName, SnapshotMeta, Status, Term, Token,
+    ProposalId, Raft, RoleName, SnapshotMeta, Status, Term, Token,
 };
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
@@ -69,8 +74,8 @@ pub struct DigestEntries {
     raft: Option<Raft>,
     now: u64,
     next_id: u64,
-    /// Proposals of the current step, until the core has given them an index.
-    proposed: BTreeMap<ProposalId, Waiting>,
+    /// Proposals of the current step, by rising id, until the core has given them an index.
+    proposed: VecDeque<(ProposalId, Waiting)>,
     pending: Pending,
     commands_waiting: Tickets,
     peers_waiting: BTreeMap<Token, (oneshot::Sender<Envelope>, u64)>,
@@ -80,7 +85,13 @@ pub struct DigestEntries {
     fetching: Option<Index>,
     /// What the log has read, until the second stage runs.
     fetched: Vec<Entry>,
+    /// Tick in which the second stage has last taken all entries.
+    caught_up_at: Option<u64>,
     log_reads: LogReads,
+    read_groups: ReadGroups,
+    freshness: Freshness,
+    /// Memory for the next commands. They share it, so that each needs no allocation.
+    payloads: BytesMut,
     /// The newest snapshot, until the log has answered how far it can be compacted.
     taken: Option<SnapshotMeta>,
     /// Session table of a received snapshot, while the core handles that snapshot.
@@ -126,7 +137,7 @@ impl DigestEntries {
             raft: Some(raft),
             now: 0,
             next_id: 1,
-            proposed: BTreeMap::new(),
+            proposed: VecDeque::new(),
             pending: Pending::default(),
             commands_waiting: Tickets::default(),
             peers_waiting: BTreeMap::new(),
@@ -134,7 +145,11 @@ impl DigestEntries {
             commits,
             fetching: None,
             fetched: Vec::new(),
+            caught_up_at: None,
             log_reads: LogReads::default(),
+            read_groups: ReadGroups::default(),
+            freshness: Freshness::default(),
+            payloads: BytesMut::new(),
             taken: None,
             received: None,
             clock: Clock::new(id, membership),
@@ -198,11 +213,13 @@ impl DigestEntries {
         steady_ms: u64,
     ) -> EntriesActions {
         self.clock.advance(clock_ms, steady_ms);
+        self.freshness.advance(clock_ms, steady_ms);
         let mut actions = EntriesActions::default();
         let (mut proposals, tick_before) = (Vec::new(), self.now);
         for event in events.drain(..) {
             self.handle_event(event, &mut proposals, &mut actions);
         }
+        self.confirm_new_reads(&mut actions);
         // The last proposal: those before it have the old time.
         proposals.extend(self.set_time_back());
         if !proposals.is_empty() {
@@ -225,6 +242,11 @@ impl DigestEntries {
     /// The consensus core, read-only.
     pub fn raft(&self) -> &Raft {
         self.raft.as_ref().expect("no step is running")
+    }
+
+    /// Whether a new command would wait for the log: this node leads, and is writing.
+    pub(crate) fn is_writing(&self) -> bool {
+        self.raft().role() == RoleName::Leader && !self.outbox.is_all_durable()
     }
 
     /// Whether this node can stop: no caller waits, and other nodes know the next leader.
@@ -275,8 +297,14 @@ impl DigestEntries {
             EntriesEvent::Submit(submission) => self.admit(submission, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
                 let expires = self.now.saturating_add(timeout_ticks);
-                self.read(Read::new(query, expires, backlog, reply), actions);
+                self.read(Read::new(query, expires, backlog, reply));
             }
+            EntriesEvent::CopyAge(reply) => drop(reply.send(self.copy_age())),
+            EntriesEvent::QueryCopy { query, index, timeout_ticks, backlog, reply } => {
+                let expires = self.now.saturating_add(timeout_ticks);
+                self.read_copy(Read::new(query, expires, backlog, reply), index);
+            }
+            EntriesEvent::Proven(mark) => self.freshness.note(mark, self.commits.applied()),
             EntriesEvent::PeerRequest { question, reply } => {
                 let token = Token(self.fresh_id());
                 self.peers_waiting.insert(token, (reply, self.now + PEER_ANSWER_TICKS));
@@ -354,6 +382,7 @@ impl DigestEntries {
             self.expire();
             if !self.is_refused() {
                 self.judge_copy(&status);
+                self.renew_mark(actions);
                 self.run_autopilot(actions);
                 proposals.extend(self.raise_level(&status));
                 proposals.extend(self.switch_program(&status));
@@ -405,21 +434,8 @@ impl DigestEntries {
         }
         let command = Command { kind, time_ms, session, sequence, acked_below, body };
         let id = ProposalId(self.fresh_id());
-        proposals.push(Proposal { id, command: command.encode() });
-        self.proposed.insert(id, waiting);
-    }
-
-    fn read(&mut self, read: Read, actions: &mut EntriesActions) {
-        if self.draining || self.is_refused() {
-            return read.end(Err(StageError::NotLeader { leader: self.other_leader() }));
-        }
-        if self.commits.reads.waiting() >= MAX_WAITING_CALLERS {
-            return read.end(Err(QueryError::Busy.into()));
-        }
-        let id = ReadId(self.fresh_id());
-        let read_index = self.raft().read_index();
-        self.commits.reads.add(id, read, read_index);
-        self.step(Input::Read(id), actions);
+        proposals.push(Proposal { id, command: command.encode_in(&mut self.payloads) });
+        self.proposed.push_back((id, waiting));
     }
 
     /// Returns the status if this node leads. Otherwise the error contains the leader, if known.
@@ -508,7 +524,7 @@ impl DigestEntries {
         let free = self.outbox.hold(output.messages_after_sync);
         self.dispatch(free, actions);
         for (id, place) in output.accepted {
-            if let Some(waiting) = self.proposed.remove(&id) {
+            if let Some(waiting) = self.take_proposed(id) {
                 self.pending.insert(place, waiting);
             }
         }
@@ -517,17 +533,19 @@ impl DigestEntries {
             self.programs.proposed.take_if(|(switch, ..)| *switch == id);
             self.copies.proposed.take_if(|(comparison, ..)| *comparison == id);
             self.exceptions.proposed.take_if(|(quarantine, ..)| *quarantine == id);
-            if let Some(waiting) = self.proposed.remove(&id) {
+            if let Some(waiting) = self.take_proposed(id) {
                 waiting.answer(Err(stage_error(refusal, SubmitError::Busy)));
             }
         }
         for (id, read_index) in output.reads {
             self.duties.confirm(id);
-            self.commits.reads.confirm(id, read_index);
+            self.freshness.end_read(id, Some(read_index), self.commits.applied());
+            self.confirm_reads(id, read_index);
         }
         for (id, refusal) in output.refused_reads {
             self.duties.refuse(id);
-            self.commits.reads.refuse(id, stage_error(refusal, QueryError::Busy));
+            self.freshness.end_read(id, None, self.commits.applied());
+            self.refuse_reads(id, &stage_error(refusal, QueryError::Busy));
         }
         let core_reads = |fetch| (FetchFor::Core, fetch, MAX_FETCH_BYTES);
         actions.fetch.extend(output.fetch.into_iter().map(core_reads));
@@ -541,6 +559,12 @@ impl DigestEntries {
             }
         }
         actions.events.extend(output.events);
+    }
+
+    fn take_proposed(&mut self, id: ProposalId) -> Option<Waiting> {
+        let is_first = self.proposed.front()?.0 == id;
+        let at = if is_first { Ok(0) } else { self.proposed.binary_search_by_key(&id, |it| it.0) };
+        self.proposed.remove(at.ok()?).map(|(_, waiting)| waiting)
     }
 
     /// Returns answers to the waiting RPC calls of the peers. Sends all other messages to the

@@ -9,6 +9,8 @@
 //! | 9 | 4 | length of the payload in bytes, little-endian |
 //! | 13 | … | payload: nothing, the command, or the membership in postcard |
 
+use std::borrow::Cow;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::command::MAX_PAYLOAD_BYTES;
@@ -34,8 +36,8 @@ pub fn encode(entries: &[Entry]) -> Bytes {
     let mut buffer = BytesMut::with_capacity(entries.iter().map(Entry::weight_bytes).sum());
     for entry in entries {
         let (kind, payload) = match &entry.payload {
-            Payload::Noop => (NOOP, Bytes::new()),
-            Payload::Command(command) => (COMMAND, command.clone()),
+            Payload::Noop => (NOOP, Cow::default()),
+            Payload::Command(command) => (COMMAND, Cow::from(&command[..])),
             Payload::Membership(membership) => {
                 let bytes = postcard::to_stdvec(membership).expect("postcard encodes memberships");
                 (MEMBERSHIP, bytes.into())

@@ -22,6 +22,10 @@ impl Outbox {
         self.handed = batch;
     }
 
+    pub(super) fn is_all_durable(&self) -> bool {
+        self.durable == self.handed
+    }
+
     /// Holds messages until all batches so far are durable. Returns them if that is already true.
     #[must_use]
     pub(super) fn hold(&mut self, messages: Vec<Envelope>) -> Vec<Envelope> {

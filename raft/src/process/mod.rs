@@ -9,6 +9,7 @@ mod jump;
 mod load;
 mod log_events;
 mod main;
+mod next_batch;
 pub mod other_cluster;
 mod replay;
 mod report;

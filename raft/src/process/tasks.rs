@@ -19,6 +19,7 @@ use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 use crate::process::drain::{Drain, Unfinished};
 pub use crate::process::log_events::{Synced, log_events, token};
+use crate::process::next_batch::NextBatch;
 use crate::process::report::Reporter;
 use crate::wal::Writer;
 
@@ -87,7 +88,7 @@ impl PipelineTask {
         // After a stall, many ticks at once would look like a silent leader.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut events = Vec::with_capacity(BATCH_EVENTS);
-        let mut commits_events = Vec::new();
+        let (mut commits_events, mut next_batch) = (Vec::new(), NextBatch::default());
         // A state machine that has not attached yet is no news.
         let mut is_broken = true;
         let membership = self.stage.raft().status().membership;
@@ -113,6 +114,7 @@ impl PipelineTask {
                 _ = self.inbox.recv_many(&mut events, BATCH_EVENTS) => {}
             }
             self.add_waiting(&mut events, synced);
+            next_batch.gather(&mut events, self.stage.is_writing());
             self.note_gossip(&events);
             let steady_ms = in_ms(began.elapsed());
             reporter.observe(&events, steady_ms);
@@ -122,7 +124,7 @@ impl PipelineTask {
 
             let waiting = std::iter::from_fn(|| self.commits.try_recv().ok());
             commits_events.extend(waiting.take(BATCH_EVENTS));
-            let actions = self.stage.digest_commits(&mut commits_events);
+            let actions = self.stage.digest_commits_in_bulk(&mut commits_events);
             reporter.report(&actions.events, &actions.send);
             if let Some(state) = actions.machine {
                 log_machine_state(state, &mut is_broken);
@@ -136,7 +138,8 @@ impl PipelineTask {
             }
         }
         self.inbox.close();
-        self.stage.refuse_remaining(std::iter::from_fn(|| self.inbox.try_recv().ok()));
+        let queued = std::iter::from_fn(|| self.inbox.try_recv().ok());
+        self.stage.refuse_remaining(next_batch.into_events().into_iter().chain(queued));
         let closed = spawn_blocking(move || self.log.close()).await;
         if let Err(panic) = closed {
             tracing::error!(%panic, "the log thread panicked");

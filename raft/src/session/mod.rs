@@ -316,14 +316,15 @@ impl Sessions {
     pub fn keep_result(&mut self, command_id: CommandId, index: Index, outcome: &Outcome) {
         // `AlreadyApplied` is not a result. It means that the state machine has no result for this
         // command.
-        if *outcome == Outcome::AlreadyApplied || self.place(command_id) != Some(index) {
+        if *outcome == Outcome::AlreadyApplied {
             return;
         }
-        self.forget_result(command_id);
-        self.results.add(index, command_id, outcome);
-        if let Some(applied) = self.applied_mut(command_id) {
-            applied.result = Some(outcome.clone());
+        let applied = self.applied_mut(command_id).filter(|applied| applied.index == index);
+        let Some(applied) = applied else { return };
+        if let Some(earlier) = applied.result.replace(outcome.clone()) {
+            self.results.forget(index, &earlier);
         }
+        self.results.add(index, command_id, outcome);
         self.trim_results();
     }
 
@@ -470,10 +471,13 @@ impl Sessions {
     fn touch(&mut self, index: Index, number: u64) -> Option<&mut Session> {
         let session = Arc::make_mut(self.table.open.get_mut(&number)?);
         self.by_eviction_order.remove(&session.eviction_order());
-        self.deadlines.remove(&(session.deadline_ms(), number));
-        (session.last_used, session.last_used_ms) = (index, self.table.time_ms);
+        session.last_used = index;
         self.by_eviction_order.insert(session.eviction_order(), number);
-        self.deadlines.insert((session.deadline_ms(), number));
+        if session.last_used_ms != self.table.time_ms {
+            self.deadlines.remove(&(session.deadline_ms(), number));
+            session.last_used_ms = self.table.time_ms;
+            self.deadlines.insert((session.deadline_ms(), number));
+        }
         Some(session)
     }
 

@@ -17,13 +17,17 @@ pub(super) struct ResultSizes {
 
 impl ResultSizes {
     pub(super) fn add(&mut self, index: Index, command_id: CommandId, outcome: &Outcome) {
-        self.bytes += weight_bytes(outcome);
-        self.by_age.insert(index, command_id);
+        if let Some(bytes) = weight_bytes(outcome) {
+            self.bytes += bytes;
+            self.by_age.insert(index, command_id);
+        }
     }
 
     pub(super) fn forget(&mut self, index: Index, outcome: &Outcome) {
-        self.bytes -= weight_bytes(outcome);
-        self.by_age.remove(&index);
+        if let Some(bytes) = weight_bytes(outcome) {
+            self.bytes -= bytes;
+            self.by_age.remove(&index);
+        }
     }
 
     /// Returns the command with the oldest result if all results together exceed `limit_bytes`.
@@ -33,11 +37,9 @@ impl ResultSizes {
     }
 }
 
-fn weight_bytes(outcome: &Outcome) -> usize {
+/// `None` for an empty result. To drop it would free nothing.
+fn weight_bytes(outcome: &Outcome) -> Option<usize> {
     const OVERHEAD_BYTES: usize = 64;
-    OVERHEAD_BYTES
-        + match outcome {
-            Outcome::Done(result) | Outcome::Refused(result) => result.len(),
-            Outcome::AlreadyApplied => 0,
-        }
+    let (Outcome::Done(result) | Outcome::Refused(result)) = outcome else { return None };
+    (!result.is_empty()).then_some(OVERHEAD_BYTES + result.len())
 }

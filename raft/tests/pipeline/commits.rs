@@ -91,6 +91,7 @@ impl World {
                     self.unanswered.push(results);
                 }
                 MachineTask::Query { query, .. } => self.queries.push(query),
+                MachineTask::Queries { .. } => unreachable!("this machine announces none"),
                 MachineTask::Restore(meta) => self.restores.push(meta.last.index.0),
                 MachineTask::Refuse(reason) => self.refused.push(reason),
                 MachineTask::Discard(reason) => self.discarded.push(reason),

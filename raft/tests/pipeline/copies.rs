@@ -93,6 +93,7 @@ impl Node {
                 (reason, None)
             }
             other @ (MachineTask::Query { .. }
+            | MachineTask::Queries { .. }
             | MachineTask::Restore(_)
             | MachineTask::Review(_)) => panic!("{other:?}"),
         };

@@ -88,7 +88,7 @@ pub(crate) fn bootstrap(stage: &mut DigestEntries, voters: &[u64], learners: &[u
     settle(stage, vec![EntriesEvent::Bootstrap(membership(voters, learners))]);
 }
 
-fn pass(stage: &mut DigestEntries, ticks: usize) {
+pub(crate) fn pass(stage: &mut DigestEntries, ticks: usize) {
     for _ in 0..ticks {
         settle(stage, vec![EntriesEvent::Tick]);
     }
@@ -164,7 +164,7 @@ fn apply_one(stage: &mut DigestEntries) -> EntriesActions {
 }
 
 /// The only voter, with a state machine that has applied all entries.
-fn leader_with_machine() -> DigestEntries {
+pub(crate) fn leader_with_machine() -> DigestEntries {
     let mut stage = leader(64 << 20);
     let last = stage.raft().last();
     attach(&mut stage, last);

@@ -17,9 +17,10 @@ use std::time::{Duration, Instant};
 
 use protocol::level;
 use protocol::machine::entries::Entry;
+use protocol::machine::queries::{self, Answers, Queries};
 use protocol::machine::{
     AccessError, Applied, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION, CommandResult,
-    Discard, Info, MAX_RESULT_BYTES, Notify, PROGRAM_TYPE, Query, QueryError, Validate,
+    Discard, Info, KV_TYPE, MAX_RESULT_BYTES, Notify, PROGRAM_TYPE, Query, QueryError, Validate,
     ValidationResult, agenda,
 };
 
@@ -38,6 +39,9 @@ pub const PREDECESSOR_WAIT: Duration = Duration::from_secs(1);
 /// Maximum total size of the results in one answer. Further results become
 /// [`CommandResult::Skipped`].
 pub const MAX_ANSWER_BYTES: usize = 6 << 20;
+
+/// When the results of many reads have this size, the other reads wait for the next call.
+const FULL_ANSWERS_BYTES: usize = 256 << 10;
 
 /// Answers to batches, each with the ticket of its batch.
 pub type ApplyAnswers<T> = Vec<(T, Result<Applied, ApplyError>)>;
@@ -167,6 +171,8 @@ impl<M: Machine, T> Host<M, T> {
         if self.machine.name() == PROGRAM_TYPE {
             version = level::added_to(&version);
         }
+        // The queries of other state machines can be slow, and must not wait for each other.
+        version.extend((self.machine.name() == KV_TYPE).then_some(queries::MARK));
         version.extend(self.machine.agenda().map(|_| agenda::MARK));
         let program = self.machine.program_version();
         Info {
@@ -301,6 +307,11 @@ impl<M: Machine, T> Host<M, T> {
         self.machine.sync()
     }
 
+    /// Like [`Host::sync`], but it may end later.
+    pub(crate) fn begin_sync(&mut self) -> Result<(), MachineError> {
+        self.machine.begin_sync()
+    }
+
     /// Answers a read.
     ///
     /// # Errors
@@ -333,6 +344,34 @@ impl<M: Machine, T> Host<M, T> {
             return Ok(Err(QueryError::TooLarge { bytes: bytes as u64 }));
         }
         Ok(Ok(answer))
+    }
+
+    /// Answers the first reads, until the results are large or the caller no longer `has_time`.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    pub fn queries(
+        &self,
+        request: Queries,
+        mut has_time: impl FnMut() -> bool,
+    ) -> Result<Result<Answers, QueryError>, MachineError> {
+        let Queries { boot, min_applied_index, queries } = request;
+        let (mut results, mut bytes) = (Vec::with_capacity(queries.len()), 0);
+        for query in queries {
+            let result = match self.query(&Query { boot, min_applied_index, query })? {
+                Ok(result) => result,
+                Err(too_large @ QueryError::TooLarge { .. }) => {
+                    CommandResult::Refused(too_large.to_string().into())
+                }
+                Err(refused) => return Ok(Err(refused)),
+            };
+            bytes += result_bytes(&result);
+            results.push(result);
+            if bytes >= FULL_ANSWERS_BYTES || !has_time() {
+                break;
+            }
+        }
+        Ok(Ok(Answers(results)))
     }
 
     fn check_query(&self, request: &Query) -> Result<(), QueryError> {

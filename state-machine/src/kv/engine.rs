@@ -45,6 +45,27 @@ pub trait Engine: Send + 'static {
     /// The engine is broken.
     fn sync(&mut self) -> Result<(), MachineError>;
 
+    /// Like [`Engine::sync`], but it may end in the background.
+    ///
+    /// # Errors
+    /// The engine is broken.
+    fn begin_sync(&mut self) -> Result<(), MachineError> {
+        self.sync()
+    }
+
+    /// Continues the work in the background. Returns whether there is more.
+    ///
+    /// # Errors
+    /// That work has failed. The engine is broken.
+    fn poll(&mut self) -> Result<bool, MachineError> {
+        Ok(false)
+    }
+
+    /// Returns whether a small write needs not wait for the disk.
+    fn has_room(&self) -> bool {
+        false
+    }
+
     /// Returns an iterator over the present state, which stays pinned. It starts at `from`.
     fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs;
 

@@ -19,6 +19,7 @@ mod walk;
 use std::io::Read;
 use std::ops::Bound;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::kv::command::Command;
@@ -33,6 +34,9 @@ pub use engine::{Changes, Engine, Pair, Pairs};
 use execute::{Batch, LIST_IN_LOG};
 pub use memory::MemoryEngine;
 
+/// Time between two looks at the work of the engine in the background.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// The key-value state machine, with its engine.
 #[derive(Debug)]
 pub struct Kv<E> {
@@ -45,6 +49,11 @@ impl<E: Engine> Kv<E> {
     pub fn new(engine: E) -> Kv<E> {
         Kv { engine, restoring: None }
     }
+}
+
+/// Returns whether a query reads a range. That can take long, if many keys were deleted.
+pub(crate) fn is_list(query: &Bytes) -> bool {
+    !query.starts_with(b"GET ") && matches!(Command::decode(query), Ok(Command::List(_)))
 }
 
 impl<E: Engine> Machine for Kv<E> {
@@ -103,6 +112,18 @@ impl<E: Engine> Machine for Kv<E> {
         self.engine.sync()
     }
 
+    fn begin_sync(&mut self) -> Result<(), MachineError> {
+        self.engine.begin_sync()
+    }
+
+    fn check(&mut self) -> Result<Option<Duration>, MachineError> {
+        Ok(self.engine.poll()?.then_some(POLL_INTERVAL))
+    }
+
+    fn is_quick(&self) -> bool {
+        self.engine.has_room()
+    }
+
     fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
         Ok(Box::new(DumpReader::new(self.engine.pairs_from(Bound::Unbounded))))
     }
@@ -136,6 +157,8 @@ impl<E: Engine> Machine for Kv<E> {
     }
 }
 
+#[cfg(test)]
+mod background_tests;
 #[cfg(test)]
 mod crash_tests;
 #[cfg(test)]

@@ -4,6 +4,9 @@
 //! run on that thread in the order in which they were sent. So a query sees every batch that was
 //! sent before it.
 //!
+//! While the queue is empty, a [quick](Machine::is_quick) state machine does small work on the
+//! thread of the caller. An idle processor needs longer to wake up than such work takes.
+//!
 //! Between two closures, the thread syncs applied entries when they are due, and refuses batches
 //! that waited too long for the entries before them.
 
@@ -13,7 +16,7 @@ mod sync_timer;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender, TrySendError};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::thread;
 use std::time::Instant;
 
@@ -31,6 +34,9 @@ pub const MAX_QUEUED_CALLS: usize = 1024;
 
 /// Maximum total size of queued requests (64 MiB).
 pub const MAX_QUEUED_BYTES: usize = 64 << 20;
+
+/// Larger requests always go to the thread, so that the next one can be read meanwhile.
+const MAX_QUICK_BYTES: usize = 128 << 10;
 
 /// On this channel, the caller of a batch gets its answer.
 pub type Ticket = oneshot::Sender<Result<Applied, ApplyError>>;
@@ -52,6 +58,8 @@ pub type Ended = oneshot::Receiver<Result<(), MachineError>>;
 #[derive(Default)]
 struct Shared {
     queued_bytes: AtomicUsize,
+    /// Work that the thread has not begun. It counts down while it has the lock of the [`Worker`].
+    queued_calls: AtomicUsize,
     /// New work is refused.
     is_stopping: AtomicBool,
     /// The state machine can be used without `attach`.
@@ -60,15 +68,24 @@ struct Shared {
     panic_reported: Notify,
 }
 
+impl Shared {
+    fn dequeued(&self, bytes: usize) {
+        self.queued_bytes.fetch_sub(bytes, Ordering::AcqRel);
+        self.queued_calls.fetch_sub(1, Ordering::AcqRel);
+    }
+}
+
 /// Sends calls to the thread of a state machine.
 pub struct MachineHandle<M> {
     queue: SyncSender<Message<M>>,
     shared: Arc<Shared>,
+    worker: Weak<Mutex<Option<Worker<M>>>>,
 }
 
 impl<M> Clone for MachineHandle<M> {
     fn clone(&self) -> Self {
-        MachineHandle { queue: self.queue.clone(), shared: Arc::clone(&self.shared) }
+        let (queue, worker) = (self.queue.clone(), Weak::clone(&self.worker));
+        MachineHandle { queue, shared: Arc::clone(&self.shared), worker }
     }
 }
 
@@ -85,20 +102,45 @@ impl<M: Machine> MachineHandle<M> {
         if self.shared.is_stopping.load(Ordering::Acquire) {
             return Err(AccessError::Stopping);
         }
+        self.enqueue(bytes, Box::new(work))
+    }
+
+    /// Like [`MachineHandle::send`], but does the work at once if it is quick, and none is before it.
+    pub(crate) fn run_or_send(
+        &self,
+        bytes: usize,
+        work: impl FnOnce(&mut LiveHost<M>) -> Result<(), MachineError> + Send + 'static,
+    ) -> Result<(), AccessError> {
+        let slot = self.worker.upgrade().filter(|_| bytes <= MAX_QUICK_BYTES);
+        let mut locked = slot.as_ref().and_then(|slot| slot.try_lock().ok());
+        let worker = locked.as_mut().and_then(|locked| locked.as_mut());
+        let Some(worker) = worker.filter(|worker| worker.can_be_borrowed()) else {
+            drop(locked);
+            return self.send(bytes, work);
+        };
+        worker.failure = match catch_unwind(AssertUnwindSafe(|| work(&mut worker.host))) {
+            Ok(Ok(())) if !worker.has_earlier_timer() => return Ok(()),
+            Ok(Ok(())) => None,
+            Ok(Err(error)) => Some(Box::new(move |_| Err(error))),
+            Err(panic) => Some(Box::new(move |_| resume_unwind(panic))),
+        };
+        // Only the thread handles timers and failures. If its queue is full, it is awake.
+        let _ = self.enqueue(0, Box::new(|_| Ok(())));
+        Ok(())
+    }
+
+    fn enqueue(&self, bytes: usize, work: Work<M>) -> Result<(), AccessError> {
         let queued = self.shared.queued_bytes.fetch_add(bytes, Ordering::AcqRel);
+        self.shared.queued_calls.fetch_add(1, Ordering::AcqRel);
         let sent = if queued + bytes > MAX_QUEUED_BYTES {
             Err(AccessError::Busy)
         } else {
-            self.queue.try_send(Message::Work { bytes, work: Box::new(work) }).map_err(|error| {
-                match error {
-                    TrySendError::Full(_) => AccessError::Busy,
-                    TrySendError::Disconnected(_) => AccessError::Stopping,
-                }
+            self.queue.try_send(Message::Work { bytes, work }).map_err(|error| match error {
+                TrySendError::Full(_) => AccessError::Busy,
+                TrySendError::Disconnected(_) => AccessError::Stopping,
             })
         };
-        sent.inspect_err(|_| {
-            self.shared.queued_bytes.fetch_sub(bytes, Ordering::AcqRel);
-        })
+        sent.inspect_err(|_| self.shared.dequeued(bytes))
     }
 
     /// Queues work when first polled, and returns its result.
@@ -162,14 +204,17 @@ pub fn spawn<M: Machine>(
     let worker = Worker {
         syncs: SyncTimer::new(policy, host.machine().applied().index),
         host,
-        messages,
         shared: Arc::clone(&shared),
         check_due: None,
+        wakes_at: None,
+        failure: None,
     };
+    let slot = Arc::new(Mutex::new(Some(worker)));
+    let worker = Arc::downgrade(&slot);
     thread::Builder::new()
         .name("machine".to_owned())
-        .spawn(move || drop(end.send(worker.run_and_record_panic())))?;
-    Ok((MachineHandle { queue, shared }, ended))
+        .spawn(move || drop(end.send(run_and_record_panic(&slot, messages))))?;
+    Ok((MachineHandle { queue, shared, worker }, ended))
 }
 
 /// Sends answers to the callers that still wait.
@@ -181,39 +226,98 @@ pub fn deliver(answers: ApplyAnswers<Ticket>) {
 
 struct Worker<M> {
     host: LiveHost<M>,
-    messages: Receiver<Message<M>>,
     shared: Arc<Shared>,
     syncs: SyncTimer,
     /// Time of the next check of an idle state machine.
     check_due: Option<Instant>,
+    /// When the thread wakes up without a message.
+    wakes_at: Option<Instant>,
+    /// Repeats an error or a panic of work on the thread of a caller, before anything else is done.
+    failure: Option<Work<M>>,
+}
+
+/// The lock is free only while the thread waits for a message. At its end, the slot is empty.
+fn run_and_record_panic<M: Machine>(
+    slot: &Mutex<Option<Worker<M>>>,
+    messages: Receiver<Message<M>>,
+) -> Result<(), MachineError> {
+    let ended = catch_unwind(AssertUnwindSafe(|| run(slot, &messages)));
+    let worker = lock(slot).take();
+    ended.unwrap_or_else(|payload| {
+        if let Some(Worker { host, shared, .. }) = &worker {
+            shared.panic.get_or_init(|| Panic::new(payload.as_ref(), host));
+            shared.is_running.store(false, Ordering::Release);
+        }
+        drop(messages);
+        // The `drop` of a state machine must see the panic, or it may save a half changed state.
+        resume_unwind(payload)
+    })
+}
+
+fn run<M: Machine>(
+    slot: &Mutex<Option<Worker<M>>>,
+    messages: &Receiver<Message<M>>,
+) -> Result<(), MachineError> {
+    let mut wakes_at: Option<Instant> = None;
+    loop {
+        let message = match wakes_at {
+            Some(at) => messages.recv_timeout(at.saturating_duration_since(Instant::now())),
+            None => messages.recv().map_err(|_gone| RecvTimeoutError::Disconnected),
+        };
+        let mut locked = lock(slot);
+        let Some(worker) = locked.as_mut() else { return Ok(()) };
+        let goes_on = worker.handle(message);
+        if !matches!(goes_on, Ok(true)) {
+            worker.shared.is_stopping.store(true, Ordering::Release);
+            return goes_on.map(drop);
+        }
+        wakes_at = worker.wakes_at;
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<M: Machine> Worker<M> {
-    fn run_and_record_panic(mut self) -> Result<(), MachineError> {
-        catch_unwind(AssertUnwindSafe(|| self.run())).unwrap_or_else(|payload| {
-            self.shared.panic.get_or_init(|| Panic::new(payload.as_ref(), &self.host));
-            self.shared.is_running.store(false, Ordering::Release);
-            // The `drop` of a state machine must see the panic, or it may save a half changed state.
-            resume_unwind(payload)
-        })
+    /// Returns whether the thread goes on.
+    fn handle(
+        &mut self,
+        message: Result<Message<M>, RecvTimeoutError>,
+    ) -> Result<bool, MachineError> {
+        if let Some(failure) = self.failure.take() {
+            let failed = failure(&mut self.host);
+            self.recover(failed)?;
+        }
+        match message {
+            Ok(Message::Work { bytes, work }) => {
+                self.shared.dequeued(bytes);
+                let done = work(&mut self.host);
+                self.recover(done)?;
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            Ok(Message::Stop) | Err(RecvTimeoutError::Disconnected) => {
+                let synced = self.host.sync();
+                return self.recover(synced).map(|()| false);
+            }
+        }
+        let done = self.run_timers(Instant::now());
+        self.recover(done)?;
+        self.wakes_at = self.next_timer();
+        Ok(true)
     }
 
-    fn run(&mut self) -> Result<(), MachineError> {
-        loop {
-            match self.next_message() {
-                Ok(Message::Work { bytes, work }) => {
-                    self.shared.queued_bytes.fetch_sub(bytes, Ordering::AcqRel);
-                    let done = work(&mut self.host);
-                    self.recover(done)?;
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-                Ok(Message::Stop) | Err(RecvTimeoutError::Disconnected) => break,
-            }
-            let done = self.run_timers(Instant::now());
-            self.recover(done)?;
-        }
-        let synced = self.host.sync();
-        self.recover(synced)
+    fn can_be_borrowed(&self) -> bool {
+        self.failure.is_none()
+            && self.shared.queued_calls.load(Ordering::Acquire) == 0
+            && !self.shared.is_stopping.load(Ordering::Acquire)
+            && self.host.machine().is_quick()
+    }
+
+    /// Whether work has made a timer necessary before the thread wakes up.
+    fn has_earlier_timer(&mut self) -> bool {
+        self.syncs.is_due(self.host.machine().applied().index, Instant::now())
+            || self.next_timer() != self.wakes_at
     }
 
     fn recover(&mut self, outcome: Result<(), MachineError>) -> Result<(), MachineError> {
@@ -222,24 +326,19 @@ impl<M: Machine> Worker<M> {
         outcome
     }
 
-    fn next_message(&self) -> Result<Message<M>, RecvTimeoutError> {
-        let due = [self.syncs.due(), self.check_due, self.host.next_expiry()];
-        let wake_up = due.into_iter().flatten().min();
-        match wake_up {
-            Some(at) => self.messages.recv_timeout(at.saturating_duration_since(Instant::now())),
-            None => self.messages.recv().map_err(|_gone| RecvTimeoutError::Disconnected),
-        }
+    fn next_timer(&self) -> Option<Instant> {
+        [self.syncs.due(), self.check_due, self.host.next_expiry()].into_iter().flatten().min()
     }
 
     fn run_timers(&mut self, now: Instant) -> Result<(), MachineError> {
         deliver(self.host.expire(now));
-        if self.check_due.is_none_or(|due| due <= now) {
-            self.check_due = self.host.check()?.map(|pause| now + pause);
-        }
         let applied_index = self.host.machine().applied().index;
         if self.syncs.is_due(applied_index, now) {
-            self.host.sync()?;
+            self.host.begin_sync()?;
             self.syncs.synced(applied_index);
+        }
+        if self.check_due.is_none_or(|due| due <= now) {
+            self.check_due = self.host.check()?.map(|pause| now + pause);
         }
         Ok(())
     }

@@ -109,3 +109,56 @@ async fn panic_of_the_machine_thread_is_reported() {
     handle.send(0, |_| panic!("requested by this test")).unwrap();
     assert!(timeout(PATIENCE, ended).await.unwrap().is_err());
 }
+
+fn quick(failing: &'static str) -> TestMachine {
+    TestMachine { is_quick: true, failing, ..Default::default() }
+}
+
+/// Returns whether the work was done on this thread.
+async fn runs_here(handle: &MachineHandle<TestMachine>, bytes: usize) -> bool {
+    let (reply, thread) = oneshot::channel();
+    let work = move |_: &mut LiveHost<_>| {
+        let _ = reply.send(thread::current().id());
+        Ok(())
+    };
+    handle.run_or_send(bytes, work).unwrap();
+    thread.await.unwrap() == thread::current().id()
+}
+
+#[tokio::test]
+async fn only_small_work_of_a_quick_machine_runs_on_the_thread_of_the_caller() {
+    assert!(runs_here(&start(quick(""), NEVER).0, MAX_QUICK_BYTES).await);
+    assert!(!runs_here(&start(quick(""), NEVER).0, MAX_QUICK_BYTES + 1).await);
+    assert!(!runs_here(&start(TestMachine::default(), NEVER).0, 0).await);
+    let (handle, _ended) = start(quick(""), NEVER);
+    let gate = block(&handle);
+    let (is_here, ()) = tokio::join!(runs_here(&handle, 0), async { drop(gate) });
+    assert!(!is_here, "it has overtaken the queue");
+}
+
+#[tokio::test]
+async fn quick_work_is_synced_and_its_errors_end_the_thread() {
+    for failing in ["applying", "syncing"] {
+        let (handle, ended) = start(quick(failing), SOON);
+        let work = |host: &mut LiveHost<_>| {
+            host.apply(Instant::now(), &batch(1, 1, &["x"]), oneshot::channel().0).map(drop)
+        };
+        handle.run_or_send(0, work).unwrap();
+        let error = end(ended).await.unwrap_err().to_string();
+        assert!(error.starts_with(&format!("storage failed while {failing}")), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn nothing_runs_after_a_panic_in_quick_work() {
+    let (handle, ended) = start(quick(""), NEVER);
+    handle.run_or_send(0, |_| panic!("requested by this test")).unwrap();
+    let (reply, has_run) = oneshot::channel();
+    let _ = handle.run_or_send(0, move |_| {
+        let _ = reply.send(());
+        Ok(())
+    });
+    assert!(timeout(PATIENCE, ended).await.unwrap().is_err());
+    assert!(has_run.await.is_err());
+    assert!(handle.panic().unwrap().text.contains("requested by this test"));
+}

@@ -6,7 +6,9 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::Query as Parameters;
 use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use protocol::client::recent::{RecentAnswer, RecentQuery};
 use protocol::client::{
     Answer, ChangeSession, ClientService, LeaderHint, OpenSession, Outcome, Query, QueryError,
     SessionChange, SessionOpened, Submit, SubmitError,
@@ -36,13 +38,25 @@ pub(super) struct RequestOptions {
     forward: bool,
     for_kv: bool,
     after_index: u64,
+    max_stale_ms: Option<u64>,
     timeout: Duration,
 }
 
 impl RequestOptions {
-    /// Makes a read wait until an entry after this log index is committed.
-    pub(super) fn after(self, index: Option<u64>) -> Self {
-        Self { after_index: index.unwrap_or_default(), ..self }
+    /// Makes a read wait until an entry after a log index is committed, or lets it miss the writes
+    /// of the last milliseconds.
+    pub(super) fn of_read(
+        self,
+        after_index: Option<u64>,
+        max_stale_ms: Option<u64>,
+    ) -> Result<Self, Problem> {
+        if after_index.is_some() && max_stale_ms.is_some() {
+            return Err(Problem::bad_request(
+                "a read with max_stale_ms can miss the change that after_index waits for; \
+                 send only one of them",
+            ));
+        }
+        Ok(Self { after_index: after_index.unwrap_or_default(), max_stale_ms, ..self })
     }
 
     /// Corrects the outcome of a failed attempt: an earlier attempt may have been applied.
@@ -73,6 +87,7 @@ struct Limits {
 struct ReadLimits {
     timeout_ms: Option<u32>,
     after_index: Option<u64>,
+    max_stale_ms: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -99,6 +114,20 @@ pub(super) struct Answered {
     pub(super) index: u64,
     /// Answer of the state machine.
     pub(super) result: Bytes,
+    pub(super) stale: Stale,
+}
+
+/// How old an answer can be, in milliseconds. `None` for a read without `max_stale_ms`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Stale(pub(super) Option<u64>);
+
+impl Stale {
+    /// Adds the header to the response, or to the problem.
+    pub(super) fn mark(self, response: impl IntoResponse) -> Response {
+        let mut response = response.into_response();
+        response.headers_mut().extend(self.0.map(|ms| (headers::STALE_MS, ms.into())));
+        response
+    }
 }
 
 impl Api {
@@ -123,8 +152,8 @@ impl Api {
 
     /// Reads the headers and parameters of a read, which can also wait for a change.
     pub(super) fn read_options(&self, head: &Parts) -> Result<RequestOptions, Problem> {
-        let ReadLimits { timeout_ms, after_index } = parameters(head)?;
-        Ok(self.options_within(head, timeout_ms)?.after(after_index))
+        let ReadLimits { timeout_ms, after_index, max_stale_ms } = parameters(head)?;
+        self.options_within(head, timeout_ms)?.of_read(after_index, max_stale_ms)
     }
 
     pub(super) fn options_within(
@@ -142,6 +171,7 @@ impl Api {
             forward: headers::forward(&head.headers)?,
             for_kv: head.uri.path().starts_with("/v1/kv"),
             after_index: 0,
+            max_stale_ms: None,
             // The RPC handlers apply the limit of this node.
             timeout: timeout.min(MAX_TIMEOUT),
         })
@@ -196,14 +226,21 @@ impl Api {
         options: RequestOptions,
         query: Bytes,
     ) -> Result<Answered, Problem> {
-        let RequestOptions { after_index, forward, for_kv, .. } = options;
-        let request = Query { query, after_index, forward, for_kv };
-        let answer = self.one_request().query(options.context(), request).await;
-        let Answer { read_index: index, outcome } =
+        let RequestOptions { after_index, max_stale_ms, forward, for_kv, .. } = options;
+        let (server, context) = (self.one_request(), options.context());
+        let answer = if let Some(max_stale_ms) = max_stale_ms {
+            let request = RecentQuery { query, max_stale_ms, forward, for_kv };
+            Box::pin(server.answer_recent(context.deadline, request)).await
+        } else {
+            let request = Query { query, after_index, forward, for_kv };
+            server.query(context, request).await.map(RecentAnswer::from)
+        };
+        let RecentAnswer { answer: Answer { read_index: index, outcome }, stale_ms } =
             self.explain(answer.map_err(|error| self.query_problem(options, &error))).await?;
+        let stale = Stale(max_stale_ms.and(Some(stale_ms)));
         match outcome {
-            Outcome::Done(result) => Ok(Answered { index, result }),
-            Outcome::AlreadyApplied => Ok(Answered { index, result: Bytes::new() }),
+            Outcome::Done(result) => Ok(Answered { index, result, stale }),
+            Outcome::AlreadyApplied => Ok(Answered { index, result: Bytes::new(), stale }),
             Outcome::Refused(reason) => Err(refused_by_machine(index, &reason)),
         }
     }
@@ -212,7 +249,8 @@ impl Api {
     async fn explain<T>(&self, result: Result<T, Problem>) -> Result<T, Problem> {
         match result {
             Err(problem) if problem.may_lack_a_leader() => {
-                let condition = tokio::time::timeout(CAUSE_TIMEOUT, self.server.condition()).await;
+                let condition =
+                    Box::pin(tokio::time::timeout(CAUSE_TIMEOUT, self.server.condition())).await;
                 Err(problem.with_cause(condition.ok().flatten().and_then(|found| found.failure)))
             }
             result => result,

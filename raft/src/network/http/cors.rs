@@ -14,8 +14,8 @@ use super::api::Api;
 use super::problem::{Kind, Problem};
 
 /// The response headers that a page may read.
-const EXPOSED: &str =
-    "etag, retry-after, outrigger-index, outrigger-leader, outrigger-result, outrigger-session";
+const EXPOSED: &str = "etag, retry-after, outrigger-index, outrigger-leader, outrigger-result, outrigger-session, \
+     outrigger-stale-ms";
 
 /// Returns an origin as browsers send it. `None` for anything else, also for `*` and `null`: they
 /// would let every web page write.

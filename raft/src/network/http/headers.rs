@@ -15,6 +15,8 @@ pub(super) const ACKED_BELOW: HeaderName = HeaderName::from_static("outrigger-ac
 pub(super) const FORWARD: HeaderName = HeaderName::from_static("outrigger-forward");
 /// Response: log index of the command, or the index up to which a read saw the log.
 pub(super) const INDEX: HeaderName = HeaderName::from_static("outrigger-index");
+/// Response to a read with `max_stale_ms`: how old the answer can be, in milliseconds.
+pub(super) const STALE_MS: HeaderName = HeaderName::from_static("outrigger-stale-ms");
 /// Response: `not-kept` if the result of a repeated command is no longer known.
 pub(super) const RESULT: HeaderName = HeaderName::from_static("outrigger-result");
 /// Response: URL of the leader.

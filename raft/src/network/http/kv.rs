@@ -1,6 +1,7 @@
 //! The routes of single keys: `/v1/kv/KEY`.
 
 use axum::extract::{Request, State};
+use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -49,8 +50,13 @@ pub(super) async fn delete(State(api): State<Api>, request: Request) -> Result<R
 pub(super) async fn get(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
     let (head, _) = request.into_parts();
     let (options, key) = (api.read_options(&head)?, key(&head.uri)?);
-    let Answered { index, result } = api.query(options, encode(&Command::Gets { key })?).await?;
-    match decode_versioned(&result) {
+    let query = encode(&Command::Gets { key })?;
+    let Answered { index, result, stale } = api.query(options, query).await?;
+    Ok(stale.mark(value(&head, index, &result)))
+}
+
+fn value(head: &Parts, index: u64, result: &Bytes) -> Result<Response, Problem> {
+    match decode_versioned(result) {
         Ok(Some(found)) if !conditions::is_wanted(&head.headers, found.index) => {
             let detail = format!("the key was last changed at index {}", found.index);
             Err(Problem::new(Kind::PreconditionFailed, detail).at(index))

@@ -25,6 +25,7 @@ const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 struct Listing {
     timeout_ms: Option<u32>,
     after_index: Option<u64>,
+    max_stale_ms: Option<u64>,
     limit: Option<u32>,
     #[serde(default)]
     keys_only: bool,
@@ -36,7 +37,8 @@ struct Listing {
 
 pub(super) async fn list(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
     let (head, _) = request.into_parts();
-    let Listing { timeout_ms, after_index, limit, keys_only, .. } = parameters(&head)?;
+    let Listing { timeout_ms, after_index, max_stale_ms, limit, keys_only, .. } =
+        parameters(&head)?;
     let limit = limit.unwrap_or(DEFAULT_LIST_PAIRS);
     if !(1..=MAX_LIST_PAIRS).contains(&limit) {
         return Err(Problem::bad_request(format!(
@@ -46,12 +48,13 @@ pub(super) async fn list(State(api): State<Api>, request: Request) -> Result<Res
     let text = head.uri.query().unwrap_or_default();
     let (prefix, after) = (bytes_of(text, "prefix"), bytes_of(text, "after"));
     let range = Range { prefix, after, limit, keys_only };
-    let options = api.options_within(&head, timeout_ms)?.after(after_index);
-    let Answered { index, result } = api.query(options, encode(&Command::List(range))?).await?;
+    let options = api.options_within(&head, timeout_ms)?.of_read(after_index, max_stale_ms)?;
+    let Answered { index, result, stale } =
+        api.query(options, encode(&Command::List(range))?).await?;
     let list = decode_list(&result).map_err(|_malformed| wrong_machine().at(index))?;
     let mut document = list.to_json();
     document["read_index"] = json!(index);
-    Ok(body::json(index, &document))
+    Ok(stale.mark(body::json(index, &document)))
 }
 
 /// Returns a parameter as bytes. Parsing it as text would change bytes that are not UTF-8.

@@ -4,6 +4,7 @@
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use protocol::client::recent::NO_LEADER;
 use protocol::client::{QueryError, SubmitError};
 use protocol::kv::json::with_bytes;
 use serde::Serialize;
@@ -316,6 +317,7 @@ pub(super) fn query_problem(error: &QueryError, forward: bool) -> Problem {
         QueryError::NotLeader { .. } => Kind::NotTheLeader,
         QueryError::Busy => Kind::Busy,
         QueryError::TooLarge { .. } => Kind::TooLarge,
+        QueryError::Unavailable { reason } if reason.ends_with(NO_LEADER) => Kind::NoLeader,
         QueryError::Unavailable { .. } => Kind::Unavailable,
         QueryError::MachineFails { .. } => Kind::MachineFails,
         QueryError::Refused { .. } => Kind::RefusedByMachine,

@@ -28,8 +28,8 @@ pub(super) async fn query(State(api): State<Api>, request: Request) -> Result<Re
     let (head, body) = request.into_parts();
     let options = api.read_options(&head)?;
     let query = body::read(body, MAX_COMMAND_BYTES).await?;
-    let Answered { index, result } = api.query(options, query).await?;
-    Ok(body::raw(index, result))
+    let Answered { index, result, stale } = api.query(options, query).await?;
+    Ok(stale.mark(body::raw(index, result)))
 }
 
 pub(super) async fn open_session(

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use protocol::client::introduction::Introduction;
 use protocol::client::operation::{Operate, OperationError, OperationOutcome};
 use protocol::client::{
@@ -17,7 +18,8 @@ use protocol::member::MAX_SEEDS;
 use protocol::settings::log;
 use protocol::token::{Denied, Role};
 use tarpc::context::Context;
-use tokio::sync::oneshot;
+use tokio::sync::{SemaphorePermit, oneshot};
+use tokio::time::timeout_at;
 
 use super::audit;
 use super::shared::Shared;
@@ -65,7 +67,74 @@ impl ClientServer {
     }
 
     fn due(&self, context: Context) -> Instant {
-        answer_deadline(context).min(Instant::now() + self.shared.request_timeout)
+        self.due_from(Instant::now(), context.deadline)
+    }
+
+    pub(super) fn due_from(&self, now: Instant, deadline: Instant) -> Instant {
+        before_deadline(now, deadline).min(now + self.shared.request_timeout)
+    }
+
+    pub(super) async fn answer_submit(
+        &self,
+        started: Instant,
+        deadline: Instant,
+        request: Submit,
+    ) -> Result<Submitted, SubmitError> {
+        self.role.require(Role::Write)?;
+        let submitted = match self.backlog.hold(request.command) {
+            Some(command) => {
+                let request = Submit { command, ..request };
+                self.submit_until(self.due_from(started, deadline), request).await
+            }
+            None => Err(SubmitError::Busy),
+        };
+        self.end_submit(started.elapsed(), submitted)
+    }
+
+    /// Counts a command that has ended, and its result in the backlog.
+    pub(super) fn end_submit(
+        &self,
+        took: Duration,
+        submitted: Result<Submitted, SubmitError>,
+    ) -> Result<Submitted, SubmitError> {
+        // If the result does not fit into the backlog, the client learns only that the command was
+        // applied.
+        let submitted = submitted.map(|Submitted { index, outcome }| {
+            let outcome = self.backlog.hold_outcome(outcome).unwrap_or(Outcome::AlreadyApplied);
+            Submitted { index, outcome }
+        });
+        self.shared.metrics.note_submit(took, &submitted);
+        submitted
+    }
+
+    pub(super) async fn answer_query(
+        &self,
+        deadline: Instant,
+        request: Query,
+    ) -> Result<Answer, QueryError> {
+        let mut started = Instant::now();
+        let due = self.due_from(started, deadline);
+        let held = self.backlog.hold(request.query);
+        if request.after_index > 0 && held.is_some() {
+            Box::pin(self.wait_for_change(due, request.after_index)).await;
+            started = Instant::now();
+        }
+        let answer = match self.begin_read(due, held).await {
+            Ok((query, _turn)) => self.query_until(due, Query { query, ..request }).await,
+            Err(busy) => Err(busy),
+        };
+        self.shared.metrics.note_query(started.elapsed(), &answer);
+        answer
+    }
+
+    /// Waits until the connection may start another read, with a query that its backlog has `held`.
+    pub(super) async fn begin_read(
+        &self,
+        due: Instant,
+        held: Option<Bytes>,
+    ) -> Result<(Bytes, Option<SemaphorePermit<'_>>), QueryError> {
+        let turn = timeout_at(due.into(), self.backlog.begin_read()).await.ok();
+        held.filter(|_| !self.backlog.is_full()).zip(turn).ok_or(QueryError::Busy)
     }
 
     /// Returns the status of the core. `None` if the first stage has ended.
@@ -98,42 +167,11 @@ impl ClientService for ClientServer {
     }
 
     async fn submit(self, context: Context, request: Submit) -> Result<Submitted, SubmitError> {
-        self.role.require(Role::Write)?;
-        let started = Instant::now();
-        let submitted = match self.backlog.hold(request.command) {
-            Some(command) => {
-                let request = Submit { command, ..request };
-                self.submit_until(self.due(context), request).await
-            }
-            None => Err(SubmitError::Busy),
-        };
-        // If the result does not fit into the backlog, the client learns only that the command was
-        // applied.
-        let submitted = submitted.map(|Submitted { index, outcome }| {
-            let outcome = self.backlog.hold_outcome(outcome).unwrap_or(Outcome::AlreadyApplied);
-            Submitted { index, outcome }
-        });
-        self.shared.metrics.note_submit(started.elapsed(), &submitted);
-        submitted
+        self.answer_submit(Instant::now(), context.deadline, request).await
     }
 
     async fn query(self, context: Context, request: Query) -> Result<Answer, QueryError> {
-        let due = self.due(context);
-        let held = self.backlog.hold(request.query);
-        if request.after_index > 0 && held.is_some() {
-            self.wait_for_change(due, request.after_index).await;
-        }
-        let started = Instant::now();
-        let read = tokio::time::timeout_at(due.into(), self.backlog.begin_read()).await;
-        let answer = match held.filter(|_| read.is_ok() && !self.backlog.is_full()) {
-            Some(query) => {
-                let request = Query { query, ..request };
-                self.query_until(due, request).await
-            }
-            None => Err(QueryError::Busy),
-        };
-        self.shared.metrics.note_query(started.elapsed(), &answer);
-        answer
+        self.answer_query(context.deadline, request).await
     }
 
     async fn status(self, _: Context) -> NodeStatus {
@@ -285,9 +323,13 @@ fn log_filter(node: &str, wanted: Option<&str>) -> Result<LogFilter, String> {
 
 /// Returns when the answer to a call must be sent.
 pub(super) fn answer_deadline(context: Context) -> Instant {
+    before_deadline(Instant::now(), context.deadline)
+}
+
+fn before_deadline(now: Instant, deadline: Instant) -> Instant {
     let (least, most) = ANSWER_MARGIN;
-    let margin = context.deadline.saturating_duration_since(Instant::now()) / 8;
-    context.deadline.checked_sub(margin.clamp(least, most)).unwrap_or(context.deadline)
+    let margin = deadline.saturating_duration_since(now) / 8;
+    deadline.checked_sub(margin.clamp(least, most)).unwrap_or(deadline)
 }
 
 fn configured(membership: &Membership, id: NodeId) -> &'static str {

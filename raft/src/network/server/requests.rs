@@ -1,7 +1,6 @@
 //! Commands and reads. They go to the first stage of the leader. A node that is not the leader
 //! forwards them, and waits for a new leader during an election.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -20,8 +19,8 @@ use crate::in_ticks;
 use crate::network::forward::{Failure, ForwardItem, Forwarded};
 use crate::network::peer_contract::{Forward, ForwardResponse};
 use crate::pipeline::digest_entries::{EntriesEvent, MAX_WAITING_CALLERS, Submission};
-use crate::pipeline::machine_link::record;
-use crate::pipeline::{QueryOutcome, StageError, SubmitOutcome};
+use crate::pipeline::machine_link::{KnownMachine, record};
+use crate::pipeline::{QueryOutcome, Reply, StageError, SubmitOutcome, Ticket};
 
 /// The leader's own timeout error may arrive this long after the deadline.
 const LEADER_ANSWER_MARGIN: Duration = Duration::from_millis(100);
@@ -87,19 +86,13 @@ impl ClientServer {
         due: Instant,
         request: Query,
     ) -> Result<Answer, QueryError> {
-        check_size(&request.query)
-            .map_err(|(bytes, limit)| QueryError::TooLarge { bytes, limit })?;
-        self.check_type(request.for_kv).map_err(|reason| QueryError::Refused { reason })?;
-        let _waits = self.shared.metrics.requests_waiting.issue();
-        if self.is_busy() {
-            return Err(QueryError::Busy);
-        }
+        let _waits = self.admit_query(&request.query, request.for_kv)?;
         let mut search = LeaderSearch::new(self, due);
         // Time for a former leader to report an error of its state machine. The query may have
         // broken that state machine, so the next leader must not get the query.
         let grace = self.shared.election_timeout;
         loop {
-            let leader = match self.read(due, request.query.clone()).await {
+            let leader = match self.read(due, &request.query).await {
                 Ok(answer) => return Ok(answer),
                 Err(StageError::NotLeader { leader }) => leader,
                 Err(StageError::NotReady) => return Err(QueryError::Busy),
@@ -108,16 +101,22 @@ impl ClientServer {
             if !request.forward {
                 return Err(QueryError::NotLeader { hint: self.hint(leader) });
             }
-            match self
-                .ask_leader(&mut search, leader, grace, Forward::Query(request.clone()))
-                .await?
-            {
+            let forward = Forward::Query(request.clone());
+            match Box::pin(self.ask_leader(&mut search, leader, grace, forward)).await? {
                 Attempt::Answered(ForwardResponse::Query(answer)) => return self.hold(answer?),
                 Attempt::Answered(_) => return Err(Failure::invalid_answer().into()),
                 // A read changes nothing, so it can be repeated.
                 Attempt::Refused | Attempt::Unanswered => {}
             }
         }
+    }
+
+    /// Checks a read, and counts it as waiting.
+    pub(super) fn admit_query(&self, query: &Bytes, for_kv: bool) -> Result<Ticket, QueryError> {
+        check_size(query).map_err(|(bytes, limit)| QueryError::TooLarge { bytes, limit })?;
+        self.check_type(for_kv).map_err(|reason| QueryError::Refused { reason })?;
+        let waits = self.shared.metrics.requests_waiting.issue();
+        if self.is_busy() { Err(QueryError::Busy) } else { Ok(waits) }
     }
 
     /// Counts an answer of the leader in the backlog until it is sent to the client. The second
@@ -138,17 +137,24 @@ impl ClientServer {
             self.wait_for_record(due, &request.command).await?;
         }
         let leads = *self.shared.leader.borrow() == Some(self.shared.node.id);
-        if kind == Kind::Apply && leads {
-            let cluster = Arc::clone(&self.shared.commits.borrow().cluster_machine);
-            if self.shared.machine.borrow().is_of_another_type(&cluster) {
-                // The leadership moves to another node within about a second.
-                return Err(StageError::NotReady);
-            }
-            if self.shared.machine.borrow().validates(&request.command) {
-                let machine = self.shared.machine.borrow().clone();
-                Box::pin(machine.validate(request.command.clone())).await?;
-            }
+        if kind == Kind::Apply
+            && leads
+            && let Some(machine) = self.validator(&request.command)?
+        {
+            let command = request.command.clone();
+            Box::pin(async move { machine.validate(command).await }).await?;
         }
+        let outcome = self.propose(due.saturating_duration_since(Instant::now()), kind, request)?;
+        outcome.await.map_err(|_gone| stopping())?
+    }
+
+    /// Queues a command that has passed all checks.
+    pub(super) fn propose(
+        &self,
+        timeout: Duration,
+        kind: Kind,
+        request: Submit,
+    ) -> Result<oneshot::Receiver<SubmitOutcome>, StageError<SubmitError>> {
         let (reply, outcome) = oneshot::channel();
         let event = EntriesEvent::Submit(Submission {
             kind,
@@ -156,11 +162,23 @@ impl ClientServer {
             sequence: request.sequence,
             acked_below: request.acked_below,
             body: request.command,
-            timeout_ticks: self.timeout_ticks(due),
+            timeout_ticks: in_ticks(timeout, self.shared.tick),
             reply,
         });
-        self.queue(event, SubmitError::Busy)?;
-        outcome.await.map_err(|_gone| unknown("this node is stopping"))?
+        self.queue(event, SubmitError::Busy).map(|()| outcome)
+    }
+
+    /// Returns the state machine of this leader, if it must check the command first.
+    fn validator(
+        &self,
+        command: &Bytes,
+    ) -> Result<Option<Box<KnownMachine>>, StageError<SubmitError>> {
+        let machine = self.shared.machine.borrow();
+        if machine.is_of_another_type(&self.shared.commits.borrow().cluster_machine) {
+            // The leadership moves to another node within about a second.
+            return Err(StageError::NotReady);
+        }
+        Ok(machine.validates(command).then(|| Box::new(machine.clone())))
     }
 
     /// Holds a request that uses the index of a key, until all nodes agree on the indexes.
@@ -174,16 +192,18 @@ impl ClientServer {
             // Not left to the first stage: it may lead by the time it gets the request.
             return Err(StageError::NotLeader { leader });
         }
-        let mut commits = shared.commits.clone();
-        let recorded = commits.wait_for(|status| !status.cluster_machine.is_empty());
-        let is_recorded = matches!(timeout_at(due.into(), recorded).await, Ok(Ok(_)));
+        let recorded = async {
+            let mut commits = shared.commits.clone();
+            commits.wait_for(|status| !status.cluster_machine.is_empty()).await.is_ok()
+        };
+        let is_recorded = Box::pin(timeout_at(due.into(), recorded)).await == Ok(true);
         is_recorded.then_some(()).ok_or(StageError::NotReady)
     }
 
     /// Refuses requests for the key-value store if the cluster runs another state machine.
     fn check_type(&self, for_kv: bool) -> Result<(), String> {
-        let cluster = Arc::clone(&self.shared.commits.borrow().cluster_machine);
-        self.shared.machine.borrow().check_type(for_kv, &cluster)
+        let machine = self.shared.machine.borrow();
+        machine.check_type(for_kv, &self.shared.commits.borrow().cluster_machine)
     }
 
     /// Applies a command through this node or the leader, and returns its outcome.
@@ -211,14 +231,14 @@ impl ClientServer {
             let leader = match self.submit_locally(due, kind, request.clone()).await {
                 Ok((index, outcome)) => return Ok(Submitted { index: index.0, outcome }),
                 Err(StageError::NotLeader { leader }) => leader,
-                Err(StageError::NotReady) if search.pause().await => continue,
+                Err(StageError::NotReady) if Box::pin(search.pause()).await => continue,
                 Err(StageError::NotReady) => break SubmitError::Busy,
                 Err(StageError::Final(error)) => break error,
             };
             if !request.forward {
                 break SubmitError::NotLeader { hint: self.hint(leader) };
             }
-            match self.ask_leader(&mut search, leader, grace, forward()).await {
+            match Box::pin(self.ask_leader(&mut search, leader, grace, forward())).await {
                 Ok(Attempt::Answered(ForwardResponse::Submit(Ok(done)))) => return Ok(done),
                 Ok(Attempt::Answered(ForwardResponse::Submit(Err(error)))) => break error,
                 Ok(Attempt::Answered(_)) => break Failure::invalid_answer().into(),
@@ -234,7 +254,7 @@ impl ClientServer {
     /// Forwards a request. If it reaches no leader, waits until another one is known.
     async fn ask_leader(
         &self,
-        search: &mut LeaderSearch,
+        search: &mut LeaderSearch<'_>,
         leader: Option<NodeId>,
         grace: Duration,
         request: Forward,
@@ -291,22 +311,33 @@ impl ClientServer {
     }
 
     /// Returns whether too many requests wait at this node.
-    fn is_busy(&self) -> bool {
+    pub(super) fn is_busy(&self) -> bool {
         self.shared.metrics.requests_waiting.outstanding() > MAX_WAITING_CALLERS
     }
 
-    async fn read(&self, due: Instant, query: Bytes) -> QueryOutcome {
-        self.wait_for_record(due, &query).await?;
+    fn read(&self, due: Instant, query: &Bytes) -> impl Future<Output = QueryOutcome> {
+        self.ask_stage(due, query, move |reply| {
+            let (timeout_ticks, backlog) = (self.timeout_ticks(due), self.backlog.clone());
+            EntriesEvent::Query { query: query.clone(), timeout_ticks, backlog, reply }
+        })
+    }
+
+    /// Gives the first stage the event for a query, and waits for its outcome.
+    pub(super) async fn ask_stage(
+        &self,
+        due: Instant,
+        query: &Bytes,
+        event: impl FnOnce(Reply<QueryOutcome>) -> EntriesEvent,
+    ) -> QueryOutcome {
+        self.wait_for_record(due, query).await?;
         let (reply, outcome) = oneshot::channel();
-        let (timeout_ticks, backlog) = (self.timeout_ticks(due), self.backlog.clone());
-        let event = EntriesEvent::Query { query, timeout_ticks, backlog, reply };
-        self.queue(event, QueryError::Busy)?;
+        self.queue(event(reply), QueryError::Busy)?;
         let stopped = || QueryError::Unavailable { reason: "this node is stopping".to_owned() };
         outcome.await.map_err(|_gone| stopped())?
     }
 
     /// Queues an event for the first stage. Fails with `busy` if the queue is full.
-    fn queue<E>(&self, event: EntriesEvent, busy: E) -> Result<(), StageError<E>> {
+    pub(super) fn queue<E>(&self, event: EntriesEvent, busy: E) -> Result<(), StageError<E>> {
         self.shared.inbox.try_send(event).map_err(|error| match error {
             TrySendError::Full(_) => StageError::Final(busy),
             TrySendError::Closed(_) => StageError::NotLeader { leader: None },
@@ -350,17 +381,17 @@ enum Attempt {
 
 /// Waits for a leader as long as an election may take, so that requests do not fail during an
 /// election.
-struct LeaderSearch {
-    leader: watch::Receiver<Option<NodeId>>,
+struct LeaderSearch<'a> {
+    leader: &'a watch::Receiver<Option<NodeId>>,
     due: Instant,
     timeout: Duration,
     /// Set at the first wait.
     until: Option<Instant>,
 }
 
-impl LeaderSearch {
-    fn new(server: &ClientServer, due: Instant) -> Self {
-        let (leader, timeout) = (server.shared.leader.clone(), server.shared.election_timeout);
+impl<'a> LeaderSearch<'a> {
+    fn new(server: &'a ClientServer, due: Instant) -> Self {
+        let (leader, timeout) = (&server.shared.leader, server.shared.election_timeout);
         Self { leader, due, timeout, until: None }
     }
 
@@ -370,8 +401,8 @@ impl LeaderSearch {
         if tried.is_none() && self.leader.borrow().is_some() && !self.pause().await {
             return false;
         }
-        let until = self.until();
-        let another = self.leader.wait_for(|known| known.is_some() && *known != tried);
+        let (until, mut leader) = (self.until(), self.leader.clone());
+        let another = leader.wait_for(|known| known.is_some() && *known != tried);
         timeout_at(until.into(), another).await.is_ok_and(|found| found.is_ok())
     }
 
@@ -404,6 +435,11 @@ fn with_earlier_attempt(earlier_attempt_open: bool, error: SubmitError) -> Submi
         return error;
     }
     unknown(&format!("the leader changed before it answered; answer of the new leader: {error}"))
+}
+
+/// The first stage has ended before it answered.
+pub(super) fn stopping() -> SubmitError {
+    unknown("this node is stopping")
 }
 
 fn unknown(reason: &str) -> SubmitError {

@@ -97,9 +97,11 @@ impl Batches {
         if self.in_flight.len() >= MAX_APPLIES_IN_FLIGHT || held.is_some_and(|held| held <= first) {
             return None;
         }
-        let mut blob = EntryBlobBuilder::default();
-        let mut batch = Vec::new();
-        let mut commands = 0;
+        let expected = self.unsent.len().min(self.pace.commands());
+        let bytes = self.unsent_bytes / self.unsent.len() * expected;
+        let mut blob = EntryBlobBuilder::with_capacity(bytes.min(BATCH_BYTES));
+        let mut batch = Vec::with_capacity(expected);
+        let (mut commands, mut private, mut session) = (0, 0, 0);
         while blob.len_bytes() < BATCH_BYTES
             && commands < self.pace.commands()
             && let Some(entry) = self.unsent.pop_front()
@@ -109,7 +111,10 @@ impl Batches {
             commands +=
                 usize::from(entry.header.kind == EntryKind::Command || !entry.command.is_empty());
             // The state machine may reveal the session id to other clients.
-            let session = public_session_id(entry.header.session);
+            if private != entry.header.session {
+                private = entry.header.session;
+                session = public_session_id(private);
+            }
             blob.push(&EntryHeader { session, ..entry.header }, &entry.command);
             let command_id = CommandId::new(entry.header.session, entry.header.sequence);
             batch.push(Sent { id: entry.id, command_id, refusal: entry.refusal });

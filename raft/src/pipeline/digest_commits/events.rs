@@ -84,6 +84,13 @@ pub enum MachineEvent {
         /// Its result.
         result: CommandResult,
     },
+    /// The state machine has answered [`MachineTask::Queries`].
+    AnsweredSome {
+        /// Id of the call.
+        call: u64,
+        /// Results of its first queries.
+        results: Vec<CommandResult>,
+    },
     /// The state machine has answered [`MachineTask::Checksum`].
     Checksum {
         /// As in the task.
@@ -129,6 +136,15 @@ pub enum MachineTask {
         bytes: Bytes,
         /// The cluster's time, for a state machine with an agenda.
         time_ms: Option<u64>,
+    },
+    /// Answer many queries. Only for a state machine that has announced it.
+    Queries {
+        /// Id for the answer.
+        call: u64,
+        /// Entries up to here must be applied first.
+        read_index: Index,
+        /// The queries.
+        queries: Vec<Bytes>,
     },
     /// Report the agenda, and start effects.
     Review(Review),

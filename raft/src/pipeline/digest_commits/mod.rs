@@ -28,7 +28,7 @@ use protocol::client::{Outcome, SubmitError};
 use protocol::level::{self, Level};
 use protocol::machine::entries::EntryKind;
 use protocol::machine::versions::Version;
-use protocol::machine::{CommandResult, agenda};
+use protocol::machine::{CommandResult, agenda, queries};
 
 pub use self::batches::MAX_QUEUED_BYTES;
 pub use self::checksums::Findings;
@@ -349,13 +349,21 @@ impl DigestCommits {
         }
     }
 
+    pub(super) fn can_answer_reads(&self) -> bool {
+        self.is_attached() && !self.health.is_broken()
+    }
+
     fn is_attached(&self) -> bool {
         matches!(self.machine, Machine::Attached)
     }
 
     fn on_machine_event(&mut self, event: MachineEvent) {
-        self.has_answered |=
-            matches!(event, MachineEvent::Applied { .. } | MachineEvent::Answered { .. });
+        self.has_answered |= matches!(
+            event,
+            MachineEvent::Applied { .. }
+                | MachineEvent::Answered { .. }
+                | MachineEvent::AnsweredSome { .. }
+        );
         match event {
             MachineEvent::Attached { attachment, applied, name, version } => {
                 self.levels.note_machine(&name, &version);
@@ -363,6 +371,7 @@ impl DigestCommits {
                 self.machine_name = name;
                 self.switching.running = Version::named_in(&version);
                 self.reviews.has_agenda = agenda::is_announced(&version);
+                self.reads.are_batched = queries::is_announced(&version);
                 self.attachment = attachment;
                 self.machine = Machine::Attaching { applied };
             }
@@ -378,7 +387,11 @@ impl DigestCommits {
             MachineEvent::Applied { results } => self.digest_results(results),
             MachineEvent::Answered { query, result } => {
                 self.checksums.is_touched = true;
-                self.reads.answer(query, outcome(result));
+                self.reads.answer(query, [outcome(result)]);
+            }
+            MachineEvent::AnsweredSome { call, results } => {
+                self.checksums.is_touched = true;
+                self.reads.answer(call, results.into_iter().map(outcome));
             }
             MachineEvent::Checksum { index, checksum } => {
                 self.checksums.answered(index, checksum, self.now);

@@ -13,9 +13,12 @@ use crate::consensus::{Index, NodeId, ReadId};
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::{QueryOutcome, Reply, StageError};
 
-/// Maximum number of queries that the state machine has at a time. With more queries, the last ones
-/// could time out before they are executed. A time-out ends the connection.
-const MAX_QUERIES_IN_FLIGHT: usize = 16;
+/// Maximum number of calls with queries that the state machine has at a time. With more, the last
+/// ones could time out before they are executed. A time-out ends the connection.
+const MAX_CALLS_IN_FLIGHT: usize = 16;
+/// A call with many queries is full at this number, or at this many bytes.
+const CALL_QUERIES: usize = 256;
+const CALL_BYTES: usize = 64 << 10;
 /// Maximum bytes of queries that the state machine has at a time, except for one longer query.
 const MAX_QUERY_BYTES_IN_FLIGHT: usize = 8 << 20;
 
@@ -67,14 +70,18 @@ pub struct Reads {
     all: BTreeMap<ReadId, Read>,
     /// Reads to send to the state machine, by their read index.
     queued: BTreeSet<(Index, ReadId)>,
-    /// Queries that the state machine has not answered yet, even if their callers timed out.
+    /// Calls that the state machine has not answered yet, even if their callers timed out. The key
+    /// is the first read of the call.
     unanswered: BTreeMap<ReadId, Sent>,
+    /// Whether the state machine takes many queries in one call.
+    pub(super) are_batched: bool,
 }
 
-/// A query that the state machine has.
-#[derive(Clone, Copy, Debug)]
+/// A call that the state machine has.
+#[derive(Debug)]
 struct Sent {
-    /// Last entry that the state machine got before the query.
+    reads: Vec<ReadId>,
+    /// Last entry that the state machine got before the call.
     after: Index,
     bytes: usize,
 }
@@ -119,7 +126,7 @@ impl Reads {
         }
     }
 
-    /// Returns the next read for the state machine, which has applied `applied`, and marks it as
+    /// Returns the next call for the state machine, which has applied `applied`, and marks it as
     /// sent. Refuses the reads of a client that does not read its answers.
     pub(super) fn next_ready(
         &mut self,
@@ -128,30 +135,64 @@ impl Reads {
         time_ms: Option<u64>,
     ) -> Option<MachineTask> {
         let unanswered_bytes: usize = self.unanswered.values().map(|sent| sent.bytes).sum();
-        if self.unanswered.len() >= MAX_QUERIES_IN_FLIGHT
+        if self.unanswered.len() >= MAX_CALLS_IN_FLIGHT
             || unanswered_bytes >= MAX_QUERY_BYTES_IN_FLIGHT
         {
             return None;
         }
-        while self.queued.first()?.0 <= applied {
-            let (read_index, id) = self.queued.pop_first()?;
+        let is_batch = self.are_batched && time_ms.is_none();
+        let mut sent = Sent { reads: Vec::new(), after: given, bytes: 0 };
+        let (mut queries, mut read_index) = (Vec::new(), Index(0));
+        while queries.len() < if is_batch { CALL_QUERIES } else { 1 }
+            && sent.bytes < CALL_BYTES
+            && self.queued.first().is_some_and(|(index, _)| *index <= applied)
+            && let Some((index, id)) = self.queued.pop_first()
+        {
             let read = self.all.get_mut(&id).expect("a read that ends leaves the queue");
-            if !read.backlog.is_full() {
-                read.times_asked += 1;
-                let bytes = read.query.clone();
-                self.unanswered.insert(id, Sent { after: given, bytes: bytes.len() });
-                return Some(MachineTask::Query { query: id.0, read_index, bytes, time_ms });
+            if read.backlog.is_full() {
+                self.end(id, Err(QueryError::Busy.into()));
+                continue;
             }
-            self.end(id, Err(QueryError::Busy.into()));
+            read.times_asked += 1;
+            sent.reads.push(id);
+            sent.bytes += read.query.len();
+            queries.push(read.query.clone());
+            read_index = index;
         }
-        None
+        let first = *sent.reads.first()?;
+        self.unanswered.insert(first, sent);
+        Some(if is_batch {
+            MachineTask::Queries { call: first.0, read_index, queries }
+        } else {
+            MachineTask::Query { query: first.0, read_index, bytes: queries.pop()?, time_ms }
+        })
     }
 
-    /// Takes an answer of the state machine. It counts as unread in its connection until it is
-    /// written.
-    pub(super) fn answer(&mut self, query: u64, outcome: Outcome) {
-        let id = ReadId(query);
-        let Some(read) = self.unanswered.remove(&id).and(self.all.get_mut(&id)) else { return };
+    /// Takes the answers to the first queries of a call, and queues the others again.
+    pub(super) fn answer(&mut self, call: u64, outcomes: impl IntoIterator<Item = Outcome>) {
+        let Some(sent) = self.unanswered.remove(&ReadId(call)) else { return };
+        let mut outcomes = outcomes.into_iter();
+        for id in sent.reads {
+            match outcomes.next() {
+                Some(outcome) => self.answer_one(id, outcome),
+                None => self.queue_again(id),
+            }
+        }
+    }
+
+    /// The state machine has not executed this query, so it is no suspect.
+    fn queue_again(&mut self, id: ReadId) {
+        let Some(read) = self.all.get_mut(&id) else { return };
+        read.times_asked -= 1;
+        match read.quorum.clone() {
+            Some(Err(refusal)) => self.end(id, Err(refusal)),
+            Some(Ok(())) | None => self.queued.extend(read.index.map(|index| (index, id))),
+        }
+    }
+
+    /// The answer counts as unread in its connection until it is written.
+    fn answer_one(&mut self, id: ReadId, outcome: Outcome) {
+        let Some(read) = self.all.get_mut(&id) else { return };
         let Some(outcome) = read.backlog.hold_outcome(outcome) else {
             return self.end(id, Err(QueryError::Busy.into()));
         };
@@ -165,7 +206,7 @@ impl Reads {
     /// Moves the unanswered reads back to the queue, because the state machine is disconnected.
     /// Refuses the reads that were sent twice.
     pub(super) fn ask_again(&mut self) {
-        for id in std::mem::take(&mut self.unanswered).into_keys() {
+        for id in std::mem::take(&mut self.unanswered).into_values().flat_map(|sent| sent.reads) {
             let Some(read) = self.all.get(&id) else { continue };
             // One of these queries may have broken the state machine. The others deserve a retry.
             if read.times_asked > 1 {
@@ -255,16 +296,37 @@ mod tests {
     #[test]
     fn answer_waits_for_the_confirmation() {
         let (mut reads, mut outcome) = asked();
-        reads.answer(ID.0, DONE);
+        reads.answer(ID.0, [DONE]);
         outcome.try_recv().unwrap_err();
         reads.confirm(ID, INDEX);
         assert_eq!(outcome.try_recv().unwrap(), Ok(Answer { read_index: 7, outcome: DONE }));
     }
 
     #[test]
+    fn queries_without_an_answer_go_into_the_next_call() {
+        let mut reads = Reads { are_batched: true, ..Reads::default() };
+        let mut outcomes = [1, 2, 3].map(|id| {
+            let (reply, outcome) = oneshot::channel();
+            let read = Read::new(id.to_string().into(), 9, Backlog::default(), reply);
+            reads.add(ReadId(id), read, None);
+            reads.confirm(ReadId(id), INDEX);
+            outcome
+        });
+        for (call, expected) in [(1, &["1", "2", "3"][..]), (2, &["2", "3"]), (3, &["3"])] {
+            let queries = expected.iter().map(|query| Bytes::from(*query)).collect();
+            let task = MachineTask::Queries { call, read_index: INDEX, queries };
+            assert_eq!(reads.next_ready(INDEX, INDEX, None), Some(task));
+            reads.answer(call, [Outcome::Done(expected[0].into())]);
+        }
+        for (outcome, result) in outcomes.iter_mut().zip(["1", "2", "3"]) {
+            assert_eq!(outcome.try_recv().unwrap().unwrap().outcome, Outcome::Done(result.into()));
+        }
+    }
+
+    #[test]
     fn deposed_leader_does_not_answer() {
         let (mut reads, mut outcome) = asked();
-        reads.answer(ID.0, DONE);
+        reads.answer(ID.0, [DONE]);
         reads.refuse(ID, DEPOSED);
         assert_eq!(outcome.try_recv().unwrap(), Err(DEPOSED));
     }
@@ -276,7 +338,7 @@ mod tests {
             reads.refuse(ID, DEPOSED);
             outcome.try_recv().unwrap_err();
             if answers {
-                reads.answer(ID.0, DONE);
+                reads.answer(ID.0, [DONE]);
             } else {
                 reads.ask_again();
             }

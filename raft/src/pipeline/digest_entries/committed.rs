@@ -1,8 +1,11 @@
 //! Gives the committed entries to the second stage, from memory or from disk, as it has room.
 
 use super::{DigestEntries, EntriesActions, FetchFor};
-use crate::consensus::{Entry, Fetch, Input, LogId, MachineState};
+use crate::consensus::{Entry, Fetch, Input, LogId, MachineState, RoleName};
 use crate::pipeline::digest_commits::{CommitsEvent, DigestCommits, MAX_QUEUED_BYTES, MachineCall};
+
+/// A follower gives this many entries to its state machine without waiting for the next tick.
+const BULK_ENTRIES: u64 = 256;
 
 impl DigestEntries {
     /// Runs the second stage on its events and on the committed entries. Call it after each
@@ -11,6 +14,24 @@ impl DigestEntries {
     /// One run takes at most [`MAX_QUEUED_BYTES`] of entries, so that a long replay does not delay
     /// the heartbeats. The next event or tick continues it.
     pub fn digest_commits(&mut self, events: &mut Vec<CommitsEvent>) -> EntriesActions {
+        self.run_second_stage(events, true)
+    }
+
+    /// Like [`Self::digest_commits`], but a follower takes entries only once a tick, unless there
+    /// are many. No caller waits for them, so its state machine need not wake up for each batch.
+    pub fn digest_commits_in_bulk(&mut self, events: &mut Vec<CommitsEvent>) -> EntriesActions {
+        let ready = self.raft().ready_index();
+        let is_due = self.raft().role() == RoleName::Leader
+            || self.caught_up_at != Some(self.now)
+            || ready.0 >= self.commits.wanted().0.0 + BULK_ENTRIES;
+        let actions = self.run_second_stage(events, is_due);
+        if is_due {
+            self.caught_up_at = (self.commits.wanted().0 > ready).then_some(self.now);
+        }
+        actions
+    }
+
+    fn run_second_stage(&mut self, events: &mut Vec<CommitsEvent>, takes: bool) -> EntriesActions {
         let applied_before = self.commits.applied();
         self.commits.handle(events);
         if let Some(last) = self.raft().snapshot().map(|snapshot| snapshot.last.index) {
@@ -19,7 +40,8 @@ impl DigestEntries {
         if let Some(applied) = self.commits.attaching() {
             self.attach(applied);
         }
-        let mut actions = EntriesActions { taken: self.next_entries(), ..Default::default() };
+        let taken = if takes { self.next_entries() } else { Vec::new() };
+        let mut actions = EntriesActions { taken, ..Default::default() };
         let leader = self.raft().leader();
         for entry in &actions.taken {
             self.commits.take(entry, self.pending.take_committed(entry.id, leader));
@@ -30,7 +52,9 @@ impl DigestEntries {
         if self.commits.applied() != applied_before {
             self.step(Input::Applied(self.commits.applied()), &mut actions);
         }
-        self.begin_fetch(&mut actions);
+        if takes {
+            self.begin_fetch(&mut actions);
+        }
         actions
     }
 

@@ -9,7 +9,7 @@ use protocol::machine::agenda::Position;
 use tokio::sync::oneshot;
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
-use super::{Condition, Greeted, Heard};
+use super::{Condition, CopyAge, Greeted, Heard, Mark};
 use crate::command::Kind;
 use crate::consensus::{
     BatchNo, Entry, Envelope, Event, Fetch, HardState, Index, LogId, MachineState, Membership,
@@ -58,6 +58,23 @@ pub enum EntriesEvent {
         /// Gets the outcome.
         reply: Reply<QueryOutcome>,
     },
+    /// Asks how old the copy of this node is.
+    CopyAge(Reply<CopyAge>),
+    /// A client's read that the copy of this node answers, whichever node leads.
+    QueryCopy {
+        /// Bytes for the state machine.
+        query: Bytes,
+        /// The answer must include this entry.
+        index: Index,
+        /// Timeout of the caller, in ticks.
+        timeout_ticks: u64,
+        /// Unread answers of the caller's connection.
+        backlog: Backlog,
+        /// Gets the outcome.
+        reply: Reply<QueryOutcome>,
+    },
+    /// A linearizable read has proven this mark.
+    Proven(Mark),
     /// A request from a peer. The answer goes to `reply`.
     PeerRequest {
         /// The request. This stage sets its token.

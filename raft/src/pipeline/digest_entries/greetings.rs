@@ -6,8 +6,8 @@ use protocol::wire::or_default;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
-use super::DigestEntries;
 use super::condition::Majority;
+use super::{AgedMark, DigestEntries};
 use crate::consensus::{Index, LogId, NodeId, Status};
 use crate::membership::starts::{Opener, Start, Testimony};
 use crate::pipeline::digest_commits::{Findings, Raised};
@@ -47,6 +47,9 @@ pub struct Greeting {
     /// From a leader: the timers and effects of its program.
     #[serde(deserialize_with = "or_default")]
     pub effects: Option<EffectsStatus>,
+    /// How far the log was some time ago. The receiver learns from it how old its copy is.
+    #[serde(deserialize_with = "or_default")]
+    pub mark: Option<AgedMark>,
 }
 
 /// A greeting from a peer.
@@ -101,6 +104,7 @@ impl DigestEntries {
             findings: Some(self.commits.findings()),
             raised: self.raised().map(|(raised, text)| (raised, text.to_owned())),
             effects: self.effects_status().filter(|_| status.leader == Some(status.id)),
+            mark: self.freshness.for_peer(),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }
@@ -148,6 +152,9 @@ impl DigestEntries {
         }
         if let Turn::Answer(asked_ms) = turn {
             self.clock.read_peer(peer, greeting.clock_ms, asked_ms);
+            if let Some(mark) = greeting.mark {
+                self.freshness.note_of_peer(mark, asked_ms, self.commits.applied());
+            }
         }
         if self.starts.refusal().is_some() {
             let waited = self.now - *self.refused_at.get_or_insert(self.now);

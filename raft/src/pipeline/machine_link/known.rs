@@ -19,7 +19,7 @@ pub struct KnownMachine {
     /// Whether the state machine asks for a snapshot.
     pub wants_snapshot: bool,
     /// Commands of at least this length must be validated.
-    validate_from_bytes: Option<u64>,
+    pub(crate) validate_from_bytes: Option<u64>,
     /// The newest connection, and the boot number for its calls.
     pub(super) connection: Option<(StateMachineServiceClient, u64)>,
 }

@@ -20,6 +20,7 @@ use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
 use protocol::machine::agenda::{self, Report};
 use protocol::machine::failure::{ENDED, PANICKED, STARTING, SWITCHING};
+use protocol::machine::queries::{Answers, Queries};
 use protocol::machine::{
     self as contract, AccessError, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION,
     CommandResult, Discard, PROGRAM_TYPE, Query, StateMachineServiceClient,
@@ -314,6 +315,11 @@ impl Link {
                 let call = send_now(ask(client, query, request, limit(QUERY_TIMEOUT))).await;
                 others.push(call);
             }
+            MachineTask::Queries { call, read_index, queries } => {
+                let queries = Queries { boot, min_applied_index: read_index.0, queries };
+                let call = send_now(ask_many(client, call, queries)).await;
+                others.push(call);
+            }
             MachineTask::Review(request) => {
                 let request = agenda::Call::Review(boot, request).into_query();
                 others.push(review(client, request).boxed());
@@ -448,6 +454,16 @@ async fn ask(
         Err(error) => format!("no answer to a query: {error}"),
     };
     Err(Down::Broken(broken))
+}
+
+async fn ask_many(client: StateMachineServiceClient, call: u64, queries: Queries) -> CallResult {
+    let request = queries.into_query();
+    if let MachineEvent::Answered { result, .. } = ask(client, call, request, QUERY_TIMEOUT).await?
+        && let Some(Answers(results)) = Answers::of(&result).filter(|some| !some.0.is_empty())
+    {
+        return Ok(MachineEvent::AnsweredSome { call, results });
+    }
+    Err(Down::Broken("gave an invalid answer to queries".to_owned()))
 }
 
 #[cfg(test)]

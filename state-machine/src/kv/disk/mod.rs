@@ -16,7 +16,8 @@
 //! complete store is in use. The next start deletes the others.
 //!
 //! Changes are collected in memory. They are written to the store as one batch on a sync, or when
-//! they reach a size limit. After a crash, the state is the one after the last written batch.
+//! they reach a size limit. Meanwhile the next changes are collected. After a crash, the state is
+//! the one after the last written batch.
 //!
 //! Keys in the keyspace:
 //!
@@ -31,11 +32,13 @@
 
 mod checks;
 mod directory;
+mod flush;
 mod loading;
 mod overlay;
 mod position;
 mod store;
 
+use std::mem::take;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
@@ -49,6 +52,7 @@ use crate::files::sync_directory;
 use crate::machine::{LogId, MachineError, RestoreFailure};
 use checks::{damaged, guard_opening, note_synced, synced_index};
 use directory::{current_store, read_current, remove_other_stores, write_current};
+use flush::Flush;
 use loading::Loading;
 use overlay::Overlay;
 use store::Store;
@@ -56,6 +60,10 @@ use store::Store;
 /// An engine with its own data directory.
 pub struct DiskEngine {
     directory: PathBuf,
+    /// The changes before those of `overlay`.
+    flush: Option<Flush>,
+    /// Whether a sync waits for the end of `flush`.
+    owes_sync: bool,
     store: Store,
     /// Changes that are not in the store yet.
     overlay: Overlay,
@@ -84,6 +92,8 @@ impl DiskEngine {
         note_synced(directory, durable_index);
         Ok(DiskEngine {
             directory: directory.to_owned(),
+            flush: None,
+            owes_sync: false,
             store,
             overlay: Overlay::default(),
             applied,
@@ -97,13 +107,27 @@ impl DiskEngine {
         open_store(directory)?.pairs_from(Bound::Unbounded).try_for_each(|pair| pair.map(drop))
     }
 
-    /// Writes the collected changes to the store, as one batch.
-    fn flush(&mut self) -> Result<(), MachineError> {
-        if self.store.position.applied != self.applied || !self.overlay.changes().is_empty() {
-            self.store.write(self.overlay.changes(), self.applied)?;
-            self.overlay.clear();
+    /// Begins to write the collected changes to the store, as one batch, after the batch before.
+    fn begin_flush(&mut self) -> Result<(), MachineError> {
+        self.finish_flush()?;
+        let (changes, is_synced) = (take(&mut self.overlay), take(&mut self.owes_sync));
+        self.flush = Some(Flush::begin(&self.store, changes, self.applied, is_synced));
+        Ok(())
+    }
+
+    fn finish_flush(&mut self) -> Result<(), MachineError> {
+        let Some(flush) = self.flush.take() else { return Ok(()) };
+        let is_synced = flush.is_synced;
+        self.store.position = flush.finish()?;
+        if is_synced {
+            self.durable_index = self.store.position.applied.index;
+            note_synced(&self.directory, self.durable_index);
         }
         Ok(())
+    }
+
+    fn is_flushing(&self) -> bool {
+        self.flush.as_ref().is_some_and(|flush| !flush.has_ended())
     }
 
     /// Records the store to use after the next start.
@@ -159,7 +183,7 @@ impl Engine for DiskEngine {
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, MachineError> {
-        match self.overlay.get(key) {
+        match self.overlay.get(key).or_else(|| self.flush.as_ref()?.changes.get(key)) {
             Some(change) => Ok(change.clone()),
             None => self.store.get(key),
         }
@@ -168,19 +192,34 @@ impl Engine for DiskEngine {
     fn write(&mut self, changes: Changes, applied: LogId) -> Result<(), MachineError> {
         self.overlay.add(changes);
         self.applied = applied;
-        if self.overlay.is_full() { self.flush() } else { Ok(()) }
+        if self.overlay.is_full() { self.begin_flush() } else { Ok(()) }
     }
 
     fn sync(&mut self) -> Result<(), MachineError> {
-        self.flush()?;
-        self.store.sync(PersistMode::SyncData)?;
-        self.durable_index = self.applied.index;
-        note_synced(&self.directory, self.durable_index);
-        Ok(())
+        self.owes_sync = true;
+        self.begin_flush()?;
+        self.finish_flush()
+    }
+
+    fn begin_sync(&mut self) -> Result<(), MachineError> {
+        self.owes_sync = true;
+        self.poll().map(drop)
+    }
+
+    fn poll(&mut self) -> Result<bool, MachineError> {
+        if !self.is_flushing() {
+            if self.owes_sync { self.begin_flush() } else { self.finish_flush() }?;
+        }
+        Ok(self.flush.is_some())
+    }
+
+    fn has_room(&self) -> bool {
+        !(self.overlay.is_half_full() && self.is_flushing())
     }
 
     fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs {
-        self.overlay.merge(self.store.pairs_from(from), from)
+        let layers = self.flush.iter().map(|flush| &flush.changes).chain([&self.overlay]);
+        layers.fold(self.store.pairs_from(from), |older, layer| layer.merge(older, from))
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
@@ -200,6 +239,7 @@ impl Engine for DiskEngine {
     }
 
     fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
+        self.finish_flush()?;
         let Some(loading) = &mut self.restoring else { return Ok(()) };
         loading.complete(applied).map_err(RestoreFailure::CannotStore)?;
         let number = loading.number();

@@ -22,7 +22,7 @@ const MAX_BYTES: usize = 4 << 20;
 const KEY_OVERHEAD_BYTES: usize = 80;
 
 /// The newest changes. Iterators share the map; the next change then copies it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Overlay {
     changes: Arc<Changes>,
     bytes: usize,
@@ -52,6 +52,10 @@ impl Overlay {
 
     pub(super) fn is_full(&self) -> bool {
         self.bytes >= MAX_BYTES
+    }
+
+    pub(super) fn is_half_full(&self) -> bool {
+        self.bytes >= MAX_BYTES / 2
     }
 
     pub(super) fn changes(&self) -> &Changes {

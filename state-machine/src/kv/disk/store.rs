@@ -4,8 +4,10 @@ use std::fs;
 use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use fjall::compaction::Leveled;
 use fjall::{
     Database, Guard, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode, Readable,
 };
@@ -21,7 +23,12 @@ const KEYSPACE: &str = "kv";
 const USER_PREFIX: u8 = 1;
 
 /// With one worker, the journal grows past its limit, and the next start replays it for 30 seconds.
-const WORKERS: usize = 2;
+/// The first of several workers only flushes, and it spins while all the others are compacting.
+const WORKERS: usize = 4;
+/// New tables are merged into the older ones when there are this many. With fjall's defaults, each
+/// 12 MiB of changes would rewrite up to 256 MiB.
+const NEW_TABLES: u8 = 12;
+const TABLE_BYTES: u64 = 8 << 20;
 const MAX_JOURNAL_BYTES: u64 = 64 << 20;
 /// Small, because most of the apply time is the search in the memtable, which should fit the CPU
 /// caches.
@@ -30,6 +37,8 @@ const CACHE_BYTES: u64 = 64 << 20;
 /// Only damage leads beyond it. At twice this number, fjall panics at each write.
 const MAX_SEQUENCE_NUMBER: u64 = 1 << 62;
 
+/// Clones share the database, but not the position.
+#[derive(Clone)]
 pub(super) struct Store {
     pub(super) path: PathBuf,
     pub(super) number: u64,
@@ -62,7 +71,13 @@ impl Store {
         if database.seqno() > MAX_SEQUENCE_NUMBER {
             return Err(damaged(&path, "has a batch with an impossible sequence number"));
         }
-        let options = || KeyspaceCreateOptions::default().max_memtable_size(MAX_MEMTABLE_BYTES);
+        let options = || {
+            let levels = Leveled::default()
+                .with_l0_threshold(NEW_TABLES)
+                .with_table_target_size(TABLE_BYTES);
+            let options = KeyspaceCreateOptions::default().compaction_strategy(Arc::new(levels));
+            options.max_memtable_size(MAX_MEMTABLE_BYTES)
+        };
         let keyspace =
             database.keyspace(KEYSPACE, options).map_err(broken("opening the keyspace"))?;
         let position = read_position(&keyspace, &path)?;
