@@ -8,9 +8,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use fjall::compaction::Leveled;
-use fjall::{
-    Database, Guard, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode, Readable,
-};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode};
+use lsm_tree::{AbstractTree, Guard};
 
 use super::checks::{check_format, check_manifests, damaged};
 use super::directory::store_path;
@@ -142,6 +141,9 @@ impl Store {
     }
 
     /// Returns an iterator over the present state, which stays pinned. It starts at `from`.
+    ///
+    /// The iterator of the tree owns the tables that it reads. That of fjall would also keep all
+    /// later tables and memtables, so everything that is written during a snapshot.
     pub(super) fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs {
         let pinned = self.database.snapshot();
         let from = match from {
@@ -149,7 +151,7 @@ impl Store {
             bounded @ (Bound::Included(_) | Bound::Excluded(_)) => bounded.map(user_key),
         };
         let range = (from, Bound::Unbounded);
-        Box::new(pinned.range(&self.keyspace, range).map(read_pair))
+        Box::new(self.keyspace.tree.range(range, pinned.seqno(), None).map(read_pair))
     }
 
     /// Closes the store and deletes its files. Files that cannot be deleted now are deleted at the
@@ -181,8 +183,9 @@ fn user_key(key: &[u8]) -> Vec<u8> {
     [&[USER_PREFIX], key].concat()
 }
 
-fn read_pair(guard: Guard) -> Result<Pair, MachineError> {
-    let (key, value) = guard.into_inner().map_err(broken("reading a snapshot"))?;
+fn read_pair(guard: impl Guard) -> Result<Pair, MachineError> {
+    let pair = guard.into_inner().map_err(fjall::Error::from);
+    let (key, value) = pair.map_err(broken("reading a snapshot"))?;
     Ok((Bytes::copy_from_slice(&key[1..]), Bytes::copy_from_slice(&value)))
 }
 
@@ -237,4 +240,33 @@ fn io_error_kind(error: &fjall::Error) -> Option<io::ErrorKind> {
         cause = this.source();
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Found with ten million keys: each state machine grew to 700 MiB during its snapshots.
+    #[test]
+    fn iterator_keeps_its_own_state_but_no_later_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store = Store::open(directory.path(), 1).unwrap();
+        let state =
+            |index: u64| (0..500).map(move |key| (key.to_string().into(), index.to_string()));
+        let write = |store: &mut Store, index| {
+            let changes = state(index).map(|(key, value)| (key, Some(value.into()))).collect();
+            store.write(&changes, LogId { term: 1, index }).unwrap();
+            store.keyspace.rotate_memtable_and_wait().unwrap();
+        };
+        write(&mut store, 1);
+        let pairs = store.pairs_from(Bound::Unbounded);
+        for index in 2..=10 {
+            write(&mut store, index);
+            store.keyspace.major_compact().unwrap();
+        }
+        let old_states = store.keyspace.tree.version_free_list_len();
+        assert!(old_states < 10, "{old_states} old states are kept");
+        let values: Vec<_> = pairs.map(|pair| pair.unwrap().1).collect();
+        assert_eq!(values, vec![Bytes::from("1"); 500]);
+    }
 }
