@@ -15,7 +15,7 @@ use super::error::{DiskError, During};
 
 /// Size of one write of zeros, in bytes. In the background, each write is synced at once. So the
 /// log's own syncs do not wait for many zeros.
-const PIECE_BYTES: u64 = 1 << 20;
+const PIECE_BYTES: u64 = 256 << 10;
 /// Size of a file that an append must create itself, in bytes. Takes about 10 ms.
 const QUICK_BYTES: u64 = 4 << 20;
 /// Maximum number of old segment files that are kept for reuse.

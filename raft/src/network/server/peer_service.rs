@@ -31,7 +31,7 @@ const MAX_PARKED_BATCHES: usize = 1024;
 /// Serves one peer.
 #[derive(Clone, Debug)]
 pub(super) struct PeerServer {
-    shared: Shared,
+    shared: Arc<Shared>,
     peer: NodeId,
     local: ClientServer,
     parked: Arc<Mutex<Parked>>,
@@ -57,7 +57,8 @@ impl std::fmt::Debug for Parked {
 
 impl PeerServer {
     pub(super) fn new(shared: Shared, peer: NodeId) -> Self {
-        let local = ClientServer::of_connection(shared.clone());
+        let shared = Arc::new(shared);
+        let local = ClientServer::of_connection(Arc::clone(&shared));
         let greeter = Arc::new(Greeter::new(shared.inbox.clone(), peer));
         Self { shared, peer, local, parked: Arc::default(), greeter, was_greeted: Arc::default() }
     }
