@@ -234,15 +234,17 @@ ticks() { # PID…
   echo "$sum"
 }
 
-# Appends a line to the results: the name, and the resident memory of the processes in KiB.
+# Appends the resident memory of the processes in KiB to the results: their sum, and their sum with
+# each shared page only once.
 note_memory() { # NAME <PIDS
-  local pid name kib rest sum=0
+  local pid name kib rest sum=0 once=0
   while read -r pid; do
     while read -r name kib rest; do
-      [[ $name != VmRSS: ]] || sum=$((sum + kib))
-    done <"/proc/$pid/status" || exit 1
+      [[ $name != Rss: ]] || sum=$((sum + kib))
+      [[ $name != Pss: ]] || once=$((once + kib))
+    done <"/proc/$pid/smaps_rollup" || exit 1
   done
-  printf '%s\t%s\n' "$1" "$sum" >>"$data/resident"
+  printf '%s\t%s\n' "$1" "$sum" "$1 once" "$once" >>"$data/resident"
 }
 
 # Prints the number NAME of a JSON text, from the top level or from OBJECT.
@@ -367,6 +369,8 @@ table() {
       printf "Memory of all processes after the cases without HTTP: ours %.0f MiB", mib("ours")
       printf " (raft %.0f, state-machine %.0f, member %.0f)", mib("raft"), mib("state-machine"), mib("member")
       if (against) printf ", etcd %.0f MiB, ratio %.2f; bare log %.0f MiB", mib("etcd"), mib("ours") / mib("etcd"), mib("bare")
+      printf ".\nWith each shared page only once (PSS): ours %.0f MiB", mib("ours once")
+      if (against) printf ", etcd %.0f MiB, ratio %.2f", mib("etcd once"), mib("ours once") / mib("etcd once")
       print "."
       printf "Failed requests: ours %d, over HTTP %d", errors["ours"], errors["http"]
       if (against) printf ", etcd %d, bare log %d", errors["etcd"], errors["bare"]
