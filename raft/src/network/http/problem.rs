@@ -202,7 +202,9 @@ impl Problem {
 
     /// Adds why this node cannot commit, if it knows, and the next step.
     pub(super) fn with_cause(self, failure: Option<String>) -> Self {
-        let cause = match (self.kind == Kind::NoLeader, failure) {
+        // A read of a known age says why the copy of this node has not answered.
+        let is_replaced = self.kind == Kind::NoLeader && !self.detail.ends_with(NO_LEADER);
+        let cause = match (is_replaced, failure) {
             (true, Some(failure)) => failure,
             (true, None) => "this node reaches no leader".to_owned(),
             (false, Some(failure)) => format!("{}; {failure}", self.detail),
