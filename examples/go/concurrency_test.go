@@ -114,6 +114,20 @@ func TestQueryAfterAnIndexReturnsTheNextIndex(t *testing.T) {
 	}
 }
 
+func TestOnlyTheFirstAttemptOfAQueryMayBeStale(t *testing.T) {
+	limits := make(chan string, 2)
+	client := clientOf(t, func(r *http.Request, _ string) (answer, uint64) {
+		if limits <- r.FormValue("max_stale_ms"); len(limits) == 1 {
+			return problem(504, "refused"), 0
+		}
+		return answer{200, "new"}, 1
+	})
+	result, err := client.QueryRecent([]byte("q"), 5*time.Second)
+	if first, second := <-limits, <-limits; string(result) != "new" || first != "5000" || second != "" {
+		t.Error(result, err, first, second)
+	}
+}
+
 func TestWatchReportsChangesAlsoAfterFailuresAndAtOtherIndexes(t *testing.T) {
 	steps := []struct {
 		after  uint64

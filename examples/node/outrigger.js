@@ -1041,14 +1041,20 @@ class Client {
    * With `afterIndex`, it first waits for an entry after this index, and returns `{ result, index }`.
    * Start with 0, and continue with that `index`. Without a new entry, it returns after at most a
    * quarter of `timeoutMs`. An `AbortSignal` ends the query with the reason of the signal.
+   *
+   * With `maxStaleMs`, the result may miss the commands of the last milliseconds. The node then
+   * answers from its own copy, even without a leader.
    */
   async query(query = '', options = undefined) {
-    const { afterIndex, signal } = options ?? {};
+    const { afterIndex, maxStaleMs, signal } = options ?? {};
+    if (maxStaleMs !== undefined && !(Number.isSafeInteger(maxStaleMs) && maxStaleMs >= 0)) {
+      throw new TypeError('maxStaleMs must be a whole number, 0 or more');
+    }
     if (afterIndex !== undefined && !(Number.isSafeInteger(afterIndex) && afterIndex >= 0)) {
       throw new TypeError('afterIndex must be a whole number, 0 or more');
     }
     const body = await toBody(query);
-    const reply = await this.#send('query', body, performance.now() + this.timeoutMs, { afterIndex, signal });
+    const reply = await this.#send('query', body, performance.now() + this.timeoutMs, { afterIndex, maxStaleMs, signal });
     const result = resultOf(reply.isFinal ? reply : { ...reply, outcome: 'unknown' }, body);
     if (afterIndex === undefined) return result;
     if (Number.isNaN(reply.index)) throw new Refused('the answer has no header Outrigger-Index: check the proxy');
@@ -1111,7 +1117,7 @@ class Client {
   }
 
   /** Sends the same request to one node after another until the answer is final. */
-  async #send(route, body, deadline, { session, afterIndex, signal } = {}) {
+  async #send(route, body, deadline, { session, afterIndex, maxStaleMs, signal } = {}) {
     const urls = parseEndpoints(this.nodes);
     if (urls.length === 0) throw new Refused('no endpoints: name at least one node, as host:port');
     const limitMs = Math.ceil(this.timeoutMs / 4); // So that a silent node does not use it all.
@@ -1121,7 +1127,8 @@ class Client {
       signal?.throwIfAborted();
       const node = this.#node;
       const headers = { ...this.#headers, ...session };
-      const reply = await post(urls[node % urls.length], route, body, { headers, limitMs, afterIndex, signal });
+      const reply = await post(urls[node % urls.length], route, body, { headers, limitMs, afterIndex, maxStaleMs, signal });
+      maxStaleMs = undefined; // A query that breaks one copy must not break all.
       signal?.throwIfAborted();
       // These hold for earlier attempts, too.
       if (reply.result || [204, 413, 422].includes(reply.status)) return reply;
@@ -1216,7 +1223,7 @@ function toExactJson(value) {
 }
 
 /** Sends a request once. `outcome` is the outcome of this attempt. */
-function post(url, route, body, { headers, limitMs, afterIndex, signal }) {
+function post(url, route, body, { headers, limitMs, afterIndex, maxStaleMs, signal }) {
   headers['Content-Length'] = Buffer.byteLength(body);
   // If a server refuses a body while it is sent, the answer can get lost. So ask first.
   if (headers['Content-Length'] > LARGE_BODY_BYTES) headers.Expect = '100-continue';
@@ -1228,6 +1235,7 @@ function post(url, route, body, { headers, limitMs, afterIndex, signal }) {
   let path = `${url.pathname.replace(/\/+$/, '')}/v1/${route}?timeout_ms=${Math.ceil(limitMs * 0.9)}`;
   const waits = afterIndex !== undefined;
   if (waits) path += `&after_index=${afterIndex}`;
+  if (maxStaleMs !== undefined) path += `&max_stale_ms=${maxStaleMs}`;
   const agent = (waits ? WAITING_AGENTS : AGENTS)[url.protocol];
   const request = http.request(url.origin, { method: 'POST', path, headers, agent });
   const timers = [];

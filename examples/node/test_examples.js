@@ -333,6 +333,17 @@ function gate() {
 const at = (index, text) => [200, text, { 'Outrigger-Index': index }];
 const afterIndexOf = (request) => new URL(request.url, 'http://node').searchParams.get('after_index');
 
+test('only the first attempt of a query may be stale', async (t) => {
+  const limits = [];
+  const { client } = await clientOf(t, [({ url }) => {
+    limits.push(new URL(url, 'http://node').searchParams.get('max_stale_ms'));
+    return limits.length === 1 ? problem(504, 'refused') : [200, 'new'];
+  }]);
+  assert.equal(await client.query('q', { maxStaleMs: 0 }), 'new');
+  assert.deepEqual(limits, ['0', null]);
+  await assert.rejects(client.query('q', { maxStaleMs: '5s' }), TypeError);
+});
+
 test('commands share one session, and a slow one holds its window', async (t) => {
   const [slow, release] = gate();
   const sent = new Map();

@@ -1341,16 +1341,21 @@ class Client:
         """
         return self._call(_Link.submit, command).result
 
-    def query(self, query="", after_index=None):
+    def query(self, query="", after_index=None, *, max_stale_ms=None):
         """Reads the newest state. Returns a result like `submit`.
 
         With `after_index`, it first waits for an entry after that index, or for a third of the
         timeout. It then returns an `Answer`, with the index for the next call. Begin with 0.
 
+        With `max_stale_ms`, the result may miss the commands of the last milliseconds. The node
+        then answers from its own copy, even without a leader.
+
         Raises `Refused`, or `Unknown` if no node answered. You can always repeat a query.
         """
         if after_index is None:
-            return self._call(_Link.query, query).result
+            return self._call(_Link.query, query, max_stale_ms).result
+        if max_stale_ms is not None:
+            raise ValueError("pass only one of after_index and max_stale_ms")
         answer = self._call(_Link.wait, query, int(after_index))
         if answer.index is None:
             raise Refused("the answer has no header Outrigger-Index: a proxy must pass it on")
@@ -1493,9 +1498,11 @@ class _Link:
                     answer = self.request("submit?", data, deadline, Refused, headers, session)
         return answer
 
-    def query(self, data, deadline):
+    def query(self, data, deadline, max_stale_ms):
+        # Only in the first attempt: a query that breaks one copy must not break all.
+        once = "" if max_stale_ms is None else f"max_stale_ms={int(max_stale_ms)}&"
         with self.places.take(deadline, Unknown):
-            return self.request("query?", data, deadline, Unknown, {})
+            return self.request("query?", data, deadline, Unknown, {}, once=once)
 
     def wait(self, data: bytes, deadline: float, after_index: int) -> Any:
         """Takes none of the places: it would keep it for seconds."""
@@ -1520,18 +1527,20 @@ class _Link:
                               "create one Client and keep it", stacklevel=5)
             return self.session
 
-    def request(self, route, data, deadline, known, headers, session=None):
+    def request(self, route, data, deadline, known, headers, session=None, once=""):
         """Repeats a request until an answer is final. Returns its body and its index.
 
         `known` is the error to raise if time runs out. It changes when an attempt may have been
-        applied. Returns None if the session has expired and no attempt was applied.
+        applied. Returns None if the session has expired and no attempt was applied. `once` has
+        parameters for the first attempt.
         """
         reason, pause, rejections, position = "no time left", 0.05, 0, self.in_use
         while (left := deadline - time.monotonic()) > 0.01:
             node = self.nodes[position]
             try:
-                return node.post(route, data, headers, min(left, self.attempt_seconds))
+                return node.post(route + once, data, headers, min(left, self.attempt_seconds))
             except _Failure as failure:
+                once = ""
                 error, reason, status, is_foreign = failure.args
             if is_foreign:  # Another endpoint may work.
                 is_rejected = error is Refused or not headers

@@ -138,6 +138,16 @@ class Client(unittest.TestCase):
         self.assertEqual(request.numbers, (2, 3, 3))
         request.answer("")
 
+    def test_only_the_first_attempt_of_a_query_may_be_stale(self):
+        result, request = self.begin(lambda: self.client.query("q", max_stale_ms=0))
+        self.assertIn("max_stale_ms=0&", request.path)
+        request.fail(504, "refused")
+        request = self.next_request()
+        self.assertNotIn("max_stale_ms", request.path)
+        request.answer("new")
+        self.assertEqual(result.result(), "new")
+        self.assertRaises(ValueError, self.client.query, "q", 1, max_stale_ms=1)
+
     def test_queries_that_wait_block_no_other_request(self):
         waiting = [self.begin(self.client.query, b"q", 7) for _ in range(33)]
         result, request = self.begin(self.client.query, "q")

@@ -90,8 +90,8 @@ pub(crate) struct Common {
     /// Send requests directly to the leader; other nodes do not forward them
     #[arg(long, global = true)]
     pub(crate) no_forward: bool,
-    /// The answer to GET, LIST or query may miss the writes of the last MS milliseconds. The first
-    /// node then answers from its own copy, even without a leader. --output json shows the age
+    /// The answer to get, list or query may miss the writes of the last MS milliseconds. The first
+    /// of --endpoints then answers from its own copy, even without a leader. --output json shows the age
     #[arg(long, global = true, value_name = "MS")]
     pub(crate) max_stale_ms: Option<u64>,
     /// KEY, PREFIX and --after are hexadecimal, two digits for each byte
@@ -294,7 +294,7 @@ impl Cli {
         if self.common.max_stale_ms.is_none() || is_read {
             return Ok(());
         }
-        Err("--max-stale-ms works only for reads: GET, LIST and query".to_owned())
+        Err("--max-stale-ms works only for reads: get, list and query".to_owned())
     }
 
     /// Returns the session and sequence number of the write to retry.

@@ -49,12 +49,13 @@ type opening struct {
 	failure reply
 }
 
-// call is a request, the same for all its attempts.
+// call is a request, the same for all its attempts except for maxStale.
 type call struct {
 	route      string
 	body       []byte
 	session    http.Header
 	afterIndex *uint64
+	maxStale   *time.Duration
 }
 
 // Submit submits a command and returns its result. The error is [Refused], [Committed] or [Unknown].
@@ -88,14 +89,20 @@ func (c *Client) Submit(command []byte) ([]byte, error) {
 // Query sends a query and returns its result. The error is [Refused], or [Unknown] if no node
 // answered. You can always repeat a query.
 func (c *Client) Query(query []byte) ([]byte, error) {
-	return c.query(context.Background(), query, nil).unpack()
+	return c.query(context.Background(), call{body: query}).unpack()
+}
+
+// QueryRecent works like Query, but the result may miss the commands of the last maxStale. The node
+// then answers from its own copy, even without a leader.
+func (c *Client) QueryRecent(query []byte, maxStale time.Duration) ([]byte, error) {
+	return c.query(context.Background(), call{body: query, maxStale: &maxStale}).unpack()
 }
 
 // QueryAfter waits for an entry after an index, and then works like Query. It also returns the index
 // of the result. Start with 0, and continue with that index. Without a new entry, it returns after at
 // most a quarter of the Timeout. If the context ends, it returns the error of the context.
 func (c *Client) QueryAfter(ctx context.Context, query []byte, afterIndex uint64) (result []byte, index uint64, err error) {
-	reply := c.query(ctx, query, &afterIndex)
+	reply := c.query(ctx, call{body: query, afterIndex: &afterIndex})
 	if ctx.Err() != nil {
 		return nil, 0, ctx.Err()
 	}
@@ -132,11 +139,12 @@ func (c *Client) Watch(ctx context.Context, query []byte, changed func(result []
 	}
 }
 
-func (c *Client) query(ctx context.Context, query []byte, afterIndex *uint64) reply {
-	if err := checkSize(query); err != nil {
+func (c *Client) query(ctx context.Context, query call) reply {
+	if err := checkSize(query.body); err != nil {
 		return reply{outcome: "refused", detail: err.Error()}
 	}
-	reply := c.send(ctx, time.Now().Add(c.timeout()), call{route: "query", body: query, afterIndex: afterIndex})
+	query.route = "query"
+	reply := c.send(ctx, time.Now().Add(c.timeout()), query)
 	if !reply.isFinal {
 		reply.outcome = "unknown"
 	}
@@ -227,6 +235,7 @@ func (c *Client) send(ctx context.Context, deadline time.Time, call call) reply 
 	for {
 		node := atomic.LoadUint32(&c.node)
 		last := c.post(ctx, urls[node%uint32(len(urls))], call, limit)
+		call.maxStale = nil // A query that breaks one copy must not break all.
 		if ctx.Err() != nil { // That is no fault of the node.
 			return last
 		}

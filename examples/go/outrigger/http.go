@@ -121,6 +121,9 @@ func (c *Client) post(ctx context.Context, node endpoint, call call, limit time.
 	node.Path = strings.TrimRight(node.Path, "/") + "/v1/" + call.route
 	// The node stops a little earlier, so that its answer still arrives.
 	node.RawQuery = fmt.Sprintf("timeout_ms=%d%s", limit.Milliseconds()*9/10+1, afterIndex)
+	if call.maxStale != nil {
+		node.RawQuery += fmt.Sprint("&max_stale_ms=", call.maxStale.Milliseconds())
+	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, node.String(), bytes.NewReader(call.body))
 	if err != nil {
 		return fail(err)

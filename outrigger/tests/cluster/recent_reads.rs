@@ -56,9 +56,9 @@ async fn node_without_a_leader_answers_until_its_copy_is_too_old() {
         );
         assert!(reply.header("outrigger-stale-ms").parse::<u128>().unwrap() >= at_least_ms);
     }
-    for wrong in ["max_stale_ms=-1", "max_stale_ms=1s", "max_stale_ms=1&after_index=1"] {
-        let reply = http.ask(&format!("GET /v1/kv/color?{wrong}"), &[], "").await.unwrap();
-        assert!(reply.status == 400 && reply.text().contains("max_stale_ms"), "{reply:?}");
+    for (wrong, advice) in [("-1", "0 or more"), ("1s", "unit"), ("1&after_index=1", "only one")] {
+        let reply = http.ask(&format!("GET /v1/kv/k?max_stale_ms={wrong}"), &[], "").await.unwrap();
+        assert!(reply.status == 400 && reply.text().contains(advice), "{reply:?}");
     }
 
     let endpoints = [cluster.endpoint(node)];

@@ -292,8 +292,11 @@ impl Api {
 /// Parses the query string.
 pub(super) fn parameters<T: serde::de::DeserializeOwned>(head: &Parts) -> Result<T, Problem> {
     let read = Parameters::<T>::try_from_uri(&head.uri);
-    let read =
-        read.map_err(|error| Problem::bad_request(format!("invalid query string: {error}")))?;
+    let read = read.map_err(|error| {
+        let detail = format!("invalid query string: {error}");
+        let advice = "write a whole number, 0 or more, without a unit";
+        Problem::bad_request(detail.replace("invalid digit found in string", advice))
+    })?;
     Ok(read.0)
 }
 
