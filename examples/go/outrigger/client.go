@@ -235,7 +235,7 @@ func (c *Client) send(ctx context.Context, deadline time.Time, call call) reply 
 	for {
 		node := atomic.LoadUint32(&c.node)
 		last := c.post(ctx, urls[node%uint32(len(urls))], call, limit)
-		call.maxStale = nil // A query that breaks one copy must not break all.
+		call.maxStale = nil   // A query that breaks one copy must not break all.
 		if ctx.Err() != nil { // That is no fault of the node.
 			return last
 		}
