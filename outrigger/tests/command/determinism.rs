@@ -124,6 +124,9 @@ fn slow_copy_that_differs_twice_stays_out_until_a_restart_or_an_upgrade() {
     differ();
     let all = wait_for_note(&cluster, "so it stays out");
     assert!(all.contains("3 of 3 voters can commit"), "{all}");
+    // Killed before this, the node would find the difference again, and stay out again.
+    let stored = cluster.path("data/node3/raft/differs");
+    wait_until("the difference is stored", || fs::exists(&stored).unwrap());
     cluster.control(&["kill", "3", "raft"]);
     wait_until_healthy(&cluster);
 
