@@ -27,8 +27,8 @@ const NO_PLACE: &str = "earlier attempts still run, and leave no room for this o
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
     running: BTreeMap<Position, Receiver<Attempt>>,
-    /// The newest is the last.
-    ended: Vec<(Position, Attempt)>,
+    /// The newest is the last. With whether a report has named it.
+    ended: Vec<(Position, Attempt, bool)>,
 }
 
 impl Attempts {
@@ -39,14 +39,26 @@ impl Attempts {
                 Err(TryRecvError::Empty) => return true,
                 Err(TryRecvError::Disconnected) => Attempt::Failed(LOST.to_owned()),
             };
-            self.ended.push((*position, bounded(attempt)));
+            self.ended.push((*position, bounded(attempt), false));
             false
         });
     }
 
+    /// Forgets old ends, those that `raft` knows first. It does not ask soon for an attempt that a
+    /// late call on an earlier connection has started.
+    fn forget_old(&mut self, reported: &[(Position, Attempt)]) {
+        for (position, _, is_known) in &mut self.ended {
+            *is_known |= reported.iter().any(|(it, _)| it == position);
+        }
+        let known = self.ended.iter().filter(|(.., is_known)| *is_known).count();
+        let old = self.ended.extract_if(.., |(.., is_known)| *is_known);
+        old.take(known.saturating_sub(KEPT_ATTEMPTS)).for_each(drop);
+        self.ended.drain(..self.ended.len().saturating_sub(2 * KEPT_ATTEMPTS));
+    }
+
     /// `None` while it runs.
     fn end_of(&self, position: Position) -> Option<Attempt> {
-        let ended = self.ended.iter().rfind(|(it, _)| *it == position).map(|(_, it)| it.clone());
+        let ended = self.ended.iter().rfind(|(it, ..)| *it == position).map(|it| it.1.clone());
         let lost = || Attempt::Failed(LOST.to_owned());
         (!self.running.contains_key(&position)).then(|| ended.unwrap_or_else(lost))
     }
@@ -82,8 +94,7 @@ impl<M: Machine, T> Host<M, T> {
         }
         let ended = running.iter().filter_map(|it| Some((*it, self.attempts.end_of(*it)?)));
         report.ended.extend(ended);
-        let old = self.attempts.ended.len().saturating_sub(KEPT_ATTEMPTS);
-        self.attempts.ended.drain(..old);
+        self.attempts.forget_old(&report.ended);
         Ok(Ok(report))
     }
 
@@ -148,4 +159,21 @@ fn bounded(mut attempt: Attempt) -> Attempt {
         Attempt::Gone => {}
     }
     attempt
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Found by the simulator: the effect was performed again.
+    #[test]
+    fn end_that_no_report_has_named_outlasts_later_ones() {
+        let (mut attempts, done) = (Attempts::default(), Attempt::Done(String::new()));
+        for position in (0..1_000).map(|index| Position(index, 0)) {
+            attempts.ended.push((position, done.clone(), false));
+            attempts.forget_old(&[(position.max(Position(1, 0)), done.clone())]);
+        }
+        assert_eq!(attempts.end_of(Position(0, 0)), Some(done));
+        assert_eq!(attempts.ended.len(), KEPT_ATTEMPTS + 1);
+    }
 }
