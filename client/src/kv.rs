@@ -2,10 +2,12 @@
 //! checks their limits.
 
 use std::str::FromStr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::kv::command::{
-    CasResult, Command, CommandError, MalformedAnswer, decode_cas_result, decode_value,
+    CasResult, Command, CommandError, MAX_TTL_MS, MalformedAnswer, TransactionResult,
+    decode_cas_result, decode_transaction, decode_value,
 };
 use protocol::kv::list::{List, Range, decode_list};
 
@@ -24,6 +26,31 @@ impl Client {
     ) -> Result<Receipt<()>, Error> {
         let command = Command::Put { key: key.into(), value: value.into() };
         self.submit_kv(&command, |_empty| Ok(())).await
+    }
+
+    /// Sets a key, and deletes it after `ttl`, unless it is set again before. It is never deleted
+    /// early. [`incr`](Client::incr) and [`append`](Client::append) keep the time.
+    ///
+    /// # Errors
+    /// See [`put`](Client::put). Refused if `ttl` is zero, or more than 285 years.
+    pub async fn put_with_ttl(
+        &self,
+        key: impl Into<Bytes>,
+        value: impl Into<Bytes>,
+        ttl: Duration,
+    ) -> Result<Receipt<()>, Error> {
+        let ttl_ms = u64::try_from(ttl.as_nanos().div_ceil(1_000_000)).ok();
+        let ttl_ms =
+            ttl_ms.filter(|ttl_ms| (1..=MAX_TTL_MS).contains(ttl_ms)).ok_or_else(|| {
+                Refusal::Machine(format!("the time to live must be 1 to {MAX_TTL_MS} ms").into())
+            })?;
+        let command = Command::put_with_ttl(key.into(), value.into(), ttl_ms);
+        let Receipt { command_id, index, result } =
+            self.submit_kv(&command, decode_transaction).await?;
+        if let Some(TransactionResult::Refused { reason, .. }) = result {
+            return Err(Refusal::Machine(reason).into());
+        }
+        Ok(Receipt { command_id, index, result: result.map(drop) })
     }
 
     /// Removes a key. Returns whether the key existed.

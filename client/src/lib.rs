@@ -22,6 +22,7 @@
 //! | module | content |
 //! |---|---|
 //! | `client`, `kv` | requests, and commands of the key-value state machine |
+//! | `changes` | watches of keys |
 //! | `recent` | reads of a known age |
 //! | `operation`, `quarantine` | leadership transfer, removal of nodes, snapshots, skipped entries |
 //! | `session` | sessions and sequence numbers |
@@ -36,6 +37,7 @@
 
 mod backoff;
 pub mod bench;
+mod changes;
 mod client;
 pub mod command;
 mod connections;
@@ -53,6 +55,7 @@ mod retry;
 mod retry_rules;
 mod session;
 
+pub use changes::KeyWatch;
 pub use client::{Answer, Client, Receipt};
 pub use error::{Error, Refusal, Tried};
 pub use operation::{DEFAULT_LEAVE_TIMEOUT, DEFAULT_SNAPSHOT_TIMEOUT, SnapshotTaken};
@@ -64,6 +67,8 @@ pub use protocol::client::{
     CommandId, CommittedEntry, EntryKind, LeaderHint, LogFilter, MAX_COMMAND_BYTES, MemberStatus,
     NodeStatus, SESSION_WINDOW, WatchResponse,
 };
+pub use protocol::etcd::KeyRange;
+pub use protocol::etcd::messages::{Event, EventType};
 pub use protocol::keys::{ClusterKeys, KeyFile};
 pub use protocol::kv::command::CasResult;
 pub use protocol::kv::list::{DEFAULT_LIST_PAIRS, KeyValue, List, MAX_LIST_PAIRS, Range};

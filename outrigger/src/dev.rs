@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::process::AUTHOR;
+use raft::settings::default_etcd_port;
 use tokio::time::sleep;
 
 use self::versions::{FirstSwitch, upgrade_when_saved};
@@ -41,10 +42,12 @@ const LOG_INTERVAL: Duration = Duration::from_millis(100);
 const INTERRUPTED: u8 = 130;
 /// Variables of `outrigger node` that can be set in the shell. The nodes of `outrigger dev` must
 /// not get them.
-const NODE_VARIABLES: [&str; 15] = [
+const NODE_VARIABLES: [&str; 17] = [
     "OUTRIGGER_ADVERTISE",
     "OUTRIGGER_BIND",
     "OUTRIGGER_BOOTSTRAP",
+    "OUTRIGGER_ETCD_PORT",
+    "OUTRIGGER_ETCD_URL",
     "OUTRIGGER_GOSSIP_PORT",
     "OUTRIGGER_HTTP_PORT",
     "OUTRIGGER_ID",
@@ -144,7 +147,12 @@ impl Foreground {
                         commands::invoked_as()
                     )));
                 }
-                cluster.is_temporary = Cluster::read(&cluster.directory)?.is_temporary;
+                let started = Cluster::read(&cluster.directory)?;
+                if cluster.programs.etcd && !started.programs.etcd {
+                    let text = "the cluster is running without --etcd. Stop it first";
+                    return Err(CommandError::Failed(text.to_owned()));
+                }
+                cluster.is_temporary = started.is_temporary;
                 start_missing(&mut found, usize::from(cluster.nodes))?;
                 return Ok(Self { cluster, found, is_owner: false, detach: true });
             }
@@ -237,6 +245,11 @@ impl Foreground {
             [] => String::new(),
             ports => format!("  # or port {}", ports.join(", ")),
         };
+        let etcd = etcd_ports(&self.cluster).map(|port| format!("127.0.0.1:{port}"));
+        let etcd = match etcd.collect::<Vec<_>>().join(",") {
+            endpoints if endpoints.is_empty() => endpoints,
+            endpoints => format!("\n  etcdctl --endpoints {endpoints} get color"),
+        };
         let data = if *is_temporary {
             "Data is temporary (--data DIR keeps it).".to_owned()
         } else {
@@ -256,7 +269,7 @@ impl Foreground {
         };
         let nodes = if *nodes == 1 { "1 node".to_owned() } else { format!("{nodes} nodes") };
         format!(
-            "{nodes}, {machine}. Leader: {leader}. {data}\n  {examples}{others}\n  {outrigger} status \
+            "{nodes}, {machine}. Leader: {leader}. {data}\n  {examples}{others}{etcd}\n  {outrigger} status \
              --all\n  {outrigger} kill leader  # kill -9; the others answer\n  {end}\n{held}"
         )
     }
@@ -310,12 +323,21 @@ fn start_missing(found: &mut RunningSupervisor, nodes: usize) -> Result<(), Comm
     Ok(())
 }
 
+/// Returns the etcd ports of the nodes, unless a flag of `raft` chooses them.
+fn etcd_ports(cluster: &Cluster) -> impl Iterator<Item = u16> {
+    let has_defaults =
+        cluster.programs.etcd && !cluster.programs.raft_flags.contains("--etcd-port");
+    let bases = (1..=cluster.nodes).map(|node| Cluster::port_base_of(cluster.port_base, node));
+    bases.filter(move |_| has_defaults).filter_map(default_etcd_port)
+}
+
 fn check_ports(cluster: &Cluster) -> Result<(), CommandError> {
     let find_used = |base: u16| {
         (1..=cluster.nodes)
             .find_map(|node| ports::find_used(Cluster::port_base_of(base, node), None))
     };
-    let Some(used) = find_used(cluster.port_base) else { return Ok(()) };
+    let etcd = || etcd_ports(cluster).find_map(|port| ports::find_used_tcp(port, None));
+    let Some(used) = find_used(cluster.port_base).or_else(etcd) else { return Ok(()) };
     let port = used.port;
     let is_there = |found: &RunningSupervisor| {
         let nodes = &found.description.nodes;

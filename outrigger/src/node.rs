@@ -113,7 +113,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
     if config.given.common.print_config {
         return print_line(&config.to_text());
     }
-    let Config { given, node, .. } = config;
+    let Config { given, node, etcd_port, .. } = config;
     let directory = control::real_path(&node.dir)?;
     match control::find(Some(&directory)) {
         Ok(found) => {
@@ -134,6 +134,12 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
         let (port, owner) = (used.port, used.owner);
         return Err(CommandError::Failed(format!(
             "port {port} is in use by {owner}. Stop it, or use other ports: --port-base"
+        )));
+    }
+    if let Some(used) = etcd_port.and_then(|port| ports::find_used_tcp(port, node.bind)) {
+        let (port, owner) = (used.port, used.owner);
+        return Err(CommandError::Failed(format!(
+            "port {port} is in use by {owner}. Stop it, or use another port: --raft-flags='--etcd-port N'"
         )));
     }
     let grace = Duration::from_secs(given.stop_grace_s);

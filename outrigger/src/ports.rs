@@ -19,17 +19,23 @@ pub(crate) struct PortInUse {
 
 /// Returns the first port of a node on this machine that is in use.
 pub(crate) fn find_used(port_base: u16, bind: Option<IpAddr>) -> Option<PortInUse> {
-    let bind = bind.unwrap_or(Ipv4Addr::LOCALHOST.into());
-    let is_used = |result: io::Result<()>| {
-        result.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
-    };
-    let udp = [0, 1].map(|offset| port_base + offset);
-    let tcp = [HTTP_OFFSET, RAFT_OFFSET].map(|offset| port_base + offset);
-    let udp = udp.into_iter().filter(|port| is_used(UdpSocket::bind((bind, *port)).map(drop)));
-    let tcp = tcp.into_iter().filter(|port| is_used(TcpListener::bind((bind, *port)).map(drop)));
-    let udp = udp.map(|port| PortInUse { port, owner: owner("udp", port).unwrap_or_else(hidden) });
-    let tcp = tcp.map(|port| PortInUse { port, owner: owner("tcp", port).unwrap_or_else(hidden) });
-    udp.chain(tcp).next()
+    let address = |offset| (bind.unwrap_or(Ipv4Addr::LOCALHOST.into()), port_base + offset);
+    let udp = [0, 1].into_iter().find_map(|offset| {
+        used("udp", port_base + offset, &UdpSocket::bind(address(offset)).map(drop))
+    });
+    let mut tcp = [HTTP_OFFSET, RAFT_OFFSET].into_iter();
+    udp.or_else(|| tcp.find_map(|offset| find_used_tcp(port_base + offset, bind)))
+}
+
+/// Returns a port of TCP, if it is in use.
+pub(crate) fn find_used_tcp(port: u16, bind: Option<IpAddr>) -> Option<PortInUse> {
+    let bound = TcpListener::bind((bind.unwrap_or(Ipv4Addr::LOCALHOST.into()), port));
+    used("tcp", port, &bound.map(drop))
+}
+
+fn used(protocol: &str, port: u16, bound: &io::Result<()>) -> Option<PortInUse> {
+    let is_used = bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
+    is_used.then(|| PortInUse { port, owner: owner(protocol, port).unwrap_or_else(hidden) })
 }
 
 fn hidden() -> String {

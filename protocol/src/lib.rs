@@ -7,6 +7,7 @@
 //! | [`member`] | RPCs of the gossip daemon |
 //! | [`client`] | RPCs from clients to `raft` |
 //! | [`kv`] | commands and answers of the key-value store |
+//! | [`etcd`] | revisions, leases and history of that store, in the messages of etcd's API |
 //! | [`level`] | which entries, formats and rules a cluster uses |
 //! | [`keys`] | the key that all nodes of a cluster share |
 //! | [`token`] | rights of clients on other machines; how a new node gets the key |
@@ -20,6 +21,7 @@
 //! core.
 
 pub mod client;
+pub mod etcd;
 pub mod hex;
 pub mod keys;
 pub mod kv;

@@ -74,6 +74,10 @@ pub struct Metrics {
     started: Instant,
     /// How often this node learned of a new leader.
     pub leader_changes: Counter,
+    /// Term of the last of these leaders.
+    pub leader_term: AtomicU64,
+    /// Highest index of a command that this node has acknowledged.
+    pub acknowledged_index: AtomicU64,
     /// How often this node became a candidate.
     pub elections: Counter,
     /// Messages from peers that broke the protocol.
@@ -130,6 +134,8 @@ impl Default for Metrics {
         Self {
             started: Instant::now(),
             leader_changes: Counter::default(),
+            leader_term: AtomicU64::new(0),
+            acknowledged_index: AtomicU64::new(0),
             elections: Counter::default(),
             dropped_messages: Counter::default(),
             submits: Submits::default(),
@@ -164,7 +170,8 @@ impl Metrics {
     pub fn note_submit(&self, took: Duration, end: &Result<Submitted, SubmitError>) {
         self.submit_seconds.observe(took.as_secs_f64());
         let counter = match end {
-            Ok(Submitted { outcome: Outcome::Done(_) | Outcome::AlreadyApplied, .. }) => {
+            Ok(Submitted { outcome: Outcome::Done(_) | Outcome::AlreadyApplied, index }) => {
+                self.acknowledged_index.fetch_max(*index, Ordering::Relaxed);
                 &self.submits.applied
             }
             Ok(Submitted { outcome: Outcome::Refused(_), .. })

@@ -23,6 +23,10 @@ const HEARTBEAT_MS: u32 = 50;
 /// that is the default.
 const ELECTION_TIMEOUT_MAX_MS: u32 = 600;
 
+/// The port on which clients expect etcd. Other nodes of the same machine have their own ports.
+const ETCD_PORT: u16 = 2379;
+const PORT_BASE: u16 = 6000;
+
 /// Timings for slow links, taken from the program that Outrigger is modelled on.
 const ORIGINAL: Preset = Preset {
     name: "original",
@@ -128,7 +132,7 @@ pub struct Settings {
     #[arg(long, env = "OUTRIGGER_ADVERTISE", value_name = "HOST")]
     pub advertise: Option<String>,
     /// First port of the node; raft listens on base + 3 and base + 4; 0 = any free ports
-    #[arg(long, env = "OUTRIGGER_PORT_BASE", value_name = "PORT", default_value_t = 6000)]
+    #[arg(long, env = "OUTRIGGER_PORT_BASE", value_name = "PORT", default_value_t = PORT_BASE)]
     pub port_base: u16,
     /// Port for peers and clients [default: base + 4]
     #[arg(long, env = "OUTRIGGER_RAFT_PORT", value_name = "PORT")]
@@ -136,6 +140,16 @@ pub struct Settings {
     /// Port for HTTP [default: base + 3]
     #[arg(long, env = "OUTRIGGER_HTTP_PORT", value_name = "PORT")]
     pub http_port: Option<u16>,
+    /// Serve the API of etcd for the key-value store, as gRPC and JSON
+    #[arg(long, env = "OUTRIGGER_ETCD", default_value_t = false, value_parser = BoolishValueParser::new(), num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    pub etcd: bool,
+    /// Port for --etcd [default: 2379 if --port-base is 6000, otherwise base + 5]
+    #[arg(long, env = "OUTRIGGER_ETCD_PORT", value_name = "PORT")]
+    pub etcd_port: Option<u16>,
+    /// URL at which clients reach that port. They find it in the list of members [default: from
+    /// --advertise; https with --http-certificate]
+    #[arg(long, env = "OUTRIGGER_ETCD_URL", value_name = "URL")]
+    pub etcd_url: Option<String>,
     /// File with the addresses of all nodes, for a cluster without gossip:
     /// `{"peers": ["host:port", …], "apis": ["host:port", …]}`. `apis` are the addresses for
     /// HTTP. The first node creates the cluster. Needs --id
@@ -238,6 +252,15 @@ pub struct Settings {
     /// status` shows this setting
     #[arg(long, env = "OUTRIGGER_UNSAFE_NO_FSYNC", default_value_t = false, value_parser = BoolishValueParser::new(), num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     pub unsafe_no_fsync: bool,
+}
+
+/// Returns the default of `--etcd-port`. `None` if it would be too high.
+pub fn default_etcd_port(port_base: u16) -> Option<u16> {
+    match port_base {
+        0 => Some(0),
+        PORT_BASE => Some(ETCD_PORT),
+        _ => port_base.checked_add(5),
+    }
 }
 
 const EXIT_CODES: &str = "\

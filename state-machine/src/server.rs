@@ -184,7 +184,15 @@ impl<M: Machine> StateMachineService for Connection<M> {
             Some(Call::QueryAt(request, time_ms)) => (request, Some(time_ms)),
             Some(Call::Review(boot, review)) => {
                 self.check_attached(boot)?;
-                let report = self.machine.ask(0, move |host| host.review(boot, &review)).await?;
+                let (reply, report) = oneshot::channel();
+                self.machine.run_or_send(0, move |host| {
+                    // If the caller is gone, it could start an effect that nobody asks for.
+                    if !reply.is_closed() {
+                        drop(reply.send(host.review(boot, &review)?));
+                    }
+                    Ok(())
+                })?;
+                let report = report.await.map_err(|_gone| AccessError::Stopping)?;
                 return Ok(report.map(Report::into_result)?);
             }
         };

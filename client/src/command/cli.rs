@@ -119,6 +119,18 @@ impl Common {
 pub(crate) enum Verb {
     #[command(flatten)]
     Kv(KvCommand),
+    /// Print the changes of KEY as they happen
+    ///
+    /// Prints one change per line: its log index, put or delete, the key and the value. No change is
+    /// missing or repeated, also while nodes fail.
+    Watch(super::watch::Watch),
+    /// Run COMMAND while this client holds the lock NAME
+    ///
+    /// Clients get the lock in the order in which they ask. COMMAND finds a number in the variable
+    /// `OUTRIGGER_FENCE` that is higher for each holder. If the lock is lost, COMMAND gets SIGTERM, and
+    /// SIGKILL before another client can have the lock. The exit code is that of COMMAND; 75 if
+    /// --wait has passed; 76 if the lock was lost.
+    Lock(super::lock::Lock),
     /// Send TEXT as a command to the replicated program, and print its answer
     Submit {
         /// Words, joined by single spaces; up to 1 MiB in all. A single - reads standard input;
@@ -309,6 +321,12 @@ impl Cli {
         let writes = writes.copied().collect::<Vec<_>>().join(", ").to_uppercase();
         Err(format!("--session and --sequence work only for writes: {writes} and submit"))
     }
+}
+
+/// Parses a time such as `30s`.
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
+    humantime::parse_duration(text)
+        .map_err(|_other| "write a unit, such as 500ms, 30s or 2h".to_owned())
 }
 
 fn cluster_id(text: &str) -> Result<u128, String> {

@@ -65,6 +65,11 @@ pub(crate) enum CliError {
     /// The term changed during a load with --watch-term.
     #[error("{text}\n\nan election happened during the load: {terms}")]
     Election { text: String, terms: String, measured: serde_json::Value },
+    #[error(
+        "the store knows its changes only from index {first} on. Read the keys again, and watch from \
+         the index after that of the answer"
+    )]
+    Forgotten { first: u64 },
     #[error("unhealthy: {reason}")]
     Unhealthy { reason: String },
     /// `compare` has not found all copies equal.
@@ -73,6 +78,8 @@ pub(crate) enum CliError {
     /// `effects` has failed.
     #[error("{0}")]
     Effects(String),
+    #[error(transparent)]
+    Lock(#[from] LockError),
     /// The runtime cannot start. Nothing was sent.
     #[error("cannot start: {0}")]
     Start(io::Error),
@@ -111,6 +118,7 @@ impl CliError {
             | Self::Mismatch { .. }
             | Self::Unhealthy { .. }
             | Self::NotEqual(_)
+            | Self::Forgotten { .. }
             | Self::Effects(_)
             | Self::Name(_)
             | Self::Election { .. }
@@ -137,6 +145,9 @@ impl CliError {
                 4
             }
             Self::Request(Error::CommittedNotApplied { .. }) => 5,
+            Self::Lock(LockError::Held) => 75,
+            Self::Lock(LockError::Lost { .. }) => 76,
+            Self::Lock(LockError::NotStarted { .. }) => 127,
         }
     }
 
@@ -163,7 +174,10 @@ impl CliError {
             Self::Request(Error::NoAnswer { .. }) => "no-answer",
             Self::Request(Error::UnexpectedAnswer { .. }) => "misunderstood",
             Self::Request(Error::NoLeader { .. }) | Self::NoNodeAnswers { .. } => "no-leader",
-            Self::Start(_) => "not-started",
+            Self::Start(_) | Self::Lock(LockError::NotStarted { .. }) => "not-started",
+            Self::Lock(LockError::Held) => "lock-held",
+            Self::Lock(LockError::Lost { .. }) => "lock-lost",
+            Self::Forgotten { .. } => "compacted",
             Self::Print(_) => "not-printed",
         }
     }
@@ -185,4 +199,15 @@ pub(crate) enum NameError {
     Misspelt { text: String, meant: String, known: String },
     #[error("\"{text}\" may be any of: {matches}; type more of the id or address")]
     Ambiguous { text: String, matches: String },
+}
+
+/// Why `lock` has not run its command to the end.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LockError {
+    #[error("another client holds the lock; the command was not started")]
+    Held,
+    #[error("the lock is lost: {reason}")]
+    Lost { reason: String },
+    #[error("cannot start {program:?}: {source}")]
+    NotStarted { program: std::ffi::OsString, source: io::Error },
 }

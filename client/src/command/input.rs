@@ -5,12 +5,18 @@ use std::io::{self, Read};
 use std::os::unix::ffi::OsStringExt;
 
 use bytes::Bytes;
+use protocol::hex::from_hex;
 
 use super::error::CliError;
 use crate::MAX_COMMAND_BYTES;
 
 pub(super) fn bytes_of(word: OsString) -> Bytes {
     word.into_vec().into()
+}
+
+pub(super) fn key_of(word: OsString, is_hex: bool) -> Result<Bytes, &'static str> {
+    let key = if is_hex { word.to_str().and_then(from_hex) } else { Some(bytes_of(word)) };
+    key.ok_or("with --key-hex, write two hexadecimal digits for each byte of a key")
 }
 
 pub(super) fn joined(words: &[OsString]) -> Bytes {

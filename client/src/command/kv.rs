@@ -2,20 +2,20 @@
 
 use std::convert::Infallible;
 use std::ffi::OsString;
+use std::time::Duration;
 
 use bytes::Bytes;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, FromArgMatches, Subcommand, value_parser};
-use protocol::hex::from_hex;
 use protocol::kv::command::{Command, MAX_VALUE_BYTES, decode_cas_result, decode_value};
 use protocol::kv::json::with_bytes;
 use protocol::kv::list::decode_list;
 use protocol::kv::table::{Reply, Slot, VERBS, Verb};
 use serde_json::json;
 
-use super::cli::Common;
+use super::cli::{Common, duration};
 use super::error::CliError;
-use super::input::{bytes_of, joined, read_input};
+use super::input::{joined, key_of, read_input};
 use super::output::{Report, result_text};
 use super::quoting::quoted;
 use super::read::read;
@@ -28,6 +28,8 @@ pub(crate) struct KvCommand {
     pub(crate) command: Command,
     /// The words of EXPECTED and VALUE.
     pub(crate) words: Vec<OsString>,
+    /// Only for PUT.
+    pub(crate) ttl: Option<Duration>,
 }
 
 #[derive(Args)]
@@ -92,7 +94,10 @@ fn definition(verb: &Verb) -> Option<clap::Command> {
         };
         Ok(())
     });
-    Some(command)
+    let ttl = Arg::new("ttl").long("ttl").value_name("TIME").value_parser(duration);
+    let ttl =
+        ttl.help("Delete KEY after this time, such as 30s or 2h, unless it is set again before");
+    Some(command.args((*name == "put").then_some(ttl)))
 }
 
 impl Subcommand for KvCommand {
@@ -115,11 +120,9 @@ impl FromArgMatches for KvCommand {
         let (name, given) = matches.subcommand().ok_or_else(unknown)?;
         let verb = VERBS.iter().find(|verb| verb.cli.contains(&name)).ok_or_else(unknown)?;
         let all = |id| given.get_many::<OsString>(id).unwrap_or_default().cloned().collect();
-        let key_of = |word: OsString| {
-            let is_hex = given.get_flag("key_hex");
-            let key = if is_hex { word.to_str().and_then(from_hex) } else { Some(bytes_of(word)) };
-            let text = "with --key-hex, write two hexadecimal digits for each byte of a key";
-            key.ok_or_else(|| clap::Error::raw(ErrorKind::InvalidValue, text))
+        let key_of = |word| {
+            let key = key_of(word, given.get_flag("key_hex"));
+            key.map_err(|text| clap::Error::raw(ErrorKind::InvalidValue, text))
         };
         let mut words: Vec<OsString> = Vec::new();
         let command = verb.command::<clap::Error>(|slot| {
@@ -145,7 +148,8 @@ impl FromArgMatches for KvCommand {
             }
             Ok(())
         })?;
-        Ok(Self { command, words })
+        let ttl = given.try_get_one("ttl").ok().flatten().copied();
+        Ok(Self { command, words, ttl })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -156,7 +160,7 @@ impl FromArgMatches for KvCommand {
 impl KvCommand {
     /// Sends the command, and reports its answer.
     pub(super) async fn run(self, client: &Client, common: &Common) -> Result<Report, CliError> {
-        let Self { command, words } = self;
+        let Self { command, words, ttl } = self;
         let (verb, key) = (command.verb(), command.key());
         let mut json = with_bytes(json!({}), "key", Some(key));
         if verb.is_query {
@@ -167,11 +171,24 @@ impl KvCommand {
             }
             let json = verb.reply.add_to(with_bytes(json, "key", Some(key)), Some(&result))?;
             Ok(Report::new(text_of(&command, &result, read_index)?, json))
-        } else if matches!(command, Command::Put { .. }) && words == ["-"] {
-            let value = read_input(MAX_VALUE_BYTES)?;
-            json["bytes"] = json!(value.len());
-            let text = format!("Success! Set {} to {} bytes", quoted(key), value.len());
-            Ok(Report::of_write(&client.put(key.clone(), value).await?, text, json))
+        } else if let Command::Put { value, .. } = &command {
+            let is_input = words == ["-"];
+            let value = if is_input { read_input(MAX_VALUE_BYTES)? } else { value.clone() };
+            let mut text = if is_input {
+                json["bytes"] = json!(value.len());
+                format!("Success! Set {} to {} bytes", quoted(key), value.len())
+            } else {
+                json = with_bytes(json, "value", Some(&value));
+                format!("Success! Set {} to: {}", quoted(key), quoted(&value))
+            };
+            let receipt = if let Some(ttl) = ttl {
+                text = format!("{text} (for {})", humantime::format_duration(ttl));
+                json["ttl_ms"] = json!(ttl.as_millis());
+                client.put_with_ttl(key.clone(), value, ttl).await?
+            } else {
+                client.put(key.clone(), value).await?
+            };
+            Ok(Report::of_write(&receipt, text, json))
         } else if matches!(command, Command::Cas { .. }) && words.len() < 2 {
             let usage = "CAS KEY EXPECTED VALUE, or CAS KEY --absent VALUE";
             Err(CliError::Usage(format!("the new value is missing: {usage}")))

@@ -7,6 +7,7 @@ mod error;
 mod health;
 mod input;
 mod kv;
+mod lock;
 mod log;
 mod measure;
 mod naming;
@@ -18,6 +19,7 @@ mod read;
 mod rotation;
 mod run;
 mod status;
+mod watch;
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
@@ -29,7 +31,7 @@ use tracing_subscriber::EnvFilter;
 
 pub use arguments::matches;
 use error::CliError;
-use output::Format;
+use output::{Format, Report};
 
 /// Runs the command with these arguments. The first one is the name of the program.
 pub fn main(arguments: &[OsString]) -> ExitCode {
@@ -53,6 +55,7 @@ pub fn main(arguments: &[OsString]) -> ExitCode {
     }
     let format = cli.common.output;
     run::run(cli, |outcome| match outcome {
+        Ok(Report { exit_code: Some(code), .. }) => ExitCode::from(code),
         Ok(report) => match print(&report.text(format)) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => fail(Format::Human, &CliError::Print(error)),

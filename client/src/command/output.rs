@@ -31,11 +31,18 @@ pub(crate) enum Format {
 pub(crate) struct Report {
     human: Vec<u8>,
     json: Value,
+    /// Set if there is nothing left to print.
+    pub(super) exit_code: Option<u8>,
 }
 
 impl Report {
     pub(crate) fn new(human: impl Into<Vec<u8>>, json: Value) -> Self {
-        Self { human: human.into(), json }
+        Self { human: human.into(), json, exit_code: None }
+    }
+
+    /// Prints nothing.
+    pub(crate) fn silent(exit_code: u8) -> Self {
+        Self { exit_code: Some(exit_code), ..Self::new("", Value::Null) }
     }
 
     /// Reports an applied command. Adds its index, session and sequence number to the JSON object.

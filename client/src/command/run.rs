@@ -156,6 +156,8 @@ async fn ask(
 ) -> Result<Report, CliError> {
     match verb {
         Verb::Kv(command) => command.run(client, common).await,
+        Verb::Watch(watch) => watch.run(client, common).await,
+        Verb::Lock(lock) => Box::pin(lock.run(client, common)).await,
         Verb::LogFilter { filter } => {
             let LogFilter { node, filter } = client.log_filter(filter).await?;
             let text = format!("{node} logs {filter}");

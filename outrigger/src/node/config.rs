@@ -28,6 +28,7 @@ const SECRET_FLAGS: [&str; 2] = ["--join-token", "--gossip-key"];
 pub(super) struct Config {
     pub(super) given: Node,
     pub(super) node: NodeSettings,
+    pub(super) etcd_port: Option<u16>,
     file: Option<File>,
     /// Settings in effect, each with its process; `None` for the node itself.
     rows: Vec<(Option<Program>, Row)>,
@@ -65,7 +66,7 @@ impl Config {
             node.variables.push((NODE_FILE_VARIABLE, path_for_processes(file)?));
         }
         let is_strict = file.is_some() || given.common.print_config;
-        let mut config = Self { given, node, file, rows: Vec::new() };
+        let mut config = Self { given, node, etcd_port: None, file, rows: Vec::new() };
         match config.add_rows(own_keys, &sources) {
             Err(error) if is_strict => Err(error),
             // A process reports its wrong flag itself. Meanwhile, `raft` can vote.
@@ -76,7 +77,7 @@ impl Config {
     fn add_rows(&mut self, own_keys: Vec<String>, sources: &Sources) -> Result<(), CommandError> {
         self.add(None, Row::all(own_keys, &self.given, sources).map_err(usage)?);
         let raft = self.add_process::<raft::settings::Settings>(Program::Raft)?;
-        self.node.raft_port = Some(raft.raft_port);
+        (self.node.raft_port, self.etcd_port) = (Some(raft.raft_port), raft.etcd_port);
         self.add_process::<member::settings::Flags>(Program::Member)?;
         if self.node.programs.executable.is_none() {
             self.add_process::<state_machine::settings::Flags>(Program::StateMachine)?;

@@ -8,6 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::wal::{Disk, RealDisk};
@@ -35,6 +36,11 @@ pub(crate) struct Programs {
     /// Your state machine in Rust: an executable that calls `state_machine::serve`
     #[arg(long, value_name = "FILE", conflicts_with = "program")]
     pub(crate) executable: Option<PathBuf>,
+    /// Serve the API of etcd for the key-value store: on port 2379, or with another port base than
+    /// 6000 on base + 5
+    #[arg(long, env = "OUTRIGGER_ETCD", value_parser = BoolishValueParser::new())]
+    #[serde(default)]
+    pub(crate) etcd: bool,
     /// More flags for raft, separated by spaces. `outrigger raft --help` lists them
     #[arg(
         long,
@@ -76,6 +82,7 @@ impl Programs {
         if given.title().is_some() {
             (self.executable, self.program) = (given.executable.clone(), given.program.clone());
         }
+        self.etcd |= given.etcd;
         for (own, given) in [
             (&mut self.raft_flags, &given.raft_flags),
             (&mut self.member_flags, &given.member_flags),
@@ -92,6 +99,11 @@ impl Programs {
         let file = self.executable.as_deref().or(self.program.first().map(Path::new));
         let Some(file) = file else { return Ok(()) };
         let program = file.to_string_lossy();
+        if self.etcd && self.executable.is_none() {
+            let text =
+                format!("--etcd needs the key-value store. It cannot be combined with {program:?}");
+            return Err(CommandError::Usage(text));
+        }
         if let Some(fault) = executable::fault(file) {
             return Err(CommandError::Usage(format!("cannot start {program:?}: {fault}")));
         }
@@ -306,6 +318,7 @@ impl NodeSettings {
             Bootstrap::IfNone => drop(command.arg("--bootstrap")),
             Bootstrap::Now => drop(command.arg("--bootstrap=now")),
         }
+        command.args(self.programs.etcd.then_some("--etcd"));
         if let Some(token) = &self.join_token {
             // All users of the machine can read flags.
             command.env("OUTRIGGER_JOIN_TOKEN", token);

@@ -147,6 +147,7 @@ fn shared(dir: &tempfile::TempDir) -> Shared {
         access: ClientAccess::default(),
         key_file: KeyFile::new(dir.path().join("cluster.key")),
         metrics: Arc::default(),
+        watchers: Arc::default(),
     }
 }
 

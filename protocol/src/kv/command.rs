@@ -21,6 +21,8 @@
 //! | `Value` | the rest of the line; may be empty | all bytes to the end |
 //! | `By` | a signed 64-bit number; 1 if it is missing | 8 bytes, signed |
 //! | `Index` | | 8 bytes, or nothing |
+//! | `Ttl` | | 8 bytes |
+//! | `Request` | | see [`etcd::Request`] |
 //! | [`Range`] | the prefix, or nothing | 1 byte (bit 0: keys only); the limit (4 bytes); `after`, to the end |
 //! | `Operations` | | up to [`MAX_OPERATIONS`] commands: the length of each (4 bytes), then its line or binary form |
 //!
@@ -43,6 +45,7 @@ use super::line;
 use super::list::Range;
 pub use super::table::Command;
 use super::table::{Field, Slot, VERBS};
+use crate::etcd;
 
 /// Longest key, in bytes (4 KiB).
 pub const MAX_KEY_BYTES: usize = 4096;
@@ -56,6 +59,9 @@ pub const MAX_OPERATIONS: usize = 128;
 /// Longest total of the values to which one transaction appends, in bytes (8 MiB). The store copies
 /// these values.
 pub const MAX_APPENDED_BYTES: usize = 8 << 20;
+
+/// Longest time to live of a key, in milliseconds.
+pub const MAX_TTL_MS: u64 = etcd::MAX_TTL_S.unsigned_abs() * 1000;
 
 const BINARY_MARK: u8 = 0x01;
 const ABSENT_BYTES: u32 = u32::MAX;
@@ -154,6 +160,11 @@ impl Command {
         })
     }
 
+    /// Returns a transaction that sets a key, and deletes it after a time.
+    pub fn put_with_ttl(key: Bytes, value: Bytes, ttl_ms: u64) -> Command {
+        Self::Transaction(vec![Self::Put { key: key.clone(), value }, Self::Expire { key, ttl_ms }])
+    }
+
     /// Returns the key. For LIST, returns the prefix; for a transaction, an empty key.
     pub fn key(&self) -> &Bytes {
         static NONE: Bytes = Bytes::new();
@@ -192,7 +203,11 @@ fn check(fields: &[Field<'_>]) -> Result<(), CommandError> {
             Field::Range(range) => check_key(&range.prefix, 0).and(check_key(&range.after, 0))?,
             Field::Value(value) | Field::Expected(Some(value)) => bytes += value.len(),
             Field::Operations(operations) => check_operations(operations)?,
-            Field::Expected(None) | Field::By(_) | Field::Index(_) => {}
+            Field::Expected(None)
+            | Field::By(_)
+            | Field::Index(_)
+            | Field::Ttl(_)
+            | Field::Request(_) => {}
         }
     }
     if bytes > MAX_VALUE_BYTES { Err(CommandError::ValueTooLarge { bytes }) } else { Ok(()) }
@@ -221,7 +236,8 @@ fn encode_binary(command: &Command, fields: &[Field<'_>]) -> Bytes {
             Field::Expected(Some(expected)) => put_sized(&mut bytes, expected),
             Field::Value(value) => bytes.put_slice(value),
             Field::By(by) => bytes.put_i64_le(*by),
-            Field::Index(Some(index)) => bytes.put_u64_le(*index),
+            Field::Index(Some(number)) | Field::Ttl(number) => bytes.put_u64_le(*number),
+            Field::Request(request) => request.encode(&mut bytes),
             Field::Range(range) => {
                 bytes.put_u8(range.keys_only.into());
                 bytes.put_u32_le(range.limit);
@@ -268,7 +284,13 @@ fn decode_binary(bytes: &Bytes) -> Result<Command, CommandError> {
                     range.limit = rest.try_get_u32_le().or(Err(Truncated))?;
                     (range.prefix, range.after) = (part(key), part(take(&mut rest)));
                 }
-                Slot::Operations(_) if !key.is_empty() => return Err(UnknownVerb),
+                Slot::Ttl(ttl_ms) => *ttl_ms = rest.try_get_u64_le().or(Err(Truncated))?,
+                Slot::Operations(_) | Slot::Request(_) if !key.is_empty() => {
+                    return Err(UnknownVerb);
+                }
+                Slot::Request(request) => {
+                    **request = etcd::Request::decode(part(take(&mut rest))).ok_or(Truncated)?;
+                }
                 Slot::Operations(all) => *all = decode_operations(part(take(&mut rest)))?,
             }
             Ok(())
@@ -498,6 +520,13 @@ mod tests {
                     Slot::Expected(slot) => *slot = flag.then_some(other),
                     Slot::Value(slot) => *slot = value,
                     Slot::By(slot) => *slot = number,
+                    Slot::Ttl(slot) => *slot = number.cast_unsigned(),
+                    Slot::Request(slot) => {
+                        let (key, lease) = (key.clone(), number);
+                        **slot =
+                            etcd::messages::PutRequest { key, value, lease, ..Default::default() }
+                                .into();
+                    }
                     Slot::Index(slot) => *slot = flag.then_some(number.cast_unsigned()),
                     Slot::Range(slot) => {
                         *slot = Range { prefix: value, after: other, limit, keys_only: flag };

@@ -67,7 +67,11 @@ pub fn operation(document: Value) -> Result<Command, String> {
                 *index = members.remove("index").ok_or("index is missing")?.as_u64();
                 index.ok_or("index: must be an integer; 0 if the key must not exist")?;
             }
-            Slot::Range(_) | Slot::Operations(_) => return Err(unknown_op()),
+            Slot::Ttl(ttl_ms) => {
+                let given = members.remove("ttl_ms").ok_or("ttl_ms is missing")?.as_u64();
+                *ttl_ms = given.ok_or("ttl_ms: must be an integer, 1 or more")?;
+            }
+            Slot::Range(_) | Slot::Operations(_) | Slot::Request(_) => return Err(unknown_op()),
         }
         Ok(())
     })?;

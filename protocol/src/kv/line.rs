@@ -27,7 +27,9 @@ pub(super) fn encode(command: &Command, fields: &[Field<'_>]) -> Option<Bytes> {
             Field::Range(range @ Range { prefix, .. }) => {
                 (prefix, is_word(prefix) && *range == Range::of_prefix(prefix.clone()))
             }
-            Field::Index(_) | Field::Operations(_) => return None,
+            Field::Index(_) | Field::Operations(_) | Field::Ttl(_) | Field::Request(_) => {
+                return None;
+            }
         };
         *words.get_mut(count)? = fits.then_some(word)?;
         count += 1;
@@ -82,7 +84,9 @@ pub(super) fn decode(bytes: &Bytes) -> Result<Command, CommandError> {
                 Slot::By(by) => {
                     *by = rest.take().unwrap_or("1").parse().or(Err(CommandError::NotANumber))?;
                 }
-                Slot::Index(_) | Slot::Operations(_) => return Err(CommandError::UnknownVerb),
+                Slot::Index(_) | Slot::Operations(_) | Slot::Ttl(_) | Slot::Request(_) => {
+                    return Err(CommandError::UnknownVerb);
+                }
             }
             Ok(())
         },

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 
 use super::list::Range;
+use crate::etcd;
 
 /// Defines [`Command`] and [`VERBS`], and connects the two.
 macro_rules! commands {
@@ -124,6 +125,16 @@ commands! {
     Transaction(operations: Operations) =>
         number: 10, level: 1, is_query: false, reply: Reply::Transaction,
         usage: "TXN operations", line: None, json: None, cli: &[], help: "";
+
+    /// Deletes a key after a time, unless it is set again before. `INCR` and `APPEND` keep the time.
+    Expire { key: Key, ttl_ms: Ttl } =>
+        number: 11, level: 3, is_query: false, reply: Reply::Stored,
+        usage: "EXPIRE key ttl_ms", line: None, json: Some("expire"), cli: &[], help: "";
+
+    /// A request of etcd's API. [Some](etcd::Request::is_query) can be sent as a query.
+    Etcd(request: Request) =>
+        number: 12, level: 3, is_query: false, reply: Reply::Etcd,
+        usage: "ETCD request", line: None, json: None, cli: &[], help: "";
 }
 
 /// A row of the table.
@@ -180,6 +191,8 @@ pub enum Reply {
     List,
     /// See [`encode_transaction`](super::command::encode_transaction).
     Transaction,
+    /// See [`etcd::Call`].
+    Etcd,
 }
 
 /// Defines each kind of field: as a type, as a [`Slot`] to write, and as a `Field` to read.
@@ -212,4 +225,8 @@ kinds! {
     Range;
     /// The commands of a transaction. It is the only field.
     Operations = Vec<Command>;
+    /// A time in milliseconds. It is the last field.
+    Ttl = u64;
+    /// It is the only field.
+    Request = Box<etcd::Request>;
 }

@@ -75,6 +75,13 @@ impl ConnectionLimits {
         limits
     }
 
+    /// Returns the limits with an etcd port, and the limit of that port. If files are scarce, it gets
+    /// half of those for clients.
+    pub(crate) fn with_etcd(self) -> (Self, usize) {
+        let clients = if self == Self::within(u64::MAX) { self.clients } else { self.clients / 2 };
+        (Self { clients, ..self }, clients)
+    }
+
     /// Divides the open files: 3/8 for clients, 1/8 for HTTP, 2/8 for connections before their
     /// hello. The rest is for the log, health checks, the peers and the other processes of the node.
     fn within(open_files: u64) -> Self {

@@ -2,6 +2,7 @@
 
 pub mod client_access;
 pub mod connection_limits;
+pub(crate) mod etcd;
 pub mod forward;
 pub mod gossip_link;
 mod greeter;

@@ -11,7 +11,9 @@ mod recent;
 mod requests;
 mod shared;
 mod stopping;
+mod store;
 mod waiting;
+mod watchers;
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -36,6 +38,9 @@ use peer_service::PeerServer;
 pub(crate) use readiness::Readiness;
 pub use shared::{MAX_SESSION_OPENINGS, Shared};
 use stopping::UntilStopping;
+pub(crate) use store::{Source, StoreError};
+pub use watchers::Watchers;
+pub(crate) use watchers::{Progress, Watcher};
 
 /// How long encrypted connections stay open after a cluster key was removed.
 const KEY_REMOVAL_GRACE: Duration = Duration::from_secs(1);

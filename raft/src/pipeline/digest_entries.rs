@@ -9,6 +9,7 @@ mod agenda;
 mod committed;
 mod comparison;
 mod condition;
+mod etcd_ports;
 mod events;
 mod freshness;
 mod greetings;
@@ -35,6 +36,7 @@ use self::comparison::Copies;
 pub use self::comparison::Verdicts;
 use self::condition::Pace;
 pub use self::condition::{Condition, Majority};
+use self::etcd_ports::EtcdPorts;
 use self::freshness::Freshness;
 pub use self::freshness::{AgedMark, CopyAge, Mark};
 pub use self::greetings::{Greeted, Greeting, Heard, Turn};
@@ -104,6 +106,7 @@ pub struct DigestEntries {
     exceptions: Exceptions,
     duties: Duties,
     effects_of_leader: Option<(NodeId, EffectsStatus)>,
+    etcd_ports: EtcdPorts,
     pace: Pace,
     starts: Starts,
     /// Tick since which this node is refused, and has a peer to ask for the majority.
@@ -159,6 +162,7 @@ impl DigestEntries {
             exceptions: Exceptions::default(),
             duties: Duties::default(),
             effects_of_leader: None,
+            etcd_ports: EtcdPorts::default(),
             pace: Pace::default(),
             starts: Starts::default(),
             refused_at: None,
@@ -227,6 +231,7 @@ impl DigestEntries {
         }
         if self.now > tick_before {
             self.follow_agenda(&mut actions);
+            self.tell_commit_index(&mut actions);
         }
         self.commits.time_ms = self.clock.next_stamp_ms();
         if !self.transfers.is_empty() {
@@ -288,6 +293,7 @@ impl DigestEntries {
                 drop(reply.send(self.greet(peer, heard.map(|heard| *heard))));
             }
             EntriesEvent::Condition(reply) => drop(reply.send(self.condition())),
+            EntriesEvent::EtcdUrls(reply) => drop(reply.send(self.etcd_ports.urls.clone())),
             EntriesEvent::Compare { asks, reply } => drop(reply.send(self.comparison(asks))),
             EntriesEvent::Effects(request, reply) => {
                 drop(reply.send(self.operate_effects(&request)));

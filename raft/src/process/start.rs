@@ -27,12 +27,12 @@ use crate::membership::start_over;
 use crate::membership::starts::{self, Proof, Remembered, Starts};
 use crate::network::connection_limits::ConnectionLimits;
 use crate::network::gossip_link::{self, GossipView};
-use crate::network::http;
 use crate::network::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
 use crate::network::peer_search::{Introductions, PeerSearch};
 use crate::network::peers::Peers;
 use crate::network::server::{self, ClientServer, MAX_SESSION_OPENINGS, Shared};
 use crate::network::snapshot_transfer::{Receiver, Senders, SendersContext};
+use crate::network::{etcd, http};
 use crate::pipeline::digest_commits::{self, CommitsEvent, DigestCommits, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
@@ -54,6 +54,7 @@ const QUEUE_CALLS: usize = 64;
 pub(super) struct Ports {
     raft: u16,
     http: u16,
+    etcd: Option<u16>,
 }
 
 /// A process whose files and ports are open, but whose tasks have not started.
@@ -70,6 +71,7 @@ pub(super) struct Opened {
     session_table: Option<SessionTable>,
     listener: Listener,
     http_listener: Listener,
+    etcd_listener: Option<Listener>,
     /// Socket for clients in the same program.
     local_listener: Option<Listener>,
     ports: Ports,
@@ -85,7 +87,7 @@ impl Opened {
         let mut data_dir = DataDir::open(&config.data_dir.join("raft"))?;
         let disk: Arc<dyn Disk> = Arc::new(RealDisk);
         if let Some(file) = &config.load {
-            let ports = Ports { raft: config.raft_port, http: config.http_port };
+            let ports = Ports { raft: config.raft_port, http: config.http_port, etcd: None };
             let (raft_address, http_address) = advertised(&config, ports);
             let info = NodeInfo { name: config.name.clone(), raft_address, http_address };
             load::load(&config, file, info, &mut data_dir, &disk)?;
@@ -103,7 +105,11 @@ impl Opened {
         data_dir.begin_boot(is_blank)?;
         let (listener, raft) = listen(&config, config.raft_port).await?;
         let (http_listener, http) = listen(&config, config.http_port).await?;
-        let ports = Ports { raft, http };
+        let (etcd_listener, etcd) = match config.etcd_port {
+            Some(port) => Some(listen(&config, port).await?).unzip(),
+            None => (None, None),
+        };
+        let ports = Ports { raft, http, etcd };
         let local_listener = match &config.client_socket {
             Some(path) => Some(Listener::unix(path).await.map_err(RunError::Listen)?),
             None => None,
@@ -137,6 +143,7 @@ impl Opened {
             session_table,
             listener,
             http_listener,
+            etcd_listener,
             local_listener,
             ports,
             jump,
@@ -154,7 +161,7 @@ impl Opened {
     /// Starts the tasks and connects them as in the diagram of the crate documentation.
     pub(super) fn start(self, mode: watch::Receiver<RunMode>) -> io::Result<Tasks> {
         let Self { config, node, founding, wal, restored, store, session_table, .. } = self;
-        let Self { listener, http_listener, local_listener, .. } = self;
+        let Self { listener, http_listener, etcd_listener, local_listener, .. } = self;
         let (failed, failures) = mpsc::channel(1);
         let metrics = Arc::<Metrics>::default();
         let known = restored.snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
@@ -195,6 +202,7 @@ impl Opened {
         let stage = entries_stage(&config, &node, restored, second_stage)
             .with_starts(Starts::new(remembered))
             .with_differences(start_over::differences(&config.data_dir))
+            .with_etcd_url(etcd_url(&config, self.ports))
             .after_time(log_time_ms);
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let (mut tasks, real_status) = (JoinSet::new(), commits_status.clone());
@@ -230,6 +238,7 @@ impl Opened {
             access: config.access.clone(),
             key_file: config.key_file.clone(),
             metrics: Arc::clone(&metrics),
+            watchers: Arc::default(),
         };
         let senders = Senders::new(SendersContext {
             node: Arc::clone(&node),
@@ -270,7 +279,7 @@ impl Opened {
             metrics,
         };
 
-        let draining = tasks.spawn(pipeline.run(stopping)).id();
+        let draining = tasks.spawn(pipeline.run(stopping.clone())).id();
         tasks.spawn(wait_for_stop(mode, Arc::clone(&leaving), stop));
         tasks.spawn(
             Leaver {
@@ -322,7 +331,18 @@ impl Opened {
         let observer = || ClientServer::new(shared.clone());
         tasks.spawn(alarms::run(observer(), failed.clone()));
         tasks.spawn(alarms::ask_for_other_cluster(config.clone(), observer(), failed.clone()));
-        let limits = ConnectionLimits::make();
+        let mut limits = ConnectionLimits::make();
+        if let Some(listener) = etcd_listener {
+            let most;
+            (limits, most) = limits.with_etcd();
+            tasks.spawn(etcd::run(
+                listener,
+                shared.clone(),
+                most,
+                config.http_idle_timeout,
+                stopping,
+            ));
+        }
         let receiver = Arc::clone(&shared.receiver);
         tasks.spawn(async move { receiver.drop_stalled_transfers().await });
         tasks.spawn(http::run(http_listener, shared.clone(), limits.http, connections.clone()));
@@ -371,6 +391,12 @@ fn advertised(config: &Config, ports: Ports) -> (String, String) {
     }
     let address = |port| format!("{}:{port}", bracketed(&config.advertise));
     (address(ports.raft), address(ports.http))
+}
+
+fn etcd_url(config: &Config, ports: Ports) -> Option<String> {
+    let scheme = if config.access.https.is_some() { "https" } else { "http" };
+    let url = |port| format!("{scheme}://{}:{port}", bracketed(&config.advertise));
+    config.etcd_url.clone().or(ports.etcd.map(url))
 }
 
 fn newest_membership(restored: &Restored) -> Option<&Membership> {
@@ -471,9 +497,13 @@ fn announce(config: &Config, ports: Ports) -> Result<(), RunError> {
     let address = SocketAddr::new(config.bind, ports.raft);
     let http = SocketAddr::new(config.bind, ports.http);
     tracing::info!(%address, %http, advertise = config.advertise, "serving peers and clients");
+    let etcd = ports.etcd.map(|port| SocketAddr::new(config.bind, port).to_string());
+    if let Some(address) = &etcd {
+        tracing::info!(%address, url = etcd_url(config, ports), "serving the API of etcd");
+    }
     let Some(path) = &config.ready_file else { return Ok(()) };
     let ready = serde_json::json!({
-        "pid": std::process::id(), "raft": address.to_string(), "http": http.to_string(),
+        "pid": std::process::id(), "raft": address.to_string(), "http": http.to_string(), "etcd": etcd,
     });
     write_whole(path, &format!("{ready}\n"))
         .map_err(|source| RunError::ReadyFile { path: path.display().to_string(), source })

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::{mpsc, watch};
@@ -251,8 +252,9 @@ impl PipelineTask {
                     self.senders.stop();
                 }
             }
-            Event::LeaderChanged { leader, .. } => {
+            Event::LeaderChanged { leader, term } => {
                 if leader.is_some() {
+                    self.metrics.leader_term.store(term.0, Ordering::Relaxed);
                     self.metrics.leader_changes.inc();
                 }
                 self.leader.send_replace(leader);

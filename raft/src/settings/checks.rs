@@ -18,6 +18,9 @@ use crate::membership::peer_list::{PeerList, PeerListError};
 use crate::network::http::{cors, https};
 use crate::pipeline::snapshot_capture::Schedule;
 
+/// The longest host name fits.
+const MAX_URL_BYTES: usize = 300;
+
 /// How a node finds its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Discovery {
@@ -50,6 +53,10 @@ pub struct Config {
     pub raft_port: u16,
     /// Port for HTTP; zero = any free port.
     pub http_port: u16,
+    /// Port for the API of etcd, if it is served; zero = any free port.
+    pub etcd_port: Option<u16>,
+    /// URL of that port, if it does not follow from `advertise`.
+    pub etcd_url: Option<String>,
     /// How long an HTTP connection stays open without a request.
     pub http_idle_timeout: Duration,
     /// How this node finds its peers.
@@ -162,7 +169,9 @@ impl DaemonSettings for Settings {
         let is_first = peers.as_ref().is_some_and(PeerList::is_first);
         let listed_bootstrap = is_first.then_some(Bootstrap::Window);
         let api_host = peers.as_ref().map(|peers| peers.http().0.to_owned());
-        let own_hosts = [advertise.clone()].into_iter().chain(api_host);
+        let etcd_url = self.checked_etcd_url(sources)?;
+        let etcd_host = etcd_url.as_ref().and_then(|url| Some(url.split_once("://")?.1.to_owned()));
+        let own_hosts = [advertise.clone()].into_iter().chain(api_host).chain(etcd_host);
         let discovery = if let Some(peers) = peers {
             Discovery::Peers(peers)
         } else {
@@ -187,6 +196,8 @@ impl DaemonSettings for Settings {
             bind,
             raft_port: port("raft_port", &mut self.raft_port, self.port_base, 4, sources)?,
             http_port: port("http_port", &mut self.http_port, self.port_base, 3, sources)?,
+            etcd_port: self.checked_etcd_port(sources)?,
+            etcd_url,
             discovery,
             state_machine: endpoint(
                 "state_machine",
@@ -271,6 +282,28 @@ impl Settings {
             self.bind = list.bind();
         }
         Ok(Some(list))
+    }
+
+    fn checked_etcd_port(&mut self, sources: &Sources) -> Result<Option<u16>, SettingError> {
+        match (self.etcd, self.etcd_port) {
+            (false, None) => Ok(None),
+            (false, Some(port)) => Err(sources.wrong("etcd_port", port, "also needs --etcd")),
+            (true, chosen) => {
+                self.etcd_port = chosen.or(super::default_etcd_port(self.port_base));
+                port("etcd_port", &mut self.etcd_port, self.port_base, 5, sources).map(Some)
+            }
+        }
+    }
+
+    fn checked_etcd_url(&self, sources: &Sources) -> Result<Option<String>, SettingError> {
+        let Some(text) = &self.etcd_url else { return Ok(None) };
+        let wrong = |reason| sources.wrong("etcd_url", format_args!("{text:?}"), reason);
+        let is_url = |url: String| url.starts_with("http://") || url.starts_with("https://");
+        if text.len() > MAX_URL_BYTES || !cors::parse_origin(text).is_some_and(is_url) {
+            return Err(wrong("must be like https://db1.example.org:2379, without a path"));
+        }
+        let url = text.trim().trim_end_matches('/').to_ascii_lowercase();
+        self.etcd.then_some(Some(url)).ok_or_else(|| wrong("also needs --etcd"))
     }
 
     fn checked_origins(&self, sources: &Sources) -> Result<Vec<String>, SettingError> {

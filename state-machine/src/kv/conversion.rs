@@ -7,7 +7,8 @@
 use std::ops::Bound;
 
 use super::engine::{Changes, Engine};
-use super::stored;
+use super::own;
+use super::stored::{self, Record};
 use crate::machine::MachineError;
 
 /// Size of the pairs that are written at once (1 MiB).
@@ -21,8 +22,8 @@ pub(super) fn raise_indexes(engine: &mut impl Engine, floor: u64) -> Result<(), 
     for pair in engine.pairs_from(Bound::Unbounded) {
         let (key, value) = pair?;
         let old = stored::decode(value)?;
-        if old.index < floor {
-            let value = stored::encode(floor, &old.value);
+        if old.index < floor && !key.starts_with(own::PREFIX) {
+            let value = Record { index: floor, created: floor, ..old }.encode();
             bytes += key.len() + value.len();
             changes.insert(key, Some(value));
         }

@@ -8,7 +8,8 @@
 //! | 6 | .. | key |
 //! | .. | .. | stored value, see [`stored`](super::stored) |
 //!
-//! This is version 2. Version 1 has no header, and its values have no index.
+//! This is version 2. Version 3 is for a store that has [records of its own](super::own), which are
+//! pairs, too. Version 1 has no header, and its values have no index.
 
 use std::io::{self, Read};
 
@@ -16,11 +17,14 @@ use bytes::{Buf, Bytes, BytesMut};
 use protocol::kv::command::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 use super::engine::{Pair, Pairs};
+use super::history::MAX_PAGE_BYTES;
+use super::own;
 use super::stored::{self, INDEX_BYTES};
 use crate::machine::RestoreFailure;
 
 /// First bytes of a snapshot: a key length that no pair has, and the version.
 const HEADER: [u8; 4] = [0, 0, 2, 0];
+const HEADER_WITH_HISTORY: [u8; 4] = [0, 0, 3, 0];
 const PAIR_HEADER_BYTES: usize = 6;
 
 /// Encodes pairs while it is read.
@@ -31,8 +35,9 @@ pub(super) struct DumpReader {
 }
 
 impl DumpReader {
-    pub(super) fn new(pairs: Pairs) -> DumpReader {
-        DumpReader { pairs, record: Bytes::from_static(&HEADER) }
+    pub(super) fn new(pairs: Pairs, has_history: bool) -> DumpReader {
+        let header = if has_history { &HEADER_WITH_HISTORY } else { &HEADER };
+        DumpReader { pairs, record: Bytes::from_static(header) }
     }
 }
 
@@ -72,9 +77,9 @@ impl DumpParser {
         if self.version.is_none() {
             self.version = match self.pending.first_chunk() {
                 None => return Ok(Vec::new()),
-                Some(&HEADER) => {
+                Some(&header @ (HEADER | HEADER_WITH_HISTORY)) => {
                     self.pending.advance(HEADER.len());
-                    Some(2)
+                    Some(header[2])
                 }
                 Some([0, 0, ..]) => {
                     return Err(bad("it has a newer key-value format. Use a newer version"));
@@ -98,8 +103,13 @@ impl DumpParser {
         let value_bytes = u32::from_le_bytes([v0, v1, v2, v3]) as usize;
         let has_index = self.version != Some(1);
         let index_bytes = if has_index { INDEX_BYTES } else { 0 };
-        let value_sizes = index_bytes..=index_bytes + MAX_VALUE_BYTES;
-        if key_bytes == 0 || key_bytes > MAX_KEY_BYTES || !value_sizes.contains(&value_bytes) {
+        let (most_key_bytes, most_bytes) = if self.version == Some(3) {
+            (own::MAX_HEAD_BYTES + MAX_KEY_BYTES, MAX_PAGE_BYTES)
+        } else {
+            (MAX_KEY_BYTES, MAX_VALUE_BYTES)
+        };
+        let value_sizes = index_bytes..=index_bytes + most_bytes;
+        if key_bytes == 0 || key_bytes > most_key_bytes || !value_sizes.contains(&value_bytes) {
             return Err(bad("the size of a key or value is not valid"));
         }
         if self.pending.len() < PAIR_HEADER_BYTES + key_bytes + value_bytes {
@@ -110,6 +120,12 @@ impl DumpParser {
         let value = self.pending.split_to(value_bytes);
         let value =
             if has_index { Bytes::copy_from_slice(&value) } else { stored::from_format_1(&value) };
+        let is_valid = |record: stored::Record| {
+            key.len() <= MAX_KEY_BYTES && record.value.len() <= MAX_VALUE_BYTES
+        };
+        if !key.starts_with(own::PREFIX) && !stored::decode(value.clone()).is_ok_and(is_valid) {
+            return Err(bad("the size of a key or value is not valid"));
+        }
         if key <= self.last_key {
             return Err(bad("its keys are not in order"));
         }
@@ -139,7 +155,7 @@ mod tests {
 
     fn dump(pairs: Vec<Pair>) -> Vec<u8> {
         let mut body = Vec::new();
-        let mut reader = DumpReader::new(Box::new(pairs.into_iter().map(Ok)));
+        let mut reader = DumpReader::new(Box::new(pairs.into_iter().map(Ok)), false);
         reader.read_to_end(&mut body).unwrap();
         body
     }
@@ -184,7 +200,7 @@ mod tests {
         let cases = [
             (body[..body.len() - 1].to_vec(), "it is truncated"),
             (body[..3].to_vec(), "it is truncated"),
-            (vec![0, 0, 3, 0], "it has a newer key-value format"),
+            (vec![0, 0, 4, 0], "it has a newer key-value format"),
             (dump(backwards), "its keys are not in order"),
             bad_sizes([0; 6]),
             bad_sizes([1, 0, 7, 0, 0, 0]),

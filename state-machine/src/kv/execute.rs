@@ -1,22 +1,21 @@
-//! Executes commands. The changes of a batch are collected, and written to the engine at the end of
-//! the batch, or earlier if they take too much memory.
+//! Executes commands.
 
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
+use protocol::etcd::{self, Refusal};
 use protocol::kv::command::{
-    CasResult, Command, HOLDS, MAX_APPENDED_BYTES, MAX_VALUE_BYTES, TransactionResult, Versioned,
+    CasResult, Command, HOLDS, MAX_APPENDED_BYTES, MAX_TTL_MS, MAX_VALUE_BYTES, TransactionResult,
     encode_cas_result, encode_check, encode_transaction, encode_value, encode_versioned,
 };
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
 
-use super::engine::{Changes, Engine};
-use super::{list, stored};
+use super::batch::Batch;
+use super::engine::Engine;
+use super::stored::Record;
+use super::{list, own};
 use crate::machine::MachineError;
-
-/// A batch that has copied this many bytes (8 MiB) is written before the next entry.
-const MAX_COPIED_BYTES: usize = 8 << 20;
 
 pub(super) const LIST_IN_LOG: &str = "LIST is a query: send it as a query, not as a command";
 
@@ -28,93 +27,97 @@ pub(super) fn query<E: Engine>(engine: &E, query: &Bytes) -> Result<CommandResul
     match Command::decode(query) {
         Ok(Command::List(range)) => Ok(CommandResult::Done(list::read(engine, &range)?)),
         Ok(command) if command.verb().is_query => Batch::new(engine).execute(command),
+        Ok(Command::Etcd(request)) if request.is_query() => {
+            Batch::open(engine)?.execute_etcd(&request)
+        }
         Ok(_) => Ok(refused("this command cannot be a query: submit it")),
         Err(error) => Ok(refused(&error.to_string())),
     }
 }
 
-/// Changes of the batch so far. Later entries of the batch see them before the engine does.
-pub(super) struct Batch<'a, E> {
-    engine: &'a E,
-    changes: BTreeMap<Bytes, Option<Versioned>>,
-    /// Index of the current entry.
-    index: u64,
-    /// Size of the values that the current entry has appended to. An entry over the limit is
-    /// refused. So other entries must not count: batches can differ between nodes.
-    appended_bytes: usize,
-    /// Bytes copied to append to values. Short entries can copy a lot.
-    copied_bytes: usize,
-}
-
-impl<'a, E: Engine> Batch<'a, E> {
-    /// Starts with no changes.
-    pub(super) fn new(engine: &'a E) -> Batch<'a, E> {
-        Batch { engine, changes: BTreeMap::new(), index: 0, appended_bytes: 0, copied_bytes: 0 }
-    }
-
-    /// Returns whether the batch must be written before the next entry.
-    pub(super) fn is_full(&self) -> bool {
-        self.copied_bytes >= MAX_COPIED_BYTES
-    }
-
-    /// Returns the changes of all entries.
-    pub(super) fn into_changes(self) -> Changes {
-        let encode = |Versioned { index, value }: Versioned| stored::encode(index, &value);
-        self.changes.into_iter().map(|(key, change)| (key, change.map(encode))).collect()
-    }
-
+impl<E: Engine> Batch<'_, E> {
     /// Executes the entry at this index.
     ///
     /// # Errors
     /// The engine is broken.
     pub(super) fn run(&mut self, entry: &Entry, index: u64) -> Result<CommandResult, MachineError> {
-        self.index = index;
-        self.appended_bytes = 0;
-        match entry.header.kind {
-            EntryKind::Skip => Ok(CommandResult::Skipped),
+        self.begin_entry(index);
+        let result = match entry.header.kind {
+            EntryKind::Skip => {
+                if let Some(event) = entry.event().filter(|_| self.has_history) {
+                    self.pass_time(&entry.header, &event)?;
+                }
+                CommandResult::Skipped
+            }
             EntryKind::Command => match Command::decode(&entry.command) {
-                Ok(command) => self.execute(command),
-                Err(error) => Ok(refused(&error.to_string())),
+                Ok(command) => {
+                    if command.level() >= etcd::LEVEL {
+                        self.begin_history()?;
+                        self.note_time(&entry.header);
+                    }
+                    self.execute(command)?
+                }
+                Err(error) => refused(&error.to_string()),
             },
+        };
+        if self.has_history {
+            self.end_entry()?;
         }
+        Ok(result)
     }
 
     fn execute(&mut self, command: Command) -> Result<CommandResult, MachineError> {
         match command {
+            _ if command.key().starts_with(own::PREFIX) => Ok(refused(Refusal::KeyReserved.text())),
             Command::Put { key, value } => {
-                self.set(key, value);
+                self.set(key, value, false)?;
                 Ok(CommandResult::Done(Bytes::new()))
             }
             Command::Del { key } => {
-                let was_there = self.get(&key)?.is_some();
-                self.changes.insert(key, None);
+                let before = self.get(&key)?;
+                let was_there = before.is_some();
+                if self.has_history {
+                    self.change(key, before, None)?;
+                } else {
+                    self.write(key, None);
+                }
                 Ok(CommandResult::Done(Bytes::from_static(if was_there { b"1" } else { b"0" })))
             }
             Command::Incr { key, by } => self.increment(key, by),
             Command::Get { key } => {
-                Ok(CommandResult::Done(encode_value(self.get(&key)?.as_deref())))
+                Ok(CommandResult::Done(encode_value(self.value(&key)?.as_deref())))
             }
             Command::Gets { key } => {
-                Ok(CommandResult::Done(encode_versioned(self.get_versioned(&key)?.as_ref())))
+                Ok(CommandResult::Done(encode_versioned(self.get(&key)?.map(Into::into).as_ref())))
             }
             Command::Check { key, index } => {
-                let present = self.get_versioned(&key)?.map_or(0, |found| found.index);
+                let present = self.get(&key)?.map_or(0, |found| found.index);
                 let holds = index.map_or(present > 0, |index| index == present);
                 Ok(CommandResult::Done(encode_check(holds, present)))
             }
             Command::Transaction(operations) => self.transact(operations),
             Command::Cas { key, expected, value } => {
-                let present = self.get(&key)?;
+                let present = self.value(&key)?;
                 if present != expected {
                     return Ok(CommandResult::Done(encode_cas_result(&CasResult::Mismatch {
                         present,
                     })));
                 }
-                self.set(key, value);
+                self.set(key, value, false)?;
                 Ok(CommandResult::Done(encode_cas_result(&CasResult::Done)))
             }
             Command::Append { key, value } => self.append(key, &value),
             Command::List(_) => Ok(refused(LIST_IN_LOG)),
+            Command::Expire { key, ttl_ms } => match self.get(&key)? {
+                _ if !(1..=MAX_TTL_MS).contains(&ttl_ms) => {
+                    Ok(refused(&format!("the time to live must be 1 to {MAX_TTL_MS} ms")))
+                }
+                None => Ok(refused("EXPIRE: the key does not exist")),
+                Some(before) => {
+                    self.expire(key, before, ttl_ms).map(|()| CommandResult::Done(Bytes::new()))
+                }
+            },
+            Command::Etcd(request) => self.execute_etcd(&request),
         }
     }
 
@@ -151,6 +154,7 @@ impl<'a, E: Engine> Batch<'a, E> {
                     None => drop(self.changes.remove(&key)),
                 }
             }
+            self.revert();
             return Ok(CommandResult::Done(encode_transaction(&stopped)));
         }
         Ok(CommandResult::Done(encode_transaction(&TransactionResult::Done(answers))))
@@ -158,7 +162,7 @@ impl<'a, E: Engine> Batch<'a, E> {
 
     fn append(&mut self, key: Bytes, value: &[u8]) -> Result<CommandResult, MachineError> {
         let (index, present) =
-            self.get_versioned(&key)?.map(|found| (found.index, found.value)).unwrap_or_default();
+            self.get(&key)?.map(|found| (found.index, found.value)).unwrap_or_default();
         let bytes = present.len() + value.len();
         if bytes > MAX_VALUE_BYTES {
             return Ok(refused(&format!(
@@ -175,17 +179,18 @@ impl<'a, E: Engine> Batch<'a, E> {
         }
         // Removed from the map, the value is not shared and can grow in place. Copying it for each
         // of many short appends would take quadratic time.
-        let is_in_batch = matches!(self.changes.remove(&key), Some(Some(_)));
+        // But the history needs the value before, too.
+        let is_in_batch = !self.has_history && matches!(self.changes.remove(&key), Some(Some(_)));
         let present = present.try_into_mut();
         self.copied_bytes += if is_in_batch && present.is_ok() { value.len() } else { bytes };
         let mut grown = present.unwrap_or_else(|shared| BytesMut::from(&shared[..]));
         grown.extend_from_slice(value);
-        self.set(key, grown.freeze());
+        self.set(key, grown.freeze(), true)?;
         Ok(CommandResult::Done(bytes.to_string().into()))
     }
 
     fn increment(&mut self, key: Bytes, by: i64) -> Result<CommandResult, MachineError> {
-        let old = match self.get(&key)? {
+        let old = match self.value(&key)? {
             None => Some(0),
             Some(value) => str::from_utf8(&value).ok().and_then(|text| text.parse().ok()),
         };
@@ -196,23 +201,22 @@ impl<'a, E: Engine> Batch<'a, E> {
             return Ok(refused("INCR: the sum is beyond 64 bits"));
         };
         let new = Bytes::from(new.to_string());
-        self.set(key, new.clone());
+        self.set(key, new.clone(), true)?;
         Ok(CommandResult::Done(new))
     }
 
-    fn set(&mut self, key: Bytes, value: Bytes) {
-        self.changes.insert(key, Some(Versioned { index: self.index, value }));
-    }
-
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, MachineError> {
-        Ok(self.get_versioned(key)?.map(|found| found.value))
-    }
-
-    fn get_versioned(&self, key: &[u8]) -> Result<Option<Versioned>, MachineError> {
-        match self.changes.get(key) {
-            Some(change) => Ok(change.clone()),
-            None => stored::get(self.engine, key),
+    fn set(&mut self, key: Bytes, value: Bytes, keeps_lease: bool) -> Result<(), MachineError> {
+        if !self.has_history {
+            self.write(key, Some(Record::new(self.index, value)));
+            return Ok(());
         }
+        let before = self.get(&key)?;
+        let lease = before.as_ref().filter(|_| keeps_lease).map_or(0, |before| before.lease);
+        self.change(key, before, Some((value, lease)))
+    }
+
+    fn value(&self, key: &[u8]) -> Result<Option<Bytes>, MachineError> {
+        Ok(self.get(key)?.map(|found| found.value))
     }
 }
 

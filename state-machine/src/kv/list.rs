@@ -3,11 +3,11 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use protocol::kv::command::Versioned;
 use protocol::kv::list::{ListEncoder, MAX_LIST_PAIRS, Range};
 
+use super::batch::Batch;
 use super::engine::Engine;
-use super::stored;
+use super::stored::Record;
 use crate::machine::MachineError;
 
 /// Maximum bytes read for one answer (8 MiB). A list of keys reads the values, too.
@@ -25,12 +25,11 @@ pub(super) fn read<E: Engine>(engine: &E, range: &Range) -> Result<Bytes, Machin
     };
     let mut answer = ListEncoder::new(range.keys_only);
     let (mut count, mut read_bytes) = (0, 0);
-    for pair in engine.pairs_from(from.map(|key| &key[..])) {
-        let (key, stored) = pair?;
+    for pair in Batch::new(engine).user_records(from.map(|key| &key[..])) {
+        let (key, Record { index, value, .. }) = pair?;
         if !key.starts_with(&range.prefix) {
             break;
         }
-        let Versioned { index, value } = stored::decode(stored)?;
         read_bytes += key.len() + value.len();
         let is_full = count == limit || (count > 0 && read_bytes > MAX_READ_BYTES);
         if is_full || !answer.push(&key, index, &value) {
@@ -50,7 +49,7 @@ mod tests {
     use protocol::kv::list::{KeyValue, List, MAX_LIST_BYTES, decode_list};
 
     use super::*;
-    use crate::kv::{Changes, MemoryEngine};
+    use crate::kv::{Changes, MemoryEngine, stored};
     use crate::machine::LogId;
 
     fn engine(pairs: impl IntoIterator<Item = (Bytes, Bytes)>) -> MemoryEngine {

@@ -5,14 +5,23 @@
 //!
 //! A batch of entries becomes one atomic write, or several if it would take too much memory. Each
 //! write includes the applied log id, so data and applied index agree after a crash.
+//!
+//! From its first request of [etcd's API](protocol::etcd) or its first time to live on, the store also
+//! keeps versions, leases and a history. Begin with `own.rs`.
 
+mod batch;
 mod conversion;
 mod disk;
 mod dump;
 mod engine;
+mod etcd;
 mod execute;
+mod history;
+mod leases;
 mod list;
 mod memory;
+mod own;
+mod ranges;
 mod stored;
 mod walk;
 
@@ -22,16 +31,18 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use protocol::etcd::Request;
 use protocol::kv::command::Command;
 use protocol::machine::entries::Entry;
 use protocol::machine::{CommandResult, ValidationResult};
 
 use crate::host::{MAX_ANSWER_BYTES, result_bytes};
-use crate::machine::{LogId, Machine, MachineError, RestoreFailure};
+use crate::machine::{Agenda, LogId, Machine, MachineError, RestoreFailure};
+use batch::Batch;
 pub use disk::DiskEngine;
 use dump::{DumpParser, DumpReader};
 pub use engine::{Changes, Engine, Pair, Pairs};
-use execute::{Batch, LIST_IN_LOG};
+use execute::LIST_IN_LOG;
 pub use memory::MemoryEngine;
 
 /// Time between two looks at the work of the engine in the background.
@@ -53,7 +64,14 @@ impl<E: Engine> Kv<E> {
 
 /// Returns whether a query reads a range. That can take long, if many keys were deleted.
 pub(crate) fn is_list(query: &Bytes) -> bool {
-    !query.starts_with(b"GET ") && matches!(Command::decode(query), Ok(Command::List(_)))
+    !query.starts_with(b"GET ")
+        && match Command::decode(query) {
+            Ok(Command::Etcd(request)) => {
+                matches!(*request, Request::Txn(_) | Request::Leases(_))
+                    || matches!(*request, Request::Range(it) if !it.range_end.is_empty() || it.revision > 0)
+            }
+            other => matches!(other, Ok(Command::List(_))),
+        }
 }
 
 impl<E: Engine> Machine for Kv<E> {
@@ -76,7 +94,7 @@ impl<E: Engine> Machine for Kv<E> {
 
     fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
         let mut applied = self.engine.applied();
-        let mut batch = Batch::new(&self.engine);
+        let mut batch = Batch::open(&self.engine)?;
         let mut results = Vec::with_capacity(entries.len());
         let mut room_bytes = MAX_ANSWER_BYTES;
         for entry in entries {
@@ -87,7 +105,7 @@ impl<E: Engine> Machine for Kv<E> {
                 if let Some(floor) = floor {
                     conversion::raise_indexes(&mut self.engine, floor)?;
                 }
-                batch = Batch::new(&self.engine);
+                batch = Batch::open(&self.engine)?;
             }
             applied = LogId { term: entry.header.term, index: applied.index + 1 };
             // The host skips results over its limit. This loop drops them earlier to save memory:
@@ -108,6 +126,13 @@ impl<E: Engine> Machine for Kv<E> {
         execute::query(&self.engine, query)
     }
 
+    fn agenda(&self) -> Option<Agenda> {
+        // The next batch reports an error.
+        let batch = Batch::open(&self.engine).ok();
+        let wake_at_ms = batch.and_then(|batch| batch.wake_at_ms(self.applied().term));
+        Some(Agenda { wake_at_ms, ..Agenda::default() })
+    }
+
     fn sync(&mut self) -> Result<(), MachineError> {
         self.engine.sync()
     }
@@ -125,7 +150,8 @@ impl<E: Engine> Machine for Kv<E> {
     }
 
     fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
-        Ok(Box::new(DumpReader::new(self.engine.pairs_from(Bound::Unbounded))))
+        let has_history = Batch::open(&self.engine)?.has_history;
+        Ok(Box::new(DumpReader::new(self.engine.pairs_from(Bound::Unbounded), has_history)))
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {

@@ -144,6 +144,9 @@ fn run(model: &mut Model, command: &Command, index: u64) -> CommandResult {
             CommandResult::Done(encode_transaction(&TransactionResult::Done(answers)))
         }
         Command::List(_) => unreachable!("LIST is a query"),
+        Command::Expire { .. } | Command::Etcd(_) => {
+            unreachable!("`history_tests` has their model")
+        }
     }
 }
 
@@ -154,7 +157,7 @@ fn body_of(model: &Model) -> Vec<u8> {
     };
     let pairs: Vec<_> = model.iter().map(pair).collect();
     let mut body = Vec::new();
-    DumpReader::new(Box::new(pairs.into_iter())).read_to_end(&mut body).unwrap();
+    DumpReader::new(Box::new(pairs.into_iter()), false).read_to_end(&mut body).unwrap();
     body
 }
 

@@ -1,7 +1,12 @@
 //! Format of a value in an [`Engine`]: the index of its last change (8 bytes, little-endian), then
 //! the value.
+//!
+//! A key that has a lease, or was changed since the [history](super::history) began, has more:
+//! 8 bytes `0xFF`; the index, the index of its creation, its version and its lease, in postcard; then
+//! the value.
 
 use bytes::{Buf, Bytes};
+use protocol::etcd::messages::KeyValue;
 use protocol::kv::command::Versioned;
 
 use super::engine::Engine;
@@ -9,6 +14,58 @@ use crate::machine::MachineError;
 
 /// Size of the index before the value.
 pub(super) const INDEX_BYTES: usize = 8;
+/// Most bytes before the value.
+pub(super) const MAX_HEAD_BYTES: usize = INDEX_BYTES + 4 * 10;
+/// No entry has this index.
+const HAS_MORE: u64 = u64::MAX;
+
+/// A value, and what is known about its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Record {
+    /// Index of the last change.
+    pub(super) index: u64,
+    /// Index of the entry that has created the key.
+    pub(super) created: u64,
+    /// Number of entries that have set the key since then, with that one.
+    pub(super) version: u64,
+    /// 0: none.
+    pub(super) lease: i64,
+    pub(super) value: Bytes,
+}
+
+impl Record {
+    /// A store without history takes each change for the first.
+    pub(super) fn new(index: u64, value: Bytes) -> Self {
+        Self { index, created: index, version: 1, lease: 0, value }
+    }
+
+    pub(super) fn encode(&self) -> Bytes {
+        let Self { index, created, version, lease, ref value } = *self;
+        if (created, version, lease) == (index, 1, 0) {
+            return encode(index, value);
+        }
+        let mut buffer = [0; MAX_HEAD_BYTES];
+        let head = postcard::to_slice(&(index, created, version, lease), &mut buffer);
+        [&HAS_MORE.to_le_bytes()[..], head.expect("four numbers fit"), value].concat().into()
+    }
+
+    pub(super) fn into_pair(self, key: Bytes) -> KeyValue {
+        KeyValue {
+            key,
+            create_revision: self.created.cast_signed(),
+            mod_revision: self.index.cast_signed(),
+            version: self.version.cast_signed(),
+            value: self.value,
+            lease: self.lease,
+        }
+    }
+}
+
+impl From<Record> for Versioned {
+    fn from(Record { index, value, .. }: Record) -> Self {
+        Self { index, value }
+    }
+}
 
 /// Adds an index to a value of format 1. No client sees it: the
 /// [`conversion`](super::conversion) replaces it first.
@@ -20,18 +77,22 @@ pub(super) fn encode(index: u64, value: &[u8]) -> Bytes {
     [&index.to_le_bytes()[..], value].concat().into()
 }
 
-pub(super) fn decode(mut stored: Bytes) -> Result<Versioned, MachineError> {
-    let index = stored.try_get_u64_le().map_err(|_short| MachineError::Damaged {
-        doing: "reading a value",
-        what: format!("it has only {} bytes", stored.len()),
-    })?;
-    Ok(Versioned { index, value: stored })
+pub(super) fn decode(mut stored: Bytes) -> Result<Record, MachineError> {
+    let damaged = |what| MachineError::Damaged { doing: "reading a value", what };
+    let index = stored.try_get_u64_le();
+    let index = index.map_err(|_short| damaged(format!("it has only {} bytes", stored.len())))?;
+    if index != HAS_MORE {
+        return Ok(Record::new(index, stored));
+    }
+    let ((index, created, version, lease), value) =
+        postcard::take_from_bytes(&stored).map_err(|error| damaged(error.to_string()))?;
+    Ok(Record { index, created, version, lease, value: stored.slice_ref(value) })
 }
 
-/// Returns the value of a key, with its index.
+/// Returns the record of a key.
 ///
 /// # Errors
 /// The engine is broken.
-pub(super) fn get<E: Engine>(engine: &E, key: &[u8]) -> Result<Option<Versioned>, MachineError> {
+pub(super) fn get<E: Engine>(engine: &E, key: &[u8]) -> Result<Option<Record>, MachineError> {
     engine.get(key)?.map(decode).transpose()
 }

@@ -1,10 +1,13 @@
-//! Iterates over a shared map.
+//! Iterates over a shared map, and over pairs with newer changes.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
+
+use crate::machine::MachineError;
 
 /// An iterator that owns a reference to its map. It remembers the last key, because a standard
 /// iterator cannot own its map.
@@ -28,4 +31,31 @@ impl<V: Clone> Iterator for SharedIter<V> {
         self.next = Excluded(key.clone());
         Some((key.clone(), value.clone()))
     }
+}
+
+/// Applies changes to pairs. Both are in ascending order of their keys; `None` removes a key.
+pub(super) fn merged<V>(
+    stored: impl Iterator<Item = Result<(Bytes, V), MachineError>>,
+    changed: impl Iterator<Item = (Bytes, Option<V>)>,
+) -> impl Iterator<Item = Result<(Bytes, V), MachineError>> {
+    let (mut stored, mut changed) = (stored.peekable(), changed.peekable());
+    std::iter::from_fn(move || {
+        loop {
+            let order = match (stored.peek(), changed.peek()) {
+                (_, None) | (Some(Err(_)), _) => Ordering::Greater,
+                (None, Some(_)) => Ordering::Less,
+                (Some(Ok((stored, _))), Some((changed, _))) => changed.cmp(stored),
+            };
+            if order == Ordering::Greater {
+                return stored.next();
+            }
+            if order == Ordering::Equal {
+                drop(stored.next());
+            }
+            let (key, change) = changed.next()?;
+            if let Some(value) = change {
+                return Some(Ok((key, value)));
+            }
+        }
+    })
 }

@@ -17,7 +17,7 @@ use protocol::token::{Role, Token};
 use super::api::Api;
 use super::cors;
 use super::problem::{Kind, Problem};
-use crate::network::client_access::ClientAuth;
+use crate::network::client_access::{ClientAccess, ClientAuth};
 
 /// Routes that never need a token, for load balancers and supervisors. Their responses contain no
 /// data.
@@ -59,6 +59,15 @@ pub(super) async fn refuse_other_sites(
         warn_of_a_proxy(headers);
     }
     Ok(next.run(request).await)
+}
+
+/// The same rule for the etcd port, which no web page may use.
+pub(in crate::network) fn may_be_of_another_site(
+    access: &ClientAccess,
+    headers: &HeaderMap,
+) -> bool {
+    let mut hosts = headers.get_all(HOST).iter().map(|host| host.to_str().unwrap_or_default());
+    is_of_another_site(headers) || !hosts.all(|host| is_host_of_node(host, &access.http_hosts))
 }
 
 /// A load balancer checks health with any `Host`. A page of another site must not read the report.

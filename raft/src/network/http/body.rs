@@ -61,7 +61,7 @@ async fn gather(body: Body, limit_bytes: usize) -> Result<Bytes, Problem> {
 }
 
 /// Parses a body. Editors on Windows begin a file with a byte order mark (RFC 8259 §8.1).
-pub(super) fn parse_json<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
+pub(in crate::network) fn parse_json<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = body {
         return Err(serde::de::Error::custom("it is UTF-16; send it as UTF-8"));
     }

@@ -195,7 +195,7 @@ async fn end_of_grace(mut stopping: watch::Receiver<bool>) {
 }
 
 /// Answers 503 without waiting, and closes the connection.
-pub(super) fn refuse(io: Io) {
+pub(in crate::network) fn refuse(io: Io) {
     tracing::debug!("HTTP connection refused; too many are open");
     // The send buffer of a new socket has room for the response. A client that has already sent
     // much may get a reset instead.

@@ -50,7 +50,10 @@ fn sections<T: PemObject>(file: &Path, what: &str) -> io::Result<Vec<T>> {
 }
 
 /// Waits until the client sends something, and encrypts the connection if the client asks for it.
-pub(super) async fn accept(config: Option<Arc<ServerConfig>>, mut io: Io) -> io::Result<Io> {
+pub(in crate::network) async fn accept(
+    config: Option<Arc<ServerConfig>>,
+    mut io: Io,
+) -> io::Result<Io> {
     let asks_for_tls = io.begins_with_tls().await?;
     let Some(config) = config.filter(|_| asks_for_tls) else { return Ok(io) };
     let Io::Tcp(stream) = io else { return Ok(io) };

@@ -7,24 +7,37 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use protocol::kv::command::{
-    Command, CommandError, MAX_VALUE_BYTES, TransactionResult, decode_failed_check,
+    Command, CommandError, MAX_TTL_MS, MAX_VALUE_BYTES, TransactionResult, decode_failed_check,
     decode_transaction, decode_value, decode_versioned,
 };
+use serde::Deserialize;
 
-use super::api::{Answered, Api, Applied, RequestOptions};
+use super::api::{Answered, Api, Applied, RequestOptions, parameters};
 use super::problem::{Kind, Problem, refused_by_machine};
 use super::{body, conditions};
 
 /// Start of the path of every key.
 pub(super) const PREFIX: &str = "/v1/kv/";
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Putting {
+    timeout_ms: Option<u32>,
+    ttl_ms: Option<u64>,
+}
+
 pub(super) async fn put(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
-    let (options, key) = (api.options(&head)?, key(&head.uri)?);
+    let Putting { timeout_ms, ttl_ms } = parameters(&head)?;
+    let (options, key) = (api.options_within(&head, timeout_ms)?, key(&head.uri)?);
+    if let Some(ttl_ms) = ttl_ms.filter(|ttl_ms| !(1..=MAX_TTL_MS).contains(ttl_ms)) {
+        return Err(Problem::bad_request(format!("ttl_ms = {ttl_ms}: must be 1 to {MAX_TTL_MS}")));
+    }
     let condition = conditions::of_write(&head.headers, &key)?;
     let value = options.body(body, MAX_VALUE_BYTES).await?;
-    let Applied { index, result } =
-        write(&api, options, condition, Command::Put { key, value }).await?;
+    let expire = ttl_ms.map(|ttl_ms| Command::Expire { key: key.clone(), ttl_ms });
+    let operations = [condition, Some(Command::Put { key, value }), expire];
+    let Applied { index, result } = write(&api, options, operations).await?;
     if result.as_ref().is_some_and(|result| !result.is_empty()) {
         return Err(wrong_machine().at(index).already_applied());
     }
@@ -35,7 +48,8 @@ pub(super) async fn delete(State(api): State<Api>, request: Request) -> Result<R
     let (head, _) = request.into_parts();
     let (options, key) = (api.options(&head)?, key(&head.uri)?);
     let condition = conditions::of_write(&head.headers, &key)?;
-    let Applied { index, result } = write(&api, options, condition, Command::Del { key }).await?;
+    let Applied { index, result } =
+        write(&api, options, [condition, Some(Command::Del { key }), None]).await?;
     match result.as_deref() {
         Some(b"1") => Ok(body::no_content(index, true)),
         None => Ok(body::no_content(index, false)),
@@ -74,15 +88,17 @@ fn value(head: &Parts, index: u64, result: &Bytes) -> Result<Response, Problem> 
     }
 }
 
-/// Submits a write. With a condition, both are one transaction.
+/// Submits a write. With a condition before it or a time to live after it, they are one transaction.
 async fn write(
     api: &Api,
     options: RequestOptions,
-    condition: Option<Command>,
-    command: Command,
+    operations: [Option<Command>; 3],
 ) -> Result<Applied, Problem> {
-    let Some(condition) = condition else { return api.submit(options, encode(&command)?).await };
-    let (index, mut answers) = transact(api, options, vec![condition, command]).await?;
+    if let [None, Some(command), None] = &operations {
+        return api.submit(options, encode(command)?).await;
+    }
+    let (index, mut answers) =
+        transact(api, options, operations.into_iter().flatten().collect()).await?;
     Ok(Applied { index, result: answers.pop() })
 }
 

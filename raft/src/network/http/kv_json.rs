@@ -58,7 +58,7 @@ pub(super) async fn list(State(api): State<Api>, request: Request) -> Result<Res
 }
 
 /// Returns a parameter as bytes. Parsing it as text would change bytes that are not UTF-8.
-fn bytes_of(query: &str, name: &str) -> Bytes {
+pub(super) fn bytes_of(query: &str, name: &str) -> Bytes {
     let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
     let found = pairs.find(|(key, _)| percent_decode_str(key).eq(name.bytes()));
     let spaced = found.map_or("", |(_, value)| value).replace('+', " ");

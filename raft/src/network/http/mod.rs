@@ -7,7 +7,7 @@
 //! | module | content |
 //! |---|---|
 //! | `routes` | which handler serves which route |
-//! | `kv`, `kv_json` | handlers of the key-value store |
+//! | `kv`, `kv_json`, `kv_watch` | handlers of the key-value store |
 //! | `raw` | handlers for any state machine, and for sessions |
 //! | `log`, `watch` | committed entries, in pages and as a stream |
 //! | `httpraft` | routes for clients of the program `httpraft` |
@@ -29,6 +29,7 @@ mod httpraft;
 pub mod https;
 mod kv;
 mod kv_json;
+mod kv_watch;
 mod log;
 mod problem;
 mod prometheus;
@@ -48,7 +49,10 @@ use protocol::wire::Listener;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
+pub(super) use self::access::may_be_of_another_site;
+pub(super) use self::body::parse_json;
 pub use self::connection::Connections;
+pub(super) use self::connection::refuse;
 
 use self::connection::Slot;
 use self::routes::Routers;
@@ -91,7 +95,7 @@ pub async fn run(
         if let Ok(Ok(permit)) = timeout(SPARE_WAIT, Arc::clone(spares).acquire_owned()).await {
             return Some((io, Slot::Spare, permit));
         }
-        connection::refuse(io);
+        refuse(io);
         None
     };
     let mut serve = |(io, slot, permit)| {

@@ -1,22 +1,27 @@
-//! `GET /v1/watch`: committed commands as server-sent events.
+//! `GET /v1/watch`: committed commands, or the changes of keys, as server-sent events.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
-use axum::body::{Body, Bytes};
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
-use futures_util::stream;
+use futures_util::{StreamExt, stream};
 use protocol::client::{CommittedEntry, WatchError, WatchResponse};
+use protocol::etcd::KeyRange;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::access::bearer_token;
 use super::api::{Api, parameters};
 use super::headers::single_value;
+use super::kv_json::bytes_of;
+use super::kv_watch;
 use super::problem::{Kind, Problem};
 use crate::pipeline::backlog::Backlog;
 
@@ -37,13 +42,15 @@ struct Start {
     /// index.
     #[serde(default)]
     eventsource: bool,
+    key: Option<IgnoredAny>,
+    prefix: Option<IgnoredAny>,
 }
 
 /// Sends each command as an event. The next commands are read from the log only when the connection
 /// has taken the previous ones, so a slow client does not fill the memory.
 pub(super) async fn watch(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
     let (head, _) = request.into_parts();
-    let Start { from, eventsource } = parameters(&head)?;
+    let Start { from, eventsource, key, prefix } = parameters(&head)?;
     let from = match single_value(&head.headers, &LAST_EVENT_ID)? {
         // With this status, an `EventSource` stops connecting.
         Some(COMPACTED_ID) => {
@@ -61,17 +68,28 @@ pub(super) async fn watch(State(api): State<Api>, request: Request) -> Result<Re
         let problem = Problem::new(Kind::NoSuchEntry, detail);
         return Err(problem.with("commit_index", api.shared().committed.borrow().0));
     }
+    let bytes = |name| bytes_of(head.uri.query().unwrap_or_default(), name);
+    let keys = match (key, prefix) {
+        (None, None) => None,
+        (Some(_), None) if !bytes("key").is_empty() => Some(KeyRange::of_key(bytes("key"))),
+        (None, Some(_)) => Some(KeyRange::of_prefix(bytes("prefix"))),
+        (Some(_), _) => return Err(Problem::bad_request("give either a key, or a prefix")),
+    };
+    let events = if let Some(keys) = keys {
+        let on_compaction = move |first| compacted(first, eventsource);
+        kv_watch::events(&api, keys, from, HEARTBEAT_INTERVAL, on_compaction).await?.boxed()
+    } else {
+        let api = api.clone();
+        stream::unfold(Some(from), move |from| next_events(api.clone(), from, eventsource)).boxed()
+    };
     let token = bearer_token(&head.headers);
-    let events = stream::unfold(Some(from), move |from| {
-        let (api, token) = (api.clone(), token.clone());
-        async move {
-            let next = next_events(api.clone(), from, eventsource).await?;
-            // The token was valid at the start. It can expire, or its key can be replaced.
-            let is_allowed =
-                token.is_none_or(|token| token.check(&api.shared().node.keys()).is_some());
-            is_allowed.then_some(next)
-        }
-    });
+    let held = move |events: String| {
+        // The token was valid at the start. It can expire, or its key can be replaced.
+        let keys = api.shared().node.keys();
+        token.as_ref().is_none_or(|token| token.check(&keys).is_some()).then_some(())?;
+        Backlog::hold_in_total(&api.shared().metrics.backlog_bytes, events.into())
+    };
+    let events = events.scan((), move |(), events| ready(held(events).map(Ok::<_, Infallible>)));
     let headers =
         [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-store"), (BUFFERING, "no")];
     Ok((headers, Body::from_stream(events)).into_response())
@@ -90,9 +108,9 @@ async fn next_events(
     api: Api,
     from: Option<u64>,
     eventsource: bool,
-) -> Option<(Result<Bytes, Infallible>, Option<u64>)> {
+) -> Option<(String, Option<u64>)> {
     let due = Instant::now() + HEARTBEAT_INTERVAL;
-    let (events, next) = match api.server.watch_until(due, from?).await {
+    Some(match api.server.watch_until(due, from?).await {
         // With this id, a client can resume even if it has received no command yet.
         Ok(WatchResponse { entries, next }) if !entries.iter().any(CommittedEntry::is_command) => {
             (format!(": heartbeat\nid: {}\n\n", next - 1), Some(next))
@@ -101,18 +119,19 @@ async fn next_events(
             let commands = entries.iter().filter(|entry| entry.is_command());
             (commands.map(event).collect(), Some(next))
         }
-        Err(WatchError::Compacted { first }) if eventsource => {
-            let data = json!({ "kind": "compacted", "first_index": first });
-            (format!("id: {COMPACTED_ID}\ndata: {data}\n\n"), None)
-        }
-        Err(WatchError::Compacted { first }) => {
-            (format!("event: compacted\ndata: {}\n\n", json!({ "first_index": first })), None)
-        }
+        Err(WatchError::Compacted { first }) => (compacted(first, eventsource), None),
         // The client can resume at another node.
         Err(WatchError::Unavailable { .. }) => return None,
-    };
-    let events = Backlog::hold_in_total(&api.shared().metrics.backlog_bytes, events.into())?;
-    Some((Ok(events), next))
+    })
+}
+
+/// Returns the last event of a stream whose position is lost.
+fn compacted(first: u64, eventsource: bool) -> String {
+    if eventsource {
+        let data = json!({ "kind": "compacted", "first_index": first });
+        return format!("id: {COMPACTED_ID}\ndata: {data}\n\n");
+    }
+    format!("event: compacted\ndata: {}\n\n", json!({ "first_index": first }))
 }
 
 fn event(command: &CommittedEntry) -> String {

@@ -18,6 +18,7 @@ use protocol::client::{
     ClientServiceRequest as Request, ClientServiceResponse as Response, QueryError, Submit,
     Submitted,
 };
+use protocol::level::Level;
 use protocol::machine::KV_TYPE;
 use protocol::token::Role;
 use protocol::wire::{Io, MAX_REQUESTS_PER_CONNECTION};
@@ -26,7 +27,7 @@ use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 
 use super::client_service::ClientServer;
-use super::requests::stopping;
+use super::requests::{is_above_level, stopping};
 use super::stopping::UntilStopping;
 use crate::command::Kind;
 use crate::pipeline::backlog::SMALL_BYTES;
@@ -81,6 +82,7 @@ struct Direct {
 struct Admission {
     below_bytes: u64,
     is_kv: bool,
+    level: Level,
 }
 
 impl Admission {
@@ -92,11 +94,17 @@ impl Admission {
             && *shared.leader.borrow() == Some(shared.node.id)
             && machine.name.as_deref() == Some(&*commits.cluster_machine);
         let below_bytes = machine.validate_from_bytes?.min(SMALL_BYTES as u64);
-        is_open.then_some(Self { below_bytes, is_kv: &*commits.cluster_machine == KV_TYPE })
+        is_open.then_some(Self {
+            below_bytes,
+            is_kv: &*commits.cluster_machine == KV_TYPE,
+            level: commits.level,
+        })
     }
 
     fn takes(self, request: &Submit) -> bool {
-        (request.command.len() as u64) < self.below_bytes && (self.is_kv || !request.for_kv)
+        (request.command.len() as u64) < self.below_bytes
+            && (self.is_kv || !request.for_kv)
+            && !is_above_level(request, self.level)
     }
 }
 

@@ -62,7 +62,7 @@ impl ClientServer {
     }
 
     /// Sets the role and the address of the client.
-    pub(super) fn for_client(self, role: Role, client: String) -> Self {
+    pub(crate) fn for_client(self, role: Role, client: String) -> Self {
         Self { role, client: client.into(), ..self }
     }
 

@@ -3,6 +3,7 @@
 
 use std::time::Instant;
 
+use bytes::Bytes;
 use protocol::client::recent::{NO_LEADER, RecentAnswer, RecentQuery};
 use protocol::client::{Answer, QueryError};
 use tokio::sync::oneshot;
@@ -22,7 +23,8 @@ impl ClientServer {
         let CopyAge { steady_ms, reached } = self.copy_age().await?;
         if let Some(mark) = reached.filter(|mark| mark.age_ms <= max_stale_ms) {
             let due = self.due_from(started, deadline);
-            let answer = match self.read_own_copy(due, &request, mark.index).await {
+            let read = self.read_own_copy(due, &request.query, request.for_kv, mark.index);
+            let answer = match read.await {
                 Ok(answer) => Some(Ok(answer)),
                 Err(StageError::Final(error)) => Some(Err(error)),
                 Err(StageError::NotLeader { .. } | StageError::NotReady) => None,
@@ -65,16 +67,19 @@ impl ClientServer {
         age.await.map_err(|_gone| QueryError::NotLeader { hint: None })
     }
 
-    async fn read_own_copy(
+    /// Asks the state machine of this node, once it has applied `index`.
+    pub(super) async fn read_own_copy(
         &self,
         due: Instant,
-        request: &RecentQuery,
+        query: &Bytes,
+        for_kv: bool,
         index: Index,
     ) -> Result<Answer, StageError<QueryError>> {
-        let _waits = self.admit_query(&request.query, request.for_kv)?;
-        let (query, _turn) = self.begin_read(due, self.backlog.hold(request.query.clone())).await?;
+        let _waits = self.admit_query(query, for_kv)?;
+        let (held, _turn) = self.begin_read(due, self.backlog.hold(query.clone())).await?;
         let (timeout_ticks, backlog) = (self.timeout_ticks(due), self.backlog.clone());
-        let event = |reply| EntriesEvent::QueryCopy { query, index, timeout_ticks, backlog, reply };
-        self.ask_stage(due, &request.query, event).await
+        let event =
+            |reply| EntriesEvent::QueryCopy { query: held, index, timeout_ticks, backlog, reply };
+        self.ask_stage(due, query, event).await
     }
 }

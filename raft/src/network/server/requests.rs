@@ -8,6 +8,8 @@ use protocol::client::{
     Answer, ChangeSession, LeaderHint, MAX_COMMAND_BYTES, OpenSession, Query, QueryError,
     SessionChange, Submit, SubmitError, Submitted,
 };
+use protocol::kv;
+use protocol::level::{FIRST_OF_STORE, KNOWN, Level};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, sleep_until, timeout_at};
@@ -77,6 +79,9 @@ impl ClientServer {
         check_size(&request.command)
             .map_err(|(bytes, limit)| SubmitError::TooLarge { bytes, limit })?;
         self.check_type(request.for_kv).map_err(|reason| SubmitError::Refused { reason })?;
+        if is_above_level(&request, self.shared.commits.borrow().level) {
+            Box::pin(self.wait_for_level(due, &request)).await;
+        }
         let forward = || Forward::Submit(request.clone());
         self.submit_or_forward(due, Kind::Apply, &request, forward).await
     }
@@ -198,6 +203,15 @@ impl ClientServer {
         };
         let is_recorded = Box::pin(timeout_at(due.into(), recorded)).await == Ok(true);
         is_recorded.then_some(()).ok_or(StageError::NotReady)
+    }
+
+    /// A new cluster needs a moment to raise its level. If it takes longer, the command is refused
+    /// with the reason.
+    async fn wait_for_level(&self, due: Instant, request: &Submit) {
+        let until = due.min(Instant::now() + 2 * self.shared.election_timeout);
+        let mut commits = self.shared.commits.clone();
+        let raised = commits.wait_for(|status| !is_above_level(request, status.level));
+        drop(timeout_at(until.into(), raised).await);
     }
 
     /// Refuses requests for the key-value store if the cluster runs another state machine.
@@ -418,6 +432,14 @@ impl<'a> LeaderSearch<'a> {
         let latest = self.due.min(Instant::now() + self.timeout);
         *self.until.get_or_insert(latest)
     }
+}
+
+/// Returns whether this is a command that the key-value store does not have at this level.
+pub(super) fn is_above_level(request: &Submit, level: Level) -> bool {
+    let needs_more = |command: kv::command::Command| command.level() > level.max(FIRST_OF_STORE);
+    level < KNOWN
+        && request.for_kv
+        && kv::command::Command::decode(&request.command).is_ok_and(needs_more)
 }
 
 /// Returns whether a command can be sent twice. The session makes it take effect once. To open,

@@ -9,6 +9,7 @@ use protocol::wire::Io;
 use protocol::wire::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc, watch};
 
+use super::Watchers;
 use crate::consensus::{Index, NodeId};
 use crate::counters::Metrics;
 use crate::membership::node::Node;
@@ -70,6 +71,8 @@ pub struct Shared {
     pub key_file: KeyFile,
     /// Counters that the handlers update.
     pub metrics: Arc<Metrics>,
+    /// Clients that watch keys.
+    pub watchers: Arc<Watchers>,
 }
 
 impl Shared {
@@ -134,6 +137,7 @@ impl Shared {
             access: ClientAccess::default(),
             key_file: KeyFile::new(dir.path().join(KEY_FILE)),
             metrics: Arc::default(),
+            watchers: Arc::default(),
         };
         (dir, shared, events)
     }

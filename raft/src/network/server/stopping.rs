@@ -16,7 +16,7 @@ use super::shared::Shared;
 
 impl Shared {
     /// The first stage closes [`Shared::committed`] when the process starts to stop.
-    pub(super) fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         self.committed.has_changed().is_err()
     }
 }

@@ -176,6 +176,8 @@ pub struct CommitsStatus {
     pub cluster_machine: Arc<str>,
     /// Versions of the program.
     pub versions: Versions,
+    /// Level of the last entry that this stage has seen.
+    pub level: protocol::level::Level,
 }
 
 pub(super) const ATTACHED: &str = "attached";

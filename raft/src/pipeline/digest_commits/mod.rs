@@ -346,6 +346,7 @@ impl DigestCommits {
             highest_applied: self.highest_applied,
             cluster_machine: Arc::clone(self.sessions.machine()),
             versions: self.versions(),
+            level: self.sessions.level(),
         }
     }
 

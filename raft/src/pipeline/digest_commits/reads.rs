@@ -73,7 +73,7 @@ pub struct Reads {
     /// Calls that the state machine has not answered yet, even if their callers timed out. The key
     /// is the first read of the call.
     unanswered: BTreeMap<ReadId, Sent>,
-    /// Whether the state machine takes many queries in one call.
+    /// Whether the state machine takes many queries in one call. They have no time.
     pub(super) are_batched: bool,
 }
 
@@ -140,7 +140,7 @@ impl Reads {
         {
             return None;
         }
-        let is_batch = self.are_batched && time_ms.is_none();
+        let is_batch = self.are_batched;
         let mut sent = Sent { reads: Vec::new(), after: given, bytes: 0 };
         let (mut queries, mut read_index) = (Vec::new(), Index(0));
         while queries.len() < if is_batch { CALL_QUERIES } else { 1 }

@@ -6,6 +6,7 @@
 //! Nothing here outlives a term: the next leader finds all that is left to do in the state.
 
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus, MAX_SHOWN_EFFECTS};
+use protocol::machine::KV_TYPE;
 use protocol::machine::agenda::{
     Agenda, Event, LEVEL, MAX_LISTED_EFFECTS, Position, Report, Review,
 };
@@ -216,6 +217,10 @@ impl DigestEntries {
 
     /// What this node knows as the leader, or has heard from the leader.
     pub(super) fn effects_status(&self) -> Option<EffectsStatus> {
+        if self.commits.cluster_machine() == KV_TYPE {
+            // Its agenda has only leases.
+            return None;
+        }
         let Some((agenda, _)) = &self.duties.agenda else {
             let (leader, status) = self.effects_of_leader.as_ref()?;
             return (self.raft().leader() == Some(*leader)).then(|| status.clone());
@@ -252,7 +257,7 @@ impl DigestEntries {
         let status = self.effects_status().filter(|_| self.duties.agenda.is_some());
         // A program that has no effects yet may get some later.
         let may_resume = *request == EffectsRequest::Resume
-            && !self.commits.reviews.has_agenda
+            && !self.can_have_effects()
             && self.commits.status().is_attached()
             && self.raft().role() == RoleName::Leader;
         let is_held = self.commits.sessions().holds_effects();
@@ -287,10 +292,14 @@ impl DigestEntries {
         Ok(EffectsAnswer { status, effects })
     }
 
+    fn can_have_effects(&self) -> bool {
+        self.commits.reviews.has_agenda && self.commits.cluster_machine() != KV_TYPE
+    }
+
     fn why_no_agenda(&self) -> &'static str {
         if self.raft().role() != RoleName::Leader {
             "no leader answers; try again"
-        } else if self.commits.reviews.has_agenda || !self.commits.status().is_attached() {
+        } else if self.can_have_effects() || !self.commits.status().is_attached() {
             "the leader's program is not ready; try again, or see `outrigger status --all`"
         } else {
             "this state machine has no effects. A program needs a helper file that has them: see \

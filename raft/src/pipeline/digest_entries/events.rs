@@ -181,6 +181,8 @@ pub enum EntriesEvent {
     },
     /// Asks whether writes through this node can be committed.
     Condition(Reply<Condition>),
+    /// Asks for the URLs of the etcd ports that this node has heard of.
+    EtcdUrls(Reply<std::collections::BTreeMap<NodeId, String>>),
     /// An operator compares the copies.
     Compare {
         /// Whether to ask for a new comparison.

@@ -50,6 +50,9 @@ pub struct Greeting {
     /// How far the log was some time ago. The receiver learns from it how old its copy is.
     #[serde(deserialize_with = "or_default")]
     pub mark: Option<AgedMark>,
+    /// URL of the sender's etcd port.
+    #[serde(deserialize_with = "or_default")]
+    pub etcd_url: Option<String>,
 }
 
 /// A greeting from a peer.
@@ -105,6 +108,7 @@ impl DigestEntries {
             raised: self.raised().map(|(raised, text)| (raised, text.to_owned())),
             effects: self.effects_status().filter(|_| status.leader == Some(status.id)),
             mark: self.freshness.for_peer(),
+            etcd_url: self.etcd_ports.urls.get(&status.id).cloned(),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }
@@ -139,6 +143,7 @@ impl DigestEntries {
         self.autopilot.note_refused(peer, false);
         self.commits.levels.note_peer(peer, greeting.level, &status.membership);
         self.programs.note_peer(peer, greeting.program, &status.membership);
+        self.etcd_ports.note_peer(peer, greeting.etcd_url.take(), status.id, &status.membership);
         if let Some((raised, text)) = &greeting.raised {
             self.commits.note_exception(*raised, text, false);
         }

@@ -38,7 +38,9 @@ pub(crate) fn is_needed_for(
             Ok(Command::Gets { .. }
                 | Command::List(_)
                 | Command::Check { .. }
-                | Command::Transaction(_))
+                | Command::Transaction(_)
+                | Command::Expire { .. }
+                | Command::Etcd(_))
         )
 }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::frame::{
     END_BYTES, FrameError, HEADER_BYTES, Head, Kind, Progress, VERSION, head_of, is_end,
 };
+use super::padding::unpadded_bytes;
 use super::{SnapshotDamage, SnapshotError, names};
 use crate::wal::{Disk, DiskError, DiskFile, During};
 
@@ -29,7 +30,7 @@ impl SnapshotReader {
     /// Opens a file and reads its head.
     pub(crate) fn open(disk: &dyn Disk, path: &Path) -> Result<Self, SnapshotError> {
         let file = disk.open(path).during("open", path)?;
-        let bytes = file.size_bytes().during("read the length of", path)?;
+        let bytes = unpadded_bytes(&*file).during("read the length of", path)?;
         let mut progress = Progress::default();
         let head = match read_frame(&*file, path, bytes, &mut progress)? {
             Ok((_, frame)) => head_of(&frame).map_err(|flaw| rejected(flaw, path, 0))?,

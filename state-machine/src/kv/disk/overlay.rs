@@ -5,16 +5,13 @@
 //! is safe: after a crash, `raft` sends the later entries again. It compacts only what a snapshot
 //! contains, and the state machine syncs before a snapshot.
 
-use std::cmp::Ordering;
-use std::iter::Peekable;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::kv::engine::{Changes, Pair, Pairs};
-use crate::kv::walk::SharedIter;
-use crate::machine::MachineError;
+use crate::kv::engine::{Changes, Pairs};
+use crate::kv::walk::{SharedIter, merged};
 
 /// Size at which the changes are written to the store without waiting for a sync (4 MiB).
 const MAX_BYTES: usize = 4 << 20;
@@ -73,39 +70,10 @@ impl Overlay {
             return stored;
         }
         let changed = SharedIter::new(Arc::clone(&self.changes), from);
-        Box::new(Merged { stored: stored.peekable(), changed: changed.peekable() })
+        Box::new(merged(stored, changed))
     }
 }
 
 fn value_bytes(change: Option<&Bytes>) -> usize {
     change.map_or(0, Bytes::len)
-}
-
-struct Merged {
-    stored: Peekable<Pairs>,
-    changed: Peekable<SharedIter<Option<Bytes>>>,
-}
-
-impl Iterator for Merged {
-    type Item = Result<Pair, MachineError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            let order = match (self.stored.peek(), self.changed.peek()) {
-                (_, None) | (Some(Err(_)), _) => Ordering::Greater,
-                (None, Some(_)) => Ordering::Less,
-                (Some(Ok((stored, _))), Some((changed, _))) => changed.cmp(stored),
-            };
-            if order == Ordering::Greater {
-                return self.stored.next();
-            }
-            if order == Ordering::Equal {
-                drop(self.stored.next());
-            }
-            let (key, change) = self.changed.next()?;
-            if let Some(value) = change {
-                return Some(Ok((key, value)));
-            }
-        }
-    }
 }

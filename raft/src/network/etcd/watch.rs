@@ -1,0 +1,206 @@
+//! A stream of watches. It reads the next changes only when its connection takes them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::stream::{self, AbortHandle, Abortable, Fuse, SelectAll, abortable};
+use futures_util::{Stream, StreamExt};
+use prost::Message;
+use protocol::etcd::messages::{
+    Event, EventType, Filter, WatchCreateRequest, WatchRequest, WatchResponse,
+};
+use protocol::etcd::{History, HistoryRequest};
+use tokio::time::timeout;
+use tonic::Status;
+
+use super::caller::{Caller, Messages};
+use crate::network::server::{Progress, Source, StoreError, Watcher};
+
+/// Marks an answer that is about no watch, or about all.
+const NO_WATCH: i64 = -1;
+/// With `progress_notify`, a watch without changes says after this time how far it is.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// With `fragment`, a message ends before it has this size, unless its first event is larger.
+const FRAGMENT_BYTES: usize = 1 << 20;
+
+struct Watches {
+    caller: Caller,
+    requests: Fuse<Messages<WatchRequest>>,
+    open: BTreeMap<i64, (AbortHandle, Progress)>,
+    answers: SelectAll<Abortable<Messages<WatchResponse>>>,
+    next_id: i64,
+}
+
+pub(super) fn watch(
+    caller: Caller,
+    requests: Messages<WatchRequest>,
+) -> impl Stream<Item = Result<WatchResponse, Status>> {
+    let (requests, open, answers) = (requests.fuse(), BTreeMap::new(), SelectAll::new());
+    let watches = Watches { caller, requests, open, answers, next_id: 0 };
+    stream::unfold(watches, |mut watches| async {
+        Some((watches.next().await.transpose()?, watches))
+    })
+}
+
+impl Watches {
+    /// `None` when the client has no more requests, and no watch.
+    async fn next(&mut self) -> Result<Option<WatchResponse>, Status> {
+        loop {
+            tokio::select! {
+                Some(request) = self.requests.next() => {
+                    if let Some(answer) = Box::pin(self.obey(request?)).await? {
+                        return Ok(Some(answer));
+                    }
+                }
+                Some(answer) = self.answers.next() => {
+                    let answer = answer?;
+                    if answer.canceled {
+                        self.close(answer.watch_id);
+                    }
+                    return Ok(Some(answer));
+                }
+                else => return Ok(None),
+            }
+        }
+    }
+
+    async fn obey(&mut self, request: WatchRequest) -> Result<Option<WatchResponse>, Status> {
+        if let Some(create) = request.create_request {
+            return self.create(create).await.map(Some);
+        }
+        if let Some(id) = request.cancel_request.map(|cancel| cancel.watch_id) {
+            let closed = self.close(id).map(|progress| progress.revision().unwrap_or_default());
+            return Ok(closed.map(|revision| WatchResponse {
+                canceled: true,
+                ..answer(&self.caller, id, revision)
+            }));
+        }
+        if request.progress_request.is_none() {
+            return Ok(None);
+        }
+        // A client continues after this revision, so no watch may be behind it.
+        let slowest = match self.open.values().map(|(_, progress)| progress.revision()).min() {
+            Some(slowest) => slowest,
+            None => Some(self.caller.revision(Source::ThisNode).await?),
+        };
+        Ok(slowest.map(|revision| answer(&self.caller, NO_WATCH, revision)))
+    }
+
+    fn close(&mut self, id: i64) -> Option<Progress> {
+        let (stream, progress) = self.open.remove(&id)?;
+        stream.abort();
+        Some(progress)
+    }
+
+    async fn create(&mut self, request: WatchCreateRequest) -> Result<WatchResponse, Status> {
+        let caller = &self.caller;
+        let refuse = |reason: &str| {
+            let (answer, cancel_reason) = (answer(caller, NO_WATCH, 0), reason.to_owned());
+            Ok(WatchResponse { created: true, canceled: true, cancel_reason, ..answer })
+        };
+        let key = if request.key.is_empty() { "\0".into() } else { request.key.clone() };
+        let range_end = request.range_end.clone();
+        if !matches!(range_end[..], [] | [0]) && range_end <= key {
+            return refuse("mvcc: watcher range is empty");
+        }
+        if request.watch_id != 0 && self.open.contains_key(&request.watch_id) {
+            return refuse("mvcc: duplicate watch ID provided on the WatchStream");
+        }
+        let (from_revision, prev_kv) = (request.start_revision, request.prev_kv);
+        let history = HistoryRequest { key, range_end, from_revision, from_page: 0, prev_kv };
+        let (watcher, revision) = match caller.server().watch_keys(caller.deadline(), history).await
+        {
+            Err(StoreError::Refused(refusal)) => return refuse(refusal.text()),
+            watching => watching?,
+        };
+        let id = if request.watch_id == 0 {
+            free_id(&mut self.next_id, &self.open)
+        } else {
+            request.watch_id
+        };
+        let progress = watcher.progress();
+        let (answers, handle) =
+            abortable(Watch { caller: caller.clone(), id, request, watcher }.answers());
+        self.open.insert(id, (handle, progress));
+        self.answers.push(answers);
+        Ok(WatchResponse { created: true, ..answer(caller, id, revision) })
+    }
+}
+
+fn free_id<T>(next: &mut i64, open: &BTreeMap<i64, T>) -> i64 {
+    while open.contains_key(next) {
+        *next += 1;
+    }
+    *next += 1;
+    *next - 1
+}
+
+fn answer(caller: &Caller, watch_id: i64, revision: i64) -> WatchResponse {
+    WatchResponse { header: caller.header(revision), watch_id, ..WatchResponse::default() }
+}
+
+struct Watch {
+    caller: Caller,
+    id: i64,
+    request: WatchCreateRequest,
+    watcher: Watcher,
+}
+
+impl Watch {
+    fn answers(self) -> Messages<WatchResponse> {
+        let turns = stream::unfold(self, |watch| async {
+            let answers = watch.next().await;
+            let answers = answers
+                .map_or_else(|error| vec![Err(error)], |all| all.into_iter().map(Ok).collect());
+            Some((stream::iter(answers), watch))
+        });
+        turns.flatten().boxed()
+    }
+
+    /// Returns one answer, its fragments, or none.
+    async fn next(&self) -> Result<Vec<WatchResponse>, Status> {
+        let at = |revision| answer(&self.caller, self.id, revision);
+        let history = if self.request.progress_notify {
+            timeout(PROGRESS_INTERVAL, self.watcher.next()).await.ok()
+        } else {
+            Some(self.watcher.next().await)
+        };
+        Ok(match history.transpose()? {
+            None => self.watcher.progress().revision().map(at).into_iter().collect(),
+            Some(History::Compacted { first }) => {
+                vec![WatchResponse { canceled: true, compact_revision: first, ..at(0) }]
+            }
+            Some(History::Changes { events, next, .. }) => {
+                let most_bytes = if self.request.fragment { FRAGMENT_BYTES } else { usize::MAX };
+                let parts =
+                    split(events.into_iter().filter(|event| self.is_wanted(event)), most_bytes);
+                let count = parts.len();
+                let answer = |(events, number)| WatchResponse {
+                    events,
+                    fragment: number < count,
+                    ..at(next - 1)
+                };
+                parts.into_iter().zip(1..).map(answer).collect()
+            }
+        })
+    }
+
+    fn is_wanted(&self, event: &Event) -> bool {
+        let filter = if event.kind() == EventType::Put { Filter::NoPut } else { Filter::NoDelete };
+        !self.request.filters.contains(&filter.into())
+    }
+}
+
+fn split(events: impl Iterator<Item = Event>, most_bytes: usize) -> Vec<Vec<Event>> {
+    let (mut parts, mut bytes) = (Vec::<Vec<Event>>::new(), 0);
+    for event in events {
+        bytes += event.encoded_len();
+        if let Some(last) = parts.last_mut().filter(|_| bytes <= most_bytes) {
+            last.push(event);
+        } else {
+            bytes = event.encoded_len();
+            parts.push(vec![event]);
+        }
+    }
+    parts
+}

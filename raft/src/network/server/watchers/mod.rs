@@ -1,0 +1,161 @@
+//! Watches of keys, for the etcd port and the HTTP port.
+//!
+//! While there are watchers, one task reads all new changes from the store of this node, and keeps
+//! the newest in memory. A watcher has only a position, and no queue. It takes its changes from that
+//! memory, or from the history of the store if it is further behind. So a client that does not read
+//! costs no memory, and loses nothing until the store forgets its position.
+
+mod recent;
+
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use protocol::etcd::{History, HistoryRequest, KeyRange, read_history};
+use tokio::time::sleep;
+
+use self::recent::{Recent, Turn};
+use super::{ClientServer, Source, StoreError};
+
+/// The store is asked at least this often, so that watchers learn when it has failed.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// A store that is silent for this long ends the watches. Their clients continue at another node.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The watchers of a node, and the newest changes.
+#[derive(Debug, Default)]
+pub struct Watchers(Mutex<Recent>);
+
+impl Watchers {
+    fn lock(&self) -> MutexGuard<'_, Recent> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the changes of a range, each once and in order.
+#[derive(Debug)]
+pub(crate) struct Watcher {
+    server: ClientServer,
+    id: u64,
+    request: HistoryRequest,
+}
+
+/// Tells how far a watcher is.
+#[derive(Debug)]
+pub(crate) struct Progress(Arc<Watchers>, u64);
+
+impl Progress {
+    /// The watcher has returned all changes up to this revision. `None` if that is not known.
+    pub(crate) fn revision(&self) -> Option<i64> {
+        self.0.lock().delivered(self.1)
+    }
+}
+
+impl ClientServer {
+    /// Begins to watch at `request.from_revision`, or after the present revision if that is 0 or
+    /// less. Also returns the present revision.
+    pub(crate) async fn watch_keys(
+        &self,
+        deadline: Instant,
+        request: HistoryRequest,
+    ) -> Result<(Watcher, i64), StoreError> {
+        let present = HistoryRequest { from_revision: 0, ..request.clone() };
+        let revision = self.ask_store(deadline, Source::Nearest, present).await?.revision;
+        let from = if request.from_revision > 0 { request.from_revision } else { revision + 1 };
+        let keys = KeyRange::new(&request.key, &request.range_end);
+        let (id, is_first) = self.shared.watchers.lock().add(keys, from).ok_or(StoreError::Busy)?;
+        if is_first {
+            tokio::spawn(Self::new(Arc::clone(&self.shared)).feed_watchers());
+        }
+        Ok((Watcher { server: self.clone(), id, request }, revision))
+    }
+
+    /// Runs until no watcher is left.
+    async fn feed_watchers(self) {
+        let (mut commits, mut committed) =
+            (self.shared.commits.clone(), self.shared.committed.clone());
+        loop {
+            let Some(from) = self.shared.watchers.lock().wanted() else { return };
+            commits.mark_unchanged();
+            let all = HistoryRequest::new(KeyRange::of_prefix(Bytes::new()), from);
+            match self.history(HistoryRequest { prev_kv: true, ..all }).await {
+                Ok(History::Changes { events, next, has_more }) => {
+                    self.shared.watchers.lock().publish(events, next);
+                    if has_more {
+                        continue;
+                    }
+                }
+                Ok(History::Compacted { first }) => {
+                    self.shared.watchers.lock().skip_to(first);
+                    continue;
+                }
+                Err(error) => return self.shared.watchers.lock().fail(&error),
+            }
+            tokio::select! {
+                Ok(()) = commits.changed() => {}
+                () = sleep(IDLE_INTERVAL) => {}
+                // The first stage closes it when the process starts to stop.
+                _ = committed.wait_for(|_| false) => {}
+            }
+        }
+    }
+
+    async fn history(&self, request: HistoryRequest) -> Result<History, StoreError> {
+        let deadline = Instant::now() + READ_TIMEOUT;
+        loop {
+            if self.shared.is_stopping() {
+                return Err(StoreError::NoAnswer("this node is stopping".to_owned()));
+            }
+            let ask = |part| self.ask_store(deadline, Source::ThisNode, part);
+            match read_history(request.clone(), ask).await {
+                Err(StoreError::Busy) if Instant::now() < deadline => sleep(self.shared.tick).await,
+                history => return history,
+            }
+        }
+    }
+}
+
+impl Watcher {
+    /// Waits for the next changes, or for the news that they are lost. Nothing is lost if the future
+    /// is dropped.
+    pub(crate) async fn next(&self) -> Result<History, StoreError> {
+        let watchers = &self.server.shared.watchers;
+        loop {
+            let mut history =
+                match poll_fn(|context| watchers.lock().poll(self.id, context)).await? {
+                    Turn::Found(history) => history,
+                    Turn::Behind(from_revision) => {
+                        let request = HistoryRequest { from_revision, ..self.request.clone() };
+                        let history = Box::pin(self.server.history(request)).await?;
+                        match history {
+                            // The store has restarted, and applies its last entries again.
+                            History::Changes { next, .. } if next == from_revision => {
+                                sleep(self.server.shared.tick).await;
+                            }
+                            History::Changes { next, .. } => watchers.lock().advance(self.id, next),
+                            History::Compacted { .. } => {}
+                        }
+                        history
+                    }
+                };
+            let History::Changes { events, .. } = &mut history else { return Ok(history) };
+            for event in events.iter_mut().filter(|_| !self.request.prev_kv) {
+                event.prev_kv = None;
+            }
+            if !events.is_empty() {
+                return Ok(history);
+            }
+        }
+    }
+
+    pub(crate) fn progress(&self) -> Progress {
+        Progress(Arc::clone(&self.server.shared.watchers), self.id)
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        self.server.shared.watchers.lock().remove(self.id);
+    }
+}
