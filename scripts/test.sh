@@ -31,7 +31,7 @@ else
     simultaneous_joins_ releases::{dev_opens_three,node_opens,directory_of,snapshot_of}_
     five_nodes_progress_ crashed_leader_is_replaced_ flipped_log_bit_ io_error_stops_log_ brute_force::
     data_matches_applied_index_ catches_up_after_long_ first_node_with_a_new_disk_ suspended_cluster_
-    listed_nodes_keep_ half_of_nodes_leave_ stopped_learners_ copies_that_all_differ_
+    listed_nodes_keep_ half_of_nodes_leave_ stopped_learners_ copies_that_all_differ_ command_ends_when_its_client_
   )
 fi
 

@@ -39,7 +39,11 @@ mod command {
     mod determinism;
     mod dev;
     mod effects;
+    mod etcd;
+    mod etcdctl;
+    mod keys;
     mod levels;
+    mod lock;
     mod names;
     mod panics;
     mod processes;

@@ -48,6 +48,14 @@ impl Http {
         Ok(Reply { status, headers, body: String::from_utf8(body).unwrap() })
     }
 
+    /// Returns the next chunk of a stream; an empty one at its end.
+    pub(crate) fn chunk(&mut self) -> io::Result<String> {
+        self.line()?;
+        let mut body = vec![0; usize::from_str_radix(&self.line()?, 16).unwrap()];
+        self.0.read_exact(&mut body)?;
+        Ok(String::from_utf8(body).unwrap())
+    }
+
     fn line(&mut self) -> io::Result<String> {
         self.0.by_ref().lines().next().ok_or(io::ErrorKind::UnexpectedEof)?
     }

@@ -10,9 +10,11 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use protocol::wire::{Io, Listener};
 use rustls::ServerConfig;
+use tokio::io::{join, split};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::timeout;
 
+use super::authority::Repaired;
 use super::caller::Peer;
 use super::routes;
 use crate::network::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
@@ -122,7 +124,9 @@ impl Port {
             let peer = Arc::clone(&peer);
             async move { Ok::<_, Infallible>(routes::serve(peer, request).await) }
         });
-        let connection = self.http.serve_connection(TokioIo::new(io), service);
+        let (reader, writer) = split(io);
+        let io = TokioIo::new(join(Repaired::new(reader), writer));
+        let connection = self.http.serve_connection(io, service);
         tokio::pin!(connection);
         tokio::select! {
             biased;

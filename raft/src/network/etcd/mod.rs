@@ -5,7 +5,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `connection` | connections and their limits |
+//! | `connection`, `authority` | connections and their limits; an invalid header of etcdctl |
 //! | `routes` | which handler serves which call, for which role |
 //! | `grpc`, `json` | the two encodings |
 //! | `access`, `caller` | who calls; what handlers get, and their errors |
@@ -13,6 +13,7 @@
 //! | `cluster`, `snapshot` | handlers for members and maintenance |
 
 mod access;
+mod authority;
 mod caller;
 mod cluster;
 mod connection;

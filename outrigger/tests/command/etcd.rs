@@ -1,0 +1,185 @@
+//! The etcd port, with JSON as Patroni uses it.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use crate::harness::command::{Cluster, fail};
+use crate::harness::plain_http::Http;
+use crate::harness::wait::wait_until;
+
+fn base64(text: &str) -> String {
+    BASE64_STANDARD.encode(text)
+}
+
+fn connect(cluster: &Cluster, node: u16) -> Http {
+    Http::at(cluster.port(node, 5)).unwrap()
+}
+
+fn post(http: &mut Http, path: &str, headers: &[&str], body: &Value) -> (u16, Value) {
+    let reply = http.ask(&format!("POST /v3/{path}"), headers, &body.to_string()).unwrap();
+    (reply.status, serde_json::from_str(&reply.body).unwrap())
+}
+
+/// Repeats the call while there is no leader.
+fn call(cluster: &Cluster, node: u16, path: &str, body: &Value) -> Value {
+    let mut answer = (0, Value::Null);
+    wait_until(path, || {
+        answer = post(&mut connect(cluster, node), path, &[], body);
+        answer.0 != 503
+    });
+    assert_eq!(answer.0, 200, "{}", answer.1);
+    answer.1
+}
+
+fn number(value: &Value) -> u64 {
+    value.as_str().unwrap().parse().unwrap()
+}
+
+fn put(cluster: &Cluster, node: u16, key: &str, value: &str) -> u64 {
+    let answer =
+        call(cluster, node, "kv/put", &json!({"key": base64(key), "value": base64(value)}));
+    number(&answer["header"]["revision"])
+}
+
+/// Watches all keys. 0: from now on.
+fn watch(cluster: &Cluster, node: u16, from: u64) -> Http {
+    let mut http = connect(cluster, node);
+    let create =
+        json!({"create_request": {"key": "AA==", "range_end": "AA==", "start_revision": from}});
+    assert_eq!(post(&mut http, "watch", &[], &create).1["result"]["created"], true);
+    http
+}
+
+fn next(watch: &mut Http) -> Value {
+    serde_json::from_str(&watch.chunk().unwrap()).unwrap()
+}
+
+fn events(watch: &mut Http, count: usize) -> Vec<Value> {
+    let mut events = Vec::new();
+    while events.len() < count {
+        events.extend(next(watch)["result"]["events"].as_array().unwrap().clone());
+    }
+    events
+}
+
+fn revisions(events: &[Value]) -> Vec<u64> {
+    events.iter().map(|event| number(&event["kv"]["mod_revision"])).collect()
+}
+
+#[test]
+fn all_interfaces_and_nodes_see_one_store_and_a_lease_ends_by_itself() {
+    let cluster = Cluster::started(&["--etcd"]);
+    wait_until("all members have their URL", || {
+        let members = call(&cluster, 2, "cluster/member/list", &json!({}))["members"].to_string();
+        (1..=3).all(|node| members.contains(&format!("http://127.0.0.1:{}", cluster.port(node, 5))))
+    });
+    cluster.client(&["put", "plain", "1"]);
+    let found = call(&cluster, 3, "kv/range", &json!({"key": base64("plain")}));
+    assert_eq!((&found["kvs"][0]["value"], &found["count"]), (&json!("MQ=="), &json!("1")));
+    for round in 0..20 {
+        let revision = put(&cluster, 2, "own", &round.to_string());
+        let found =
+            call(&cluster, 2, "kv/range", &json!({"key": base64("own"), "serializable": true}));
+        assert_eq!(number(&found["kvs"][0]["mod_revision"]), revision, "a node has its own writes");
+    }
+    assert_eq!(cluster.client(&["get", "own"]), "19\n");
+    let mut watch = watch(&cluster, 3, 0);
+    let lease = call(&cluster, 1, "lease/grant", &json!({"TTL": 3}))["ID"].clone();
+    let take = json!({
+        "compare": [{"target": "CREATE", "create_revision": "0", "key": base64("leader")}],
+        "success": [{"request_put": {"key": base64("leader"), "value": "bjE=", "lease": lease}}],
+    });
+    assert_eq!(call(&cluster, 2, "kv/txn", &take)["succeeded"], true);
+    let is_leader = |event: &Value| event["kv"]["key"] == base64("leader");
+    let mut changes = std::iter::repeat_with(|| events(&mut watch, 1)).flatten().filter(is_leader);
+    assert_eq!(changes.next().unwrap()["kv"]["lease"], lease);
+    assert_eq!(changes.next().unwrap()["type"], "DELETE");
+    let renewed = call(&cluster, 2, "lease/keepalive", &json!({"ID": lease}));
+    assert_eq!((&renewed["result"]["ID"], renewed["result"].get("TTL")), (&lease, None));
+}
+
+#[test]
+fn watch_continues_over_a_killed_leader_and_a_restart_and_is_told_of_a_compaction() {
+    let cluster = Cluster::started(&["--etcd"]);
+    let first = put(&cluster, 1, "a", "0");
+    let mut open = watch(&cluster, 2, first);
+    cluster.control(&["kill", "node1"]);
+    let last = (1..5).map(|round| put(&cluster, 3, "a", &round.to_string())).last().unwrap();
+    let mut seen = events(&mut open, 5);
+    while revisions(&seen).last() != Some(&last) {
+        seen.extend(events(&mut open, 1));
+    }
+    let versions: Vec<_> = seen.iter().map(|event| number(&event["kv"]["version"])).collect();
+    assert_eq!(versions, (1..).take(seen.len()).collect::<Vec<_>>());
+    cluster.control(&["stop"]);
+    assert_eq!(next(&mut open)["error"]["grpc_code"], 14);
+    cluster.start(&[]);
+    assert_eq!(events(&mut watch(&cluster, 1, first), seen.len()), seen);
+    call(&cluster, 1, "kv/compaction", &json!({"revision": last}));
+    let mut late = watch(&cluster, 1, first);
+    assert_eq!(number(&next(&mut late)["result"]["compact_revision"]), last);
+    assert_eq!(late.chunk().unwrap(), "", "the stream ends");
+}
+
+#[test]
+fn watcher_that_does_not_read_holds_up_nobody_and_then_gets_everything() {
+    let cluster = Cluster::started(&["--etcd", "--nodes", "1"]);
+    let (mut slow, value) = (watch(&cluster, 1, 0), "x".repeat(900_000));
+    // More than the sockets and the memory of the node hold, and less than the history.
+    let written: Vec<_> = (0..24).map(|key| put(&cluster, 1, &key.to_string(), &value)).collect();
+    assert_eq!(revisions(&events(&mut slow, 24)), written);
+    let all = call(&cluster, 1, "kv/range", &json!({"key": "AA==", "range_end": "AA=="}));
+    assert_eq!(all["kvs"].as_array().unwrap().len(), 24);
+}
+
+#[test]
+fn invalid_calls_get_the_errors_of_etcd_and_the_connection_stays() {
+    let cluster = Cluster::started(&["--etcd", "--nodes", "1"]);
+    let mut http = connect(&cluster, 1);
+    let many = vec![json!({"request_range": {"key": "YQ=="}}); 129];
+    for (path, body, status, code, text) in [
+        ("kv/put", json!({}), 400, 3, "etcdserver: key is not provided"),
+        ("kv/put", json!({"key": "a b"}), 400, 3, "key: must be base64"),
+        (
+            "kv/put",
+            json!({"key": "YQ==", "lease": 7}),
+            404,
+            5,
+            "etcdserver: requested lease not found",
+        ),
+        (
+            "kv/put",
+            json!({"key": "YQ==", "value": "eHh4".repeat(350_000)}),
+            400,
+            3,
+            "request is too large",
+        ),
+        (
+            "kv/range",
+            json!({"key": "YQ==", "revision": 1_000_000}),
+            400,
+            11,
+            "is a future revision",
+        ),
+        ("kv/txn", json!({"success": many}), 400, 3, "too many operations"),
+        ("auth/authenticate", json!({"name": "a", "password": "b"}), 412, 9, "is not enabled"),
+        ("auth/user/add", json!({}), 501, 12, "outrigger token"),
+        ("cluster/member/add", json!({}), 501, 12, "--join"),
+        ("kv/nothing", json!({}), 404, 5, "no such path"),
+    ] {
+        let (got, error) = post(&mut http, path, &[], &body);
+        assert_eq!((got, &error["code"]), (status, &json!(code)), "{path}: {error}");
+        assert!(error["error"].as_str().unwrap().contains(text), "{path}: {error}");
+    }
+    assert_eq!(
+        post(&mut http, "kv/put", &["Origin: https://other.example"], &json!({"key": "YQ=="})).0,
+        403
+    );
+    assert_eq!(
+        post(&mut http, "kv/put", &[], &json!({"key": "/wA=", "field_of_tomorrow": 1})).0,
+        200
+    );
+    assert!(http.ask("GET /version", &[], "{}").unwrap().body.contains(r#""etcdcluster":"3.4.0""#));
+    assert_eq!(http.ask("GET /health", &[], "").unwrap().body, r#"{"health":"true"}"#);
+    fail(&["dev", "--etcd", "--", "python3", "counter.py"], "--etcd needs the key-value store");
+}

@@ -1,0 +1,66 @@
+//! Times to live and watches of keys, without the etcd port.
+
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use crate::harness::command::{Cluster, expect_outputs, outrigger};
+use crate::harness::plain_http::{Http, ask};
+
+/// Returns the text up to the end of the next event with data.
+fn next_event(stream: &mut Http) -> String {
+    std::iter::repeat_with(|| stream.chunk().unwrap()).find(|text| text.contains("data: ")).unwrap()
+}
+
+#[test]
+fn key_with_a_ttl_ends_and_a_watch_by_http_sees_it() {
+    // The first command of a new cluster may come before its level.
+    let cluster = Cluster::started(&["--nodes", "1"]);
+    let put = ask(&cluster, 1, "PUT /v1/kv/a/1?ttl_ms=300", &["If-None-Match: *"], "<b>\n");
+    assert_eq!(put.status, 204, "{}", put.body);
+    let index = &put.headers["outrigger-index"];
+    cluster.client(&["put", "b", "other"]);
+    let mut stream = Http::connect(&cluster, 1).unwrap();
+    stream.ask(&format!("GET /v1/watch?prefix=a/&from={index}"), &[], "").unwrap();
+    let mut text = next_event(&mut stream);
+    let change = r#"{"changes":[{"key":"a/1","op":"put","value":"<b>\n"}]"#;
+    assert!(text.starts_with(&format!("id: {index}\ndata: {change}")), "{text}");
+    while !text.contains(r#"[{"key":"a/1","op":"delete"}]"#) {
+        text = next_event(&mut stream);
+    }
+    assert_eq!(ask(&cluster, 1, "GET /v1/kv/a/1", &[], "").status, 404);
+    for line in ["PUT /v1/kv/a?ttl_ms=0", "GET /v1/watch?key=a&prefix=a", "GET /v1/watch?key="] {
+        assert_eq!(ask(&cluster, 1, line, &[], "").status, 400, "{line}");
+    }
+    expect_outputs(
+        cluster.directory.path(),
+        &[
+            ("outrigger --data data put --ttl 1h k v", "Success! Set \"k\" to: \"v\" (for 1h)"),
+            ("outrigger --data data put k v --ttl 1h", "Write options before the text"),
+            ("outrigger --data data put --ttl 30 k v", "write a unit"),
+            ("outrigger --data data put --ttl 0s k v", "must be 1 to"),
+            ("outrigger --data data effects", "has no effects"),
+        ],
+    );
+}
+
+#[test]
+fn watch_of_the_command_continues_over_a_killed_leader() {
+    let cluster = Cluster::started(&[]);
+    cluster.client(&["put", "before", "1"]);
+    let refused = "outrigger --data data watch --prefix --from 1";
+    expect_outputs(cluster.directory.path(), &[(refused, "knows its changes only from index")]);
+    let from = &ask(&cluster, 1, "PUT /v1/kv/k1", &[], "a b").headers["outrigger-index"];
+    let words = ["--data", &cluster.data(), "watch", "--prefix", "k", "--from", from];
+    let mut watch = outrigger().args(words).stdout(Stdio::piped()).spawn().unwrap();
+    let lines = BufReader::new(watch.stdout.take().unwrap()).lines();
+    let mut lines = lines.map(|line| line.unwrap().split_once(' ').unwrap().1.to_owned());
+    let first = lines.next();
+    cluster.control(&["kill", "leader"]);
+    for words in [&["put", "other", "1"][..], &["incr", "k2"], &["del", "k1"]] {
+        cluster.client(words);
+    }
+    let all: Vec<_> = first.into_iter().chain(lines.take(2)).collect();
+    watch.kill().unwrap();
+    watch.wait().unwrap();
+    assert_eq!(all, ["put k1 a b", "put k2 1", "delete k1"]);
+}

@@ -1,0 +1,164 @@
+//! Leases and times to live, with a leader that wakes the store when it asks for that.
+
+use protocol::etcd::messages::{
+    Event, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest,
+    LeaseTimeToLiveRequest, PutRequest,
+};
+use protocol::etcd::{Call, Refusal};
+use protocol::machine::agenda;
+
+use super::history_tests::{all, answer, encoded, events, query, range};
+use super::*;
+
+struct Leader {
+    store: Kv<MemoryEngine>,
+    term: u64,
+    now_ms: u64,
+}
+
+impl Leader {
+    fn new() -> Self {
+        Self { store: Kv::new(MemoryEngine::new()), term: 1, now_ms: 100_000 }
+    }
+
+    fn write(&mut self, mut entry: Entry) -> CommandResult {
+        (entry.header.term, entry.header.time_ms) = (self.term, self.now_ms);
+        self.store.apply(&[entry]).unwrap().remove(0)
+    }
+
+    fn command(&mut self, command: &Command) {
+        self.write(Entry::with_command(command.encode().unwrap()));
+    }
+
+    fn submit<C: Call>(&mut self, call: C) -> Result<C::Answer, Refusal> {
+        answer::<C>(self.write(Entry::with_command(encoded(call))))
+    }
+
+    fn grant(&mut self, ttl: i64) -> i64 {
+        self.submit(LeaseGrantRequest { ttl, id: 0 }).unwrap().id
+    }
+
+    fn put(&mut self, key: &'static str, lease: i64) -> Result<(), Refusal> {
+        self.submit(PutRequest { key: key.into(), lease, ..PutRequest::default() }).map(drop)
+    }
+
+    /// The first entry of a term has no time.
+    fn elect(&mut self) {
+        self.term += 1;
+        let mut noop = Entry::with_event(&agenda::Event::default(), 0).for_machine(false);
+        noop.header.term = self.term;
+        self.store.apply(&[noop]).unwrap();
+    }
+
+    /// Lets time pass. Returns the keys that exist then.
+    fn after(&mut self, ms: u64) -> String {
+        let until_ms = self.now_ms + ms;
+        while let Some(at_ms) =
+            self.store.agenda().unwrap().wake_at_ms.filter(|at_ms| *at_ms <= until_ms)
+        {
+            self.now_ms = self.now_ms.max(at_ms);
+            self.write(Entry::with_event(&agenda::Event::default(), 0));
+        }
+        self.now_ms = until_ms;
+        let pairs = range(&self.store, all().into()).unwrap().kvs;
+        pairs.iter().map(|kv| str::from_utf8(&kv.key).unwrap()).collect()
+    }
+
+    /// Checks that only the ledger and the history are left.
+    fn assert_no_lease_is_left(&self) {
+        assert_eq!(self.store.agenda().unwrap().wake_at_ms, None);
+        for (key, _) in self.store.engine.pairs_from(Bound::Unbounded).flatten() {
+            let kind = key.strip_prefix(own::PREFIX).map(|rest| rest[0]);
+            assert!(!matches!(kind, Some(own::CHECKS | own::LEASES)), "{key:?}");
+        }
+    }
+}
+
+#[test]
+fn lease_ends_at_its_deadline_with_all_its_keys_in_one_revision() {
+    let mut leader = Leader::new();
+    let lease = leader.grant(10);
+    for (key, lease) in [("a", lease), ("b", lease), ("c", lease), ("c", 0)] {
+        leader.put(key, lease).unwrap();
+    }
+    assert_eq!(leader.after(6_000), "abc");
+    let left = leader.submit(LeaseTimeToLiveRequest { id: lease, keys: true }).unwrap();
+    assert_eq!((left.ttl, left.granted_ttl, left.keys), (4, 10, vec!["a".into(), "b".into()]));
+    assert_eq!(leader.submit(LeaseKeepAliveRequest { id: lease }).unwrap().ttl, 10);
+    assert_eq!([leader.after(9_999), leader.after(1)], ["abc", "c"]);
+    let last = leader.store.applied().index.cast_signed();
+    assert_eq!(
+        events(&leader.store, 6).unwrap().iter().map(Event::revision).collect::<Vec<_>>(),
+        [last; 2]
+    );
+    assert_eq!(leader.submit(LeaseKeepAliveRequest { id: lease }).unwrap().ttl, 0);
+    assert_eq!(leader.submit(LeaseTimeToLiveRequest { id: lease, keys: false }).unwrap().ttl, -1);
+    assert_eq!(leader.put("a", lease), Err(Refusal::LeaseNotFound));
+    leader.assert_no_lease_is_left();
+}
+
+#[test]
+fn new_term_gives_leases_their_full_time_from_its_start_but_not_keys_with_a_ttl() {
+    let mut leader = Leader::new();
+    let lease = leader.grant(10);
+    leader.put("a", lease).unwrap();
+    leader.command(&Command::put_with_ttl("b".into(), "".into(), 10_000));
+    leader.after(3_000);
+    leader.elect();
+    let times = [6_999, 1, 2_999, 1];
+    assert_eq!(times.map(|ms| leader.after(ms)), ["ab", "a", "a", ""]);
+}
+
+#[test]
+fn deadlines_move_with_a_time_that_is_set_back() {
+    let mut leader = Leader::new();
+    let lease = leader.grant(10);
+    leader.put("a", lease).unwrap();
+    leader.now_ms -= 50_000;
+    leader.write(Entry::with_event(&agenda::Event::set_back(50_000), 0));
+    assert_eq!([leader.after(9_999), leader.after(1)], ["a", ""]);
+}
+
+#[test]
+fn put_ends_a_ttl_and_incr_keeps_it() {
+    let mut leader = Leader::new();
+    for key in ["a", "b", "c", "d"] {
+        leader.command(&Command::put_with_ttl(key.into(), "1".into(), 500));
+    }
+    leader.command(&Command::Put { key: "a".into(), value: "2".into() });
+    leader.command(&Command::Incr { key: "b".into(), by: 1 });
+    leader.command(&Command::put_with_ttl("c".into(), "1".into(), 900));
+    leader.command(&Command::Del { key: "d".into() });
+    let failing = Command::Check { key: "d".into(), index: None };
+    leader.command(&Command::Transaction(vec![
+        Command::Expire { key: "a".into(), ttl_ms: 1 },
+        failing,
+    ]));
+    let leases = query(&leader.store, LeaseLeasesRequest {}).unwrap().leases;
+    assert_eq!(leases.len(), 2);
+    assert_eq!(leader.put("e", leases[0].id), Err(Refusal::LeaseNotFound));
+    assert_eq!([499, 1, 400].map(|ms| leader.after(ms)), ["abc", "ac", "a"]);
+    leader.assert_no_lease_is_left();
+}
+
+#[test]
+fn revoke_deletes_the_keys_and_frees_the_id() {
+    let mut leader = Leader::new();
+    let grant = LeaseGrantRequest { ttl: 5, id: -3 };
+    leader.submit(grant.clone()).unwrap();
+    leader.put("a", -3).unwrap();
+    assert_eq!(leader.submit(grant.clone()), Err(Refusal::LeaseExists));
+    leader.submit(LeaseRevokeRequest { id: -3 }).unwrap();
+    assert_eq!(leader.submit(LeaseRevokeRequest { id: -3 }), Err(Refusal::LeaseNotFound));
+    assert_eq!((leader.after(0), leader.submit(grant).unwrap().id), (String::new(), -3));
+}
+
+#[test]
+fn many_leases_end_over_several_events() {
+    let mut leader = Leader::new();
+    for key in 0..2_500 {
+        leader.command(&Command::put_with_ttl(key.to_string().into(), "".into(), 1));
+    }
+    assert_eq!((leader.after(1), leader.store.applied().index), (String::new(), 2_503));
+    leader.assert_no_lease_is_left();
+}
