@@ -104,7 +104,7 @@ fn watch_continues_over_a_killed_leader_and_a_restart_and_is_told_of_a_compactio
     let first = put(&cluster, 1, "a", "0");
     let mut open = watch(&cluster, 2, first);
     cluster.control(&["kill", "node1"]);
-    let last = (1..5).map(|round| put(&cluster, 3, "a", &round.to_string())).last().unwrap();
+    let last = (1..5).map(|round| put(&cluster, 3, "a", &round.to_string())).max().unwrap();
     let mut seen = events(&mut open, 5);
     while revisions(&seen).last() != Some(&last) {
         seen.extend(events(&mut open, 1));

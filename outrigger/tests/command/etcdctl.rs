@@ -90,7 +90,7 @@ fn client_needs_tls_and_a_token_with_the_right_role_as_its_password() {
             (&with("read", "get a"), "a\n1"),
             (&with("read", "del a"), "permission denied"),
             (&with("read", r"txn <<<$'\ndel a\n\n'"), "permission denied"),
-            (&with("read", "snapshot save backup"), "permission denied"),
+            (&with("write", "snapshot save backup"), "permission denied"),
             ("e member list", &format!("https://127.0.0.1:{port}")),
         ],
     );

@@ -30,7 +30,9 @@ impl Request {
             Self::Range(range) => check_range(range),
             Self::Put(put) => check_put(put),
             Self::DeleteRange(delete) => check_start(&delete.key),
-            Self::Txn(txn) => check_txn(txn, MAX_OPERATIONS, 1, &mut 0).map(drop),
+            Self::Txn(txn) => {
+                require(!check_txn(txn, MAX_OPERATIONS, 1, &mut 0)?.overlap, Refusal::DuplicateKey)
+            }
             Self::Grant(grant) => require(grant.ttl <= MAX_TTL_S, Refusal::TtlTooLarge),
             Self::History(history) => {
                 let longest = history.key.len().max(history.range_end.len());
@@ -81,6 +83,8 @@ fn check_compare(compare: &Compare) -> Result<(), Refusal> {
 struct Writes {
     puts: BTreeSet<Bytes>,
     deletions: Vec<KeyRange>,
+    /// Whether a key can change twice. As in etcd, all other errors come first.
+    overlap: bool,
 }
 
 impl Writes {
@@ -91,6 +95,7 @@ impl Writes {
     }
 
     fn add(&mut self, other: Self) {
+        self.overlap |= other.overlap;
         self.puts.extend(other.puts);
         self.deletions.extend(other.deletions);
     }
@@ -131,12 +136,15 @@ fn check_list(
             }
             Operation::DeleteRange(delete) => {
                 check_start(&delete.key)?;
-                own.deletions.push(KeyRange::new(&delete.key, &delete.range_end));
+                // As in etcd, which lets clients delete from a key on, and then put.
+                let keys = KeyRange::new(&delete.key, &delete.range_end);
+                own.deletions.extend((keys.end[..] != [0]).then_some(keys));
             }
             Operation::Txn(nested) => own = check_txn(nested, room, depth + 1, total)?,
         }
-        let overlaps = own.deletes_a_put_of(&all) || all.deletes_a_put_of(&own);
-        require(!overlaps && own.puts.is_disjoint(&all.puts), Refusal::DuplicateKey)?;
+        all.overlap |= own.deletes_a_put_of(&all)
+            || all.deletes_a_put_of(&own)
+            || !own.puts.is_disjoint(&all.puts);
         all.add(own);
     }
     Ok(all)
@@ -167,6 +175,7 @@ mod tests {
         let deep = |depth| (1..depth).fold(put("a"), |inner, _| nested(vec![inner], Vec::new()));
         for (success, expected) in [
             (vec![put("a"), put("b"), delete("c", "\0"), delete("c", "")], Ok(())),
+            (vec![delete("a", "\0"), put("b")], Ok(())),
             (vec![put("a"), put("a")], Err(DuplicateKey)),
             (vec![put("b"), delete("a", "c")], Err(DuplicateKey)),
             (vec![delete("a", ""), put("a")], Err(DuplicateKey)),
@@ -177,7 +186,7 @@ mod tests {
             (vec![nested(puts(128), Vec::new())], Err(TooManyOperations)),
             (vec![deep(MAX_DEPTH)], Ok(())),
             (vec![deep(MAX_DEPTH + 1)], Err(TooManyOperations)),
-            (vec![put("")], Err(NoKey)),
+            (vec![put("a"), put("a"), put("")], Err(NoKey)),
             (vec![put(vec![b'k'; MAX_KEY_BYTES + 1])], Err(KeyTooLong)),
             (vec![RequestOp::default()], Err(KeyNotFound)),
         ] {

@@ -73,6 +73,7 @@ messages! {
     HashResponse {
         1 header: Option<ResponseHeader> [message, optional],
         2 hash: u32 [uint32],
+        3 compact_revision: i64 [int64],
     }
     SnapshotResponse {
         1 header: Option<ResponseHeader> [message, optional],

@@ -107,6 +107,12 @@ impl Caller {
             .ok_or_else(|| Status::permission_denied("etcdserver: permission denied"))
     }
 
+    /// Clients would repeat the call after the text of etcd.
+    pub(super) fn require_admin(&self) -> Result<(), Status> {
+        let text = "permission denied: the password must be a token of `outrigger token admin`";
+        self.require(Role::Admin).map_err(|_too_low| Status::permission_denied(text))
+    }
+
     /// Sends a write, or a linearizable read.
     pub(super) async fn ask<C: Call>(&self, call: C) -> Result<C::Answer, Status> {
         self.read(Source::Leader, call).await

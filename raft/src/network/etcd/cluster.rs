@@ -72,20 +72,21 @@ pub(super) async fn alarm(caller: &Caller, request: AlarmRequest) -> Result<Done
 
 /// The store frees its space by itself.
 #[allow(clippy::unused_async, reason = "the form of all handlers")]
-pub(super) async fn defragment(caller: &Caller, _: Empty) -> Result<Done, Status> {
-    Ok(Done { header: caller.header(0) })
+pub(super) async fn defragment(_: &Caller, _: Empty) -> Result<Empty, Status> {
+    Ok(Empty {})
 }
 
 pub(super) async fn move_leader(
     caller: &Caller,
     request: MoveLeaderRequest,
 ) -> Result<Done, Status> {
+    caller.require_admin()?;
     let operation = Operation::Transfer { node: request.target_id };
     operate(caller, crate::deadline(caller.shared().request_timeout), operation).await?;
     Ok(Done { header: caller.header(0) })
 }
 
-/// The route has checked the role.
+/// The caller has checked the role.
 pub(super) async fn operate(
     caller: &Caller,
     context: Context,

@@ -9,7 +9,7 @@ use protocol::etcd::messages::{
     LeaseResponse, LeaseRevokeRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
-use protocol::etcd::{KeyRange, Operation};
+use protocol::etcd::{HistoryRequest, KeyRange, Operation};
 use protocol::token::Role;
 use tonic::Status;
 
@@ -106,7 +106,14 @@ pub(super) async fn hash(
             hash = crc32c::crc32c_append(hash, &kv.encode_length_delimited_to_vec());
         }
         if !request.join(&mut whole, part) {
-            return Ok(HashResponse { header: caller.complete(whole.header.as_ref()), hash });
+            let first =
+                caller.read(Source::ThisNode, HistoryRequest::default()).await?.first_revision;
+            let compact_revision = if first == 0 { -1 } else { first };
+            return Ok(HashResponse {
+                header: caller.complete(whole.header.as_ref()),
+                hash,
+                compact_revision,
+            });
         }
     }
 }

@@ -48,7 +48,6 @@ macro_rules! stream {
 
 const READ: Option<Role> = Some(Role::Read);
 const WRITE: Option<Role> = Some(Role::Write);
-const ADMIN: Option<Role> = Some(Role::Admin);
 
 /// The path in gRPC, the paths in JSON, the role that the call needs, and its handler.
 #[rustfmt::skip]
@@ -71,7 +70,7 @@ const ROUTES: &[(&str, &[&str], Option<Role>, Handler)] = &[
     ("/etcdserverpb.Maintenance/Hash", &[], READ, unary!(kv::hash)),
     ("/etcdserverpb.Maintenance/HashKV", &["maintenance/hash", "maintenance/hashkv"], READ, unary!(kv::hash)),
     ("/etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"], WRITE, stream!(snapshot::snapshot)),
-    ("/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"], ADMIN, unary!(cluster::move_leader)),
+    ("/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"], WRITE, unary!(cluster::move_leader)),
     ("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"], None, unary!(access::authenticate)),
     ("/v3lockpb.Lock/Lock", &["lock/lock"], WRITE, unary!(locks::lock)),
     ("/v3lockpb.Lock/Unlock", &["lock/unlock"], WRITE, unary!(locks::unlock)),

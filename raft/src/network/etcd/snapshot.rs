@@ -37,6 +37,9 @@ pub(super) fn snapshot(
 
 /// The snapshot has every write that was acknowledged before the call.
 async fn take(caller: Caller) -> Result<Sending, Status> {
+    if caller.token.is_some() {
+        caller.require_admin()?;
+    }
     let revision = caller.revision(Source::Leader).await?.cast_unsigned();
     let mut commits = caller.shared().commits.clone();
     let applied = async { commits.wait_for(|status| status.applied.0 >= revision).await.is_ok() };
