@@ -1,24 +1,41 @@
-//! Load on etcd: calls to the leader over shared HTTP/2 connections.
+//! Load through etcd's API: calls to the leader over shared HTTP/2 connections.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::uri::PathAndQuery;
+use bytes::Bytes;
+use clap::Args;
 use raft_client::bench::{BenchError, Data, Kind, Target};
-use tonic::client::Grpc;
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Status};
-use tonic_prost::ProstCodec;
 
+use crate::grpc::Connection;
 use crate::proto::{
-    PUT, PutRequest, PutResponse, RANGE, RangeRequest, RangeResponse, STATUS, StatusRequest,
-    StatusResponse,
+    Compare, PUT, PutRequest, PutResponse, RANGE, RangeRequest, RangeResponse, RequestOp, STATUS,
+    StatusRequest, StatusResponse, TXN, TxnRequest, TxnResponse,
 };
+use crate::watchers::Ledger;
 
+/// Number of keys that differ only in their last digit.
+const KEYS_PER_PREFIX: usize = 10;
 /// Interval between two searches for a leader.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of searches.
 const MAX_SEARCHES: u32 = 600;
+
+/// What the load does in place of plain puts and gets.
+#[derive(Args, Clone, Copy)]
+#[command(next_help_heading = "With --system etcd")]
+pub struct Variant {
+    /// Each write is a transaction: one compare of the key's revision, which holds, and one put
+    #[arg(long)]
+    pub txn: bool,
+    /// Each read is a range over a prefix of 10 keys
+    #[arg(long)]
+    pub range: bool,
+    /// Each key has a watcher, on connections that the clients do not use. Fails unless each
+    /// acknowledged write arrives there once, and in order
+    #[arg(long)]
+    pub watch: bool,
+}
 
 /// The current leader.
 #[derive(Clone, Debug)]
@@ -41,83 +58,75 @@ pub async fn leader(endpoints: &[String], timeout: Duration) -> Result<Leader, B
 }
 
 async fn term_if_leader(endpoint: &str, timeout: Duration) -> Option<u64> {
-    let mut grpc = Grpc::new(connect(endpoint, timeout).await.ok()?);
-    let status: StatusResponse = call(&mut grpc, STATUS, StatusRequest {}).await.ok()?;
+    let connection = Connection::open(endpoint, timeout).await.ok()?;
+    let status: StatusResponse = connection.call(STATUS, &StatusRequest {}).await.ok()?;
     let leads = status.header.is_some_and(|header| header.member_id == status.leader);
     leads.then_some(status.raft_term)
 }
 
-/// Opens connections to one node.
-pub async fn connections(
-    leader: &Leader,
-    count: usize,
-    timeout: Duration,
-) -> Result<Vec<Channel>, BenchError> {
-    let mut channels = Vec::new();
-    for _ in 0..count {
-        channels.push(connect(&leader.endpoint, timeout).await?);
-    }
-    Ok(channels)
-}
-
-async fn connect(endpoint: &str, timeout: Duration) -> Result<Channel, BenchError> {
-    let broken = |error: tonic::transport::Error| BenchError::new(Kind::Connection, &error);
-    let endpoint = Endpoint::from_shared(format!("http://{endpoint}")).map_err(broken)?;
-    endpoint.timeout(timeout).connect_timeout(timeout).connect().await.map_err(broken)
-}
-
 /// One of the concurrent clients.
 pub struct Etcd {
-    grpc: Grpc<Channel>,
-    data: Arc<Data>,
+    /// Shared with other clients.
+    pub connection: Connection,
+    pub data: Arc<Data>,
+    pub variant: Variant,
+    /// Is told each acknowledged write, if there are watchers.
+    pub ledger: Option<Arc<Ledger>>,
 }
 
 impl Etcd {
-    /// Creates a client on a shared connection.
-    pub fn new(channel: Channel, data: Arc<Data>) -> Self {
-        Self { grpc: Grpc::new(channel), data }
+    async fn compare_and_put(&self, put: PutRequest) -> Result<TxnResponse, BenchError> {
+        // The server must read the key, but clients that share a key do not make each other fail.
+        let compare = vec![Compare {
+            result: Compare::LESS,
+            target: Compare::MOD,
+            key: put.key.clone(),
+            mod_revision: Some(i64::MAX),
+        }];
+        let request = TxnRequest { compare, success: vec![RequestOp { request_put: Some(put) }] };
+        let answer: TxnResponse = self.connection.call(TXN, &request).await?;
+        if answer.succeeded {
+            return Ok(answer);
+        }
+        Err(BenchError::new(Kind::WrongAnswer, &"a compare that always holds has failed"))
+    }
+
+    /// Returns the request, and the number of keys that it must find.
+    fn read(&self, index: usize) -> (RangeRequest, usize) {
+        let key = &self.data.keys[index];
+        if !self.variant.range {
+            return (RangeRequest { key: key.clone(), range_end: Bytes::new() }, 1);
+        }
+        let prefix = key.slice(..key.len() - 1);
+        let mut end = prefix.to_vec();
+        end[prefix.len() - 1] += 1;
+        let first = index - index % KEYS_PER_PREFIX;
+        let count = KEYS_PER_PREFIX.min(self.data.keys.len() - first);
+        (RangeRequest { key: prefix, range_end: end.into() }, count)
     }
 }
 
 impl Target for Etcd {
     async fn put(&mut self, key: usize) -> Result<(), BenchError> {
-        let (key, value) = (self.data.keys[key].clone(), self.data.values[key].clone());
-        let _done: PutResponse = call(&mut self.grpc, PUT, PutRequest { key, value }).await?;
+        let (keys, values) = (&self.data.keys, &self.data.values);
+        let put = PutRequest { key: keys[key].clone(), value: values[key].clone() };
+        let header = if self.variant.txn {
+            self.compare_and_put(put).await?.header
+        } else {
+            self.connection.call::<PutResponse>(PUT, &put).await?.header
+        };
+        if let Some(ledger) = &self.ledger {
+            ledger.written(key, header.unwrap_or_default().revision);
+        }
         Ok(())
     }
 
     async fn get(&mut self, key: usize) -> Result<(), BenchError> {
-        let request = RangeRequest { key: self.data.keys[key].clone() };
-        let found: RangeResponse = call(&mut self.grpc, RANGE, request).await?;
-        if found.kvs.len() == 1 {
+        let (request, count) = self.read(key);
+        let found: RangeResponse = self.connection.call(RANGE, &request).await?;
+        if found.kvs.len() >= count {
             return Ok(());
         }
         Err(BenchError::new(Kind::WrongAnswer, &"a written key is missing"))
     }
-}
-
-async fn call<Q, A>(
-    grpc: &mut Grpc<Channel>,
-    path: &'static str,
-    request: Q,
-) -> Result<A, BenchError>
-where
-    Q: prost::Message + Send + Sync + 'static,
-    A: prost::Message + Default + Send + Sync + 'static,
-{
-    let broken = |error: tonic::transport::Error| BenchError::new(Kind::Connection, &error);
-    grpc.ready().await.map_err(broken)?;
-    let codec = ProstCodec::<Q, A>::default();
-    let answer = grpc.unary(Request::new(request), PathAndQuery::from_static(path), codec).await;
-    answer.map(tonic::Response::into_inner).map_err(|status| bench_error(&status))
-}
-
-fn bench_error(status: &Status) -> BenchError {
-    let kind = match status.code() {
-        Code::DeadlineExceeded | Code::Cancelled => Kind::Timeout,
-        Code::ResourceExhausted => Kind::Busy,
-        Code::InvalidArgument | Code::FailedPrecondition | Code::Unimplemented => Kind::Refused,
-        _ => Kind::Unknown,
-    };
-    BenchError::new(kind, status)
 }

@@ -1,22 +1,26 @@
-//! Runs the load of `raft-client bench` against etcd, the bare log or our HTTP port, with the same
-//! clients, clocks and histograms. `scripts/bench.sh` runs it.
+//! Runs the load of `raft-client bench` against etcd's API, the bare log or our HTTP port, with the
+//! same clients, clocks and histograms. `scripts/bench.sh` and `scripts/etcd-api-bench.sh` run it.
 
 mod bare_log;
 mod etcd;
+mod grpc;
 mod http_port;
 mod proto;
+mod watchers;
 
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
-use raft_client::bench::{self, BenchError, Data, Workload};
+use raft_client::bench::{self, BenchError, Data, Target, Workload};
 use serde_json::{Value, json};
 
 use bare_log::BareLog;
-use etcd::{Etcd, Leader};
+use etcd::{Etcd, Leader, Variant};
+use grpc::Connection;
 use http_port::Http;
+use watchers::Watchers;
 
 /// Measures a system with the load of `raft-client bench`, and prints the results as JSON
 #[derive(Parser)]
@@ -32,11 +36,13 @@ struct Arguments {
     /// Time limit for an answer, 1–3600000 ms
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     timeout_ms: u64,
+    #[command(flatten)]
+    variant: Variant,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum System {
-    /// etcd, by gRPC
+    /// etcd's API by gRPC: etcd, or Outrigger with --etcd
     Etcd,
     /// The program bare-log. The first endpoint is its leader. Only puts
     BareLog,
@@ -69,11 +75,11 @@ fn main() -> ExitCode {
 }
 
 async fn measure(arguments: &Arguments) -> Result<Value, BenchError> {
-    let Arguments { workload, system, endpoints, timeout_ms } = arguments;
+    let Arguments { workload, system, endpoints, timeout_ms, variant } = arguments;
     let timeout = Duration::from_millis(*timeout_ms);
     let data = Arc::new(Data::new(workload));
     let mut json = match system {
-        System::Etcd => measure_etcd(workload, endpoints, &data, timeout).await?,
+        System::Etcd => measure_etcd(workload, *variant, endpoints, &data, timeout).await?,
         System::BareLog => measure_bare_log(workload, &endpoints[0], &data, timeout).await?,
         System::Http => measure_http(workload, endpoints, &data, timeout).await?,
     };
@@ -87,17 +93,39 @@ async fn measure(arguments: &Arguments) -> Result<Value, BenchError> {
 
 async fn measure_etcd(
     workload: &Workload,
+    variant: Variant,
     endpoints: &[String],
     data: &Arc<Data>,
     timeout: Duration,
 ) -> Result<Value, BenchError> {
     let before = etcd::leader(endpoints, timeout).await?;
-    let channels = etcd::connections(&before, workload.connections(), timeout).await?;
-    let client =
-        |number: usize| Etcd::new(channels[number % channels.len()].clone(), Arc::clone(data));
-    let report = bench::run(workload, (0..workload.clients).map(client).collect()).await?;
+    let mut connections = Vec::new();
+    for _ in 0..workload.connections() {
+        connections.push(Connection::open(&before.endpoint, timeout).await?);
+    }
+    let watchers = if variant.watch {
+        Some(Watchers::open(&before.endpoint, data, timeout).await?)
+    } else {
+        None
+    };
+    let client = |number: usize| Etcd {
+        connection: connections[number % connections.len()].clone(),
+        data: Arc::clone(data),
+        variant,
+        ledger: watchers.as_ref().map(Watchers::ledger),
+    };
+    if variant.watch {
+        // The load chooses keys at random, and might leave a watcher without an event.
+        let mut writer = client(0);
+        for key in 0..data.keys.len() {
+            writer.put(key).await?;
+        }
+    }
+    let mut json = bench::run(workload, (0..workload.clients).map(client).collect()).await?.json();
+    if let Some(watchers) = watchers {
+        json["watchers"] = watchers.finish(timeout).await?;
+    }
     let after = etcd::leader(endpoints, timeout).await?;
-    let mut json = report.json();
     let leader = |leader: &Leader| json!({ "leader": leader.endpoint, "term": leader.term });
     json["before"] = leader(&before);
     json["after"] = leader(&after);
