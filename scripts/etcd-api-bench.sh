@@ -91,7 +91,7 @@ table() {
         printf " %.1f | %.1f | %.1f | %.1f |\n", of("ours", CPU), of("etcd", CPU), of("ours", LOAD), of("etcd", LOAD)
       }
       print ""
-      print "CPU: all server processes, or the load, per request. Reads include 1,000 puts, which write the keys."
+      print "CPU: all server processes, or the load, per request. It includes 1,000 puts before get, range and watch."
       printf "Failed requests: ours %d, etcd %d.\n", errors["ours"], errors["etcd"]
     }' "$data/results"
 }
