@@ -117,7 +117,10 @@ fn watch_continues_over_a_killed_leader_and_a_restart_and_is_told_of_a_compactio
     assert_eq!(events(&mut watch(&cluster, 1, first), seen.len()), seen);
     call(&cluster, 1, "kv/compaction", &json!({"revision": last}));
     let mut late = watch(&cluster, 1, first);
-    assert_eq!(number(&next(&mut late)["result"]["compact_revision"]), last);
+    wait_until("this node has applied the compaction", || {
+        late = watch(&cluster, 1, first);
+        next(&mut late)["result"]["compact_revision"].as_str() == Some(&last.to_string())
+    });
     assert_eq!(late.chunk().unwrap(), "", "the stream ends");
 }
 
@@ -181,5 +184,8 @@ fn invalid_calls_get_the_errors_of_etcd_and_the_connection_stays() {
     );
     assert!(http.ask("GET /version", &[], "{}").unwrap().body.contains(r#""etcdcluster":"3.4.0""#));
     assert_eq!(http.ask("GET /health", &[], "").unwrap().body, r#"{"health":"true"}"#);
+    let as_grpc = ["Content-Type: application/grpc", "Origin: https://other.example"];
+    let refused = http.ask("POST /etcdserverpb.KV/Range", &as_grpc, "").unwrap();
+    assert_eq!(refused.headers["grpc-status"], "7", "a web page can send this type, too");
     fail(&["dev", "--etcd", "--", "python3", "counter.py"], "--etcd needs the key-value store");
 }

@@ -32,8 +32,7 @@ fn commands_of_etcdctl_work_and_its_snapshot_is_loaded() {
     // With a scheme, the header `:authority` of maintenance calls is invalid.
     let endpoint =
         |cluster: &Cluster, node| format!("--endpoints=http://127.0.0.1:{}", cluster.port(node, 5));
-    let first_change =
-        r#"coproc e watch --prefix '' --rev 1; head -n 3 <&"${COPROC[0]}"; pkill -P $!"#;
+    let first_change = "e watch a --rev 1 -- sh -c 'kill $PPID'";
     expect(
         &cluster,
         &endpoint(&cluster, 2),
@@ -59,7 +58,10 @@ fn commands_of_etcdctl_work_and_its_snapshot_is_loaded() {
     loaded.start(&["--etcd", "--nodes", "1", "--load", &cluster.path("backup")]);
     let cases = [
         ("e get --prefix '' --print-value-only", "1\n3\n1"),
-        ("e lease list", "found 1 leases"),
+        (
+            "e lease list | tail -n +2 | while read -r id; do e lease timetolive --keys $id; done",
+            "keys([l])",
+        ),
         ("e get a --rev 20", "has been compacted"),
     ];
     expect(&loaded, &endpoint(&loaded, 1), &cases);
@@ -78,7 +80,9 @@ fn client_needs_tls_and_a_token_with_the_right_role_as_its_password() {
     cluster.start(&["--etcd", "--nodes", "1", &flags]);
     let port = cluster.port(1, 5);
     expect(&cluster, &format!("--endpoints=127.0.0.1:{port}"), &[("e get a", "need TLS")]);
-    let flags = format!("--endpoints=https://127.0.0.1:{port} --insecure-skip-tls-verify");
+    let flags = format!(
+        "--endpoints=https://127.0.0.1:{port} --insecure-skip-tls-verify --insecure-transport=false"
+    );
     let with = |role, words| format!("e --user any:$(outrigger --data data token {role}) {words}");
     expect(
         &cluster,

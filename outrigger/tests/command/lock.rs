@@ -52,6 +52,8 @@ fn commands_run_one_at_a_time_with_rising_numbers() {
             ("outrigger --data data lock job -- sh -c 'exit 7'; echo code $?", "code 7"),
             ("outrigger --data data lock job -- no-such-program; echo code $?", "code 127"),
             ("outrigger --data data lock job --ttl 1500ms -- true", "whole seconds"),
+            // The child would keep the output open.
+            ("outrigger --data data lock job -- sh -c '(sleep 100; echo left) &' | wc -c", "0"),
             ("outrigger --data data lock job --wait 0s -- echo free", "free"),
         ],
     );

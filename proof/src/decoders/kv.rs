@@ -1,6 +1,11 @@
 //! Commands of the key-value state machine, and its answers as a client decodes them.
 
 use bytes::Bytes;
+use protocol::etcd::messages::{
+    CompactionRequest, Compare, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest,
+    TxnRequest,
+};
+use protocol::etcd::{HistoryRequest, KeyRange, Request};
 use protocol::kv::command::{
     Command, decode_cas_result, decode_transaction, decode_value, decode_versioned,
     encode_cas_result, encode_transaction, encode_value, encode_versioned,
@@ -40,6 +45,10 @@ fn apply(machine: &mut Kv<MemoryEngine>, command: Bytes) -> Vec<CommandResult> {
     machine.apply(&[Entry { header, command }]).unwrap()
 }
 
+fn etcd(request: impl Into<Request>) -> Command {
+    Command::Etcd(Box::new(request.into()))
+}
+
 pub(super) fn command_seeds() -> Vec<Vec<u8>> {
     let lines: [&[u8]; 10] = [
         b"PUT a 1",
@@ -62,6 +71,18 @@ pub(super) fn command_seeds() -> Vec<Vec<u8>> {
             Command::Incr { key: "a".into(), by: 1 },
             Command::Check { key: "n".into(), index: Some(0) },
         ]),
+        Command::put_with_ttl("t".into(), "1".into(), 5),
+        etcd(LeaseGrantRequest { ttl: 1, id: 7 }),
+        etcd(TxnRequest {
+            compare: vec![Compare { key: "a".into(), range_end: "b".into(), ..Compare::default() }],
+            success: vec![PutRequest { key: "a".into(), lease: 7, ..PutRequest::default() }.into()],
+            failure: vec![
+                RangeRequest { revision: 2, ..KeyRange::of_prefix("a".into()).into() }.into(),
+            ],
+        }),
+        etcd(HistoryRequest::new(KeyRange::of_prefix("a".into()), 1)),
+        etcd(LeaseRevokeRequest { id: 7 }),
+        etcd(CompactionRequest { revision: 3 }),
     ];
     let binary = binary.map(|command| command.encode().unwrap().to_vec());
     let all: Vec<Vec<u8>> = lines.iter().map(|line| line.to_vec()).chain(binary).collect();

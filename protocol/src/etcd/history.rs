@@ -89,6 +89,8 @@ pub async fn read_history<E, F: Future<Output = Result<HistoryPart, E>>>(
             return Ok(History::Compacted { first: part.first_revision });
         }
         events.extend(part.events);
+        // A copy that has restarted since the last part may not have the rest yet.
+        events.retain(|event: &Event| event.revision() <= part.revision);
         if part.next_page == 0 {
             let next = from.max(part.revision.saturating_add(1));
             return Ok(History::Changes { events, next, has_more: false });

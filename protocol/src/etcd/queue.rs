@@ -4,8 +4,8 @@
 use bytes::Bytes;
 
 use super::messages::{
-    Compare, CompareTarget, KeyValue, PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget,
-    TxnRequest, TxnResponse,
+    Compare, CompareTarget, DeleteRangeRequest, KeyValue, PutRequest, RangeRequest, RequestOp,
+    SortOrder, SortTarget, TxnRequest, TxnResponse,
 };
 use super::range::KeyRange;
 
@@ -65,6 +65,20 @@ impl Place {
             ..Compare::default()
         };
         TxnRequest { compare: vec![is_kept], success: vec![operation], failure: Vec::new() }
+    }
+
+    /// Deletes the key, unless it belongs to a later place.
+    pub fn leave(&self) -> TxnRequest {
+        self.if_kept(
+            DeleteRangeRequest { key: self.key.clone(), ..DeleteRangeRequest::default() }.into(),
+        )
+    }
+
+    /// Like [`Place::leave`], unless somebody has entered this place again.
+    pub fn withdraw(&self) -> TxnRequest {
+        let mut leave = self.leave();
+        leave.compare.push(Compare { key: self.key.clone(), version: 1, ..Compare::default() });
+        leave
     }
 
     /// Reads the place before this one. It is [found](Place::found) unless this one holds the lock.

@@ -71,7 +71,8 @@ pub(super) struct EntryState {
     pub(super) now_ms: u64,
     /// The keys that it has changed, as they were before. Ends early if they are too large.
     pub(super) touched: Vec<(Bytes, Option<Record>)>,
-    /// Size of all of them.
+    /// Number and size of all of them.
+    pub(super) touched_keys: usize,
     pub(super) touched_bytes: usize,
     /// What the batch had for each key that it has written.
     undo: Vec<(Bytes, Saved)>,
@@ -133,6 +134,7 @@ impl<'a, E: Engine> Batch<'a, E> {
     pub(super) fn begin_entry(&mut self, index: u64) {
         (self.index, self.appended_bytes) = (index, 0);
         self.entry.undo.clear();
+        self.entry.touched_keys = 0;
         self.entry.read_bytes.set(0);
     }
 

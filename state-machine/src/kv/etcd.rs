@@ -83,7 +83,7 @@ impl<E: Engine> Batch<'_, E> {
 
     fn delete_range(&mut self, delete: &DeleteRangeRequest) -> Result<DeleteRangeResponse, Stop> {
         let (mut found, mut answer) = (Vec::new(), DeleteRangeResponse::default());
-        for pair in self.records_in(KeyRange::new(&delete.key, &delete.range_end)) {
+        for pair in self.records_in(KeyRange::new(&delete.key, &delete.range_end))? {
             let (key, record) = pair?;
             self.count_read(key.len() + record.value.len())?;
             found.push((key, record));
@@ -110,7 +110,7 @@ impl<E: Engine> Batch<'_, E> {
     /// A comparison must hold for each key of its range. A missing key has zeros, and no value.
     fn holds(&self, compare: &Compare) -> Result<bool, Stop> {
         let mut is_missing = true;
-        for pair in self.records_in(KeyRange::new(&compare.key, &compare.range_end)) {
+        for pair in self.records_in(KeyRange::new(&compare.key, &compare.range_end))? {
             let (key, record) = pair?;
             self.count_read(key.len() + record.value.len())?;
             is_missing = false;

@@ -57,10 +57,15 @@ impl<E: Engine> Batch<'_, E> {
     /// Begins the history at the current entry, unless there is one.
     pub(super) fn begin_history(&mut self) -> Result<(), MachineError> {
         if !self.has_history {
-            // A client may watch a new store from revision 1.
-            let is_empty = self.user_records(Unbounded).next().transpose()?.is_none();
-            let first_revision = if is_empty { 0 } else { self.index };
-            self.ledger = Ledger { revision: self.index, first_revision, ..Ledger::default() };
+            let (index, is_empty) =
+                (self.index, self.user_records(Unbounded).next().transpose()?.is_none());
+            let began_empty_at = if is_empty { index } else { 0 };
+            self.ledger = Ledger {
+                revision: index,
+                first_revision: index,
+                began_empty_at,
+                ..Ledger::default()
+            };
             (self.has_history, self.page) = (true, Some(Vec::new()));
         }
         Ok(())
@@ -87,6 +92,7 @@ impl<E: Engine> Batch<'_, E> {
         let lease_of = |record: Option<&Record>| record.map_or(0, |record| record.lease);
         self.move_key(&key, lease_of(old), lease_of(record.as_ref()))?;
         if !is_again && (old.is_some() || record.is_some()) {
+            self.entry.touched_keys += 1;
             self.entry.touched_bytes += key.len() + old.map_or(0, |old| old.value.len());
             if self.entry.touched_bytes as u64 <= MAX_HISTORY_BYTES {
                 self.entry.touched.push((key.clone(), before));
@@ -222,8 +228,11 @@ impl<E: Engine> Batch<'_, E> {
         &self,
         request: &HistoryRequest,
     ) -> Result<HistoryPart, MachineError> {
+        let Ledger { first_revision, began_empty_at, .. } = self.ledger;
+        // As in a new etcd, a client that knows nothing may begin at revision 1.
+        let is_whole = request.from_revision <= 1 && first_revision == began_empty_at;
         let (revision, first_revision) =
-            (self.revision(), self.ledger.first_revision.cast_signed());
+            (self.revision(), if is_whole { 0 } else { first_revision.cast_signed() });
         let mut part = HistoryPart { revision, first_revision, ..HistoryPart::default() };
         if !(first_revision.max(1)..=revision).contains(&request.from_revision) {
             return Ok(part);

@@ -365,3 +365,35 @@ fn comparisons_see_the_state_before_the_transaction_and_reads_see_its_writes() {
         ["2", "1"]
     );
 }
+
+/// Found in a review: the watcher got neither the deletion, nor the news that it is lost.
+#[test]
+fn history_of_an_emptied_store_does_not_reach_back() {
+    let mut store = Kv::new(MemoryEngine::new());
+    apply(&mut store, &["PUT a 1", "DEL a"]);
+    submit(&mut store, put("b", "")).unwrap();
+    assert_eq!((events(&store, 2), events(&store, 1).unwrap().len()), (Err(3), 1));
+}
+
+/// Found in a review: each range passed all deleted keys again, and none of them counted.
+#[test]
+fn ranges_over_deleted_keys_count_as_work() {
+    let mut store = with_history();
+    let puts: Vec<_> = (0..6000).map(|key| format!("PUT {key} v")).collect();
+    apply(&mut store, &puts.iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(submit(&mut store, txn(vec![delete(all()).into(); 128])), Err(Refusal::TooMuchWork));
+    assert_eq!(submit(&mut store, delete(all())).unwrap().deleted, 6000);
+}
+
+/// Found in a review: a node that gave up an old call deleted the key of the holder.
+#[test]
+fn place_that_was_entered_again_is_not_withdrawn() {
+    let (mut store, mut place) = (with_history(), protocol::etcd::Place::new("job".into(), 0));
+    for is_withdrawn in [true, false] {
+        place.entered(&submit(&mut store, place.enter(Bytes::new())).unwrap());
+        if !is_withdrawn {
+            submit(&mut store, place.enter(Bytes::new())).unwrap();
+        }
+        assert_eq!(submit(&mut store, place.withdraw()).unwrap().succeeded, is_withdrawn);
+    }
+}

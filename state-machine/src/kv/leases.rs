@@ -24,6 +24,8 @@ use crate::machine::MachineError;
 
 /// Most checks at one event. The next event follows at once.
 const MAX_CHECKS: usize = 1024;
+/// After this many deleted keys, further leases wait for that event.
+const MAX_KEYS: usize = 10_000;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Lease {
@@ -91,7 +93,7 @@ impl<E: Engine> Batch<'_, E> {
         self.ledger.next_check_ms = next_check_ms;
         for id in due {
             let lease = self.lease(id)?.ok_or_else(|| own::damaged("a check has no lease"))?;
-            if self.deadline_ms(&lease) <= now_ms {
+            if self.deadline_ms(&lease) <= now_ms && self.entry.touched_keys < MAX_KEYS {
                 self.end_lease(id, &lease)?;
             } else {
                 self.write_own(check_key(lease.check_ms, id), None);

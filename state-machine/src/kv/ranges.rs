@@ -19,19 +19,24 @@ use super::walk::merged;
 const PART_BYTES: usize = 1 << 20;
 /// It also ends when it has read this much (8 MiB).
 const PART_READ_BYTES: usize = 8 << 20;
+/// So a request reads at most 512 ranges.
+const ITERATOR_WEIGHT_BYTES: usize = 128 << 10;
 
 impl<E: Engine> Batch<'_, E> {
     /// Returns the present records of a range.
-    pub(super) fn records_in(&self, keys: KeyRange) -> Records<'_> {
+    pub(super) fn records_in(&self, keys: KeyRange) -> Result<Records<'_>, Refusal> {
         if keys.end.is_empty() {
             let found = (!keys.start.starts_with(own::PREFIX)).then(|| self.get(&keys.start));
             let found = found.and_then(Result::transpose);
-            return Box::new(found.map(|record| Ok((keys.start, record?))).into_iter());
+            return Ok(Box::new(found.map(|record| Ok((keys.start, record?))).into_iter()));
         }
+        // An iterator also passes deleted keys. Only those of this entry are the same on all nodes.
+        self.count_read(ITERATOR_WEIGHT_BYTES + self.entry.touched_keys * KEY_WEIGHT_BYTES / 4)?;
         let records = self.user_records(Included(&keys.start));
-        Box::new(
-            records.take_while(move |pair| pair.as_ref().map_or(true, |it| keys.contains(&it.0))),
-        )
+        let is_inside = move |pair: &Result<(Bytes, _), _>| {
+            pair.as_ref().map_or(true, |it| keys.contains(&it.0))
+        };
+        Ok(Box::new(records.take_while(is_inside)))
     }
 
     /// Returns the keys that have changed since a revision, as they were then. 0 is the present.
@@ -73,7 +78,7 @@ impl<E: Engine> Batch<'_, E> {
         let keys = KeyRange::new(&request.key, &request.range_end);
         let before = self.changed_since(&keys, request.revision)?;
         let present = self
-            .records_in(keys)
+            .records_in(keys)?
             .map(|pair| pair.map(|(key, record)| (key.clone(), record.into_pair(key))));
         let mut found = RangeResponse { header: self.header(), ..RangeResponse::default() };
         let (mut next_key, mut found_bytes, mut read_bytes) = (Bytes::new(), 0, 0);

@@ -4,48 +4,57 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal, PipeWriter, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
+use std::time::Duration;
 
 use bytes::Bytes;
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use tokio::process::Command;
+use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
+use tokio::process::{Child as Process, Command};
 use tokio::signal::unix::{self, SignalKind};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::command::error::LockError;
 
 const FENCE_VARIABLE: &str = "OUTRIGGER_FENCE";
-/// Kills the command if the pipe ends without a line: this process was killed.
-const GUARD: &str = r#"read -r line || kill -s KILL -- "$0""#;
+/// Reads whom to kill, and does so if the pipe ends without a second line: this process was killed.
+const GUARD: &str = r#"trap '' INT TERM HUP; read -r pid; read -r line || kill -s KILL "$pid""#;
+/// Time between two looks at the children that the command has left behind.
+const GROUP_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct Child {
-    process: tokio::process::Child,
-    pid: Pid,
-    /// Then signals also reach its children. On a terminal, only our own group may read.
-    has_own_group: bool,
-    guard: PipeWriter,
+    process: Process,
+    guard: Process,
+    to_guard: PipeWriter,
+    /// The group of the guard, the command and its children. On a terminal, the command stays in our
+    /// group, because no other one may read.
+    group: Option<Pid>,
+}
+
+fn pid_of(process: &Process) -> Option<Pid> {
+    Pid::from_raw(process.id()?.cast_signed())
 }
 
 impl Child {
     pub(super) fn start(words: &[OsString], fence: i64) -> Result<Self, LockError> {
         let failed = |source| LockError::NotStarted { program: words[0].clone(), source };
-        let (from_us, guard) = io::pipe().map_err(failed)?;
-        let has_own_group = !io::stdin().is_terminal();
+        let (from_us, mut to_guard) = io::pipe().map_err(failed)?;
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", GUARD]).process_group(0);
+        let guard = shell.stdin(from_us).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        let guard =
+            guard.map_err(|source| LockError::NotStarted { program: "/bin/sh".into(), source })?;
+        let group = pid_of(&guard).filter(|_| !io::stdin().is_terminal());
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).env(FENCE_VARIABLE, fence.to_string()).kill_on_drop(true);
-        if has_own_group {
-            command.process_group(0);
+        if let Some(group) = group {
+            command.process_group(group.as_raw_pid());
+            // The guard knows its own group before the command starts.
+            writeln!(to_guard, "0").map_err(failed)?;
         }
         let process = command.spawn().map_err(failed)?;
-        let pid = process
-            .id()
-            .and_then(|id| Pid::from_raw(id.cast_signed()))
-            .expect("it was not waited for");
-        let target = pid.as_raw_pid() * if has_own_group { -1 } else { 1 };
-        let mut shell = Command::new("sh");
-        shell.args(["-c", GUARD, &target.to_string()]).process_group(0);
-        let started = shell.stdin(from_us).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        drop(started.map_err(|source| LockError::NotStarted { program: "sh".into(), source })?);
-        Ok(Self { process, pid, has_own_group, guard })
+        if let Some(pid) = process.id().filter(|_| group.is_none()) {
+            writeln!(to_guard, "{pid}").map_err(failed)?;
+        }
+        Ok(Self { process, guard, to_guard, group })
     }
 
     /// Returns the exit code, as a shell would.
@@ -57,26 +66,31 @@ impl Child {
     }
 
     pub(super) fn signal(&self, signal: Signal) {
-        // It may have ended. The terminal has sent it SIGINT already.
-        if self.has_own_group {
-            let _ = kill_process_group(self.pid, signal);
-        } else if signal != Signal::INT && self.process.id().is_some() {
-            let _ = kill_process(self.pid, signal);
+        // It may have ended. A terminal has sent it SIGINT already.
+        if let Some(group) = self.group {
+            let _ = kill_process_group(group, signal);
+        } else if let Some(pid) = pid_of(&self.process).filter(|_| signal != Signal::INT) {
+            let _ = kill_process(pid, signal);
         }
     }
 
-    /// Asks the command to end, and kills what is left of it at the deadline.
-    pub(super) async fn end(&mut self, deadline: Instant) {
+    /// Asks the command and its children to end, and kills what is left of them at the deadline.
+    pub(super) async fn end(mut self, deadline: Instant) {
         self.signal(Signal::TERM);
-        let _ = timeout_at(deadline, self.wait()).await;
-        self.signal(Signal::KILL);
-        self.wait().await;
+        if timeout_at(deadline, self.wait_for_all()).await.is_err() {
+            self.signal(Signal::KILL);
+            self.wait().await;
+            drop(writeln!(self.to_guard));
+        }
     }
-}
 
-impl Drop for Child {
-    fn drop(&mut self) {
-        drop(self.guard.write_all(b"\n"));
+    async fn wait_for_all(&mut self) {
+        self.wait().await;
+        drop(writeln!(self.to_guard));
+        drop(self.guard.wait().await);
+        while self.group.is_some_and(|group| test_kill_process_group(group).is_ok()) {
+            sleep(GROUP_INTERVAL).await;
+        }
     }
 }
 

@@ -122,18 +122,18 @@ impl Lock {
         }
         let mut child = Child::start(&self.command, place.revision)?;
         let mut deleted = pin!(until_deleted(lease.client, &place));
-        let error = loop {
+        let outcome = loop {
             tokio::select! {
                 biased;
-                error = lease.doubt() => break error,
-                code = child.wait() => return Ok(code),
+                error = lease.doubt() => break Err(error),
+                code = child.wait() => break Ok(code),
                 signal = signals.next() => child.signal(signal),
-                error = &mut keep_alive => break error,
-                error = &mut deleted => break error,
+                error = &mut keep_alive => break Err(error),
+                error = &mut deleted => break Err(error),
             }
         };
         child.end(lease.at(90).min(Instant::now() + lease.ttl * 15 / 100)).await;
-        Err(error.into())
+        Ok(outcome?)
     }
 
     async fn acquire(&self, lease: &Lease<'_>, place: &mut Place) -> Result<(), CliError> {

@@ -4,6 +4,7 @@
 //! `outrigger token`, and the client gets it back. So every node accepts it, also after a restart.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
@@ -25,11 +26,7 @@ pub(super) fn admit(
         ["hasleader", "grpc-metadata-hasleader"].into_iter().any(|name| headers.contains_key(name));
     let mut caller = Caller { role: peer.role, peer, encoding, token: None, needs_leader };
     let access = &caller.shared().access;
-    // A browser cannot send gRPC to another site.
-    if encoding == Encoding::Json
-        && caller.role.is_some()
-        && may_be_of_another_site(access, headers)
-    {
+    if caller.role.is_some() && may_be_of_another_site(access, headers) {
         return Err(Status::permission_denied(
             "by its header Host or Origin, the request may come from a web page of another site. If \
              the host name belongs to this node, start raft with --http-host NAME",
@@ -51,6 +48,7 @@ pub(super) fn admit(
         }
         None => {}
     }
+    caller.peer.has_had_a_role.store(true, Ordering::Relaxed);
     caller.require(needed).map(|()| caller)
 }
 

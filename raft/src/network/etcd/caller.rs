@@ -1,7 +1,7 @@
 //! What a handler knows about its call, and the errors that it answers.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -21,7 +21,9 @@ use crate::network::server::{ClientServer, Shared, Source, StoreError};
 /// Time between two looks at the token and the leader of a stream.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Most bytes of a request. JSON needs a third more than a command.
-pub(super) const MAX_REQUEST_BYTES: usize = 2 << 20;
+const MAX_REQUEST_BYTES: usize = 2 << 20;
+/// The same for a client without a role. A token fits.
+pub(super) const MAX_OPEN_REQUEST_BYTES: usize = 8 << 10;
 
 /// The messages of one direction. An error is the last one.
 pub(super) type Messages<T> = BoxStream<'static, Result<T, Status>>;
@@ -43,6 +45,8 @@ pub(super) struct Peer {
     pub(super) address: String,
     /// Its role without a token.
     pub(super) role: Option<Role>,
+    /// Whether it has made a call that needs a role. Otherwise its connection is closed soon.
+    pub(super) has_had_a_role: AtomicBool,
     pub(super) is_encrypted: bool,
     pub(super) stopping: watch::Receiver<bool>,
 }
@@ -98,6 +102,10 @@ impl Caller {
     /// A client with less patience cancels its call.
     pub(super) fn deadline(&self) -> Instant {
         Instant::now() + self.shared().request_timeout
+    }
+
+    pub(super) fn max_request_bytes(&self) -> usize {
+        if self.role.is_some() { MAX_REQUEST_BYTES } else { MAX_OPEN_REQUEST_BYTES }
     }
 
     pub(super) fn require(&self, needed: Role) -> Result<(), Status> {

@@ -2,9 +2,13 @@
 //! HTTP/1 or HTTP/2.
 
 use std::convert::Infallible;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use hyper::body::{Body, Bytes, Frame, SizeHint};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -12,7 +16,7 @@ use protocol::wire::{Io, Listener};
 use rustls::ServerConfig;
 use tokio::io::{join, split};
 use tokio::sync::{Semaphore, oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::authority::Repaired;
 use super::caller::Peer;
@@ -20,6 +24,7 @@ use super::routes;
 use crate::network::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
 use crate::network::http::{https, refuse};
 use crate::network::server::{ClientServer, Shared};
+use crate::pipeline::backlog::Backlog;
 
 /// Most calls in progress on one connection of HTTP/2. Clients wait with further ones.
 const MAX_STREAMS: u32 = 1024;
@@ -117,13 +122,23 @@ impl Port {
             server: ClientServer::of_connection(Arc::clone(&self.shared)),
             address,
             role,
+            has_had_a_role: role.is_some().into(),
             is_encrypted: matches!(io, Io::Tls(_)),
             stopping: stopping.clone(),
         });
-        let service = service_fn(move |request| {
+        let service = service_fn(|request| {
             let peer = Arc::clone(&peer);
-            async move { Ok::<_, Infallible>(routes::serve(peer, request).await) }
+            async move {
+                let backlog = peer.server.backlog.clone();
+                Ok::<_, Infallible>(
+                    routes::serve(peer, request).await.map(|body| Held { body, backlog }),
+                )
+            }
         });
+        let is_a_stranger = async {
+            sleep(self.idle_timeout).await;
+            !peer.has_had_a_role.load(Ordering::Relaxed)
+        };
         let (reader, writer) = split(io);
         let io = TokioIo::new(join(Repaired::new(reader), writer));
         let connection = self.http.serve_connection(io, service);
@@ -131,8 +146,46 @@ impl Port {
         tokio::select! {
             biased;
             end = connection.as_mut() => return end,
+            true = is_a_stranger => return Ok(()),
             _ = stopping.wait_for(|stop| *stop) => connection.as_mut().graceful_shutdown(),
         }
         connection.await
+    }
+}
+
+/// Counts an answer in the backlog of its connection until it is sent. If too many are unread, the
+/// call is reset.
+struct Held {
+    body: axum::body::Body,
+    backlog: Backlog,
+}
+
+impl Body for Held {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        Poll::Ready(frame.map(|frame| {
+            match frame?.into_data() {
+                Ok(data) => self
+                    .backlog
+                    .hold(data)
+                    .map(Frame::data)
+                    .ok_or_else(|| axum::Error::new("too many unread answers")),
+                Err(trailers) => Ok(trailers),
+            }
+        }))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
     }
 }

@@ -13,7 +13,7 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 use tonic::server::{Grpc, StreamingService, UnaryService};
 use tonic::{Status, Streaming};
 
-use super::caller::{Caller, Handler, MAX_REQUEST_BYTES, Messages, StreamHandler, UnaryHandler};
+use super::caller::{Caller, Handler, Messages, StreamHandler, UnaryHandler};
 
 /// Most messages are small, and each call allocates two buffers.
 const BUFFER_BYTES: usize = 512;
@@ -25,7 +25,7 @@ pub(super) async fn serve(
     handler: Handler,
     request: Request<Incoming>,
 ) -> Response {
-    let mut grpc = Grpc::new(Unchanged).max_decoding_message_size(MAX_REQUEST_BYTES);
+    let mut grpc = Grpc::new(Unchanged).max_decoding_message_size(caller.max_request_bytes());
     let response = match handler {
         Handler::Unary(handler) => grpc.unary(Unary(caller, handler), request).await,
         Handler::Stream(handler) => {

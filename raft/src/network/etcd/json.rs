@@ -17,13 +17,13 @@ use serde_json::{Deserializer, Value, json};
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use super::caller::{Caller, Handler, MAX_REQUEST_BYTES, invalid_request};
+use super::caller::{Caller, Handler, invalid_request};
 
 /// Longest wait for a complete body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn read(body: Incoming) -> Result<Bytes, Status> {
-    let read = timeout(BODY_TIMEOUT, to_bytes(Body::new(body), MAX_REQUEST_BYTES)).await;
+pub(super) async fn read(body: Incoming, max_bytes: usize) -> Result<Bytes, Status> {
+    let read = timeout(BODY_TIMEOUT, to_bytes(Body::new(body), max_bytes)).await;
     let read = read.map_err(|_elapsed| invalid_request("the body did not arrive in time"))?;
     // After any other error, the client is gone.
     read.map_err(|_too_large| Status::invalid_argument(Refusal::TooLarge.text()))

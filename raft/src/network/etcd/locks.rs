@@ -45,7 +45,7 @@ pub(super) async fn proclaim(caller: &Caller, request: ProclaimRequest) -> Resul
 }
 
 pub(super) async fn resign(caller: &Caller, request: ProclaimRequest) -> Result<Done, Status> {
-    let answer = caller.ask(leave(&place_of(request.leader)?)).await?;
+    let answer = caller.ask(place_of(request.leader)?.leave()).await?;
     Ok(caller.done(answer.header.as_ref()))
 }
 
@@ -90,19 +90,13 @@ fn place_of(leader: Option<LeaderKey>) -> Result<Place, Status> {
     Ok(Place { name: leader.name, key: leader.key, lease: leader.lease, revision: leader.rev })
 }
 
-fn leave(place: &Place) -> TxnRequest {
-    place.if_kept(
-        DeleteRangeRequest { key: place.key.clone(), ..DeleteRangeRequest::default() }.into(),
-    )
-}
-
 /// Gives up the place if the call ends without the lock, so that it holds up nobody.
-struct Waiting<'a>(&'a Caller, Option<&'a Place>);
+struct Waiting<'a>(&'a Caller, Option<TxnRequest>);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        if let Some(place) = self.1 {
-            let (caller, leave) = (self.0.clone(), leave(place));
+        if let Some(leave) = self.1.take() {
+            let caller = self.0.clone();
             // Otherwise the place ends with its lease.
             tokio::spawn(async move { drop(caller.ask(leave).await) });
         }
@@ -118,14 +112,17 @@ async fn acquire(
         lease = caller.ask(LeaseGrantRequest { ttl: DEFAULT_TTL_S, id: 0 }).await?.id;
     }
     let mut place = Place::new(name, lease);
-    place.entered(&caller.ask(place.enter(value)).await?);
-    let mut waiting = Waiting(caller, Some(&place));
+    let entered = caller.ask(place.enter(value)).await?;
+    place.entered(&entered);
+    // The client may have repeated its call at another node, and may hold the lock by that one.
+    let is_new = place.revision == ResponseHeader::revision(entered.header.as_ref());
+    let mut waiting = Waiting(caller, is_new.then(|| place.withdraw()));
     let header = tokio::select! {
         header = wait_for_turn(caller, &place) => header?,
         status = caller.clone().interruption() => return Err(status),
     };
     waiting.1 = None;
-    Ok((place.clone(), header))
+    Ok((place, header))
 }
 
 async fn wait_for_turn(caller: &Caller, place: &Place) -> Result<Option<ResponseHeader>, Status> {

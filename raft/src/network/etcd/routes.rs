@@ -14,7 +14,7 @@ use protocol::token::Role;
 use serde_json::json;
 use tonic::Status;
 
-use super::caller::{Caller, Encoding, Handler, Messages, Peer};
+use super::caller::{Caller, Encoding, Handler, MAX_OPEN_REQUEST_BYTES, Messages, Peer};
 use super::{access, cluster, grpc, json, kv, locks, snapshot, watch};
 use crate::network::server::StoreError;
 
@@ -93,9 +93,12 @@ pub(super) async fn serve(peer: Arc<Peer>, request: Request<Incoming>) -> Respon
 }
 
 async fn serve_json(peer: Arc<Peer>, request: Request<Incoming>) -> Result<Response, Status> {
+    let found = find(Arc::clone(&peer), Encoding::Json, &request);
     let (head, body) = request.into_parts();
+    let max_bytes =
+        found.as_ref().map_or(MAX_OPEN_REQUEST_BYTES, |(caller, _)| caller.max_request_bytes());
     // Also before a refusal, so that the connection can be used again.
-    let body = json::read(body).await?;
+    let body = json::read(body, max_bytes).await;
     match head.uri.path() {
         "/version" => Ok(json::document(
             200,
@@ -110,8 +113,8 @@ async fn serve_json(peer: Arc<Peer>, request: Request<Incoming>) -> Result<Respo
             ))
         }
         _ => {
-            let (caller, handler) = find(peer, Encoding::Json, &Request::from_parts(head, ()))?;
-            json::serve(caller, handler, body).await
+            let (caller, handler) = found?;
+            json::serve(caller, handler, body?).await
         }
     }
 }

@@ -1,8 +1,9 @@
 //! A stream of watches. It reads the next changes only when its connection takes them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::stream::{self, AbortHandle, Abortable, Fuse, SelectAll, abortable};
 use futures_util::{Stream, StreamExt};
 use prost::Message;
@@ -10,7 +11,7 @@ use protocol::etcd::messages::{
     Event, EventType, Filter, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use protocol::etcd::{History, HistoryRequest};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tonic::Status;
 
 use super::caller::{Caller, Messages};
@@ -29,6 +30,9 @@ struct Watches {
     open: BTreeMap<i64, (AbortHandle, Progress)>,
     answers: SelectAll<Abortable<Messages<WatchResponse>>>,
     next_id: i64,
+    /// Watches that have sent only a part of a message.
+    unfinished: BTreeSet<i64>,
+    owes_progress: bool,
 }
 
 pub(super) fn watch(
@@ -36,7 +40,15 @@ pub(super) fn watch(
     requests: Messages<WatchRequest>,
 ) -> impl Stream<Item = Result<WatchResponse, Status>> {
     let (requests, open, answers) = (requests.fuse(), BTreeMap::new(), SelectAll::new());
-    let watches = Watches { caller, requests, open, answers, next_id: 0 };
+    let watches = Watches {
+        caller,
+        requests,
+        open,
+        answers,
+        next_id: 0,
+        unfinished: BTreeSet::new(),
+        owes_progress: false,
+    };
     stream::unfold(watches, |mut watches| async {
         Some((watches.next().await.transpose()?, watches))
     })
@@ -46,6 +58,13 @@ impl Watches {
     /// `None` when the client has no more requests, and no watch.
     async fn next(&mut self) -> Result<Option<WatchResponse>, Status> {
         loop {
+            if self.owes_progress
+                && let Some(revision) = Box::pin(self.progress()).await?
+            {
+                self.owes_progress = false;
+                return Ok(Some(answer(&self.caller, NO_WATCH, revision)));
+            }
+            let tick = self.caller.shared().tick;
             tokio::select! {
                 Some(request) = self.requests.next() => {
                     if let Some(answer) = Box::pin(self.obey(request?)).await? {
@@ -54,11 +73,14 @@ impl Watches {
                 }
                 Some(answer) = self.answers.next() => {
                     let answer = answer?;
+                    self.unfinished.remove(&answer.watch_id);
+                    self.unfinished.extend(answer.fragment.then_some(answer.watch_id));
                     if answer.canceled {
                         self.close(answer.watch_id);
                     }
                     return Ok(Some(answer));
                 }
+                () = async { sleep(tick).await }, if self.owes_progress => {}
                 else => return Ok(None),
             }
         }
@@ -75,20 +97,23 @@ impl Watches {
                 ..answer(&self.caller, id, revision)
             }));
         }
-        if request.progress_request.is_none() {
-            return Ok(None);
+        self.owes_progress |= request.progress_request.is_some();
+        Ok(None)
+    }
+
+    /// A client continues all its watches after this revision. So all must be exactly there.
+    async fn progress(&mut self) -> Result<Option<i64>, Status> {
+        let revisions: BTreeSet<_> = self.open.values().map(|(_, it)| it.revision()).collect();
+        match revisions.first() {
+            None => self.caller.revision(Source::ThisNode).await.map(Some),
+            Some(only) => Ok(only.filter(|_| revisions.len() == 1 && self.unfinished.is_empty())),
         }
-        // A client continues after this revision, so no watch may be behind it.
-        let slowest = match self.open.values().map(|(_, progress)| progress.revision()).min() {
-            Some(slowest) => slowest,
-            None => Some(self.caller.revision(Source::ThisNode).await?),
-        };
-        Ok(slowest.map(|revision| answer(&self.caller, NO_WATCH, revision)))
     }
 
     fn close(&mut self, id: i64) -> Option<Progress> {
         let (stream, progress) = self.open.remove(&id)?;
         stream.abort();
+        self.unfinished.remove(&id);
         Some(progress)
     }
 
@@ -98,8 +123,9 @@ impl Watches {
             let (answer, cancel_reason) = (answer(caller, NO_WATCH, 0), reason.to_owned());
             Ok(WatchResponse { created: true, canceled: true, cancel_reason, ..answer })
         };
-        let key = if request.key.is_empty() { "\0".into() } else { request.key.clone() };
-        let range_end = request.range_end.clone();
+        // Copied, because a slice would keep the whole request in memory.
+        let key = Bytes::copy_from_slice(if request.key.is_empty() { &[0] } else { &request.key });
+        let range_end = Bytes::copy_from_slice(&request.range_end);
         if !matches!(range_end[..], [] | [0]) && range_end <= key {
             return refuse("mvcc: watcher range is empty");
         }
@@ -118,9 +144,15 @@ impl Watches {
         } else {
             request.watch_id
         };
-        let progress = watcher.progress();
-        let (answers, handle) =
-            abortable(Watch { caller: caller.clone(), id, request, watcher }.answers());
+        let kinds = [(EventType::Put, Filter::NoPut), (EventType::Delete, Filter::NoDelete)];
+        let hidden =
+            kinds.map(|(kind, filter)| request.filters.contains(&filter.into()).then_some(kind));
+        let (progress, WatchCreateRequest { progress_notify, fragment, .. }) =
+            (watcher.progress(), request);
+        let (answers, handle) = abortable(
+            Watch { caller: caller.clone(), id, hidden, progress_notify, fragment, watcher }
+                .answers(),
+        );
         self.open.insert(id, (handle, progress));
         self.answers.push(answers);
         Ok(WatchResponse { created: true, ..answer(caller, id, revision) })
@@ -142,7 +174,9 @@ fn answer(caller: &Caller, watch_id: i64, revision: i64) -> WatchResponse {
 struct Watch {
     caller: Caller,
     id: i64,
-    request: WatchCreateRequest,
+    hidden: [Option<EventType>; 2],
+    progress_notify: bool,
+    fragment: bool,
     watcher: Watcher,
 }
 
@@ -160,7 +194,7 @@ impl Watch {
     /// Returns one answer, its fragments, or none.
     async fn next(&self) -> Result<Vec<WatchResponse>, Status> {
         let at = |revision| answer(&self.caller, self.id, revision);
-        let history = if self.request.progress_notify {
+        let history = if self.progress_notify {
             timeout(PROGRESS_INTERVAL, self.watcher.next()).await.ok()
         } else {
             Some(self.watcher.next().await)
@@ -171,9 +205,11 @@ impl Watch {
                 vec![WatchResponse { canceled: true, compact_revision: first, ..at(0) }]
             }
             Some(History::Changes { events, next, .. }) => {
-                let most_bytes = if self.request.fragment { FRAGMENT_BYTES } else { usize::MAX };
-                let parts =
-                    split(events.into_iter().filter(|event| self.is_wanted(event)), most_bytes);
+                let most_bytes = if self.fragment { FRAGMENT_BYTES } else { usize::MAX };
+                let parts = split(
+                    events.into_iter().filter(|event| !self.hidden.contains(&Some(event.kind()))),
+                    most_bytes,
+                );
                 let count = parts.len();
                 let answer = |(events, number)| WatchResponse {
                     events,
@@ -183,11 +219,6 @@ impl Watch {
                 parts.into_iter().zip(1..).map(answer).collect()
             }
         })
-    }
-
-    fn is_wanted(&self, event: &Event) -> bool {
-        let filter = if event.kind() == EventType::Put { Filter::NoPut } else { Filter::NoDelete };
-        !self.request.filters.contains(&filter.into())
     }
 }
 

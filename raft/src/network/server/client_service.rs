@@ -40,7 +40,7 @@ const ANSWER_MARGIN: (Duration, Duration) = (Duration::from_millis(50), Duration
 #[derive(Clone, Debug)]
 pub(crate) struct ClientServer {
     pub(crate) shared: Arc<Shared>,
-    pub(super) backlog: Backlog,
+    pub(crate) backlog: Backlog,
     pub(super) role: Role,
     /// Address of the client, for the log.
     client: Arc<str>,

@@ -33,6 +33,8 @@ struct Position {
     keys: KeyRange,
     /// The first revision that it has not got.
     next: i64,
+    /// Where the store has left it. The store can be ahead of the batches.
+    read: i64,
     waker: Option<Waker>,
     failure: Option<StoreError>,
 }
@@ -79,7 +81,8 @@ impl Recent {
     pub(super) fn add(&mut self, keys: KeyRange, next: i64) -> Option<(u64, bool)> {
         (self.watchers.len() < MAX_WATCHERS).then(|| {
             self.last_id += 1;
-            self.watchers.insert(self.last_id, Position { keys, next, waker: None, failure: None });
+            self.watchers
+                .insert(self.last_id, Position { keys, next, read: 0, waker: None, failure: None });
             (self.last_id, !std::mem::replace(&mut self.is_fed, true))
         })
     }
@@ -89,11 +92,12 @@ impl Recent {
     }
 
     pub(super) fn advance(&mut self, id: u64, next: i64) {
-        self.watchers.entry(id).and_modify(|watcher| watcher.next = next);
+        self.watchers.entry(id).and_modify(|watcher| (watcher.next, watcher.read) = (next, next));
     }
 
     pub(super) fn delivered(&self, id: u64) -> Option<i64> {
-        Some(self.watchers.get(&id)?.next.min(self.next) - 1).filter(|revision| *revision > 0)
+        let watcher = self.watchers.get(&id)?;
+        Some(watcher.next.min(self.next).max(watcher.read) - 1).filter(|revision| *revision > 0)
     }
 
     /// Returns the revision to feed next; 0 for the present one. `None` ends the feeding task.
