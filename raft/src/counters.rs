@@ -74,7 +74,7 @@ pub struct Metrics {
     started: Instant,
     /// How often this node learned of a new leader.
     pub leader_changes: Counter,
-    /// Term of the last of these leaders.
+    /// Term of the last of these leaders; before the first, that of the log.
     pub leader_term: AtomicU64,
     /// Highest index of a command that this node has acknowledged.
     pub acknowledged_index: AtomicU64,

@@ -124,6 +124,19 @@ fn watch_continues_over_a_killed_leader_and_a_restart_and_is_told_of_a_compactio
     assert_eq!(late.chunk().unwrap(), "", "the stream ends");
 }
 
+/// Found with Patroni, which discards an answer whose term is lower than one that it knows.
+#[test]
+fn term_does_not_fall_in_a_restart_without_a_leader() {
+    let cluster = Cluster::started(&["--etcd"]);
+    let term = |answer: Value| number(&answer["header"]["raft_term"]);
+    let before = term(call(&cluster, 3, "kv/put", &json!({"key": "YQ=="})));
+    for words in [["kill", "node1"], ["kill", "node2"], ["kill", "node3"], ["start", "node3"]] {
+        cluster.control(&words);
+    }
+    wait_until("the node listens", || Http::at(cluster.port(3, 5)).is_ok());
+    assert!(before > 1 && term(call(&cluster, 3, "cluster/member/list", &json!({}))) >= before);
+}
+
 #[test]
 fn watcher_that_does_not_read_holds_up_nobody_and_then_gets_everything() {
     let cluster = Cluster::started(&["--etcd", "--nodes", "1"]);

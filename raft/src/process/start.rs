@@ -166,6 +166,7 @@ impl Opened {
         let metrics = Arc::<Metrics>::default();
         let known = restored.snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
         metrics.log_grown_bytes.store(wal.bytes_after(known), Ordering::Relaxed);
+        metrics.leader_term.store(restored.hard_state.term.0, Ordering::Relaxed);
         metrics.log_bytes.store(wal.disk_bytes(), Ordering::Relaxed);
         let (inbox, mut inbox_events) = mpsc::channel(QUEUE_EVENTS);
         let (commits, commits_events) = mpsc::channel(QUEUE_EVENTS);
