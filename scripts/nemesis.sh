@@ -2,7 +2,7 @@
 # Injects faults into a cluster of real processes on this machine, and checks what the clients saw.
 #
 #   nemesis.sh [SECONDS [SEED [FAULT…]]]     one run [60 s, random seed, all possible faults]
-#   nemesis.sh --ci [SEED]                   four runs: processes, EXEC, EMBEDDED, chosen faults [random seed]
+#   nemesis.sh --ci [SEED]                   five runs: processes, EXEC, EMBEDDED, chosen faults, ETCD [random seed]
 #   nemesis.sh --list                        list the faults
 #
 # As root, each node gets its own network and one node a small disk. Both are removed at the end.
@@ -11,7 +11,8 @@
 #
 # A run fails if the history is not linearizable, a process ends unexpectedly, the cluster does not
 # recover, or too little happened. With EXEC, each timer must fire once and not early, and each effect
-# must arrive. Slow machines get twice the time. Logs of a failed run are kept.
+# must arrive. With ETCD, each watcher must see exactly the history, and no lease may end early; after
+# a clock jump, early ends are only counted. Slow machines get twice the time. Logs of a failed run are kept.
 # Environment:
 #
 #   BIN        directory of built programs; builds only the nemesis if it is missing there
@@ -20,6 +21,7 @@
 #   NO_CLOCK   1: no clock jumps, and no libfaketime in the processes
 #   EXEC       1: the state machines are programs with timers and effects, started by `state-machine exec`
 #   EMBEDDED   1: each node is one program with an embedded replica
+#   ETCD       1: the clients use etcd's API, with leases and watchers
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
@@ -54,14 +56,14 @@ run() { # SECONDS SEED FAULT…
   work=$(mktemp -d /tmp/og.XXXXXX)
   "$nemesis" --seconds "$seconds" --seed "$seed" --clients "${CLIENTS:-10}" ${faults:+--faults "${faults// /,}"} \
     --history "$work/history" processes --binaries "${BIN:-$target}" --work "$work" --nodes "${NODES:-5}" \
-    ${NO_CLOCK:+--no-clock} ${EXEC:+--exec} ${EMBEDDED:+--embedded} &
+    ${NO_CLOCK:+--no-clock} ${EXEC:+--exec} ${EMBEDDED:+--embedded} ${ETCD:+--etcd} &
   # `wait` lets the shell handle signals at once.
   wait $! || code=$?
   # An interrupted run is no failure.
   if ((code == 0 || code == 130)); then
     clean_up
   else
-    echo "nemesis.sh: FAILED. Logs and history: $work. Repeat: ${NO_CLOCK:+NO_CLOCK=1 }${EXEC:+EXEC=1 }${EMBEDDED:+EMBEDDED=1 }scripts/nemesis.sh $seconds $seed $faults" >&2
+    echo "nemesis.sh: FAILED. Logs and history: $work. Repeat: ${NO_CLOCK:+NO_CLOCK=1 }${EXEC:+EXEC=1 }${EMBEDDED:+EMBEDDED=1 }${ETCD:+ETCD=1 }scripts/nemesis.sh $seconds $seed $faults" >&2
   fi
   work=''
   return "$code"
@@ -86,7 +88,8 @@ case ${1:-} in
     NO_CLOCK=1 EXEC=1 run 60 $((seed + 1)) || exit
     EMBEDDED=1 run 60 $((seed + 2)) || exit
     # A run reaches about half of the faults. Each of these must have an effect, whatever the seed.
-    NO_CLOCK=1 EXEC=1 run 30 $((seed + 3)) kill-node kill-member pause-program failing-sync
+    NO_CLOCK=1 EXEC=1 run 30 $((seed + 3)) kill-node kill-member pause-program failing-sync || exit
+    NO_CLOCK=1 ETCD=1 run 15 $((seed + 4)) kill-node kill-all pause-node isolate
     ;;
   --list)
     build

@@ -67,6 +67,9 @@ enum Where {
         /// Run each node as one program with an embedded replica
         #[arg(long, conflicts_with = "exec")]
         embedded: bool,
+        /// Use etcd's API, with leases and watchers
+        #[arg(long, conflicts_with_all = ["exec", "embedded"])]
+        etcd: bool,
     },
     /// Use the containers of a running compose project as nodes
     Containers {
@@ -147,9 +150,10 @@ async fn run_faults(arguments: Arguments) -> anyhow::Result<ExitCode> {
         kinds: arguments.faults,
         clients: arguments.clients,
         receiver: None,
+        etcd: None,
     };
     let (report, history) = match arguments.site {
-        Where::Processes { binaries, work, nodes, no_clock, exec, embedded } => {
+        Where::Processes { binaries, work, nodes, no_clock, exec, embedded, etcd } => {
             let node_kind = if exec {
                 let this = env::current_exe()?.to_string_lossy().into_owned();
                 let receiver = plan.receiver.insert(std::path::absolute(&work)?.join("received"));
@@ -157,12 +161,15 @@ async fn run_faults(arguments: Arguments) -> anyhow::Result<ExitCode> {
                 NodeKind::Program(vec![this, "program".to_owned(), receiver.display().to_string()])
             } else if embedded {
                 NodeKind::Embedded
+            } else if etcd {
+                NodeKind::Etcd
             } else {
                 NodeKind::Processes
             };
             let mut site =
                 Processes::start(nodes, &binaries, &work, no_networks, !no_clock, &node_kind)
                     .await?;
+            plan.etcd = etcd.then(|| site.etcd_addresses());
             run(&mut site, &plan).await?
         }
         Where::Containers { project, compose, small_disk } => {

@@ -12,6 +12,7 @@
 //! | `network` | packets dropped, lost and delayed in the network of a node |
 //! | `failing`, `small_disk`, `clock` | failing syncs, a full disk, clock jumps |
 //! | `workload` | clients and their histories |
+//! | `etcd` | clients, leases and watchers that use etcd's API; checks what they saw |
 //! | `effects` | receiver of the effects of a program; checks its timers and effects |
 //! | `monitor` | polls the status of all nodes |
 //! | `report` | settings and results of a run, and whether enough happened |
@@ -21,6 +22,7 @@ mod clock;
 mod containers;
 mod effects;
 mod engine;
+mod etcd;
 mod exits;
 mod failing;
 mod fault;
@@ -40,6 +42,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::ValueEnum as _;
+use protocol::wire::Endpoint;
 use rand::rngs::ChaCha12Rng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{Instant, sleep};
@@ -56,7 +59,7 @@ pub use site::Site;
 use crate::history::{History, Limit, check, check_appends};
 use fault::{ClusterState, Fault, Schedule};
 use monitor::Monitor;
-use workload::Workload;
+use workload::{Ended, Workload};
 
 /// Maximum time after a fault until the cluster is healthy again. Allows for a busy machine.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(90);
@@ -72,7 +75,7 @@ pub async fn run<S: Site>(site: &mut S, plan: &Plan) -> anyhow::Result<(Report, 
     let monitor = Monitor::start(site.endpoints());
     let schedule = choose_faults(site, plan, &mut report)?;
     wait_until_healthy(site, &monitor).await.context("the cluster did not start")?;
-    let workload = Workload::start(plan, &site.endpoints());
+    let workload = Clients::start(plan, &site.endpoints()).await?;
     monitor.begin_counting();
     let nemesis = Nemesis {
         site: &mut *site,
@@ -84,7 +87,8 @@ pub async fn run<S: Site>(site: &mut S, plan: &Plan) -> anyhow::Result<(Report, 
     if let Err(why) = nemesis.run_faults(schedule).await {
         report.error(format!("{why:#}"));
     }
-    let ended = workload.finish().await;
+    let ended = workload.finish(report.has_injected(Kind::ClockJump)).await;
+    report.add_counts(ended.counts);
     ended.errors.into_iter().for_each(|what| report.error(what));
     if let Some(receiver) = &plan.receiver {
         match effects::check(receiver, &workload::client(&site.endpoints(), 0)).await {
@@ -101,12 +105,41 @@ pub async fn run<S: Site>(site: &mut S, plan: &Plan) -> anyhow::Result<(Report, 
     Ok((report, ended.history))
 }
 
+/// The clients of a run, by the API that they use.
+enum Clients {
+    Native(Box<Workload>),
+    Etcd(Box<etcd::Workload>),
+}
+
+impl Clients {
+    async fn start(plan: &Plan, endpoints: &[Endpoint]) -> anyhow::Result<Self> {
+        Ok(match &plan.etcd {
+            None => Self::Native(Workload::start(plan, endpoints).into()),
+            Some(ports) => Self::Etcd(etcd::Workload::start(plan, ports, endpoints).await?.into()),
+        })
+    }
+
+    fn answered(&self) -> u64 {
+        match self {
+            Self::Native(workload) => workload.answered(),
+            Self::Etcd(workload) => workload.answered(),
+        }
+    }
+
+    async fn finish(self, had_clock_jumps: bool) -> Ended {
+        match self {
+            Self::Native(workload) => workload.finish().await,
+            Self::Etcd(workload) => workload.finish(had_clock_jumps).await,
+        }
+    }
+}
+
 /// State of a run.
 struct Nemesis<'a, S> {
     site: &'a mut S,
     plan: &'a Plan,
     monitor: &'a Arc<Monitor>,
-    workload: &'a Workload,
+    workload: &'a Clients,
     report: &'a mut Report,
 }
 

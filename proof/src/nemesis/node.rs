@@ -61,6 +61,8 @@ pub(super) struct Place {
 pub enum NodeKind {
     /// Its own processes, with the built-in state machine.
     Processes,
+    /// The same, with the etcd port open.
+    Etcd,
     /// Its own processes, with this program and its arguments as the state machine.
     Program(Vec<String>),
     /// One process: a program with an embedded replica. The nodes find each other with a peers
@@ -196,6 +198,7 @@ impl Node {
             command.args(["--bind", &place.address, "--port-base", &place.port_base.to_string()]);
             command.args([MEMBER_FLAGS, "--raft-flags", &RAFT_FLAGS.join(" ")]);
             command.args(std::mem::take(&mut self.creates_cluster).then_some("--bootstrap=now"));
+            command.args((place.node_kind == NodeKind::Etcd).then_some("--etcd"));
         }
         if let NodeKind::Program(program) = &place.node_kind {
             command.arg("--").args(program);

@@ -27,6 +27,10 @@ use super::tools::run;
 
 const HTTP_PORT: u16 = 3;
 const RAFT_PORT: u16 = 4;
+const ETCD_PORT: u16 = 5;
+/// With the default port base, a node uses etcd's own port.
+const DEFAULT_PORT_BASE: u16 = 6000;
+const DEFAULT_ETCD_PORT: u16 = 2379;
 /// Pause between the nodes of a rolling restart.
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 /// Size of the small disk: a few segments of the log.
@@ -88,6 +92,15 @@ impl Processes {
         site.try_networks(no_networks).await;
         site.restart_ended().await?;
         Ok(site)
+    }
+
+    /// Returns the etcd port of each node, as `host:port`.
+    pub fn etcd_addresses(&self) -> Vec<String> {
+        let address = |place: &Place| match place.port_base {
+            DEFAULT_PORT_BASE => format!("{}:{DEFAULT_ETCD_PORT}", place.address),
+            base => format!("{}:{}", place.address, base + ETCD_PORT),
+        };
+        self.nodes.iter().map(|node| address(&node.place)).collect()
     }
 
     async fn try_clock_and_trace(&mut self, root: &Path, with_clocks: bool) {

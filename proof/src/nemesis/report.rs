@@ -34,6 +34,8 @@ pub struct Plan {
     pub clients: u64,
     /// The directory that receives the effects, if the nodes run a program.
     pub receiver: Option<PathBuf>,
+    /// The etcd port of each node as `host:port`, if the clients use etcd's API.
+    pub etcd: Option<Vec<String>>,
 }
 
 /// Results of a run.
@@ -88,6 +90,11 @@ impl Report {
     pub(super) fn count(&mut self, fault: &Fault, has_effect: bool) {
         let faults = if has_effect { &mut self.faults } else { &mut self.without_effect };
         *faults.entry(fault.kind).or_default() += 1;
+    }
+
+    /// Whether there was such a fault, with or without a visible effect.
+    pub(super) fn has_injected(&self, kind: Kind) -> bool {
+        self.faults.contains_key(&kind) || self.without_effect.contains_key(&kind)
     }
 
     pub(super) fn skipped(&mut self, kind: Kind, why: &str) {
@@ -217,7 +224,14 @@ mod tests {
     use super::*;
 
     fn report(chosen: &[Kind], length: Duration) -> Report {
-        let plan = Plan { length, seed: 1, kinds: chosen.to_vec(), clients: 1, receiver: None };
+        let plan = Plan {
+            length,
+            seed: 1,
+            kinds: chosen.to_vec(),
+            clients: 1,
+            receiver: None,
+            etcd: None,
+        };
         let mut report = Report::new(&plan);
         report.set_possible(if chosen.is_empty() { Kind::value_variants() } else { chosen });
         report

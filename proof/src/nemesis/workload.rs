@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
-use super::report::Plan;
+use super::report::{Counts, Plan};
 use crate::history::kv::submit;
 use crate::history::{Answer, Call, History, Key, Operation, Outcome};
 
@@ -22,7 +22,7 @@ use crate::history::{Answer, Call, History, Key, Operation, Outcome};
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause of a client between two operations, in milliseconds. Without it, the history would be
 /// unnecessarily long.
-const PAUSE_MS: std::ops::Range<u64> = 5..20;
+pub(super) const PAUSE_MS: std::ops::Range<u64> = 5..20;
 /// Clients change to new keys after this time. This keeps the lists short, which clients read as a
 /// whole.
 const KEYS_LAST: Duration = Duration::from_secs(20);
@@ -59,6 +59,8 @@ pub(super) struct Ended {
     pub(super) history: History,
     /// Final value of each key.
     pub(super) finals: BTreeMap<Key, String>,
+    /// What further checks have counted.
+    pub(super) counts: Counts,
     /// Unexpected answers.
     pub(super) errors: Vec<String>,
 }
@@ -88,7 +90,7 @@ impl Workload {
             clients.spawn(user.run(stopping.clone()));
         }
         let last = Reader { client: client(endpoints, 0), number: plan.clients, began };
-        let ballast = tokio::spawn(load_ballast(client(endpoints, 0)));
+        let ballast = tokio::spawn(load_ballast(client(endpoints, 0), 1));
         Self { stop, clients, ballast, last, answered }
     }
 
@@ -128,7 +130,7 @@ impl Workload {
                 }
             }
         }
-        Ended { history, finals, errors }
+        Ended { history, finals, counts: Counts::new(), errors }
     }
 }
 
@@ -256,12 +258,16 @@ impl Worker {
     }
 }
 
-async fn load_ballast(client: Client) {
-    let write = Call::Put("b".repeat(BALLAST_BYTES));
+/// One command in `change_every` changes a key. The others only make the log grow.
+pub(super) async fn load_ballast(client: Client, change_every: u64) {
+    let value = "b".repeat(BALLAST_BYTES);
+    let mismatch = Call::CompareAndSet { expected: Some(String::new()), new: value.clone() };
+    let put = Call::Put(value);
     for number in 0.. {
         let key = format!("ballast{}", number % BALLAST_KEYS);
+        let write = if number % change_every == 0 { &put } else { &mismatch };
         // Any outcome is fine.
-        let _outcome = submit(&client, &key, &write).await;
+        let _outcome = submit(&client, &key, write).await;
         sleep(BALLAST_PAUSE).await;
     }
 }
@@ -279,6 +285,6 @@ pub(super) fn client(endpoints: &[Endpoint], number: u64) -> Client {
     Client::new(options)
 }
 
-fn nanos_since(began: Instant) -> u64 {
+pub(super) fn nanos_since(began: Instant) -> u64 {
     u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
