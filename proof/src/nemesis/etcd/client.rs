@@ -25,8 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Without it, a node that fails at once would fill the history with unknown outcomes.
 const FAILURE_PAUSE: Duration = Duration::from_millis(200);
-/// Probability that a client moves after an answer.
-const MOVES: f64 = 0.01;
+/// Probability that a client moves after an answer. With more, soon all wait for a paused node.
+const MOVES: f64 = 0.003;
 /// Statuses that no fault explains.
 const WRONG_REQUEST: [u16; 6] = [400, 401, 403, 404, 405, 501];
 const NO_LEASE: &str = "etcdserver: requested lease not found";
@@ -128,7 +128,7 @@ impl Client {
         self.connection.is_some()
     }
 
-    /// Sends a request after [`Self::connect`]. Returns the status and the beginning body.
+    /// Sends a request after [`Self::connect`]. Returns the status and the body as a stream.
     pub(super) async fn open(&mut self, path: &str, body: &Value) -> Option<(u16, Incoming)> {
         let request = hyper::Request::post(path)
             .header(HOST, self.address())

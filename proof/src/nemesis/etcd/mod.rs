@@ -30,11 +30,11 @@ use rand::rngs::ChaCha12Rng;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::RECOVERY_LIMIT;
 use super::report::{Counts, Plan};
 use super::workload::{self, Ended, load_ballast};
+use super::{POLL_INTERVAL, RECOVERY_LIMIT};
 use client::{Client, Response};
 use exchange::{Exchange, Reply, Request};
 use holders::Lease;
@@ -223,7 +223,7 @@ impl User {
                 | Response::NoLease
                 | Response::NotSent
                 | Response::Failed => {
-                    tokio::time::sleep(super::POLL_INTERVAL).await;
+                    sleep(POLL_INTERVAL).await;
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! A lease ends with all its keys in one revision, and no key with a lease is left at the end.
 //! Without a revoke, a lease lasts for its TTL after its last acknowledged keep-alive was sent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
@@ -24,15 +24,14 @@ pub(super) struct Ends {
     pub(super) early: Vec<String>,
 }
 
-/// Returns the lease, if the change deletes keys of one lease and nothing else. No client deletes
-/// such keys.
-pub(super) fn ended_by(change: &Change) -> Option<i64> {
+/// Returns the leases, if the change only deletes keys with a lease. No client deletes such keys.
+/// Several leases can expire in one revision.
+pub(super) fn ended_by(change: &Change) -> Option<BTreeSet<i64>> {
     let lease_of = |event: &Event| {
         let before = event.prev_kv.as_ref().filter(|_| event.kind == EventKind::Delete);
         before.map(|pair| pair.lease).filter(|lease| *lease != 0)
     };
-    let lease = lease_of(change.events.first()?);
-    lease.filter(|_| change.events.iter().all(|event| lease_of(event) == lease))
+    change.events.iter().map(lease_of).collect()
 }
 
 pub(super) fn check(leases: &[Lease], sequence: &Sequence) -> anyhow::Result<Ends> {
@@ -60,8 +59,10 @@ pub(super) fn check(leases: &[Lease], sequence: &Sequence) -> anyhow::Result<End
 fn deletions(sequence: &Sequence) -> anyhow::Result<BTreeMap<i64, &Change>> {
     let mut deletions = BTreeMap::new();
     for change in &sequence.changes {
-        if let Some(first) = ended_by(change).and_then(|lease| deletions.insert(lease, change)) {
-            bail!("a lease ended in two revisions: {first:?} and {change:?}");
+        for lease in ended_by(change).unwrap_or_default() {
+            if let Some(first) = deletions.insert(lease, change) {
+                bail!("lease {lease} ended in two revisions: {first:?} and {change:?}");
+            }
         }
     }
     if let Some(pair) = sequence.list(PREFIX, u64::MAX).iter().find(|pair| pair.lease != 0) {

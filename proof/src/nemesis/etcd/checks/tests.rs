@@ -261,6 +261,15 @@ fn wrong_ends_of_leases_are_found() {
 }
 
 #[test]
+fn several_leases_may_end_in_one_revision() {
+    let mut run = Run::correct();
+    run.put(90, "f", 9);
+    run.put(91, "g", 10);
+    run.delete(92, &["f", "g"]);
+    run.check(false).unwrap();
+}
+
+#[test]
 fn early_end_among_clock_jumps_is_only_counted() {
     let mut run = Run::correct();
     run.done.leases[0].renewed_ns += SECOND_NS;
