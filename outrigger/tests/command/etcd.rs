@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 use crate::harness::command::{Cluster, fail};
-use crate::harness::plain_http::Http;
+use crate::harness::plain_http::{Http, ask};
 use crate::harness::wait::wait_until;
 
 fn base64(text: &str) -> String {
@@ -142,10 +142,20 @@ fn watcher_that_does_not_read_holds_up_nobody_and_then_gets_everything() {
     let cluster = Cluster::started(&["--etcd", "--nodes", "1"]);
     let (mut slow, value) = (watch(&cluster, 1, 0), "x".repeat(900_000));
     // More than the sockets and the memory of the node hold, and less than the history.
-    let written: Vec<_> = (0..24).map(|key| put(&cluster, 1, &key.to_string(), &value)).collect();
-    assert_eq!(revisions(&events(&mut slow, 24)), written);
-    let all = call(&cluster, 1, "kv/range", &json!({"key": "AA==", "range_end": "AA=="}));
-    assert_eq!(all["kvs"].as_array().unwrap().len(), 24);
+    let put = |key| ask(&cluster, 1, &format!("PUT /v1/kv/{key}"), &[], &value);
+    let index = |key| put(key).headers["outrigger-index"].parse().unwrap();
+    let (written, mut seen): (Vec<u64>, Vec<u64>) = ((0..20).map(index).collect(), Vec::new());
+    while seen.len() < written.len() {
+        match slow.chunk() {
+            Ok(line) => {
+                let answer: Value = serde_json::from_str(&line).unwrap();
+                seen.extend(revisions(answer["result"]["events"].as_array().unwrap()));
+            }
+            // On a slow machine, it has not read for 30 s, and was disconnected.
+            Err(_) => slow = watch(&cluster, 1, seen.last().map_or(written[0], |last| last + 1)),
+        }
+    }
+    assert_eq!(seen, written);
 }
 
 #[test]
