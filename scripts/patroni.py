@@ -32,6 +32,8 @@ from mishaps import begin, until
 from patroni_machine import ADDRESSES, TTL_S, USER, Machine, enter_namespace, run
 
 LONG_S = TTL_S + 10
+# On a busy machine, crash recovery and pg_rewind take minutes.
+HEAL_S = 300
 PARTS = ["store", "Patroni", "PostgreSQL", "machine"]
 OF_ONE_MACHINE = [
     *itertools.product(["kill", "pause"], PARTS),
@@ -124,19 +126,21 @@ class Cluster:
                     time.sleep(0.05)
 
     def heal(self) -> None:
-        def is_whole() -> bool:
-            began = time.monotonic()
+        began = time.monotonic()
+        while not self.is_whole(began):
+            if time.monotonic() > began + HEAL_S:
+                sys.exit(f"FAILED: not within {HEAL_S} s: three stores, a primary, two replicas")
             for machine in self.machines:
                 machine.start()
             time.sleep(1)  # The questions are expensive for Patroni.
-            return (
-                all(machine.store_works() for machine in self.machines)
-                and sum(machine.is_primary() for machine in self.machines) == 1
-                and sum(machine.is_streaming() for machine in self.machines) == 2
-                and any(write.sent > began for write in self.writes[-1:])
-            )
 
-        until("three stores, a primary and two replicas work", is_whole)
+    def is_whole(self, since: float) -> bool:
+        return (
+            any(write.sent > since for write in self.writes[-1:])
+            and all(machine.store_works() for machine in self.machines)
+            and sum(machine.is_primary() for machine in self.machines) == 1
+            and sum(machine.is_streaming() for machine in self.machines) == 2
+        )
 
     def victim(self, fault: Fault) -> Machine:
         leads = Machine.store_leads if fault.part == "store" else Machine.is_primary
