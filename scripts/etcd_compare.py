@@ -102,12 +102,15 @@ class Requests:
         fields = sometimes(0.95, target=target, result=result, **{TARGETS[target]: operand})
         return random.choice([self.key, self.span])() | fields
 
-    def txn(self, depth: int = 0) -> Json:
+    def txn(self, depth: int = 0, nested_write: str = "") -> Json:
+        # etcd overlooks a key that one nested transaction puts and a later one deletes.
+        nested_write = nested_write or random.choice(["put", "delete_range"])
+        writes = [nested_write] * 3 if depth else ["put", "put", "delete_range"]
+
         def operation() -> Json:
-            kind = random.choice(["put", "put", "range", "delete_range"] + ["txn"] * (depth < 2))
-            return {
-                f"request_{kind}": self.txn(depth + 1) if kind == "txn" else getattr(self, kind)()
-            }
+            kind = random.choice([*writes, "range"] + ["txn"] * (depth < 2))
+            request = self.txn(depth + 1, nested_write) if kind == "txn" else getattr(self, kind)()
+            return {f"request_{kind}": request}
 
         parts = {"compare": self.compare, "success": operation, "failure": operation}
         counts = [0, 1, 1, 1, 2, 3]

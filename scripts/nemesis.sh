@@ -63,7 +63,7 @@ run() { # SECONDS SEED FAULT…
   if ((code == 0 || code == 130)); then
     clean_up
   else
-    echo "nemesis.sh: FAILED. Logs and history: $work. Repeat: ${NO_CLOCK:+NO_CLOCK=1 }${EXEC:+EXEC=1 }${EMBEDDED:+EMBEDDED=1 }${ETCD:+ETCD=1 }scripts/nemesis.sh $seconds $seed $faults" >&2
+    echo "nemesis.sh: FAILED. Logs and history: $work. Repeat: ${NO_CLOCK:+NO_CLOCK=1 }${EXEC:+EXEC=1 }${EMBEDDED:+EMBEDDED=1 }${ETCD:+ETCD=1 }${NODES:+NODES=$NODES }${CLIENTS:+CLIENTS=$CLIENTS }scripts/nemesis.sh $seconds $seed $faults" >&2
   fi
   work=''
   return "$code"
@@ -89,7 +89,7 @@ case ${1:-} in
     EMBEDDED=1 run 60 $((seed + 2)) || exit
     # A run reaches about half of the faults. Each of these must have an effect, whatever the seed.
     NO_CLOCK=1 EXEC=1 run 30 $((seed + 3)) kill-node kill-member pause-program failing-sync || exit
-    NO_CLOCK=1 ETCD=1 run 15 $((seed + 4)) kill-node kill-all pause-node isolate
+    NO_CLOCK=1 ETCD=1 NODES=3 CLIENTS=20 run 15 $((seed + 4)) kill-node kill-all pause-node isolate
     ;;
   --list)
     build
