@@ -33,8 +33,8 @@ const DEFAULT_PORT_BASE: u16 = 6000;
 const DEFAULT_ETCD_PORT: u16 = 2379;
 /// Pause between the nodes of a rolling restart.
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
-/// Size of the small disk: a few segments of the log.
-const SMALL_DISK: &str = "160m";
+/// Size of the small disk: a few segments of the log, and a few copies of the history of the store.
+const SMALL_DISK: &str = "320m";
 
 /// A cluster of local processes.
 pub struct Processes {
