@@ -204,11 +204,11 @@ impl fmt::Display for Tried {
     }
 }
 
-/// Returns the default raft port of a node: its HTTP port + 1.
+/// Returns the default raft port of a node: its HTTP port + 1, or 6004 beside the port of etcd.
 fn next_port(http: &Endpoint) -> String {
     let Endpoint::Tcp(address) = http else { return String::new() };
     let next = address.rsplit_once(':').and_then(|(host, port)| {
-        let port = port.parse::<u16>().ok()?.checked_add(1)?;
+        let port = if port == "2379" { 6004 } else { port.parse::<u16>().ok()?.checked_add(1)? };
         Some(format!(", by default {host}:{port}"))
     });
     next.unwrap_or_default()
@@ -233,7 +233,9 @@ mod tests {
         let command_id = CommandId { session: 0xab, sequence: 7 };
         let foreign = Refusal::ForeignCluster { endpoint, ours: 0x1, theirs: 0x2 };
         let http = Refusal::HttpPort { endpoint: "127.0.0.1:6003".parse().unwrap() };
+        let etcd = Refusal::HttpPort { endpoint: "127.0.0.1:2379".parse().unwrap() };
         for (error, parts) in [
+            (etcd.into(), &["by default 127.0.0.1:6004"][..]),
             (http.into(), &["127.0.0.1:6003 is an HTTP port", "by default 127.0.0.1:6004"][..]),
             (Error::from(foreign), &["127.0.0.1:6004", "0001", "0002", "check the endpoints"][..]),
             (

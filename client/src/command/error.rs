@@ -145,7 +145,7 @@ impl CliError {
                 4
             }
             Self::Request(Error::CommittedNotApplied { .. }) => 5,
-            Self::Lock(LockError::Held) => 75,
+            Self::Lock(LockError::Held(_)) => 75,
             Self::Lock(LockError::Lost { .. }) => 76,
             Self::Lock(LockError::NotStarted { .. }) => 127,
         }
@@ -175,7 +175,7 @@ impl CliError {
             Self::Request(Error::UnexpectedAnswer { .. }) => "misunderstood",
             Self::Request(Error::NoLeader { .. }) | Self::NoNodeAnswers { .. } => "no-leader",
             Self::Start(_) | Self::Lock(LockError::NotStarted { .. }) => "not-started",
-            Self::Lock(LockError::Held) => "lock-held",
+            Self::Lock(LockError::Held(_)) => "lock-held",
             Self::Lock(LockError::Lost { .. }) => "lock-lost",
             Self::Forgotten { .. } => "compacted",
             Self::Print(_) => "not-printed",
@@ -204,8 +204,8 @@ pub(crate) enum NameError {
 /// Why `lock` has not run its command to the end.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LockError {
-    #[error("another client holds the lock; the command was not started")]
-    Held,
+    #[error("another client holds the lock, and the key {} is ahead; the command was not started", quoted(.0))]
+    Held(Bytes),
     #[error("the lock is lost: {reason}")]
     Lost { reason: String },
     #[error("cannot start {program:?}: {source}")]

@@ -54,6 +54,10 @@ fn commands_run_one_at_a_time_with_rising_numbers() {
             ("outrigger --data data lock job --ttl 1500ms -- true", "whole seconds"),
             // The child would keep the output open.
             ("outrigger --data data lock job -- sh -c '(sleep 100; echo left) &' | wc -c", "0"),
+            (
+                "outrigger --data data put x/y 1; outrigger --data data lock x --wait 0s -- true",
+                "key \"x/y\" is ahead",
+            ),
             ("outrigger --data data lock job --wait 0s -- echo free", "free"),
         ],
     );

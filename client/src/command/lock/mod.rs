@@ -170,7 +170,7 @@ async fn turn(client: &Client, place: &Place, until: Option<Instant>) -> Result<
     let changed = change_of(client, KeyRange::of_key(before.key.clone()), seen);
     tokio::select! {
         changed = changed => Ok(changed.map(|()| false)?),
-        () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => Err(LockError::Held.into()),
+        () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => Err(LockError::Held(before.key.clone()).into()),
     }
 }
 
