@@ -135,7 +135,7 @@ impl DigestEntries {
     ) -> Self {
         let Status { id, membership, last, .. } = raft.status();
         commits.note_snapshot(raft.snapshot().map_or(Index(0), |snapshot| snapshot.last.index));
-        commits.inherited = last.index;
+        commits.inherit(tail, last.index);
         let mut stage = Self {
             raft: Some(raft),
             now: 0,

@@ -105,6 +105,47 @@ fn copy_that_applied_an_entry_before_a_switch_reached_back_to_it_is_discarded() 
     assert_eq!(world.applied_indexes(), [2, 3]);
 }
 
+#[test]
+fn durable_copy_that_applied_a_corrected_entry_right_after_its_snapshot_is_discarded() {
+    let log = [switch(1, 1, Some(1)), command(2, 0, 0), command(3, 0, 0), switch(4, 2, Some(3))];
+    for (applied, is_used) in [(2, true), (3, false)] {
+        let mut world = World::new();
+        connect(&mut world, 1, 0);
+        world.apply(&log[..3]);
+        world.run(|stage| stage.note_snapshot(Index(2)));
+        world.apply(&log[3..]);
+        connect(&mut world, 2, applied);
+        assert_eq!(world.stage.status().is_attached(), is_used);
+        assert_eq!(world.discarded.len(), usize::from(!is_used), "{:?}", world.discarded);
+    }
+}
+
+/// Found by the simulator: the old version got the entries after those that the new one had stored.
+#[test]
+fn program_that_may_have_obeyed_a_switch_waits_until_a_restarted_raft_has_read_it() {
+    let log = [switch(1, 1, Some(1)), command(2, 0, 0), command(3, 0, 0), switch(4, 2, Some(2))];
+    // The entries in memory, the end of the log, what the program has applied, whether it waits.
+    for (tail, last, applied, waits) in [
+        (&log[..], 4, 2, true),
+        (&[], 4, 2, true),
+        (&log[..], 4, 1, false),
+        (&log[..3], 3, 2, false),
+        (&log[..], 3, 2, false),
+    ] {
+        let mut world = World::new();
+        world.run(|stage| stage.inherit(tail, tail.last().map_or(Index(4), |it| it.id.index)));
+        world.run(|stage| stage.note_snapshot(Index(1)));
+        world.feed(&log[..3]);
+        let (name, version) = ("program".to_owned(), Version(1).added_to("1"));
+        let attached =
+            MachineEvent::Attached { attachment: 0, applied: id(applied), name, version };
+        world.machine(attached);
+        assert_eq!(world.stage.awaits_switch(Index(applied), Index(last)), waits);
+        world.feed(&log[3..]);
+        assert!(!world.stage.awaits_switch(Index(applied), Index(4)));
+    }
+}
+
 /// Found by the simulator: a disk was replaced while all copies were stuck, and the cluster stayed so.
 #[test]
 fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {

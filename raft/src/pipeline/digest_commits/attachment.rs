@@ -52,7 +52,8 @@ impl DigestCommits {
     /// Accepts the state machine, which fits the log. It gets the entries after `applied`.
     pub fn begin_feeding(&mut self, applied: LogId) {
         if let Some(entry) = self.applied_quarantined(applied.index) {
-            return self.discard(&format!("entry {entry}, which was quarantined"));
+            let fate = if self.skips(entry) { "quarantined" } else { "given to another version" };
+            return self.discard(&format!("entry {entry}, which was {fate}"));
         }
         self.next = applied.index.min(self.sessions.last_index()).next();
         self.machine = Machine::Attached;

@@ -111,8 +111,8 @@ pub struct DigestCommits {
     /// Highest entry that a state machine has applied since the start of this process. `applied`
     /// can be lower: a program that keeps its state in memory loses it at each restart.
     highest_applied: Index,
-    /// Quarantined entries that the state machine may have applied, each with the index of its
-    /// quarantine.
+    /// Entries that the state machine may have applied, although they were then quarantined or given
+    /// to another version. Each with the index of that quarantine or switch.
     maybe_applied: BTreeMap<Index, Index>,
     /// Newest entry when the state machine was attached. Before this entry, progress does not count
     /// for its health.
@@ -248,6 +248,9 @@ impl DigestCommits {
             }
             Some(it) if it.kind == Kind::Switch && self.newest_switch().is_some() => {
                 self.checksums.note_switch();
+                let corrected =
+                    switch::corrected_entry(it).filter(|at| self.batches.has_taken(*at));
+                self.maybe_applied.extend(corrected.map(|entry| (entry, index)));
             }
             Some(it) if it.kind == Kind::Quarantine => is_skipped = self.skips(it.quarantined()),
             Some(_) | None => {}

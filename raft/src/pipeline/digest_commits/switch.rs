@@ -3,13 +3,17 @@
 //! The node needs the version of the first entry after its newest snapshot. That version gets the
 //! entries up to the next switch. There, the node takes a snapshot, and so needs the next version.
 //! Nothing else is stored, so a crash in the middle of a switch needs no code of its own.
+//!
+//! A switch that reaches back stands in the log after entries that it concerns. After a restart, a
+//! program may have obeyed it although this stage has not got to it yet. Such a program waits.
 
 use protocol::machine::failure::{BUSY, STARTING, SWITCHING};
 use protocol::machine::versions::Version;
 
 use super::DigestCommits;
 use super::attachment::Machine;
-use crate::consensus::Index;
+use crate::command::{Command, Kind};
+use crate::consensus::{Entry, Index, Payload};
 use crate::session::Switch;
 
 /// A switch is no failure of the state machine for this many of its timeouts.
@@ -26,6 +30,13 @@ pub(super) struct Switching {
     pub(super) has_withheld: bool,
     /// Tick at which the present switch has begun.
     since: Option<u64>,
+    /// Last entry of the inherited log that is, or may be, a switch that reaches back.
+    last_correction: Index,
+}
+
+/// Returns the entry at which this command lets a corrected version continue.
+pub(super) fn corrected_entry(command: &Command) -> Option<Index> {
+    (command.kind == Kind::Switch).then(|| command.switch().1)?.filter(|from| *from > Index(1))
 }
 
 /// The versions of the program on this node.
@@ -41,6 +52,33 @@ pub struct Versions {
 }
 
 impl DigestCommits {
+    /// Records the log at the start of this process: its newest entries, and its end.
+    pub fn inherit(&mut self, tail: &[Entry], last: Index) {
+        let is_correction = |entry: &&Entry| match &entry.payload {
+            Payload::Command(it) => {
+                Command::decode(it).as_ref().and_then(corrected_entry).is_some()
+            }
+            Payload::Noop | Payload::Membership(_) => false,
+        };
+        let unseen = tail.first().map_or(last, |first| first.id.index.prev());
+        let found = tail.iter().rev().find(is_correction);
+        self.switching.last_correction = found.map_or(unseen, |entry| entry.id.index);
+        self.inherited = last;
+    }
+
+    /// Returns whether the connected program, which has applied `applied`, may know a switch that
+    /// this stage does not know yet. `last` is the present end of the log.
+    pub fn awaits_switch(&mut self, applied: Index, last: Index) -> bool {
+        let Switching { saved, running, last_correction, since, .. } = &mut self.switching;
+        *last_correction = last.min(*last_correction);
+        let waits =
+            running.is_some() && applied > *saved && self.sessions.last_index() < *last_correction;
+        if waits {
+            since.get_or_insert(self.now);
+        }
+        waits
+    }
+
     /// Records the last entry of the newest snapshot.
     pub fn note_snapshot(&mut self, last: Index) {
         self.switching.saved = last;

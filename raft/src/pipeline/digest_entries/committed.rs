@@ -117,7 +117,9 @@ impl DigestEntries {
         if let Some(reason) = self.mismatch_reason(applied) {
             return self.commits.refuse(&reason);
         }
-        if !self.commits.has_needed_version(applied.index) {
+        if self.commits.awaits_switch(applied.index, self.raft().last().index)
+            || !self.commits.has_needed_version(applied.index)
+        {
             return;
         }
         if let Some(snapshot) = self.raft().snapshot()
