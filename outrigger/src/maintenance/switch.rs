@@ -65,7 +65,8 @@ pub(super) async fn run(
             print(&format!("The cluster runs version {new}.{}\n", back.unwrap_or_default()));
             return Ok(Outcome::Switched);
         }
-        if let Some(reason) = nodes.iter().find_map(|node| wait.failure_of(node, way_back)) {
+        let mut decided = nodes.iter().filter(|node| !wait.may_relent(node, &nodes));
+        if let Some(reason) = decided.find_map(|node| wait.failure_of(node, way_back)) {
             return Err(CommandError::Failed(reason));
         }
         if !cluster.is_whole_cluster
@@ -150,6 +151,14 @@ impl<'a> Wait<'a> {
                 && self.wanted.is_some_and(|wanted| status.applied_index >= wanted)
         };
         !nodes.is_empty() && nodes.iter().all(runs)
+    }
+
+    /// A node that lacks the old version refuses whenever it does not see the others run that one.
+    /// That also happens while they switch.
+    fn may_relent(&self, node: &Node, nodes: &[Node]) -> bool {
+        node.cannot_run.is_some()
+            && nodes.iter().any(|other| other.cannot_run.is_none())
+            && self.stalled() <= FAILS_AFTER
     }
 
     fn failure_of(&self, node: &Node, way_back: &str) -> Option<String> {
