@@ -75,6 +75,9 @@ pub struct Reads {
     unanswered: BTreeMap<ReadId, Sent>,
     /// Whether the state machine takes many queries in one call. They have no time.
     pub(super) are_batched: bool,
+    /// How many queries it can answer in one call, if it has left some unanswered. Such a query
+    /// would wait behind all other calls again.
+    call_queries: Option<usize>,
 }
 
 /// A call that the state machine has.
@@ -143,7 +146,7 @@ impl Reads {
         let is_batch = self.are_batched;
         let mut sent = Sent { reads: Vec::new(), after: given, bytes: 0 };
         let (mut queries, mut read_index) = (Vec::new(), Index(0));
-        while queries.len() < if is_batch { CALL_QUERIES } else { 1 }
+        while queries.len() < if is_batch { self.call_queries.unwrap_or(CALL_QUERIES) } else { 1 }
             && sent.bytes < CALL_BYTES
             && self.queued.first().is_some_and(|(index, _)| *index <= applied)
             && let Some((index, id)) = self.queued.pop_first()
@@ -171,13 +174,20 @@ impl Reads {
     /// Takes the answers to the first queries of a call, and queues the others again.
     pub(super) fn answer(&mut self, call: u64, outcomes: impl IntoIterator<Item = Outcome>) {
         let Some(sent) = self.unanswered.remove(&ReadId(call)) else { return };
-        let mut outcomes = outcomes.into_iter();
+        let (mut outcomes, asked, mut left) = (outcomes.into_iter(), sent.reads.len(), 0);
         for id in sent.reads {
-            match outcomes.next() {
-                Some(outcome) => self.answer_one(id, outcome),
-                None => self.queue_again(id),
+            if let Some(outcome) = outcomes.next() {
+                self.answer_one(id, outcome);
+            } else {
+                self.queue_again(id);
+                left += 1;
             }
         }
+        self.call_queries = match self.call_queries {
+            _ if left > 0 => Some((asked - left).max(1)),
+            Some(most) if asked >= most => Some(most + 1).filter(|most| *most < CALL_QUERIES),
+            unchanged => unchanged,
+        };
     }
 
     /// The state machine has not executed this query, so it is no suspect.
@@ -303,22 +313,24 @@ mod tests {
     }
 
     #[test]
-    fn queries_without_an_answer_go_into_the_next_call() {
+    fn queries_without_an_answer_go_into_smaller_calls_which_grow_again() {
         let mut reads = Reads { are_batched: true, ..Reads::default() };
-        let mut outcomes = [1, 2, 3].map(|id| {
+        let mut outcomes = [1, 2, 3, 4].map(|id| {
             let (reply, outcome) = oneshot::channel();
             let read = Read::new(id.to_string().into(), 9, Backlog::default(), reply);
             reads.add(ReadId(id), read, None);
             reads.confirm(ReadId(id), INDEX);
             outcome
         });
-        for (call, expected) in [(1, &["1", "2", "3"][..]), (2, &["2", "3"]), (3, &["3"])] {
+        for (call, expected) in
+            [(1, &["1", "2", "3", "4"][..]), (2, &["2"]), (3, &["3", "4"]), (4, &["4"])]
+        {
             let queries = expected.iter().map(|query| Bytes::from(*query)).collect();
             let task = MachineTask::Queries { call, read_index: INDEX, queries };
             assert_eq!(reads.next_ready(INDEX, INDEX, None), Some(task));
             reads.answer(call, [Outcome::Done(expected[0].into())]);
         }
-        for (outcome, result) in outcomes.iter_mut().zip(["1", "2", "3"]) {
+        for (outcome, result) in outcomes.iter_mut().zip(["1", "2", "3", "4"]) {
             assert_eq!(outcome.try_recv().unwrap().unwrap().outcome, Outcome::Done(result.into()));
         }
     }

@@ -34,6 +34,7 @@ mod checks;
 mod directory;
 mod flush;
 mod loading;
+mod merging;
 mod overlay;
 mod position;
 mod store;

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use fjall::compaction::Leveled;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode};
 use lsm_tree::{AbstractTree, Guard};
 
 use super::checks::{check_format, check_manifests, damaged};
 use super::directory::store_path;
+use super::merging::{self, EarlyMerges};
 use super::position::{POSITION_KEY, Position};
 use crate::crash_point::crash_point;
 use crate::kv::engine::{Changes, Pair, Pairs};
@@ -24,10 +24,6 @@ const USER_PREFIX: u8 = 1;
 /// With one worker, the journal grows past its limit, and the next start replays it for 30 seconds.
 /// The first of several workers only flushes, and it spins while all the others are compacting.
 const WORKERS: usize = 4;
-/// New tables are merged into the older ones when there are this many. With fjall's defaults, each
-/// 12 MiB of changes would rewrite up to 256 MiB.
-const NEW_TABLES: u8 = 12;
-const TABLE_BYTES: u64 = 8 << 20;
 const MAX_JOURNAL_BYTES: u64 = 64 << 20;
 /// Small, because most of the apply time is the search in the memtable, which should fit the CPU
 /// caches.
@@ -42,6 +38,8 @@ pub(super) struct Store {
     pub(super) path: PathBuf,
     pub(super) number: u64,
     pub(super) position: Position,
+    /// Ends before the database is closed.
+    early_merges: Arc<EarlyMerges>,
     database: Database,
     keyspace: Keyspace,
 }
@@ -71,16 +69,13 @@ impl Store {
             return Err(damaged(&path, "has a batch with an impossible sequence number"));
         }
         let options = || {
-            let levels = Leveled::default()
-                .with_l0_threshold(NEW_TABLES)
-                .with_table_target_size(TABLE_BYTES);
-            let options = KeyspaceCreateOptions::default().compaction_strategy(Arc::new(levels));
+            let options = KeyspaceCreateOptions::default().compaction_strategy(merging::usual());
             options.max_memtable_size(MAX_MEMTABLE_BYTES)
         };
         let keyspace =
             database.keyspace(KEYSPACE, options).map_err(broken("opening the keyspace"))?;
         let position = read_position(&keyspace, &path)?;
-        Ok(Store { path, number, position, database, keyspace })
+        Ok(Store { path, number, position, early_merges: Arc::default(), database, keyspace })
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, MachineError> {
@@ -145,6 +140,7 @@ impl Store {
     /// The iterator of the tree owns the tables that it reads. That of fjall would also keep all
     /// later tables and memtables, so everything that is written during a snapshot.
     pub(super) fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs {
+        self.early_merges.note_iterator(&self.database, &self.keyspace);
         let pinned = self.database.snapshot();
         let from = match from {
             Bound::Unbounded => Bound::Included(user_key(&[])),
@@ -157,7 +153,8 @@ impl Store {
     /// Closes the store and deletes its files. Files that cannot be deleted now are deleted at the
     /// next start.
     pub(super) fn remove(self) {
-        let Store { path, database, keyspace, .. } = self;
+        let Store { path, early_merges, database, keyspace, .. } = self;
+        drop(early_merges);
         drop(keyspace);
         drop(database);
         crash_point("closed a store that is to be removed");
@@ -245,6 +242,24 @@ fn io_error_kind(error: &fjall::Error) -> Option<io::ErrorKind> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_iterators_merge_the_new_tables() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store = Store::open(directory.path(), 1).unwrap();
+        for index in 1..=8 {
+            let changes = [("key".into(), Some(index.to_string().into()))].into();
+            store.write(&changes, LogId { term: 1, index }).unwrap();
+            store.keyspace.rotate_memtable_and_wait().unwrap();
+        }
+        let read = |store: &Store| store.pairs_from(Bound::Unbounded).next().unwrap().unwrap().1;
+        let reads =
+            (0..200_000).take_while(|_| read(&store) == "8" && store.keyspace.l0_table_count() > 1);
+        assert!(reads.count() >= 2_000, "a few reads cost no merge");
+        assert_eq!((store.keyspace.l0_table_count(), read(&store)), (0, "8".into()));
+        drop(store);
+        assert_eq!(read(&Store::open(directory.path(), 1).unwrap()), "8");
+    }
 
     /// Found with ten million keys: each state machine grew to 700 MiB during its snapshots.
     #[test]
