@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::authority::Repaired;
 use super::caller::Peer;
+use super::corked::Corked;
 use super::routes;
 use crate::network::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
 use crate::network::http::{https, refuse};
@@ -140,16 +141,17 @@ impl Port {
             !peer.has_had_a_role.load(Ordering::Relaxed)
         };
         let (reader, writer) = split(io);
+        let (writer, cork) = Corked::pair(writer);
         let io = TokioIo::new(join(Repaired::new(reader), writer));
         let connection = self.http.serve_connection(io, service);
         tokio::pin!(connection);
         tokio::select! {
             biased;
-            end = connection.as_mut() => return end,
+            end = cork.drive(connection.as_mut()) => return end?,
             true = is_a_stranger => return Ok(()),
             _ = stopping.wait_for(|stop| *stop) => connection.as_mut().graceful_shutdown(),
         }
-        connection.await
+        cork.drive(connection).await?
     }
 }
 

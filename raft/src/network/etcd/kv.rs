@@ -53,7 +53,7 @@ pub(super) async fn range(
     let (mut whole, mut bytes) = (RangeResponse::default(), 0);
     loop {
         let part = caller.read(source(request.serializable), request.clone()).await?;
-        let part_bytes = part.encoded_len();
+        let part_bytes = if part.next_key.is_empty() { 0 } else { part.encoded_len() };
         if !request.join(&mut whole, part) {
             return Ok(RangeResponse { header: caller.complete(whole.header.as_ref()), ..whole });
         }

@@ -17,6 +17,7 @@ mod authority;
 mod caller;
 mod cluster;
 mod connection;
+mod corked;
 mod grpc;
 mod json;
 mod kv;

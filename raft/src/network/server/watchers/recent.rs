@@ -1,15 +1,16 @@
 //! The newest changes, and the position of each watcher. No I/O.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::task::{Context, Poll, Waker};
 
+use bytes::Bytes;
 use prost::Message;
 use protocol::etcd::messages::Event;
 use protocol::etcd::{History, KeyRange};
 
 use super::StoreError;
 
-/// Most watchers of a node. Each costs a binary search for each batch of changes.
+/// Most watchers of a node. Each one of a range costs a binary search for each batch of changes.
 const MAX_WATCHERS: usize = 10_000;
 /// Memory for the newest changes (8 MiB).
 const MAX_BYTES: usize = 8 << 20;
@@ -26,6 +27,8 @@ pub(super) struct Recent {
     bytes: usize,
     last_id: u64,
     watchers: BTreeMap<u64, Position>,
+    /// The watchers by their only key. Those of ranges have the empty one.
+    by_key: BTreeSet<(Bytes, u64)>,
 }
 
 #[derive(Debug)]
@@ -35,8 +38,20 @@ struct Position {
     next: i64,
     /// Where the store has left it. The store can be ahead of the batches.
     read: i64,
+    /// While it waits, no batch concerns it. So `next` is not kept up to date.
     waker: Option<Waker>,
     failure: Option<StoreError>,
+}
+
+impl Position {
+    fn only_key(&self) -> Bytes {
+        if self.keys.end.is_empty() { self.keys.start.clone() } else { Bytes::new() }
+    }
+
+    /// Ends its wait, in which the batches have got to `next`.
+    fn stop_waiting(&mut self, next: i64) -> Option<Waker> {
+        self.waker.take().inspect(|_| self.next = self.next.max(next))
+    }
 }
 
 /// Whole revisions.
@@ -81,14 +96,17 @@ impl Recent {
     pub(super) fn add(&mut self, keys: KeyRange, next: i64) -> Option<(u64, bool)> {
         (self.watchers.len() < MAX_WATCHERS).then(|| {
             self.last_id += 1;
-            self.watchers
-                .insert(self.last_id, Position { keys, next, read: 0, waker: None, failure: None });
+            let watcher = Position { keys, next, read: 0, waker: None, failure: None };
+            self.by_key.insert((watcher.only_key(), self.last_id));
+            self.watchers.insert(self.last_id, watcher);
             (self.last_id, !std::mem::replace(&mut self.is_fed, true))
         })
     }
 
     pub(super) fn remove(&mut self, id: u64) {
-        self.watchers.remove(&id);
+        if let Some(watcher) = self.watchers.remove(&id) {
+            self.by_key.remove(&(watcher.only_key(), id));
+        }
     }
 
     pub(super) fn advance(&mut self, id: u64, next: i64) {
@@ -97,7 +115,8 @@ impl Recent {
 
     pub(super) fn delivered(&self, id: u64) -> Option<i64> {
         let watcher = self.watchers.get(&id)?;
-        Some(watcher.next.min(self.next).max(watcher.read) - 1).filter(|revision| *revision > 0)
+        let next = if watcher.waker.is_some() { self.next } else { watcher.next.min(self.next) };
+        Some(next.max(watcher.read) - 1).filter(|revision| *revision > 0)
     }
 
     /// Returns the revision to feed next; 0 for the present one. `None` ends the feeding task.
@@ -123,9 +142,10 @@ impl Recent {
 
     /// Continues after a gap. Each watcher finds out by itself whether that concerns it.
     pub(super) fn skip_to(&mut self, next: i64) {
+        let waiting = self.watchers.values_mut().filter_map(|it| it.stop_waiting(self.next));
+        waiting.for_each(Waker::wake);
         (self.first, self.next, self.bytes) = (next, next, 0);
         self.batches.clear();
-        self.watchers.values_mut().filter_map(|watcher| watcher.waker.take()).for_each(Waker::wake);
     }
 
     /// Adds all changes from the wanted revision up to `next`, and wakes their watchers.
@@ -137,12 +157,17 @@ impl Recent {
             return;
         }
         let changes = Changes::new(events, next);
-        for watcher in self.watchers.values_mut().filter(|it| (self.next..next).contains(&it.next))
-        {
-            if changes.places_in(&watcher.keys).next().is_none() {
-                watcher.next = next;
-            } else if let Some(waker) = watcher.waker.take() {
-                waker.wake();
+        let pairs = changes.by_key.iter().filter_map(|place| changes.events[*place].kv.as_ref());
+        let mut keys: Vec<_> = pairs.map(|kv| kv.key.clone()).chain([Bytes::new()]).collect();
+        keys.dedup();
+        for key in keys {
+            for (_, id) in self.by_key.range((key.clone(), 0)..=(key, u64::MAX)) {
+                if let Some(watcher) = self.watchers.get_mut(id)
+                    && changes.places_in(&watcher.keys).next().is_some()
+                    && let Some(waker) = watcher.stop_waiting(self.next)
+                {
+                    waker.wake();
+                }
             }
         }
         self.next = next;
@@ -166,7 +191,7 @@ impl Recent {
         if let Some(failure) = &watcher.failure {
             return Poll::Ready(Err(failure.clone()));
         }
-        if watcher.next >= self.next {
+        if watcher.next >= self.next || watcher.waker.is_some() {
             watcher.waker = Some(context.waker().clone());
             return Poll::Pending;
         }
@@ -226,6 +251,7 @@ mod tests {
     fn watcher_gets_its_changes_once_and_in_order() {
         let mut recent = fed_from_10();
         assert_eq!(recent.add(KeyRange::of_key("ab".into()), 13), Some((2, false)));
+        assert_eq!((turn(&mut recent, 1), turn(&mut recent, 2)), (Poll::Pending, Poll::Pending));
         recent.publish(vec![put("b", 10, 0)], 11);
         assert_eq!((turn(&mut recent, 1), recent.delivered(1)), (Poll::Pending, Some(10)));
         recent.publish(
@@ -249,6 +275,21 @@ mod tests {
         assert_eq!(turn(&mut recent, 1), Poll::Ready(Ok(Turn::Behind(10))));
         recent.advance(1, 29);
         assert_eq!(turn(&mut recent, 1), found(vec![put("a", 29, 1 << 20)], 30));
+    }
+
+    #[test]
+    fn waiting_watcher_does_not_fall_behind_changes_of_other_keys() {
+        let mut recent = fed_from_10();
+        assert_eq!(recent.add(KeyRange::of_key("ab".into()), 10), Some((2, false)));
+        assert_eq!((turn(&mut recent, 1), turn(&mut recent, 2)), (Poll::Pending, Poll::Pending));
+        for revision in 10..30 {
+            recent.publish(vec![put("b", revision, 1 << 20)], revision + 1);
+        }
+        recent.publish(vec![put("aa", 30, 0)], 31);
+        assert_eq!(turn(&mut recent, 1), found(vec![put("aa", 30, 0)], 31));
+        assert_eq!((turn(&mut recent, 2), recent.delivered(2)), (Poll::Pending, Some(30)));
+        recent.skip_to(40);
+        assert_eq!(turn(&mut recent, 2), Poll::Ready(Ok(Turn::Behind(31))));
     }
 
     #[test]
