@@ -65,8 +65,6 @@ fn refuse_late_option(cli: Cli, mut command: clap::Command) -> Result<Cli, clap:
         return Ok(cli);
     };
     let options = command.get_arguments().filter_map(clap::Arg::get_long);
-    let is_put = matches!(&cli.verb, Verb::Kv(kv) if kv.command.verb().cli.contains(&"put"));
-    let options = options.chain(is_put.then_some("ttl"));
     let options: Vec<String> = options.map(|name| format!("--{name}")).collect();
     let is_option = |word: &&str| {
         let name = word.split_once('=').map_or(*word, |(name, _)| name);

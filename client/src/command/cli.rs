@@ -268,8 +268,17 @@ pub(crate) struct Bench {
 }
 
 impl Verb {
-    /// Returns a warning for each flag of an earlier release that has no effect.
+    /// Returns a warning for each flag that has no effect. Released scripts may use it in this way.
     pub(crate) fn warnings(&self) -> Vec<&'static str> {
+        if let Self::Kv(put) = self
+            && put.command.verb().cli.contains(&"put")
+        {
+            let is_ttl = |word: &str| word.split('=').next() == Some("--ttl");
+            let is_late = put.words.iter().skip(1).any(|word| word.to_str().is_some_and(is_ttl));
+            let text = "--ttl is stored as a part of the value. To delete the key later, write it \
+                        before the key";
+            return is_late.then_some(text).into_iter().collect();
+        }
         let Self::Bench(bench) = self else { return Vec::new() };
         let sessions =
             bench.sessions.then_some("--sessions has no effect: only --bare has no sessions");

@@ -35,7 +35,8 @@ fn key_with_a_ttl_ends_and_a_watch_by_http_sees_it() {
         cluster.directory.path(),
         &[
             ("outrigger --data data put --ttl 1h k v", "Success! Set \"k\" to: \"v\" (for 1h)"),
-            ("outrigger --data data put k v --ttl 1h", "Write options before the text"),
+            ("outrigger --data data put k v --ttl 1h", "--ttl is stored as a part of the value"),
+            ("outrigger --data data get k", "v --ttl 1h"),
             ("outrigger --data data put --ttl 30 k v", "write a unit"),
             ("outrigger --data data put --ttl 0s k v", "must be 1 to"),
             ("outrigger --data data effects", "has no effects"),
