@@ -25,7 +25,7 @@ else
   export SEEDS=${SEEDS:-50} RUSTC_WORKSPACE_WRAPPER=clippy-driver
   # Parts of the names of tests that compute or wait for long.
   slow=(
-    {check,determinism,effects,members,middle,programs,restore,snapshots,versions}::slow_
+    {backups,check,determinism,effects,members,middle,programs,restore,seeing,snapshots,versions}::slow_
     simulation_detects_ same_seed_gives simulated_clusters_survive size:: safety::
     kv::crash_tests damage::flips damage::images wal_crash::crash::power_cut_loses
     simultaneous_joins_ releases::{dev_opens_three,node_opens,directory_of,snapshot_of}_
@@ -146,6 +146,16 @@ web_service() {
   lacks nginx web-service || lacks gunicorn web-service || scripts/web_service.py --outrigger "$target/release/outrigger"
 }
 
+alerts() {
+  lacks prometheus alerts || lacks promtool alerts || scripts/alerts.py --outrigger "$target/release/outrigger"
+}
+
+# Runs with the Python that has Playwright. The limit allows for a busy machine.
+page() {
+  lacks chromium page || lacks playwright page ||
+    "$(dirname "$(command -v playwright)")/python3" scripts/page.py --late-ms 5000 --outrigger "$target/release/outrigger"
+}
+
 # Uses the programs of the release build. The Dockerfile would need five minutes to build them.
 containers() {
   local code
@@ -196,6 +206,8 @@ if [[ -n $all ]]; then
   stage web-service web_service
   stage containers containers
   wait_for_background
+  stage page page
+  stage alerts alerts
 fi
 
 printf '\n'

@@ -83,6 +83,14 @@ impl Sources {
     }
 }
 
+/// Parses a list of nodes as `--endpoints` does.
+///
+/// # Errors
+/// Which word is no endpoint.
+pub fn parse_endpoints(list: &str) -> Result<Vec<Endpoint>, impl std::error::Error + use<>> {
+    parse(list, "--endpoints")
+}
+
 fn read(path: &Path) -> Result<Vec<Endpoint>, EndpointsError> {
     let unreadable = |source| EndpointsError::Unreadable { path: path.to_owned(), source };
     let text = text_file::read(path, MAX_FILE_BYTES).map_err(unreadable)?;

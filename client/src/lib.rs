@@ -57,6 +57,7 @@ mod session;
 
 pub use changes::KeyWatch;
 pub use client::{Answer, Client, Receipt};
+pub use endpoints::parse_endpoints;
 pub use error::{Error, Refusal, Tried};
 pub use operation::{DEFAULT_LEAVE_TIMEOUT, DEFAULT_SNAPSHOT_TIMEOUT, SnapshotTaken};
 pub use options::{

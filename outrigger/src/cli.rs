@@ -73,8 +73,8 @@ enum Verb {
     /// If the files have not changed, or Outrigger keeps no versions of the state machine, the nodes
     /// on this machine are restarted. That brings in a new Outrigger, or a new package.
     Upgrade(Upgrade),
-    /// Write the state of a running cluster to a file
-    Save(Save),
+    /// Write the state of a running cluster to a file, once or on a schedule
+    Save(Box<Save>),
     /// Test whether all copies of your program compute the same
     Check(Check),
     /// Print completions for a shell
@@ -97,7 +97,8 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
     }
     if let Some(own) = own_command_after_options(arguments).filter(|_| is_option) {
         if own == "save" {
-            return fail(&CommandError::Usage(save::ONLY_LOCAL.to_owned()));
+            let advice = "write the command first: outrigger save FILE --endpoints HOST:6004";
+            return fail(&CommandError::Usage(advice.to_owned()));
         }
         return fail(&CommandError::Usage(format!(
             "write the command first: outrigger {own}. Options such as --endpoints are only for client commands"

@@ -14,7 +14,7 @@ pub(crate) mod nodes;
 mod restart;
 mod snapshot;
 mod switch;
-mod trial;
+pub(crate) mod trial;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use protocol::machine::versions::Version;
 use tokio::runtime::Runtime;
 
 use self::nodes::Change;
-pub(crate) use self::snapshot::{commit_index, take_snapshot};
+pub(crate) use self::snapshot::{client_at, take_snapshot};
 use self::switch::Outcome;
 use crate::commands::{self, ClusterArgs, CommandError, print, runtime};
 use crate::control::{Description, RunningSupervisor};

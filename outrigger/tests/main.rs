@@ -33,6 +33,7 @@ mod cluster {
 
 /// The command `outrigger`, run as a person would.
 mod command {
+    mod backups;
     mod check;
     mod clocks;
     mod copies;
@@ -51,6 +52,8 @@ mod command {
     mod releases;
     mod repair;
     mod restore;
+    mod room;
+    mod seeing;
     mod settings;
     mod shortages;
     mod signs;

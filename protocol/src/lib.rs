@@ -35,3 +35,9 @@ pub mod text_file;
 pub mod token;
 pub mod warning_throttle;
 pub mod wire;
+
+/// Returns the wall clock, in milliseconds since 1970.
+pub fn wall_clock_ms() -> u64 {
+    let time = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

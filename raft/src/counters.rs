@@ -7,10 +7,15 @@ use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
+use protocol::client::backups::Backups;
+use protocol::client::decisions::What;
+use protocol::client::overview::StoreSize;
 use protocol::client::{Answer, Outcome, QueryError, SubmitError, Submitted};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
+use crate::activity::Activity;
 use crate::consensus::BatchNo;
+use crate::decisions::Decisions;
 use crate::wal::SyncCost;
 
 /// Upper bounds of the latency buckets, in seconds.
@@ -68,6 +73,13 @@ pub struct Queries {
     pub failed: Counter,
 }
 
+/// What this node has last seen of its disk and its quota.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RoomReport {
+    pub(crate) disk_free_bytes: Option<u64>,
+    pub(crate) warnings: Vec<String>,
+}
+
 /// All counters.
 #[derive(Debug)]
 pub struct Metrics {
@@ -122,6 +134,13 @@ pub struct Metrics {
     pub snapshot_bytes_sent: Counter,
     /// Bytes of snapshots received from leaders.
     pub snapshot_bytes_received: Counter,
+    pub(crate) activity: Activity,
+    pub(crate) decisions: Decisions,
+    pub(crate) backups: watch::Sender<Backups>,
+    pub(crate) room: watch::Sender<RoomReport>,
+    /// The result of the last count, and the wish for another one.
+    pub(crate) store_size: watch::Sender<Option<StoreSize>>,
+    pub(crate) wants_store_size: Notify,
     handed: AtomicU64,
     synced: AtomicU64,
     /// When the log last completed a batch, or got one while it was idle. In milliseconds since
@@ -158,6 +177,12 @@ impl Default for Metrics {
             snapshots_installed: Counter::default(),
             snapshot_bytes_sent: Counter::default(),
             snapshot_bytes_received: Counter::default(),
+            activity: Activity::default(),
+            decisions: Decisions::default(),
+            backups: watch::Sender::default(),
+            room: watch::Sender::default(),
+            store_size: watch::Sender::default(),
+            wants_store_size: Notify::new(),
             handed: AtomicU64::new(0),
             synced: AtomicU64::new(0),
             log_moved_ms: AtomicU64::new(0),
@@ -166,6 +191,17 @@ impl Default for Metrics {
 }
 
 impl Metrics {
+    /// Adds a line to the history of this node.
+    pub(crate) fn decide(&self, what: What) {
+        self.decisions.note(self.leader_term.load(Ordering::Relaxed), what);
+    }
+
+    /// Returns the last known size of the store, and lets it be counted again.
+    pub(crate) fn ask_store_size(&self) -> Option<StoreSize> {
+        self.wants_store_size.notify_one();
+        *self.store_size.borrow()
+    }
+
     /// Counts a client's command that ended after `took`.
     pub fn note_submit(&self, took: Duration, end: &Result<Submitted, SubmitError>) {
         self.submit_seconds.observe(took.as_secs_f64());
@@ -174,6 +210,7 @@ impl Metrics {
                 self.acknowledged_index.fetch_max(*index, Ordering::Relaxed);
                 &self.submits.applied
             }
+            Err(error) if error.is_no_room() => &self.submits.refused,
             Ok(Submitted { outcome: Outcome::Refused(_), .. })
             | Err(SubmitError::Refused { .. } | SubmitError::Denied(_)) => {
                 &self.submits.refused_by_machine

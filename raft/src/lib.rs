@@ -44,6 +44,7 @@
 //! | [`network`] | the raft port, the HTTP port, connections to other nodes and to `member` |
 //! | [`pipeline`] | the two stages of every command, the link to the state machine |
 //! | [`counters`], [`fatal`], [`backoff`] | what all tasks use |
+//! | `activity`, `decisions` | the last commands, for the page; the history, for `explain` |
 //! | [`membership`] | identity of the node; which change of the members comes next |
 //! | [`snapshots`] | the snapshot files |
 //! | [`session`], [`command`] | the table that recognises retries; the header of an entry |
@@ -53,10 +54,12 @@
 //! Start reading at [`consensus`], which depends on no other module. Continue with [`pipeline`].
 //! [`process::run`] connects all parts.
 
+mod activity;
 pub mod backoff;
 pub mod command;
 pub mod consensus;
 pub mod counters;
+mod decisions;
 pub mod fatal;
 pub mod network;
 pub mod offline;

@@ -27,8 +27,8 @@ const FORBIDDEN: [&str; 16] = [
 ];
 
 /// The modules, from the ground to the top.
-const LAYERS: &str = "consensus wal command session snapshots membership backoff fatal counters \
-                      pipeline network offline settings process main lib";
+const LAYERS: &str = "consensus wal command session snapshots membership backoff fatal activity \
+                      decisions counters pipeline network offline settings process main lib";
 
 /// Reports write errors only at a later call, or never.
 const TOKIO_FS: &str = "tokio::fs";

@@ -164,6 +164,18 @@ pub(crate) enum Verb {
         #[arg(long)]
         all: bool,
     },
+    /// Show the nodes, the last commands and the log, live
+    ///
+    /// The same facts as on the page of a node. Ctrl-C ends it. Without a terminal, it prints them once.
+    Top {
+        /// Print once, and end
+        #[arg(long)]
+        once: bool,
+    },
+    /// Say why there were elections, and why a node is not ready
+    ///
+    /// Each node remembers its last 512 decisions, also over restarts. Times are UTC.
+    Explain(super::explain::Explain),
     /// List the members of the cluster
     ///
     /// Shows their state in gossip, such as alive, and their role in Raft, such as voter.

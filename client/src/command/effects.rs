@@ -1,6 +1,7 @@
 //! The command `effects`, and how `status` shows them.
 
 use clap::Subcommand;
+use protocol::client::backups::age_text;
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus, WaitingEffect};
 use protocol::client::health;
 use serde_json::{Value, json};
@@ -98,19 +99,11 @@ fn cells(effect: &WaitingEffect, is_held: bool) -> Vec<String> {
         _ if is_held => "held".to_owned(),
         None => "running".to_owned(),
         Some(0) => "now".to_owned(),
-        Some(ms) => format!("in {}", duration(ms.next_multiple_of(1000))),
+        Some(ms) => format!("in {}", age_text(ms.next_multiple_of(1000))),
     };
-    let (age, attempts) = (duration(*age_ms), attempts.to_string());
+    let (age, attempts) = (age_text(*age_ms), attempts.to_string());
     let error = error.as_deref().unwrap_or("-");
     row([&summary.id, &summary.name, &age, &attempts, &next, &summary.data, error])
-}
-
-fn duration(ms: u64) -> String {
-    match ms / 1000 {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ ..7200 => format!("{} min", seconds / 60),
-        seconds => format!("{} h", seconds / 3600),
-    }
 }
 
 fn to_json(

@@ -4,8 +4,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use protocol::client::backups::Backups;
 use protocol::client::effects::EffectsStatus;
-use protocol::client::health::{self as contract, Health};
+use protocol::client::health::{self as contract, Health, Topic};
 use protocol::level::LevelStatus;
 use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::ProgramStatus;
@@ -28,6 +29,7 @@ pub(crate) struct Details {
     pub(crate) level: Option<LevelStatus>,
     pub(crate) program: Option<ProgramStatus>,
     pub(crate) effects: Option<EffectsStatus>,
+    pub(crate) backups: Option<Backups>,
 }
 
 /// Returns options that connect to this node only.
@@ -83,9 +85,11 @@ pub(crate) async fn ask(options: &Options, endpoints: &[Endpoint], status: &Node
         let health = node.client.health(tarpc::context::current()).await.ok()?;
         let level = node.client.level(tarpc::context::current()).await.ok();
         let program = node.client.program(tarpc::context::current()).await.ok();
-        // The newest call is the last: an older node ends the connection at it.
         let effects = node.client.effects_status(tarpc::context::current()).await.ok().flatten();
-        let details = Details { health: Some(health), level, program, effects };
+        // The newest call is the last: an older node ends the connection at it.
+        let backups = node.client.report(tarpc::context::current(), Topic::Backups).await.ok();
+        let backups = backups.and_then(|json| serde_json::from_slice(&json).ok());
+        let details = Details { health: Some(health), level, program, effects, backups };
         (format!("{:016x}", node.theirs.node) == status.id).then_some(details)
     };
     let answers: FuturesUnordered<_> = endpoints.iter().map(ask).collect();

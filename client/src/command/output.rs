@@ -155,7 +155,7 @@ fn line_of_entry(entry: &CommittedEntry) -> String {
 }
 
 /// Returns a time as text, such as `2026-01-02T03:04:05.678Z`.
-fn utc(time_ms: u64) -> String {
+pub(super) fn utc(time_ms: u64) -> String {
     let mut text = String::new();
     // Fails for years after 9999, which only a broken clock shows.
     let written =

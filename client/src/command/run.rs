@@ -181,6 +181,10 @@ async fn ask(
         Verb::Log { from, follow } => log::print(client, common.output, from, follow).await,
         Verb::Status { all: false } => status::of_one(client, &options).await,
         Verb::Status { all: true } => status::of_all(client, &options).await,
+        Verb::Top { once } => {
+            Box::pin(super::top::run(client, &options, common.output, once)).await
+        }
+        Verb::Explain(explain) => Box::pin(explain.run(client, &options)).await,
         Verb::Members => Ok(Report::of_members(&client.members().await?)),
         Verb::Bench(bench) => {
             let measured = measure::run(options, bench).await?;

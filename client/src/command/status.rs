@@ -3,11 +3,13 @@
 use std::fmt::Write;
 
 use futures_util::future::join_all;
+use protocol::client::backups::Backups;
 use protocol::client::effects::EffectsStatus;
 use protocol::client::health::Health;
 use protocol::level::LevelStatus;
 use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::ProgramStatus;
+use protocol::wall_clock_ms;
 use serde_json::{Value, json};
 
 use super::error::CliError;
@@ -23,11 +25,15 @@ struct Told {
     level: Option<LevelStatus>,
     program: Option<ProgramStatus>,
     effects: Option<EffectsStatus>,
+    backups: Option<Backups>,
 }
 
 impl Told {
-    fn new(status: NodeStatus, Details { health, level, program, effects }: Details) -> Self {
-        Self { status, health, level, program, effects }
+    fn new(
+        status: NodeStatus,
+        Details { health, level, program, effects, backups }: Details,
+    ) -> Self {
+        Self { status, health, level, program, effects, backups }
     }
 
     fn program_cell(&self) -> Option<String> {
@@ -40,6 +46,7 @@ impl Told {
         status["level"] = json!(self.level);
         status["program"] = json!(self.program.as_ref().and_then(program::to_json));
         status["effects"] = json!(self.effects);
+        status["backups"] = json!(self.backups);
         status
     }
 
@@ -93,7 +100,7 @@ async fn members(client: &Client) -> Vec<MemberStatus> {
 }
 
 /// Returns the name of a node that does not answer.
-fn name_at<'a>(endpoint: &Endpoint, members: &'a [MemberStatus]) -> Option<&'a str> {
+pub(super) fn name_at<'a>(endpoint: &Endpoint, members: &'a [MemberStatus]) -> Option<&'a str> {
     let there = members.iter().filter(|member| member.raft_address == endpoint.to_string());
     there.max_by_key(|member| member.is_current()).map(|member| &*member.name)
 }
@@ -150,6 +157,7 @@ fn lines_of(told: &Told, members: &[MemberStatus]) -> String {
     let program = told.program.as_ref().and_then(|told| program::line(told, &status.machine_type));
     rows.extend(program.map(|program| row(["program", &program])));
     rows.extend(told.effects_line().map(|effects| row(["effects", &effects])));
+    rows.extend(told.backups.iter().map(|it| row(["backup", &it.line(wall_clock_ms())])));
     rows.push(row(["member", &status.member]));
     rows.push(row(["fsync", fsync]));
     rows.push(row(["version", &status.version]));
@@ -211,6 +219,11 @@ fn table_of_statuses(
     if let Some(line) = leaders.max_by_key(|told| told.status.term).and_then(|it| it.effects_line())
     {
         let _ = write!(text, "\n\nEffects: {line}");
+    }
+    let mut backups = Backups::default();
+    answers.iter().filter_map(|told| told.backups.clone()).for_each(|known| backups.merge(known));
+    if backups.good.is_some() {
+        let _ = write!(text, "\n\nLast good backup: {}", backups.line(wall_clock_ms()));
     }
     text + "\n\n" + &summary
 }

@@ -48,18 +48,26 @@ pub(super) struct Executable {
     restoring: Vec<u8>,
 }
 
-struct Process {
+/// A state machine with its data in `directory`. It is stopped when this is dropped.
+pub(crate) struct Process {
     child: Child,
     directory: PathBuf,
 }
 
 impl Process {
-    fn start(command: &[OsString], directory: &Path) -> std::io::Result<Self> {
+    pub(crate) fn start(
+        command: &[OsString],
+        directory: &Path,
+        program: &[String],
+    ) -> std::io::Result<Self> {
         let log = File::create(directory.join("log"))?;
         let child = Command::new(&command[0])
             .args(&command[1..])
             .arg("--data-dir")
             .arg(directory)
+            .args(if program.is_empty() { &[][..] } else { &["exec", "--"] })
+            .args(program)
+            .env_remove("OUTRIGGER_TOKEN")
             .env(SUPERVISOR_VARIABLE, std::process::id().to_string())
             .env("NO_COLOR", "1")
             .stdin(Stdio::null())
@@ -70,11 +78,11 @@ impl Process {
         Ok(Self { child, directory: directory.to_owned() })
     }
 
-    fn has_ended(&mut self) -> bool {
+    pub(crate) fn has_ended(&mut self) -> bool {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
-    fn failure(&self, what: impl Display) -> MachineError {
+    pub(crate) fn failure(&self, what: impl Display) -> MachineError {
         failed(format!("{what}\n{}", logs::tail(&self.directory.join("log"), 3)))
     }
 }
@@ -98,7 +106,7 @@ impl Drop for Process {
 impl Executable {
     pub(super) fn launch(command: &[OsString], directory: &Path) -> Result<Self, MachineError> {
         let runtime = runtime().map_err(failed)?;
-        let mut process = Process::start(command, directory).map_err(failed)?;
+        let mut process = Process::start(command, directory, &[]).map_err(failed)?;
         let (socket, since) = (Endpoint::Unix(directory.join("machine.sock")), Instant::now());
         let client = loop {
             let connecting = contract::connect(&socket, OWNER.cluster, OWNER.node, BOOT, LIMIT);

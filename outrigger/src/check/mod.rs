@@ -5,7 +5,7 @@
 //! first round left different states, the second round can show it. After each round, more than a
 //! year passes, so that timers fire. No effect is carried out.
 
-mod executable;
+pub(crate) mod executable;
 mod trial;
 
 use std::fs;

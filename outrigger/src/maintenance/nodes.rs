@@ -186,7 +186,7 @@ pub(super) fn unusable(what: &str, reason: &str, old: Version) -> CommandError {
 }
 
 /// Returns the context of a call that must end within `limit`.
-pub(super) fn within(limit: Duration) -> Context {
+pub(crate) fn within(limit: Duration) -> Context {
     let mut context = context::current();
     context.deadline = Instant::now() + limit;
     context

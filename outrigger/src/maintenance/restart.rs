@@ -107,7 +107,7 @@ async fn save_state(
         return Ok(());
     }
     print(&format!("{name} is saving its state…\n"));
-    let saved = take_snapshot(cluster, node, commit_index(cluster).await?).await;
+    let saved = take_snapshot(&client_of(cluster, node), commit_index(cluster).await?).await;
     let saved = saved.map_err(|reason| {
         CommandError::Failed(format!(
             "{name} was not restarted, because it cannot save its state: {reason}\n{WITHOUT_SNAPSHOT}"

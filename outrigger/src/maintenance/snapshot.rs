@@ -1,7 +1,7 @@
 //! The snapshots that `upgrade` and `save` take.
 
 use protocol::wire::MAX_DEADLINE;
-use raft_client::{Client, Options};
+use raft_client::{Client, Endpoint, Options};
 
 use super::{INTERVAL, STALL_LIMIT};
 use crate::commands::CommandError;
@@ -10,7 +10,7 @@ use crate::readiness::CatchUp;
 
 /// Returns the last committed entry that the leader knows. All acknowledged commands are at or
 /// before this index.
-pub(crate) async fn commit_index(cluster: &Description) -> Result<u64, CommandError> {
+pub(super) async fn commit_index(cluster: &Description) -> Result<u64, CommandError> {
     let leader = Client::new(cluster.client_options()).leader().await;
     leader.map(|(_, status)| status.commit_index).ok_or_else(|| {
         CommandError::Failed("no leader answers, so the newest state is not known".to_owned())
@@ -19,18 +19,17 @@ pub(crate) async fn commit_index(cluster: &Description) -> Result<u64, CommandEr
 
 /// Returns a client that asks only this node.
 pub(super) fn client_of(cluster: &Description, node: &NodeDescription) -> Client {
-    let endpoints = vec![node.endpoint()];
-    Client::new(Options { endpoints, discover: false, ..cluster.client_options() })
+    client_at(&cluster.client_options(), node.endpoint())
+}
+
+pub(crate) fn client_at(options: &Options, endpoint: Endpoint) -> Client {
+    Client::new(Options { endpoints: vec![endpoint], discover: false, ..options.clone() })
 }
 
 /// Takes a snapshot that contains at least the entry `wanted`. Returns its last index.
-pub(crate) async fn take_snapshot(
-    cluster: &Description,
-    node: &NodeDescription,
-    wanted: u64,
-) -> Result<u64, String> {
+pub(crate) async fn take_snapshot(client: &Client, wanted: u64) -> Result<u64, String> {
     let text = |error: raft_client::Error| error.to_string();
-    let (client, mut catch_up) = (client_of(cluster, node), CatchUp::new());
+    let mut catch_up = CatchUp::new();
     loop {
         let status = client.status().await.map_err(text)?;
         if status.applied_index >= wanted {

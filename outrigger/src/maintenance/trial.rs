@@ -2,6 +2,7 @@
 //! make. Errors are text for the user.
 
 use std::fmt::Display;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -27,8 +28,8 @@ const NODE: u64 = 1;
 const BOOT: u64 = 1;
 
 /// The program ends when this is dropped.
-pub(super) struct Trial {
-    _owner: Connection<VersionServiceClient>,
+pub(crate) struct Trial {
+    _owner: Option<Connection<VersionServiceClient>>,
     machine: Connection<StateMachineServiceClient>,
     origin: u128,
     has_agenda: bool,
@@ -38,12 +39,17 @@ impl Trial {
     /// Starts the version with an empty state.
     pub(super) async fn start(node: &Node, version: Version, origin: u128) -> Result<Self, String> {
         let (owner, socket) = node.open_trial(version).await?;
-        let socket = node.description.directory.join(socket);
+        let trial = Self::connect(node.description.directory.join(socket), origin).await?;
+        Ok(Self { _owner: Some(owner), ..trial })
+    }
+
+    /// Attaches to a state machine that the caller has started.
+    pub(crate) async fn connect(socket: PathBuf, origin: u128) -> Result<Self, String> {
         let machine =
             contract::connect(&Endpoint::Unix(socket), origin, NODE, BOOT, APPLY_LIMIT).await;
         let machine = machine.map_err(|error| error.to_string())?;
         let (trial, since) =
-            (Self { _owner: owner, machine, origin, has_agenda: false }, Instant::now());
+            (Self { _owner: None, machine, origin, has_agenda: false }, Instant::now());
         loop {
             match trial.attach(STALL_LIMIT).await.map_err(|error| error.to_string())? {
                 Ok(info) => {
@@ -60,7 +66,7 @@ impl Trial {
     }
 
     /// Loads a state whose last entry is `last`.
-    pub(super) async fn restore(
+    pub(crate) async fn restore(
         &self,
         mut state: SnapshotReader,
         last: LogId,
@@ -101,7 +107,7 @@ impl Trial {
     }
 
     /// Asks the empty query, which many programs answer with a summary of their state.
-    pub(super) async fn query(&self, time_ms: u64) -> Result<CommandResult, String> {
+    pub(crate) async fn query(&self, time_ms: u64) -> Result<CommandResult, String> {
         let mut request = Query { boot: BOOT, min_applied_index: 0, query: Bytes::new() };
         if self.has_agenda {
             request = agenda::Call::QueryAt(request, time_ms).into_query();

@@ -67,8 +67,8 @@ fn state_is_saved_through_a_pipe_and_text_mode_is_named() {
         ("outrigger node unused --load - <f", "to a file first"),
         ("gzip <f >f.gz; outrigger raft snapshot inspect f.gz", "compressed. Unpack it"),
         ("outrigger save f --data data", "cannot save to f: it exists"),
-        ("outrigger save g --endpoints a:6004", "ssh HOST"),
-        ("outrigger --endpoints a:6004 save g", "ssh HOST"),
+        ("outrigger save g --endpoints a:6004", "set OUTRIGGER_TOKEN"),
+        ("outrigger --endpoints a:6004 save g", "write the command first"),
         ("outrigger stop 1 --data data; outrigger save g --data data", "--load OLD_DIR"),
     ];
     expect_outputs(root, &cases);

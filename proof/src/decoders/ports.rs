@@ -148,6 +148,8 @@ fn shared(dir: &tempfile::TempDir) -> Shared {
         key_file: KeyFile::new(dir.path().join("cluster.key")),
         metrics: Arc::default(),
         watchers: Arc::default(),
+        last_overview: Arc::default(),
+        quota_bytes: None,
     }
 }
 

@@ -3,9 +3,11 @@
 use std::io;
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::NodeStatus;
+use super::backups::BackupNote;
 use super::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
 use crate::level::LevelStatus;
 use crate::machine::versions::ProgramStatus;
@@ -40,6 +42,26 @@ pub trait MonitorService {
     async fn effects_status() -> Option<EffectsStatus>;
     /// Only the leader answers. Changes need the rights of an operator. The error is text.
     async fn effects(request: EffectsRequest) -> Result<EffectsAnswer, String>;
+    /// Returns a report in JSON. It is empty if the node is stopping.
+    async fn report(topic: Topic) -> Bytes;
+    /// Returns a piece of the file of the snapshot that ends at this index; none after its end. Needs
+    /// the rights of an operator. The error is text.
+    async fn read_snapshot(index: u64, offset: u64) -> Result<Bytes, String>;
+    /// Tells how a backup has ended. Needs the rights of an operator. The error is text.
+    async fn note_backup(note: BackupNote) -> Result<(), String>;
+}
+
+/// What [`MonitorService::report`] returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Topic {
+    /// The [`Overview`](super::overview::Overview) of this node.
+    Node,
+    /// That of all nodes.
+    Cluster,
+    /// Its [`Decision`](super::decisions::Decision)s, the oldest first.
+    Decisions,
+    /// [`Backups`](super::backups::Backups).
+    Backups,
 }
 
 /// The checksums of all copies at one entry.

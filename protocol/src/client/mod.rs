@@ -6,11 +6,14 @@
 //! [`SubmitError`], [`QueryError`] and [`OperationError`] share variants but stay three types,
 //! because released clients match on them and decode each variant by its position.
 
+pub mod backups;
 pub mod batch;
+pub mod decisions;
 pub mod effects;
 pub mod health;
 pub mod introduction;
 pub mod operation;
+pub mod overview;
 pub mod recent;
 
 use std::fmt;
@@ -275,7 +278,21 @@ const SEQUENCE_REUSED: &str = "was used for another command. This is a bug of th
     number for each command, and a new session in each process, also after a fork. If this was \
     meant as a retry, keep the number, and repeat the first attempt byte for byte";
 
+/// Begins the reason of [`SubmitError::no_room`].
+pub const NO_ROOM: &str = "no room for writes: ";
+
 impl SubmitError {
+    /// Refuses a command for a quota or a full disk. An earlier attempt may have been applied. This is
+    /// no variant, because released clients could not decode it.
+    pub fn no_room(reason: &str) -> Self {
+        Self::Refused { reason: format!("{NO_ROOM}{reason}") }
+    }
+
+    /// Whether this is [`SubmitError::no_room`].
+    pub fn is_no_room(&self) -> bool {
+        matches!(self, Self::Refused { reason } if reason.starts_with(NO_ROOM))
+    }
+
     /// Refuses a command whose number the session has used for another one. This is no variant,
     /// because released clients could not decode it.
     pub fn sequence_reused(sequence: u64) -> Self {

@@ -5,4 +5,5 @@ pub mod command;
 pub mod json;
 mod line;
 pub mod list;
+pub mod purpose;
 pub mod table;

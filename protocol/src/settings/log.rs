@@ -11,6 +11,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
+use super::recent_lines::RecentLines;
 use super::{Common, log_file};
 
 /// Default log filter. The storage engine logs warnings only. Lines of tarpc are hidden: they name
@@ -53,7 +54,7 @@ pub fn install(common: &Common) {
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
     let lines = lines.with_filter(filter_fn(has_no_client_data));
-    tracing_subscriber::registry().with(filter).with(lines).init();
+    tracing_subscriber::registry().with(filter).with(lines).with(RecentLines).init();
     INSTALLED.get_or_init(|| Installed { handle, text: Mutex::new(text) });
 }
 

@@ -13,6 +13,7 @@ mod file;
 mod layers;
 mod log_file;
 mod print;
+mod recent_lines;
 mod reload;
 mod retired;
 mod supervision;
@@ -24,6 +25,7 @@ use clap::Parser;
 use rustix::fs::Mode;
 use serde::Serialize;
 
+pub use self::recent_lines::recent_lines;
 pub use error::{SettingError, Source, Sources};
 pub use file::File;
 pub use layers::{Layers, Loaded, Merged, NODE_FILE_VARIABLE, keys, load, load_in_node, within};

@@ -2,9 +2,12 @@
 //! and queue them.
 
 mod audit;
+mod backups;
 mod batches;
+mod census;
 mod client_service;
 mod operations;
+mod overview;
 mod peer_service;
 mod readiness;
 mod recent;
@@ -33,7 +36,9 @@ use crate::network::connection_limits::{
 use crate::network::inbound::{Admitted, GRACE, Inbound};
 use crate::network::peer_contract as contract;
 use crate::pipeline::digest_entries::EntriesEvent;
+pub(crate) use backups::stored_backups;
 pub(crate) use client_service::ClientServer;
+pub use overview::LastOverview;
 use peer_service::PeerServer;
 pub(crate) use readiness::Readiness;
 pub use shared::{MAX_SESSION_OPENINGS, Shared};

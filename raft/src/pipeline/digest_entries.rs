@@ -18,6 +18,7 @@ mod level;
 mod log_reads;
 mod quarantine;
 mod reads;
+mod room;
 mod snapshots;
 mod switch;
 
@@ -43,6 +44,7 @@ pub use self::greetings::{Greeted, Greeting, Heard, Turn};
 use self::log_reads::LogReads;
 use self::quarantine::Exceptions;
 use self::reads::ReadGroups;
+use self::room::Room;
 use self::switch::Programs;
 use super::clock::Clock;
 use super::digest_commits::{DigestCommits, Read};
@@ -107,6 +109,7 @@ pub struct DigestEntries {
     duties: Duties,
     effects_of_leader: Option<(NodeId, EffectsStatus)>,
     etcd_ports: EtcdPorts,
+    room: Room,
     pace: Pace,
     starts: Starts,
     /// Tick since which this node is refused, and has a peer to ask for the majority.
@@ -163,6 +166,7 @@ impl DigestEntries {
             duties: Duties::default(),
             effects_of_leader: None,
             etcd_ports: EtcdPorts::default(),
+            room: Room::default(),
             pace: Pace::default(),
             starts: Starts::default(),
             refused_at: None,
@@ -232,6 +236,7 @@ impl DigestEntries {
         if self.now > tick_before {
             self.follow_agenda(&mut actions);
             self.tell_commit_index(&mut actions);
+            self.judge_room();
         }
         self.commits.time_ms = self.clock.next_stamp_ms();
         if !self.transfers.is_empty() {
@@ -300,6 +305,7 @@ impl DigestEntries {
             }
             EntriesEvent::EffectDropped(position) => self.forget_effect(position),
             EntriesEvent::OwnFiles(own) => self.programs.own = own.map(|own| *own),
+            EntriesEvent::LacksRoom(lack) => self.room.note(self.raft().status().id, lack),
             EntriesEvent::Submit(submission) => self.admit(submission, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
                 let expires = self.now.saturating_add(timeout_ticks);
@@ -435,6 +441,9 @@ impl DigestEntries {
         }
         let time_ms = self.clock.next_stamp_ms();
         if self.raft().role() == RoleName::Leader {
+            if let Some(refusal) = self.lack_of_room_for(&body).filter(|_| kind == Kind::Apply) {
+                return waiting.answer(Err(refusal.into()));
+            }
             // Not only at the append: a greeting in the same batch can move the clock back a little.
             self.clock.note_stamp(time_ms);
         }

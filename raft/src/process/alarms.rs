@@ -4,12 +4,14 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use protocol::client::decisions::What;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
 use super::AUTHOR;
 use super::tasks::FatalError;
 use crate::consensus::Index;
+use crate::counters::Metrics;
 use crate::membership::start_over;
 use crate::network::server::{ClientServer, Readiness};
 use crate::pipeline::digest_entries::{Condition, Verdicts};
@@ -20,6 +22,8 @@ use crate::snapshots::storage::StoredSnapshot;
 const INTERVAL: Duration = Duration::from_millis(100);
 /// A shorter failure, such as an election, is not logged.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// A write to the log that takes this long can cause an election.
+const DISK_STALL: Duration = Duration::from_millis(300);
 const REPEAT_ERROR: Duration = Duration::from_secs(5);
 const REPEAT_WARNING: Duration = Duration::from_mins(1);
 /// Pause between two questions to the nodes of `--same-cluster-as`.
@@ -35,11 +39,12 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
     let mut voters = Alarm::new(REPEAT_WARNING);
     let mut set_back_at = server.condition().await.and_then(|first| first.time_set_back_at);
     let (mut logged_halt, mut logged_version) = (None, None);
-    let mut program = ProgramNews::new();
+    let (mut program, mut history) = (ProgramNews::new(), HealthHistory::default());
     while let Some(Readiness { condition, health, .. }) = server.readiness().await {
         let (node, now) = (&server.shared.node, Instant::now());
         node.is_refused.store(condition.refusal.is_some(), Ordering::Relaxed);
         program.observe(&condition, &server, now);
+        history.observe(health.failure.as_deref(), &server.shared.metrics, now);
         if let Some(proof) = condition.refusal.filter(|_| condition.may_start_over) {
             let end =
                 start_over::mark(node).map_or_else(Into::into, |()| FatalError::Refused(proof));
@@ -92,6 +97,37 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
             tracing::warn!(index, "the cluster's time was ahead of the clocks, and is set back");
         }
         sleep(INTERVAL).await;
+    }
+}
+
+/// Notes changes of the health for `outrigger explain`.
+#[derive(Default)]
+struct HealthHistory {
+    /// The failure that was noted last, and when.
+    noted: Option<(String, Instant)>,
+    is_disk_stalled: bool,
+}
+
+impl HealthHistory {
+    fn observe(&mut self, failure: Option<&str>, metrics: &Metrics, now: Instant) {
+        let is_stalled = metrics.log_stalled() > DISK_STALL;
+        if !std::mem::replace(&mut self.is_disk_stalled, is_stalled) && is_stalled {
+            metrics.decide(What::DiskStalled);
+        }
+        // Some reasons count the time. They must not push all else out of the history.
+        let words = |text: &str| text.replace(|it: char| it.is_ascii_digit(), "");
+        match (failure, &self.noted) {
+            (None, None) => {}
+            (None, Some(_)) => {
+                self.noted = None;
+                metrics.decide(What::Ready);
+            }
+            (Some(new), Some((old, at))) if now < *at + PATIENCE || words(new) == words(old) => {}
+            (Some(reason), _) => {
+                self.noted = Some((reason.to_owned(), now));
+                metrics.decide(What::NotReady { reason: reason.to_owned() });
+            }
+        }
     }
 }
 

@@ -13,6 +13,7 @@ mod next_batch;
 pub mod other_cluster;
 mod replay;
 mod report;
+mod room;
 mod start;
 mod stored;
 pub mod tasks;
@@ -20,9 +21,11 @@ pub mod tasks;
 use std::sync::Arc;
 use std::time::Duration;
 
+use protocol::client::decisions::What;
 use protocol::keys::ClusterKeys;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{self, JoinSet};
+use tokio::time::timeout;
 
 pub use self::error::RunError;
 pub use self::main::main;
@@ -31,6 +34,7 @@ pub use self::stored::{StorageOptions, Stored};
 pub use crate::counters;
 
 use self::start::Opened;
+use crate::counters::Metrics;
 use crate::fatal::FatalError;
 use crate::network::http;
 use crate::network::leaving::Leaving;
@@ -38,6 +42,9 @@ use crate::settings::Config;
 
 /// Longest time to stop after a signal.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Longest wait for the last line of the history. The disk may hang.
+const LAST_WORDS: Duration = Duration::from_millis(200);
 
 /// Target of the log lines that concern the author of a program.
 pub const AUTHOR: &str = "raft::program";
@@ -81,6 +88,7 @@ struct Tasks {
     draining: task::Id,
     failures: mpsc::Receiver<FatalError>,
     connections: http::Connections,
+    metrics: Arc<Metrics>,
 }
 
 impl Running {
@@ -120,7 +128,17 @@ impl Running {
 }
 
 impl Tasks {
-    async fn wait(mut self) -> Result<(), RunError> {
+    async fn wait(self) -> Result<(), RunError> {
+        let metrics = Arc::clone(&self.metrics);
+        let end = self.run().await;
+        if let Err(error) = &end {
+            metrics.decide(What::Failed { reason: error.to_string() });
+        }
+        timeout(LAST_WORDS, metrics.decisions.close()).await.unwrap_or_default();
+        end
+    }
+
+    async fn run(mut self) -> Result<(), RunError> {
         loop {
             tokio::select! {
                 // If the last sync fails, the failure arrives before the first stage ends. Then
@@ -208,7 +226,7 @@ mod tests {
         let draining = tasks.spawn(draining).id();
         tasks.spawn(other);
         let connections = http::Connections::new(watch::channel(false).1);
-        Tasks { all: tasks, draining, failures, connections }
+        Tasks { all: tasks, draining, failures, connections, metrics: Arc::default() }
     }
 
     #[tokio::test]
@@ -273,7 +291,7 @@ mod tests {
         let connected = GossipView { member: Arc::from("connected"), ..GossipView::default() };
         let (view, view_seen) = watch::channel(connected);
         let mut search = Box::pin(existing_cluster(&node, view_seen, Duration::ZERO));
-        let early = tokio::time::timeout(Duration::from_millis(50), &mut search).await;
+        let early = timeout(Duration::from_millis(50), &mut search).await;
         assert!(early.is_err(), "the member daemon is still resolving its seeds");
         view.send_modify(|view| view.seeds_tried = true);
         assert_eq!(search.await, None);
@@ -288,7 +306,7 @@ mod tests {
         fs::create_dir(dir.path().join("raft/identity.new")).unwrap();
         let (_mode, mode) = watch::channel(RunMode::Run);
         let end = opened.start(mode).unwrap().wait();
-        let end = tokio::time::timeout(STOP_TIMEOUT, end).await.expect("the process ends");
+        let end = timeout(STOP_TIMEOUT, end).await.expect("the process ends");
         assert!(matches!(end, Err(RunError::Identity(IdentityError::Io { .. }))), "{end:?}");
     }
 

@@ -1,17 +1,23 @@
-//! Writes the events of the consensus core to the log: who, why, and when it is over.
+//! Writes the events of the consensus core to the log, and to the history of this node: who, why, and
+//! when it is over.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
+use protocol::client::decisions::What;
 use protocol::warning_throttle::WarningThrottle;
 use tracing::{info, warn};
 
-use crate::consensus::{Envelope, Event, Membership, Message, NodeId, Term, VoteRequest};
+use crate::consensus::{Envelope, Event, Membership, Message, NodeId, RoleName, Term, VoteRequest};
+use crate::counters::Metrics;
 use crate::membership::node::Node;
 use crate::pipeline::digest_entries::EntriesEvent;
 
 /// A cause explains the loss of a leader for this long.
 const CAUSE_HOLDS_MS: u64 = 1_000;
+/// A turn of the event loop that is this late can cause an election.
+const PAUSE_MS: u64 = 250;
 
 /// Why a leader no longer leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +30,10 @@ enum Cause {
 #[derive(Debug)]
 pub(super) struct Reporter {
     node: Arc<Node>,
+    metrics: Arc<Metrics>,
+    leads: bool,
+    /// Time between two turns of an idle event loop.
+    pub(super) tick_ms: u64,
     now_ms: u64,
     /// The last known leader, and its term.
     leader: Option<(NodeId, Term)>,
@@ -34,16 +44,29 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    pub(super) fn new(node: Arc<Node>, membership: &Membership) -> Self {
+    pub(super) fn new(node: Arc<Node>, metrics: Arc<Metrics>, membership: &Membership) -> Self {
         let quiet = WarningThrottle::default();
-        let reporter = Self { node, now_ms: 0, leader: None, lost_at_ms: None, cause: None, quiet };
+        let reporter = Self {
+            node,
+            metrics,
+            leads: false,
+            tick_ms: 0,
+            now_ms: 0,
+            leader: None,
+            lost_at_ms: None,
+            cause: None,
+            quiet,
+        };
         reporter.learn_names(membership);
         reporter
     }
 
     /// Learns causes from what the first stage is about to get.
     pub(super) fn observe(&mut self, events: &[EntriesEvent], now_ms: u64) {
-        self.now_ms = now_ms;
+        let ms = now_ms - std::mem::replace(&mut self.now_ms, now_ms);
+        if ms >= PAUSE_MS + self.tick_ms {
+            self.metrics.decide(What::Paused { ms });
+        }
         for event in events {
             if let EntriesEvent::LinkLost(peer) = event
                 && self.leader.is_some_and(|(id, _)| id == *peer)
@@ -70,6 +93,9 @@ impl Reporter {
                 Event::RoleChanged { role, term, reason } => {
                     if let Some(Event::LeaderChanged { leader, term }) = events.peek() {
                         self.leader_lost(*leader, *term, reason);
+                    }
+                    if std::mem::replace(&mut self.leads, *role == RoleName::Leader) {
+                        self.metrics.decide(What::Resigned { reason: (*reason).to_owned() });
                     }
                     info!(?role, term = term.0, reason, "role changed");
                 }
@@ -101,18 +127,24 @@ impl Reporter {
             return;
         };
         self.lost_at_ms = Some(self.now_ms);
-        let leader = self.node.named(leader);
+        let (name, leader) = (self.name_of(leader), self.node.named(leader));
+        let lost = |has_closed| What::LeaderLost { leader: name.clone(), has_closed };
         let reason = match self.cause.filter(|(_, at_ms)| self.now_ms < at_ms + CAUSE_HOLDS_MS) {
             // If the leader goes later in the same term, its transfer has failed.
             Some((Cause::Transfer, at_ms)) if at_ms == self.now_ms || next_term.0 > term => {
+                self.metrics.decide(What::HandsOver { leader: name });
                 return info!(%leader, term, "leader hands over");
             }
             Some((Cause::Ended, _)) => {
+                self.metrics.decide(lost(true));
                 "it closed its connections without handing over: probably killed or crashed"
             }
             // A learner sees no election, so it cannot tell whether the change was planned.
             None if next.is_some() => return info!(%leader, term, "leader was replaced"),
-            Some((Cause::Transfer, _)) | None => reason,
+            Some((Cause::Transfer, _)) | None => {
+                self.metrics.decide(lost(false));
+                reason
+            }
         };
         warn!(%leader, term, reason, "leader lost; writes through this node wait");
     }
@@ -123,6 +155,14 @@ impl Reporter {
         (self.leader, self.cause) = (Some((leader, term)), None);
         let without_leader_ms = self.lost_at_ms.take().map(|at_ms| self.now_ms - at_ms);
         info!(leader = %self.node.named(leader), term = term.0, without_leader_ms, "{news}");
+        self.metrics.leader_term.store(term.0, Ordering::Relaxed);
+        self.metrics.decide(What::NewLeader { leader: self.name_of(leader), without_leader_ms });
+    }
+
+    /// The name, or the id if the name is not known.
+    fn name_of(&self, node: NodeId) -> String {
+        let named = self.node.named(node);
+        named.rsplit_once('/').map_or(&*named, |(name, _id)| name).to_owned()
     }
 
     fn learn_names(&self, membership: &Membership) {
@@ -150,7 +190,7 @@ mod tests {
         let path = directory.path().join("test.log");
         let log = tracing_subscriber::fmt().with_writer(std::fs::File::create(&path).unwrap());
         let _log = tracing::subscriber::set_default(log.finish());
-        let mut reporter = Reporter::new(shared.node, &Membership::default());
+        let mut reporter = Reporter::new(shared.node, shared.metrics, &Membership::default());
         reporter.leader = Some((NodeId(1), Term(1)));
         reporter.cause = cause.map(|cause| (cause, 0));
         reporter.observe(&[], 300);

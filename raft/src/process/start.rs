@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use protocol::client::decisions::What;
 use protocol::keys::ClusterKeys;
 use protocol::wire::{Endpoint, Listener};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -15,7 +16,7 @@ use tokio::task::JoinSet;
 use super::jump::{self, Jump};
 use super::replay::Replay;
 use super::{
-    RunError, RunMode, StorageOptions, Stored, Tasks, alarms, bootstrap, load, wait_for_stop,
+    RunError, RunMode, StorageOptions, Stored, Tasks, alarms, bootstrap, load, room, wait_for_stop,
 };
 use crate::consensus::{self, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
 use crate::counters::Metrics;
@@ -168,6 +169,11 @@ impl Opened {
         metrics.log_grown_bytes.store(wal.bytes_after(known), Ordering::Relaxed);
         metrics.leader_term.store(restored.hard_state.term.0, Ordering::Relaxed);
         metrics.log_bytes.store(wal.disk_bytes(), Ordering::Relaxed);
+        metrics.backups.send_replace(server::stored_backups(&node.directory));
+        if let Err(error) = metrics.decisions.keep_in(&node.directory.join("decisions")) {
+            tracing::warn!(%error, "the history for `outrigger explain` will end with this process");
+        }
+        metrics.decide(What::Started);
         let (inbox, mut inbox_events) = mpsc::channel(QUEUE_EVENTS);
         let (commits, commits_events) = mpsc::channel(QUEUE_EVENTS);
         let (calls, calls_queue) = mpsc::channel(QUEUE_CALLS);
@@ -240,6 +246,8 @@ impl Opened {
             key_file: config.key_file.clone(),
             metrics: Arc::clone(&metrics),
             watchers: Arc::default(),
+            last_overview: Arc::default(),
+            quota_bytes: config.quota_bytes,
         };
         let senders = Senders::new(SendersContext {
             node: Arc::clone(&node),
@@ -277,7 +285,7 @@ impl Opened {
             leader,
             committed,
             tick: config.tick,
-            metrics,
+            metrics: Arc::clone(&metrics),
         };
 
         let draining = tasks.spawn(pipeline.run(stopping.clone())).id();
@@ -332,6 +340,8 @@ impl Opened {
         let observer = || ClientServer::new(shared.clone());
         tasks.spawn(alarms::run(observer(), failed.clone()));
         tasks.spawn(alarms::ask_for_other_cluster(config.clone(), observer(), failed.clone()));
+        tasks.spawn(observer().count_keys());
+        tasks.spawn(room::watch(shared.clone(), config.min_free_bytes));
         let mut limits = ConnectionLimits::make();
         if let Some(listener) = etcd_listener {
             let most;
@@ -357,7 +367,7 @@ impl Opened {
                 bootstrap::bootstrap(config, node, founding, gossip_view, synced, inbox, failed);
             tasks.spawn(creation);
         }
-        Ok(Tasks { all: tasks, draining, failures, connections })
+        Ok(Tasks { all: tasks, draining, failures, connections, metrics })
     }
 }
 

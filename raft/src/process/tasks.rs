@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
+use protocol::client::decisions::What;
+use protocol::wall_clock_ms;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{spawn_blocking, yield_now};
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -93,7 +94,9 @@ impl PipelineTask {
         // A state machine that has not attached yet is no news.
         let mut is_broken = true;
         let membership = self.stage.raft().status().membership;
-        let mut reporter = Reporter::new(Arc::clone(self.peers.node()), &membership);
+        let mut reporter =
+            Reporter::new(Arc::clone(self.peers.node()), Arc::clone(&self.metrics), &membership);
+        reporter.tick_ms = in_ms(self.tick);
         self.peers.follow_membership(membership);
         while !drain.as_mut().is_some_and(|drain| drain.is_over(self.unfinished(), Instant::now()))
         {
@@ -102,6 +105,7 @@ impl PipelineTask {
                 biased;
                 _ = stop.wait_for(|stop| *stop), if drain.is_none() => {
                     drain = Some(Drain::new(Instant::now()));
+                    self.metrics.decide(What::Stopping);
                     events.push(EntriesEvent::Drain);
                     self.committed = watch::Sender::default();
                 }
@@ -119,7 +123,7 @@ impl PipelineTask {
             self.note_gossip(&events);
             let steady_ms = in_ms(began.elapsed());
             reporter.observe(&events, steady_ms);
-            let actions = self.stage.handle_at(&mut events, clock_ms(), steady_ms);
+            let actions = self.stage.handle_at(&mut events, wall_clock_ms(), steady_ms);
             reporter.report(&actions.events, &actions.send);
             self.execute(actions);
 
@@ -128,7 +132,7 @@ impl PipelineTask {
             let actions = self.stage.digest_commits_in_bulk(&mut commits_events);
             reporter.report(&actions.events, &actions.send);
             if let Some(state) = actions.machine {
-                log_machine_state(state, &mut is_broken);
+                self.report_machine(state, &mut is_broken);
             }
             let is_replaying = !actions.fetch.is_empty();
             self.execute(actions);
@@ -234,6 +238,25 @@ impl PipelineTask {
         self.status.send_if_modified(|known| std::mem::replace(known, status) != *known);
     }
 
+    fn report_machine(&self, state: MachineState, was_broken: &mut bool) {
+        let is_broken = matches!(state, MachineState::Broken { .. });
+        if std::mem::replace(was_broken, is_broken) == is_broken {
+            return;
+        }
+        if is_broken {
+            let status = self.stage.commits().status();
+            let silent = status.is_attached().then_some("it does not answer");
+            let reason = status.stall.as_deref().or(silent).unwrap_or(&status.machine).to_owned();
+            self.metrics.decide(What::MachineFails { reason });
+            tracing::info!(
+                "the state machine is unavailable; this node leads only if no other node can"
+            );
+        } else {
+            self.metrics.decide(What::MachineWorks);
+            tracing::info!("the state machine runs");
+        }
+    }
+
     fn send(&mut self, message: Envelope) {
         if let Message::InstallSnapshot(meta) = message.body {
             self.senders.begin(message.to, message.term, message.token, meta.last);
@@ -252,9 +275,8 @@ impl PipelineTask {
                     self.senders.stop();
                 }
             }
-            Event::LeaderChanged { leader, term } => {
+            Event::LeaderChanged { leader, .. } => {
                 if leader.is_some() {
-                    self.metrics.leader_term.store(term.0, Ordering::Relaxed);
                     self.metrics.leader_changes.inc();
                 }
                 self.leader.send_replace(leader);
@@ -272,24 +294,6 @@ fn addresses(gossip_members: &[GossipMember]) -> BTreeMap<NodeId, String> {
     alive.map(|member| (member.node, member.info.raft_address.clone())).collect()
 }
 
-fn clock_ms() -> u64 {
-    in_ms(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
-}
-
 fn in_ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn log_machine_state(state: MachineState, was_broken: &mut bool) {
-    let is_broken = matches!(state, MachineState::Broken { .. });
-    if std::mem::replace(was_broken, is_broken) == is_broken {
-        return;
-    }
-    if is_broken {
-        tracing::info!(
-            "the state machine is unavailable; this node leads only if no other node can"
-        );
-    } else {
-        tracing::info!("the state machine runs");
-    }
 }

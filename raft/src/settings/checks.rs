@@ -105,6 +105,10 @@ pub struct Config {
     pub keep_snapshots: usize,
     /// Bytes of log entries to keep although a snapshot contains them.
     pub keep_trailing_bytes: u64,
+    /// Most bytes of keys and values in the store; `None` = no limit.
+    pub quota_bytes: Option<u64>,
+    /// Bytes of the disk to keep free.
+    pub min_free_bytes: u64,
     /// Maximum rate for taking a snapshot, and for sending one; `None` = no limit.
     pub snapshot_bytes_per_s: Option<u64>,
     /// Time between two comparisons of the copies; `None` = only on request.
@@ -228,6 +232,8 @@ impl DaemonSettings for Settings {
             },
             keep_snapshots: self.keep_snapshots,
             keep_trailing_bytes: self.keep_trailing_mib << 20,
+            quota_bytes: Some(self.quota_mib << 20).filter(|bytes| *bytes > 0),
+            min_free_bytes: self.min_free_mib << 20,
             snapshot_bytes_per_s: Some(self.snapshot_rate_mib << 20).filter(|rate| *rate > 0),
             compare_interval: Some(millis(self.compare_interval_ms)).filter(|it| !it.is_zero()),
             request_timeout: millis(self.request_timeout_ms),

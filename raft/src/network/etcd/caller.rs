@@ -187,6 +187,9 @@ impl From<StoreError> for Status {
         match error {
             StoreError::Refused(refusal) => Self::new(refusal.code().into(), refusal.text()),
             StoreError::Unsupported(reason) => Self::failed_precondition(reason),
+            StoreError::NoRoom(_) => {
+                Self::resource_exhausted("etcdserver: mvcc: database space exceeded")
+            }
             StoreError::NoLeader => Self::unavailable("etcdserver: no leader"),
             StoreError::Busy => Self::resource_exhausted("etcdserver: too many requests"),
             StoreError::NoAnswer(reason) => {

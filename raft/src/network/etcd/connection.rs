@@ -12,6 +12,7 @@ use hyper::body::{Body, Bytes, Frame, SizeHint};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use protocol::token::Role;
 use protocol::wire::{Io, Listener};
 use rustls::ServerConfig;
 use tokio::io::{join, split};
@@ -120,7 +121,9 @@ impl Port {
             _ = stopping.wait_for(|stop| *stop) => return Ok(()),
         };
         let peer = Arc::new(Peer {
-            server: ClientServer::of_connection(Arc::clone(&self.shared)),
+            // Each call checks its own role.
+            server: ClientServer::of_connection(Arc::clone(&self.shared))
+                .for_client(Role::Write, address.clone()),
             address,
             role,
             has_had_a_role: role.is_some().into(),

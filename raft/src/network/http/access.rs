@@ -15,8 +15,8 @@ use axum::response::{IntoResponse, Response};
 use protocol::token::{Role, Token};
 
 use super::api::Api;
-use super::cors;
 use super::problem::{Kind, Problem};
+use super::{cors, page};
 use crate::network::client_access::{ClientAccess, ClientAuth};
 
 /// Routes that never need a token, for load balancers and supervisors. Their responses contain no
@@ -140,7 +140,8 @@ pub(super) async fn require_token(
     request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
-    if OPEN_ROUTES.contains(&request.uri().path()) {
+    let path = request.uri().path();
+    if OPEN_ROUTES.contains(&path) || page::FILES.iter().any(|(file, ..)| *file == path) {
         return Ok(next.run(request).await);
     }
     require_one_host(&request)?;

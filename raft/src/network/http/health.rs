@@ -17,15 +17,14 @@ pub(super) async fn livez(State(api): State<Api>) -> Result<Response, Problem> {
 }
 
 pub(super) async fn readyz(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
-    let is_verbose = match request.uri().query() {
-        None => false,
-        Some("verbose") => true,
-        Some(_) => {
-            return Err(Problem::bad_request("invalid query string: only ?verbose is supported"));
-        }
-    };
-    let readiness = readiness(&api).await?;
-    let is_ready = readiness.health.failure.is_none();
+    let words: Vec<_> = request.uri().query().into_iter().flat_map(|it| it.split('&')).collect();
+    if words.iter().any(|word| !["verbose", "exclude=room"].contains(word)) {
+        let detail = "invalid query string: only ?verbose and ?exclude=room are supported";
+        return Err(Problem::bad_request(detail));
+    }
+    let (readiness, is_verbose) = (readiness(&api).await?, words.contains(&"verbose"));
+    let is_ready = readiness.health.failure.is_none()
+        || words.contains(&"exclude=room") && readiness.is_ready_without_room();
     Ok(if is_ready && !is_verbose {
         text(StatusCode::OK, "ok\n".to_owned())
     } else if is_ready {

@@ -29,6 +29,7 @@ pub(super) async fn events<F: Fn(u64) -> String + Copy + Send>(
             StoreError::Refused(_) => Kind::BadRequest,
             StoreError::Unsupported(_) => Kind::RefusedByMachine,
             StoreError::NoLeader => Kind::NoLeader,
+            StoreError::NoRoom(_) => Kind::NoRoom,
             StoreError::Busy => Kind::Busy,
             StoreError::NoAnswer(_) => Kind::Unavailable,
         };

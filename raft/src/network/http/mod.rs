@@ -12,6 +12,7 @@
 //! | `log`, `watch` | committed entries, in pages and as a stream |
 //! | `httpraft` | routes for clients of the program `httpraft` |
 //! | `status`, `health`, `prometheus` | handlers for monitoring |
+//! | `page` | the page for people, and its files |
 //! | `headers`, `conditions`, `body` | parts of requests and responses |
 //! | `api`, `problem` | translation of requests, results and errors |
 //! | `access`, `cors`, `https` | which clients may use the port |
@@ -31,6 +32,7 @@ mod kv;
 mod kv_json;
 mod kv_watch;
 mod log;
+mod page;
 mod problem;
 mod prometheus;
 mod raw;

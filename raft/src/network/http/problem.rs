@@ -39,6 +39,7 @@ pub(super) enum Kind {
     ForeignMachine,
     NoLeader,
     Busy,
+    NoRoom,
     NotResponding,
     Unknown,
     Unavailable,
@@ -114,6 +115,9 @@ impl Kind {
             }
             Self::NoLeader => (503, "no-leader", "No leader can be reached", Refused),
             Self::Busy => (503, "busy", "Too many requests are in progress", Refused),
+            Self::NoRoom => {
+                (507, "no-room", "The quota is reached, or the disks are full", Refused)
+            }
             Self::NotResponding => (503, "not-responding", "This node does not answer", Refused),
             Self::Unknown => (504, "unknown", "The command may have been applied", Unknown),
             Self::Unavailable => (504, "unavailable", "The read was not answered in time", Refused),
@@ -127,7 +131,7 @@ impl Kind {
 
     /// Returns whether only this attempt failed, before the command reached the log.
     fn is_attempt_only(self) -> bool {
-        self.is_temporary() || matches!(self, Self::NotTheLeader | Self::BodyTimeout)
+        self.is_temporary() || matches!(self, Self::NotTheLeader | Self::BodyTimeout | Self::NoRoom)
     }
 }
 
@@ -301,6 +305,7 @@ pub(super) fn submit_problem(error: &SubmitError, forward: bool) -> Problem {
         SubmitError::CommittedNotApplied { .. } => Kind::CommittedNotApplied,
         SubmitError::Unknown { .. } => Kind::Unknown,
         SubmitError::Refused { .. } if error.is_sequence_reused() => Kind::SequenceReused,
+        SubmitError::Refused { .. } if error.is_no_room() => Kind::NoRoom,
         SubmitError::Refused { .. } => Kind::RefusedByMachine,
         SubmitError::Denied(_) => Kind::RoleTooLow,
     };

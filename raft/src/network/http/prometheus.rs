@@ -48,6 +48,7 @@ pub(super) async fn metrics(State(api): State<Api>) -> Result<Response, Problem>
         metrics: Arc::clone(&api.shared().metrics),
         name: api.shared().node.name.clone(),
         fsync: api.shared().fsync,
+        quota_bytes: api.shared().quota_bytes,
         snapshot: api.shared().receiver.local_snapshots().store().newest(),
     };
     let mut registry = Registry::default();
@@ -80,6 +81,7 @@ struct Scrape {
     metrics: Arc<Metrics>,
     name: String,
     fsync: bool,
+    quota_bytes: Option<u64>,
     snapshot: Option<StoredSnapshot>,
 }
 
@@ -96,6 +98,8 @@ impl Collector for Scrape {
         self.encode_snapshots(&mut page)?;
         self.encode_connections(&mut page)?;
         self.encode_resources(&mut page)?;
+        self.encode_store(&mut page)?;
+        self.encode_backups(&mut page)?;
         encode_process(&mut page)
     }
 }
@@ -114,6 +118,9 @@ impl Scrape {
             MetricType::Gauge,
             |mut family| ConstGauge::new(1_u64).encode(family.encode_family(&labels)?),
         )?;
+        let program = self.readiness.condition.program.running.map(|it| (it.to_string(), 1));
+        let help = "1 for the version of the program that this node runs";
+        page.gauges("outrigger_program_info", help, "version", program)?;
         let fsync = u64::from(self.fsync);
         page.gauge(
             "outrigger_fsync",
@@ -259,6 +266,31 @@ impl Scrape {
         }
         let help = "Resident memory of a process of this node, with its children";
         page.gauges("outrigger_memory_bytes", help, "process", memory.clone())
+    }
+
+    fn encode_store(&self, page: &mut Page<'_>) -> fmt::Result {
+        if let Some(size) = self.metrics.ask_store_size() {
+            page.gauge("outrigger_store_keys", "Keys in the store at its last count", size.keys)?;
+            page.gauge("outrigger_store_bytes", "Size of these keys and values", size.bytes)?;
+        }
+        if let Some(bytes) = self.quota_bytes {
+            page.gauge("outrigger_quota_bytes", "Limit for the size of keys and values", bytes)?;
+        }
+        let refuses = u64::from(self.readiness.condition.no_room.is_some());
+        page.gauge("outrigger_no_room", "1 if writes are refused for a quota or a disk", refuses)
+    }
+
+    fn encode_backups(&self, page: &mut Page<'_>) -> fmt::Result {
+        let backups = self.metrics.backups.borrow().clone();
+        if let Some((at_ms, _)) = backups.good {
+            let help = "Time of the last backup that has passed its trial";
+            page.gauge("outrigger_backup_good_timestamp_seconds", help, at_ms / 1_000)?;
+        }
+        if let Some(seconds) = backups.every_s {
+            page.gauge("outrigger_backup_interval_seconds", "Time between two backups", seconds)?;
+        }
+        let failed = u64::from(backups.failed.is_some());
+        page.gauge("outrigger_backup_failed", "1 if the last backup has failed", failed)
     }
 
     fn encode_requests(&self, page: &mut Page<'_>) -> fmt::Result {

@@ -10,13 +10,20 @@ use protocol::wire::Io;
 use super::api::Api;
 use super::problem::{Kind, Problem};
 use super::{
-    access, body, cors, health, httpraft, https, kv, kv_json, log, prometheus, raw, status, watch,
+    access, body, cors, health, httpraft, https, kv, kv_json, log, page, prometheus, raw, status,
+    watch,
 };
 use crate::network::server::Shared;
 
 fn router(api: Api) -> Router {
     let hold_document = || middleware::map_response_with_state(api.clone(), body::hold_document);
-    Router::new()
+    let with_file = |router: Router<Api>, (path, kind, text): (_, &'static str, &'static str)| {
+        router.route(path, get(move || std::future::ready(page::answer(kind, text))))
+    };
+    page::FILES
+        .into_iter()
+        .fold(Router::new(), with_file)
+        .route("/v1/overview", get(page::overview))
         .route("/v1/submit", post(raw::submit))
         .route("/v1/query", post(raw::query))
         .route("/v1/sessions", post(raw::open_session))
@@ -85,8 +92,8 @@ impl Routers {
 
 async fn no_such_route() -> Problem {
     let detail = "the routes are /v1/submit, /v1/query, /v1/sessions, /v1/sessions/ID, /v1/kv, \
-                  /v1/kv/KEY, /v1/log, /v1/watch, /v1/status, /v1/members, /request, /log, /livez, \
-                  /readyz and /metrics";
+                  /v1/kv/KEY, /v1/log, /v1/watch, /v1/status, /v1/members, /v1/overview, /request, \
+                  /log, /livez, /readyz, /metrics, and / for people";
     Problem::new(Kind::NoSuchRoute, detail)
 }
 

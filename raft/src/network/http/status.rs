@@ -41,7 +41,7 @@ pub(super) async fn readiness(api: &Api) -> Result<Readiness, Problem> {
     with_timeout(api.server.readiness()).await?.ok_or_else(stopping)
 }
 
-fn stopping() -> Problem {
+pub(super) fn stopping() -> Problem {
     Problem::new(Kind::NotResponding, "this node is stopping")
 }
 

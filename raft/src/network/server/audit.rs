@@ -1,7 +1,9 @@
 //! Logs each operation: who asked for what, and the result.
 
+use protocol::client::decisions::What;
 use protocol::client::operation::{Operation, OperationError, OperationOutcome};
 
+use super::Shared;
 use crate::consensus::NodeId;
 use crate::membership::node::Node;
 
@@ -12,14 +14,7 @@ pub(super) fn operation(
     outcome: &Result<OperationOutcome, OperationError>,
 ) {
     let id = |node| if node == 0 { ours.id } else { NodeId(node) };
-    let operation = ours.named(match operation {
-        Operation::Transfer { node: 0 } => "Transfer".to_owned(),
-        Operation::Transfer { node } => format!("Transfer {}", id(node)),
-        Operation::Campaign { node } => format!("Campaign {}", id(node)),
-        Operation::Leave { node } => format!("Leave {}", id(node)),
-        Operation::Snapshot { node } => format!("Snapshot {}", id(node)),
-        Operation::Quarantine { index } => format!("Quarantine {index}"),
-    });
+    let operation = described(ours, operation);
     let outcome = ours.named(match outcome {
         Ok(OperationOutcome::Leads(leader)) => format!("{} leads", id(leader.node)),
         Ok(OperationOutcome::Left { .. }) => "it has left".to_owned(),
@@ -32,4 +27,24 @@ pub(super) fn operation(
         Err(error) => format!("failed: {error}"),
     });
     tracing::info!(client, operation, outcome, "operation");
+}
+
+/// Notes a request that can change the leader. The election comes before its outcome.
+pub(super) fn request(shared: &Shared, client: &str, operation: Operation) {
+    if !matches!(operation, Operation::Snapshot { .. } | Operation::Quarantine { .. }) {
+        let (client, operation) = (client.to_owned(), described(&shared.node, operation));
+        shared.metrics.decide(What::Operation { client, operation });
+    }
+}
+
+fn described(ours: &Node, operation: Operation) -> String {
+    let id = |node| if node == 0 { ours.id } else { NodeId(node) };
+    ours.named(match operation {
+        Operation::Transfer { node: 0 } => "Transfer".to_owned(),
+        Operation::Transfer { node } => format!("Transfer {}", id(node)),
+        Operation::Campaign { node } => format!("Campaign {}", id(node)),
+        Operation::Leave { node } => format!("Leave {}", id(node)),
+        Operation::Snapshot { node } => format!("Snapshot {}", id(node)),
+        Operation::Quarantine { index } => format!("Quarantine {index}"),
+    })
 }

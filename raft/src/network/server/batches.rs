@@ -170,8 +170,8 @@ impl<'a> Calls<'a> {
                     return false;
                 }
             };
-            self.replies
-                .push(reply(id, Response::Submit(server.end_submit(now - began, submitted))));
+            let submitted = server.end_submit(now - began, &direct.request.command, submitted);
+            self.replies.push(reply(id, Response::Submit(submitted)));
             false
         });
         while let Poll::Ready(Some(reply)) = self.general.poll_next_unpin(context) {

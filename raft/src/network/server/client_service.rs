@@ -17,6 +17,7 @@ use protocol::keys::{ClusterKeys, KeyError};
 use protocol::member::MAX_SEEDS;
 use protocol::settings::log;
 use protocol::token::{Denied, Role};
+use protocol::wall_clock_ms;
 use tarpc::context::Context;
 use tokio::sync::{SemaphorePermit, oneshot};
 use tokio::time::timeout_at;
@@ -80,7 +81,12 @@ impl ClientServer {
         deadline: Instant,
         request: Submit,
     ) -> Result<Submitted, SubmitError> {
-        self.role.require(Role::Write)?;
+        let command = request.command.clone();
+        if let Err(denied) = self.role.require(Role::Write) {
+            let denied = Err(denied.into());
+            self.note_activity(Duration::ZERO, &command, &denied);
+            return denied;
+        }
         let submitted = match self.backlog.hold(request.command) {
             Some(command) => {
                 let request = Submit { command, ..request };
@@ -88,13 +94,18 @@ impl ClientServer {
             }
             None => Err(SubmitError::Busy),
         };
-        self.end_submit(started.elapsed(), submitted)
+        self.end_submit(started.elapsed(), &command, submitted)
+    }
+
+    fn note_activity(&self, took: Duration, command: &[u8], end: &Result<Submitted, SubmitError>) {
+        self.shared.metrics.activity.note((wall_clock_ms(), took), &self.client, command, end);
     }
 
     /// Counts a command that has ended, and its result in the backlog.
     pub(super) fn end_submit(
         &self,
         took: Duration,
+        command: &[u8],
         submitted: Result<Submitted, SubmitError>,
     ) -> Result<Submitted, SubmitError> {
         // If the result does not fit into the backlog, the client learns only that the command was
@@ -104,6 +115,7 @@ impl ClientServer {
             Submitted { index, outcome }
         });
         self.shared.metrics.note_submit(took, &submitted);
+        self.note_activity(took, command, &submitted);
         submitted
     }
 
@@ -252,7 +264,10 @@ impl ClientService for ClientServer {
         request: Operate,
     ) -> Result<OperationOutcome, OperationError> {
         let outcome = match self.role.require(Role::Admin) {
-            Ok(()) => Box::pin(self.operate_until(answer_deadline(context), request)).await,
+            Ok(()) => {
+                audit::request(&self.shared, &self.client, request.operation);
+                Box::pin(self.operate_until(answer_deadline(context), request)).await
+            }
             Err(denied) => Err(denied.into()),
         };
         audit::operation(&self.shared.node, &self.client, request.operation, &outcome);

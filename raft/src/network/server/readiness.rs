@@ -10,12 +10,15 @@ use std::fmt::Write;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
+use protocol::client::backups::BackupNote;
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
-use protocol::client::health::{Comparison, Health, HealthService, MonitorService};
-use protocol::client::{ClientService, NodeStatus};
+use protocol::client::health::{Comparison, Health, HealthService, MonitorService, Topic};
+use protocol::client::{ClientService, NO_ROOM, NodeStatus};
 use protocol::level::LevelStatus;
 use protocol::machine::versions::ProgramStatus;
 use protocol::token::Role;
+use protocol::wall_clock_ms;
 use tarpc::context::{self, Context};
 
 use super::client_service::{ClientServer, answer_deadline};
@@ -49,6 +52,11 @@ impl Readiness {
     pub(crate) fn report(&self) -> String {
         report(&self.checks)
     }
+
+    /// Whether at least reads and deletes work.
+    pub(crate) fn is_ready_without_room(&self) -> bool {
+        self.checks.iter().all(|it| it.name == "room" || !it.is_needed || it.failure.is_none())
+    }
 }
 
 impl ClientServer {
@@ -72,7 +80,15 @@ impl ClientServer {
                 Check { name: "level", failure: condition.halt.clone(), is_needed: true },
             );
         }
+        if let Some(reason) = &condition.no_room {
+            let failure = Some(format!("{NO_ROOM}{reason}"));
+            checks.push(Check { name: "room", failure, is_needed: true });
+        }
         let mut warnings = condition.clock_warnings();
+        let is_new =
+            |text: &&String| condition.no_room.as_ref().is_none_or(|it| !it.contains(*text));
+        warnings.extend(metrics.room.borrow().warnings.iter().filter(is_new).cloned());
+        warnings.extend(metrics.backups.borrow().warning(wall_clock_ms()));
         warnings.extend(condition.level_warning());
         warnings.extend(condition.program_warning());
         let Verdicts { rebuilt, split, .. } = &condition.copies;
@@ -143,6 +159,27 @@ impl MonitorService for ClientServer {
         let needed = if request == EffectsRequest::List { Role::Read } else { Role::Admin };
         self.role.require(needed).map_err(|denied| denied.to_string())?;
         self.operate_effects(answer_deadline(context), request).await
+    }
+
+    async fn report(self, _: Context, topic: Topic) -> Bytes {
+        let metrics = &self.shared.metrics;
+        let json = match topic {
+            Topic::Cluster => return Box::pin(self.overview_of_all()).await.unwrap_or_default(),
+            Topic::Node => Box::pin(self.own_overview()).await.map(|it| serde_json::to_vec(&it)),
+            Topic::Decisions => Some(serde_json::to_vec(&metrics.decisions.all())),
+            Topic::Backups => Some(serde_json::to_vec(&*metrics.backups.borrow())),
+        };
+        json.and_then(Result::ok).unwrap_or_default().into()
+    }
+
+    async fn read_snapshot(self, _: Context, index: u64, offset: u64) -> Result<Bytes, String> {
+        self.role.require(Role::Admin).map_err(|denied| denied.to_string())?;
+        self.read_piece(index, offset).await
+    }
+
+    async fn note_backup(self, _: Context, note: BackupNote) -> Result<(), String> {
+        self.role.require(Role::Admin).map_err(|denied| denied.to_string())?;
+        self.remember_backup(note).await
     }
 }
 

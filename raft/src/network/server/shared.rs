@@ -9,7 +9,7 @@ use protocol::wire::Io;
 use protocol::wire::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc, watch};
 
-use super::Watchers;
+use super::{LastOverview, Watchers};
 use crate::consensus::{Index, NodeId};
 use crate::counters::Metrics;
 use crate::membership::node::Node;
@@ -73,6 +73,10 @@ pub struct Shared {
     pub metrics: Arc<Metrics>,
     /// Clients that watch keys.
     pub watchers: Arc<Watchers>,
+    /// What the page and `top` were told last.
+    pub last_overview: Arc<LastOverview>,
+    /// Most bytes of keys and values in the store.
+    pub quota_bytes: Option<u64>,
 }
 
 impl Shared {
@@ -138,6 +142,8 @@ impl Shared {
             key_file: KeyFile::new(dir.path().join(KEY_FILE)),
             metrics: Arc::default(),
             watchers: Arc::default(),
+            last_overview: Arc::default(),
+            quota_bytes: None,
         };
         (dir, shared, events)
     }

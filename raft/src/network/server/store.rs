@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
-use protocol::client::{Outcome, Query, QueryError, Submit, SubmitError};
+use protocol::client::{NO_ROOM, Outcome, Query, QueryError, Submit, SubmitError};
 use protocol::etcd::{Call, Refusal, Request};
 use protocol::kv::command::Command;
 
@@ -33,6 +33,8 @@ pub(crate) enum StoreError {
     /// The cluster has another state machine, or too low a level.
     #[error("{0}")]
     Unsupported(String),
+    #[error("{0}")]
+    NoRoom(String),
     #[error("no leader is known")]
     NoLeader,
     #[error("too many requests are in progress")]
@@ -49,6 +51,7 @@ impl From<SubmitError> for StoreError {
             SubmitError::NotLeader { .. } => Self::NoLeader,
             SubmitError::Busy => Self::Busy,
             SubmitError::TooLarge { .. } => Self::Refused(Refusal::TooLarge),
+            SubmitError::Refused { reason } if reason.starts_with(NO_ROOM) => Self::NoRoom(reason),
             SubmitError::Refused { reason } => Self::Unsupported(reason),
             other => Self::NoAnswer(other.to_string()),
         }

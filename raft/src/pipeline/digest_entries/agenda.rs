@@ -215,6 +215,10 @@ impl DigestEntries {
         self.duties.round.is_none().then_some(is_confirmed)
     }
 
+    pub(super) fn wake_at_ms(&self) -> Option<u64> {
+        self.duties.agenda.as_ref()?.0.wake_at_ms
+    }
+
     /// What this node knows as the leader, or has heard from the leader.
     pub(super) fn effects_status(&self) -> Option<EffectsStatus> {
         if self.commits.cluster_machine() == KV_TYPE {

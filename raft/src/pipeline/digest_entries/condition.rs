@@ -72,6 +72,10 @@ pub struct Condition {
     pub skipped: Option<String>,
     /// What the leader says about timers and effects.
     pub effects: Option<EffectsStatus>,
+    /// On the leader: when the next timer is due, in the cluster's time.
+    pub wake_at_ms: Option<u64>,
+    /// Why commands that need room are refused.
+    pub no_room: Option<String>,
 }
 
 impl Condition {
@@ -229,6 +233,8 @@ impl DigestEntries {
             copies: self.verdicts(&status),
             skipped: self.skipped(),
             effects: self.effects_status(),
+            wake_at_ms: self.wake_at_ms(),
+            no_room: self.room.refusal.clone(),
             failure: self.failure(&status, &majority, &missing.join(", ")),
             is_leader_behind: majority.is_behind,
             refusal: self.starts.refusal(),

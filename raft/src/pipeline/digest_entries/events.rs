@@ -196,6 +196,8 @@ pub enum EntriesEvent {
     EffectDropped(Position),
     /// The files of the program on this node; `None` if it keeps no versions.
     OwnFiles(Option<Box<OwnFiles>>),
+    /// Why this node has no room for more data; `None` if it has room again.
+    LacksRoom(Option<String>),
 }
 
 /// Purpose of a read from the log.

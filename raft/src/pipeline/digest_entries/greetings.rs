@@ -53,6 +53,9 @@ pub struct Greeting {
     /// URL of the sender's etcd port.
     #[serde(deserialize_with = "or_default")]
     pub etcd_url: Option<String>,
+    /// Why the sender has no room for more data.
+    #[serde(deserialize_with = "or_default")]
+    pub lack_of_room: Option<String>,
 }
 
 /// A greeting from a peer.
@@ -109,6 +112,7 @@ impl DigestEntries {
             effects: self.effects_status().filter(|_| status.leader == Some(status.id)),
             mark: self.freshness.for_peer(),
             etcd_url: self.etcd_ports.urls.get(&status.id).cloned(),
+            lack_of_room: self.room.lack_of(status.id),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }
@@ -144,6 +148,7 @@ impl DigestEntries {
         self.commits.levels.note_peer(peer, greeting.level, &status.membership);
         self.programs.note_peer(peer, greeting.program, &status.membership);
         self.etcd_ports.note_peer(peer, greeting.etcd_url.take(), status.id, &status.membership);
+        self.room.note(peer, greeting.lack_of_room.take());
         if let Some((raised, text)) = &greeting.raised {
             self.commits.note_exception(*raised, text, false);
         }

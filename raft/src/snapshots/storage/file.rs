@@ -28,7 +28,10 @@ pub struct SnapshotReader {
 
 impl SnapshotReader {
     /// Opens a file and reads its head.
-    pub(crate) fn open(disk: &dyn Disk, path: &Path) -> Result<Self, SnapshotError> {
+    ///
+    /// # Errors
+    /// The head is damaged or has another version, or the disk fails.
+    pub fn open(disk: &dyn Disk, path: &Path) -> Result<Self, SnapshotError> {
         let file = disk.open(path).during("open", path)?;
         let bytes = unpadded_bytes(&*file).during("read the length of", path)?;
         let mut progress = Progress::default();
@@ -40,7 +43,7 @@ impl SnapshotReader {
     }
 
     /// Returns the id of the cluster in which this state began.
-    pub(crate) fn origin(&self) -> u128 {
+    pub fn origin(&self) -> u128 {
         self.head.origin
     }
 

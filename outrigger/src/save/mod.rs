@@ -1,0 +1,169 @@
+//! `outrigger save`: writes the state of a running cluster to a file, a pipe or a command, once or on
+//! a schedule.
+//!
+//! The schedule is a process of its own and no part of a node, so it can run on the machine that keeps
+//! the backups. It tells the nodes how each backup has ended, and they warn if that news stays away.
+
+mod output;
+mod schedule;
+mod source;
+mod trial;
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+use protocol::client::backups::BackupNote;
+use protocol::client::overview::size_text;
+
+use self::output::Output;
+use self::source::{Source, SourceArgs};
+use crate::commands::{CommandError, invoked_as, print_line};
+
+/// Arguments of `outrigger save`.
+#[derive(Args, Debug)]
+pub(crate) struct Save {
+    /// File to write. It must not exist. A single - writes to standard output. With --every: a
+    /// directory
+    #[arg(required_unless_present = "pipe")]
+    file: Option<PathBuf>,
+    /// Give the backup to this shell command as its standard input, in place of a file. It finds a
+    /// name for it in the variable `BACKUP_NAME`
+    #[arg(long, value_name = "COMMAND", conflicts_with = "file")]
+    pipe: Option<String>,
+    /// First load the backup into a new copy of the state machine, and tell the nodes the outcome.
+    /// `status` then shows the last good backup
+    #[arg(long)]
+    trial: bool,
+    /// Keep running, and make a backup with --trial at this interval, such as 1h. The nodes warn if
+    /// it stays away; 0 makes a last one, and tells them to expect no more
+    #[arg(long, value_name = "TIME", value_parser = interval)]
+    every: Option<Duration>,
+    /// With --every: number of backups to keep in the directory
+    #[arg(long, value_name = "N", default_value_t = 24, requires = "every", conflicts_with = "pipe", value_parser = clap::value_parser!(u32).range(1..))]
+    keep: u32,
+    #[command(flatten)]
+    source: SourceArgs,
+    /// For the trial: your state machine in Rust [default: that of the node on this machine]
+    #[arg(long, value_name = "FILE", conflicts_with = "program")]
+    executable: Option<PathBuf>,
+    /// For the trial: the same as for `outrigger node`, separated by spaces
+    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
+    state_machine_flags: Option<String>,
+    /// For the trial: your program [default: that of the node on this machine]
+    #[arg(last = true, value_name = "PROGRAM")]
+    program: Vec<String>,
+}
+
+/// A backup that is complete.
+struct Saved {
+    index: u64,
+    bytes: u64,
+}
+
+fn interval(text: &str) -> Result<Duration, String> {
+    let time =
+        humantime::parse_duration(text).map_err(|error| format!("{error}; write 1h or 30m"))?;
+    let fits = time.subsec_nanos() == 0 && time <= Duration::from_hours(366 * 24);
+    fits.then_some(time).ok_or_else(|| "write whole seconds, and a year at most".to_owned())
+}
+
+pub(crate) fn run(save: &Save) -> Result<ExitCode, CommandError> {
+    if let Some(every) = save.every {
+        return schedule::run(save, every);
+    }
+    let (source, file) = (save.source.find()?, save.file.as_deref());
+    let (Saved { index, bytes }, output) = save.once(&source, file, &schedule::name_of_now())?;
+    let tried = if save.trial { " It has passed its trial." } else { "" };
+    let Output::File(file) = output else {
+        // The state is written, even if this line is not.
+        drop(writeln!(io::stderr(), "Saved the state up to entry {index} ({bytes} bytes).{tried}"));
+        return Ok(ExitCode::SUCCESS);
+    };
+    let (outrigger, file) = (invoked_as(), file.display());
+    let program = match save.machine(&source) {
+        (Some(executable), _) => format!(" --executable {}", executable.display()),
+        (None, []) => String::new(),
+        (None, program) => format!(" -- {}", program.join(" ")),
+    };
+    let start = if source.is_whole_cluster() { "dev" } else { "node NEW_DIR" };
+    print_line(&format!(
+        "Saved the state up to entry {index} in {file} ({bytes} bytes).{tried}\nTo begin a new cluster \
+         with it: {outrigger} {start} --load {file}{program}"
+    ))
+}
+
+impl Save {
+    /// Makes one backup. After a trial, the nodes are told how it has ended.
+    fn once(
+        &self,
+        source: &Source,
+        file: Option<&Path>,
+        name: &str,
+    ) -> Result<(Saved, Output), CommandError> {
+        let place = file.map_or_else(|| "a command".to_owned(), |file| file.display().to_string());
+        let failed = |error| CommandError::Failed(format!("cannot save to {place}: {error}"));
+        // A wrong name must fail before the snapshot, which can take minutes.
+        let output = match (file, &self.pipe) {
+            (Some(file), _) => Output::open(file),
+            (None, command) => {
+                Ok(Output::Command(command.clone().unwrap_or_default(), name.to_owned()))
+            }
+        };
+        let has_trial = self.trial || self.every.is_some();
+        let outcome = output.map_err(failed).and_then(|mut output| {
+            let snapshot = source.take_snapshot()?;
+            let index = snapshot.index;
+            if let (Output::Stream(stream), false) = (&mut output, has_trial) {
+                let bytes = snapshot.copy(source, stream).map_err(failed)?;
+                return Ok((Saved { index, bytes }, output));
+            }
+            let mut copy = output.new_copy().map_err(failed)?;
+            let bytes = snapshot.copy(source, copy.as_file_mut()).map_err(failed)?;
+            source::check(copy.path()).map_err(failed)?;
+            if has_trial && let Err(reason) = self.try_out(source, copy.path()) {
+                // The fault may be that of the trial, and this the only backup.
+                let kept =
+                    output.keep_untried(copy).map(|it| format!(" (kept as {})", it.display()));
+                let kept = kept.unwrap_or_default();
+                return Err(CommandError::Failed(format!(
+                    "the backup fails its trial{kept}: {reason}"
+                )));
+            }
+            output.deliver(copy).map_err(failed)?;
+            Ok((Saved { index, bytes }, output))
+        });
+        if has_trial {
+            let told = match &outcome {
+                Ok((Saved { index, bytes }, _)) => {
+                    Ok(format!("up to entry {index}, {}, saved to {place}", size_text(*bytes)))
+                }
+                Err(error) => Err(error.to_string()),
+            };
+            source.tell(&BackupNote { outcome: told, every_s: self.every.map(|it| it.as_secs()) });
+        }
+        outcome
+    }
+
+    fn try_out(&self, source: &Source, backup: &Path) -> Result<(), String> {
+        let machine = self.machine(source);
+        if machine != (self.executable.as_deref(), &self.program[..]) && !source.is_of_this_user() {
+            return Err(
+                "the program of another user is not run unasked. Run `save` as the user of \
+                        the node, or add -- PROGRAM"
+                    .to_owned(),
+            );
+        }
+        trial::load(backup, machine, self.state_machine_flags.as_deref().unwrap_or_default())
+    }
+
+    /// Returns the executable and the program. The key-value store has neither.
+    fn machine<'a>(&'a self, source: &'a Source) -> (Option<&'a Path>, &'a [String]) {
+        match source.local_node().filter(|_| self.executable.is_none() && self.program.is_empty()) {
+            Some(node) => (node.executable.as_deref(), &node.program),
+            None => (self.executable.as_deref(), &self.program),
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! `save --every`: repeats backups, and deletes the oldest.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::{Duration, Instant, SystemTime};
+
+use raft::snapshots::storage::SnapshotReader;
+use raft::wal::RealDisk;
+
+use super::output::{PARTIAL, UNTRIED, is_standard_output};
+use super::{Save, Saved};
+use crate::commands::{CommandError, print};
+use crate::control::pause;
+
+/// A failed backup is repeated after this time at the latest.
+const RETRY: Duration = Duration::from_mins(1);
+/// Only files with such names are deleted. Each 0 is a digit.
+const NAME: &str = "outrigger-0000-00-00T000000Z.backup";
+
+pub(super) fn name_of_now() -> String {
+    let time = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+    format!("outrigger-{}.backup", time.replace(':', ""))
+}
+
+/// Returns only after wrong usage, or if `every` is zero.
+pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError> {
+    if !save.source.names_a_cluster() {
+        // Any cluster that is started here later could be found in its place.
+        return Err(CommandError::Usage("--every needs --data DIR or --endpoints LIST".to_owned()));
+    }
+    let directory = save.file.as_deref();
+    let _locked = directory.map(prepare).transpose()?;
+    // A service that restarts again and again must not replace all old backups.
+    let newest = directory.and_then(|it| backups_in(it).pop()?.metadata().ok()?.modified().ok());
+    if let Some(age) = newest.and_then(|time| time.elapsed().ok()).filter(|age| *age < every) {
+        let wait = Duration::from_secs(every.saturating_sub(age).as_secs() + 1);
+        print(&format!("The next backup is due in {}.\n", humantime::format_duration(wait)));
+        pause(wait);
+    }
+    loop {
+        let (began, name) = (Instant::now(), name_of_now());
+        let file = directory.map(|directory| directory.join(&name));
+        let outcome =
+            save.source.find().and_then(|source| save.once(&source, file.as_deref(), &name));
+        let untried = directory.map(|it| files_in(it, |name| is_named(name, UNTRIED)));
+        for old in untried.unwrap_or_default().iter().rev().skip(1) {
+            drop(fs::remove_file(old));
+        }
+        let next = match outcome {
+            Ok((Saved { index, bytes }, _)) => {
+                print(&format!("Saved and tried {name}: up to entry {index}, {bytes} bytes.\n"));
+                if let Some((directory, file)) = directory.zip(file) {
+                    delete_oldest(directory, &file, save.keep as usize);
+                }
+                every.saturating_sub(began.elapsed())
+            }
+            Err(error) if every.is_zero() || matches!(error, CommandError::Usage(_)) => {
+                return Err(error);
+            }
+            Err(error) => {
+                let next = every.min(RETRY);
+                drop(writeln!(
+                    io::stderr(),
+                    "outrigger: {error}\nNext try in {} s.",
+                    next.as_secs()
+                ));
+                next
+            }
+        };
+        if every.is_zero() {
+            return Ok(ExitCode::SUCCESS);
+        }
+        pause(next);
+    }
+}
+
+/// Creates and locks the directory, and removes what a killed run has left.
+fn prepare(directory: &Path) -> Result<File, CommandError> {
+    let usage = |reason: &dyn std::fmt::Display| {
+        CommandError::Usage(format!(
+            "--every needs a directory; cannot use {}: {reason}",
+            directory.display()
+        ))
+    };
+    if is_standard_output(directory) {
+        return Err(usage(&"use --pipe for a stream"));
+    }
+    let opened = fs::create_dir_all(directory).and_then(|()| File::open(directory));
+    let lock = opened.map_err(|error| usage(&error))?;
+    // Some file systems have no locks for directories.
+    if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+        return Err(usage(&"another `outrigger save --every` uses it"));
+    }
+    for partial in files_in(directory, |name| name.starts_with(PARTIAL)) {
+        drop(fs::remove_file(partial));
+    }
+    Ok(lock)
+}
+
+/// Backups of other clusters stay. If the clock was set back, `newest` does not have the last name.
+fn delete_oldest(directory: &Path, newest: &Path, keep: usize) {
+    let origin = |file: &Path| SnapshotReader::open(&RealDisk, file).ok().map(|it| it.origin());
+    let others = backups_in(directory).into_iter().rev().filter(|file| file != newest);
+    for old in others.filter(|file| origin(file) == origin(newest)).skip(keep - 1) {
+        if let Err(error) = fs::remove_file(&old) {
+            drop(writeln!(io::stderr(), "warning: cannot delete {}: {error}", old.display()));
+        }
+    }
+}
+
+/// The oldest first.
+fn backups_in(directory: &Path) -> Vec<PathBuf> {
+    files_in(directory, |name| is_named(name, ""))
+}
+
+fn is_named(name: &str, end: &str) -> bool {
+    name.replace(|it: char| it.is_ascii_digit(), "0").strip_suffix(end) == Some(NAME)
+}
+
+fn files_in(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
+    let files = fs::read_dir(directory).into_iter().flatten().flatten();
+    let wanted = files.filter(|file| file.file_name().to_str().is_some_and(&is_wanted));
+    let mut paths: Vec<_> = wanted.map(|file| file.path()).collect();
+    paths.sort();
+    paths
+}

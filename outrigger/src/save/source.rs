@@ -1,0 +1,226 @@
+//! The cluster that is saved: on this machine, or reached over the network.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use protocol::client::backups::BackupNote;
+use protocol::client::health::connect_monitor;
+use protocol::settings::environment;
+use protocol::token::{MalformedToken, Token};
+use protocol::wire::MAX_DEADLINE;
+use raft::snapshots::storage;
+use raft::wal::RealDisk;
+use raft_client::{Client, Credentials, Endpoint, KeyFile, Options};
+
+use crate::commands::{ClusterArgs, CommandError, runtime};
+use crate::control::{ControlError, Description, NodeDescription};
+use crate::maintenance::nodes::within;
+use crate::maintenance::{client_at, take_snapshot};
+
+const NO_NODE_HERE: &str = "no node of this user runs on this machine. From another machine, add \
+    --endpoints HOST:6004, and set OUTRIGGER_TOKEN to a token of `outrigger token admin`";
+const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+
+#[derive(Args, Debug)]
+pub(super) struct SourceArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Nodes on other machines, separated by commas: HOST:6004 [default: the node on this
+    /// machine]
+    #[arg(long, value_name = "LIST", conflicts_with = "data")]
+    endpoints: Option<String>,
+    /// For other machines: a token of `outrigger token admin`. Prefer the variable `OUTRIGGER_TOKEN`:
+    /// other users can see flags
+    #[arg(long, value_name = "TOKEN", conflicts_with = "key_file")]
+    token: Option<String>,
+    /// For other machines: the cluster key, in place of a token
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+}
+
+pub(super) struct Source {
+    options: Options,
+    local: Option<Description>,
+}
+
+/// A snapshot with all commands that were acknowledged before it was asked for.
+pub(super) struct Snapshot {
+    pub(super) index: u64,
+    endpoint: Endpoint,
+}
+
+impl SourceArgs {
+    pub(super) fn names_a_cluster(&self) -> bool {
+        self.endpoints.is_some() || !self.cluster.as_flag().is_empty()
+    }
+
+    pub(super) fn find(&self) -> Result<Source, CommandError> {
+        let variable = |name| environment::value(name).map(|it| it.to_string_lossy().into_owned());
+        let list = match &self.endpoints {
+            Some(list) => list.clone(),
+            None if self.token.is_some() || self.key_file.is_some() => {
+                return Err(CommandError::Usage("add --endpoints HOST:6004".to_owned()));
+            }
+            None => {
+                let local = match self.cluster.find() {
+                    Err(ControlError::NoneRuns) => {
+                        Err(CommandError::Failed(NO_NODE_HERE.to_owned()))
+                    }
+                    found => Ok(found?.description),
+                }?;
+                return Ok(Source { options: local.client_options(), local: Some(local) });
+            }
+        };
+        let usage = |error: &dyn std::fmt::Display| CommandError::Usage(error.to_string());
+        let endpoints = raft_client::parse_endpoints(&list).map_err(|error| usage(&error))?;
+        let token =
+            self.token.clone().or(variable("OUTRIGGER_TOKEN").filter(|_| self.key_file.is_none()));
+        let key_file = self.key_file.clone().or(variable("OUTRIGGER_KEY_FILE").map(PathBuf::from));
+        let credentials = match (token, key_file) {
+            (Some(token), _) => {
+                let token: Token = token.parse().map_err(|error: MalformedToken| usage(&error))?;
+                Credentials::from_token(&token)
+            }
+            (None, Some(file)) => {
+                let keys = KeyFile::new(file.clone()).read().map_err(|error| usage(&error))?;
+                let missing = || usage(&format!("{} does not exist", file.display()));
+                Credentials::from_keys(&keys.ok_or_else(missing)?)
+            }
+            (None, None) => {
+                return Err(usage(&"set OUTRIGGER_TOKEN to a token of `outrigger token admin`"));
+            }
+        };
+        let options = Options { credentials: Some(credentials), ..Options::new(endpoints) };
+        Ok(Source { options, local: None })
+    }
+}
+
+impl Source {
+    pub(super) fn local_node(&self) -> Option<&NodeDescription> {
+        self.local.as_ref()?.nodes.first()
+    }
+
+    pub(super) fn is_of_this_user(&self) -> bool {
+        let directory = self.local.as_ref().and_then(|local| local.directory.metadata().ok());
+        directory.is_some_and(|it| it.uid() == rustix::process::geteuid().as_raw())
+    }
+
+    pub(super) fn is_whole_cluster(&self) -> bool {
+        self.local.as_ref().is_some_and(|local| local.is_whole_cluster)
+    }
+
+    pub(super) fn take_snapshot(&self) -> Result<Snapshot, CommandError> {
+        runtime()?.block_on(async {
+            let (mut nodes, mut reasons) = (Vec::new(), Vec::new());
+            for (endpoint, status) in Client::new(self.options.clone()).status_of_all().await {
+                match status {
+                    Ok(status) => nodes.push((endpoint, status)),
+                    Err(reason) => reasons.push(format!("{endpoint}: {reason}")),
+                }
+            }
+            let leaders = nodes.iter().map(|(_, it)| it).filter(|it| it.role == "leader");
+            let Some(wanted) = leaders.max_by_key(|it| it.term).map(|it| it.commit_index) else {
+                return Err(no_leader(&reasons, nodes.is_empty()));
+            };
+            nodes.retain(|(endpoint, _)| self.local.is_none() || self.node_at(endpoint).is_some());
+            // A snapshot slows its node down, and the leader has the most to do.
+            nodes.sort_by_key(|(_, status)| status.role == "leader");
+            for (endpoint, status) in nodes {
+                match take_snapshot(&client_at(&self.options, endpoint.clone()), wanted).await {
+                    Ok(index) => return Ok(Snapshot { index, endpoint }),
+                    Err(error) => reasons.push(format!("{}: {error}", status.name)),
+                }
+            }
+            let here = if self.local.is_some() { " here" } else { "" };
+            let reasons = reasons.join("\n");
+            Err(CommandError::Failed(format!("no node{here} can take a snapshot:\n{reasons}")))
+        })
+    }
+
+    /// Tells every node that answers. The backup is as good without that.
+    pub(super) fn tell(&self, note: &BackupNote) {
+        let tell = async |endpoint: &Endpoint| {
+            let node =
+                connect_monitor(endpoint, self.options.credentials.as_ref(), CONNECT_LIMIT).await;
+            let node = node.map_err(|error| error.to_string())?;
+            let told = node.client.note_backup(within(CONNECT_LIMIT), note.clone()).await;
+            told.map_err(|error| error.to_string())?
+        };
+        let Ok(runtime) = runtime() else { return };
+        runtime.block_on(async {
+            for (endpoint, status) in Client::new(self.options.clone()).status_of_all().await {
+                if status.is_ok()
+                    && let Err(reason) = tell(&endpoint).await
+                {
+                    drop(writeln!(
+                        io::stderr(),
+                        "warning: {endpoint} has not noted the backup: {reason}"
+                    ));
+                }
+            }
+        });
+    }
+
+    fn node_at(&self, endpoint: &Endpoint) -> Option<&NodeDescription> {
+        self.local.as_ref()?.nodes.iter().find(|node| node.endpoint() == *endpoint)
+    }
+}
+
+fn no_leader(reasons: &[String], is_alone: bool) -> CommandError {
+    CommandError::Failed(if is_alone {
+        format!("no leader answers, and no other node:\n{}", reasons.join("\n"))
+    } else {
+        "no leader answers, so the newest state is not known. Start the missing nodes; `outrigger \
+         status --all` shows them. If most nodes are lost for good, stop a remaining node, and begin \
+         a new cluster with its directory: outrigger node NEW_DIR --load OLD_DIR"
+            .to_owned()
+    })
+}
+
+impl Snapshot {
+    /// Returns the number of bytes. A node on this machine may have an earlier release, which sends
+    /// no snapshots; so its file is read.
+    pub(super) fn copy(&self, source: &Source, to: &mut File) -> io::Result<u64> {
+        if let Some(node) = source.node_at(&self.endpoint) {
+            let path = newest_snapshot(node)?;
+            let mut file = File::open(&path)?;
+            return check(&path).and_then(|()| io::copy(&mut file, to));
+        }
+        runtime()?.block_on(async {
+            let (endpoint, credentials) = (&self.endpoint, source.options.credentials.as_ref());
+            let node = connect_monitor(endpoint, credentials, CONNECT_LIMIT).await;
+            let (node, mut offset) = (node.map_err(io::Error::other)?, 0);
+            loop {
+                let piece =
+                    node.client.read_snapshot(within(MAX_DEADLINE), self.index, offset).await;
+                let silent = |error| format!("{endpoint} stops, or has an older release ({error})");
+                let piece = piece.map_err(silent).flatten().map_err(io::Error::other)?;
+                if piece.is_empty() {
+                    return Ok(offset);
+                }
+                to.write_all(&piece)?;
+                offset += piece.len() as u64;
+            }
+        })
+    }
+}
+
+fn newest_snapshot(node: &NodeDescription) -> io::Result<PathBuf> {
+    let directory = node.directory.join("raft/snapshots");
+    let files = fs::read_dir(&directory)?.flatten().map(|entry| entry.path());
+    let snapshots = files.filter(|path| path.extension().is_some_and(|end| end == "snapshot"));
+    // File names begin with the index, in a fixed length.
+    snapshots
+        .max()
+        .ok_or_else(|| io::Error::other(format!("there is no snapshot in {}", directory.display())))
+}
+
+/// Verifies all checksums.
+pub(super) fn check(snapshot: &Path) -> io::Result<()> {
+    let fault = storage::inspect(&RealDisk, snapshot).map_or_else(Some, |found| found.fault);
+    fault.map_or(Ok(()), |fault| Err(io::Error::other(fault)))
+}

@@ -1,0 +1,60 @@
+//! Loads a backup into a new copy of the state machine. That copy has no `raft`, so it fires no timer
+//! and carries out no effect.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use protocol::machine::KV_TYPE;
+use protocol::wall_clock_ms;
+use raft::snapshots::storage::{self, SnapshotReader};
+use raft::wal::RealDisk;
+
+use crate::check::executable::Process;
+use crate::commands::runtime;
+use crate::control::pause;
+use crate::maintenance::trial::Trial;
+use crate::supervisor::this_executable;
+
+const START_LIMIT: Duration = Duration::from_secs(30);
+const INTERVAL: Duration = Duration::from_millis(10);
+
+/// Without an executable and a program, the state machine is the key-value store.
+pub(super) fn load(
+    backup: &Path,
+    (executable, program): (Option<&Path>, &[String]),
+    flags: &str,
+) -> Result<(), String> {
+    let text = |error: &dyn std::fmt::Display| error.to_string();
+    let found = storage::inspect(&RealDisk, backup).map_err(|error| text(&error))?;
+    let is_kv = found.machine.is_some_and(|(name, _)| name == KV_TYPE);
+    let mut command: Vec<OsString> = match executable {
+        Some(file) => vec![std::path::absolute(file).map_err(|error| text(&error))?.into()],
+        None if program.is_empty() && !is_kv => {
+            return Err(
+                "the cluster runs a program. Add -- PROGRAM, or --executable FILE".to_owned()
+            );
+        }
+        None => {
+            vec![this_executable().map_err(|error| text(&error))?.into(), "state-machine".into()]
+        }
+    };
+    command.extend(flags.split_whitespace().map(OsString::from));
+    command.extend((!program.is_empty()).then(|| "--versions=false".into()));
+    let directory = tempfile::Builder::new().prefix("outrigger-trial-").tempdir();
+    let directory = directory.map_err(|error| text(&error))?;
+    let mut process =
+        Process::start(&command, directory.path(), program).map_err(|error| text(&error))?;
+
+    let (socket, since) = (directory.path().join("machine.sock"), Instant::now());
+    while !socket.exists() && !process.has_ended() && since.elapsed() < START_LIMIT {
+        pause(INTERVAL);
+    }
+    let state = SnapshotReader::open(&RealDisk, backup).map_err(|error| text(&error))?;
+    let loaded = runtime().map_err(|error| text(&error))?.block_on(async {
+        let trial = Trial::connect(socket, state.origin()).await?;
+        trial.restore(state, found.stored.meta.last).await?;
+        trial.query(wall_clock_ms()).await.map(drop)
+    });
+    loaded.map_err(|reason| text(&process.failure(reason)))
+}

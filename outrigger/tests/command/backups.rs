@@ -1,0 +1,70 @@
+//! `save` over the network, on a schedule, and with a trial.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use crate::harness::command::{Cluster, expect_outputs, fail, is_installed, outrigger, succeed};
+use crate::harness::wait::wait_until;
+
+#[test]
+fn slow_backups_with_a_token_are_tried_and_pruned_and_missed_when_they_stay_away() {
+    let cluster = Cluster::started(&["--nodes", "1"]);
+    cluster.client(&["put", "color", "blue"]);
+    let (directory, endpoint) =
+        (cluster.path("backups"), format!("127.0.0.1:{}", cluster.port(1, 4)));
+    let token = |role| cluster.control(&["token", role]).trim().to_owned();
+    let remote = ["save", &cluster.path("one"), "--endpoints", &endpoint, "--token"];
+    fail(&[&remote[..], &[&token("write")]].concat(), "admin");
+    assert!(cluster.client(&["status"]).contains("none is known to work"));
+
+    fs::create_dir(&directory).unwrap();
+    fs::write(format!("{directory}/mine.backup"), "").unwrap();
+    let words = ["save", &directory, "--every", "1s", "--keep", "2", "--endpoints", &endpoint];
+    let mut schedule = outrigger();
+    schedule.args(words).env("OUTRIGGER_TOKEN", token("admin"));
+    let mut schedule = schedule.stdout(Stdio::piped()).spawn().unwrap();
+    let lines: Vec<_> = BufReader::new(schedule.stdout.take().unwrap()).lines().take(4).collect();
+    schedule.kill().unwrap();
+    schedule.wait().unwrap();
+    let names: Vec<_> =
+        lines.iter().flatten().filter_map(|it| it.split([' ', ':']).nth(3)).collect();
+    let exists = |name| fs::exists(format!("{directory}/{name}")).unwrap();
+    assert_eq!([names[0], names[3], "mine.backup"].map(exists), [false, true, true], "{lines:?}");
+
+    cluster.control(&["kill", "1"]);
+    cluster.control(&["start", "1"]);
+    wait_until("they are missed", || cluster.client(&["status"]).contains("backups are overdue"));
+    assert!(cluster.client(&["status", "--all"]).contains("Last good backup: "));
+    expect_outputs(
+        cluster.directory.path(),
+        &[
+            ("outrigger save --data data --trial --pipe 'exit 3 | cat'", "exit status: 3"),
+            ("outrigger --data data status", "the last backup failed: cannot save to a command"),
+            ("outrigger save --data data --every 0 --pipe 'cat > $BACKUP_NAME'", "Saved and tried"),
+            ("outrigger raft snapshot inspect outrigger-*.backup && echo whole", "whole"),
+            ("outrigger --data data status | grep -c warning", "0"),
+            ("outrigger save --data data --every 1h -", "use --pipe"),
+            ("outrigger save --every 1h backups", "needs --data DIR or --endpoints"),
+        ],
+    );
+    let restored =
+        Cluster::started(&["--nodes", "1", "--load", &format!("{directory}/{}", names[3])]);
+    assert!(restored.client(&["get", "color"]).contains("blue"));
+}
+
+#[test]
+fn slow_backup_that_the_program_cannot_load_does_not_count() {
+    if !is_installed("python3") {
+        return;
+    }
+    let counter = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/counter.py");
+    let cluster = Cluster::started(&["--nodes", "1", "--", "python3", counter]);
+    let (good, bad, data) = (cluster.path("good"), cluster.path("bad"), cluster.data());
+    assert!(succeed(&["save", &good, "--trial", "--data", &data]).contains("passed its trial"));
+    let broken = ["save", &bad, "--trial", "--data", &data, "--", "python3", "-c", "1 / 0"];
+    fail(&broken, "ZeroDivisionError");
+    assert!(!fs::exists(&bad).unwrap() && fs::exists(bad + ".untried").unwrap());
+    let status = cluster.client(&["status"]);
+    assert!(status.contains(&format!("saved to {good}")) && status.contains("fails its trial"));
+}
