@@ -208,6 +208,8 @@ if [[ -n $all ]]; then
   wait_for_background
   stage page page
   stage alerts alerts
+  stage explain scripts/explain.py --seed 1 --outrigger "$target/release/outrigger"
+  stage full-disk scripts/full_disk.py --outrigger "$target/release/outrigger"
 fi
 
 printf '\n'
