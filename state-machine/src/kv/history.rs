@@ -176,10 +176,14 @@ impl<E: Engine> Batch<'_, E> {
         if revision > self.revision() {
             return Err(Refusal::FutureRevision.into());
         }
-        if revision <= self.ledger.first_revision.cast_signed() {
+        let Ledger { first_revision, began_empty_at, .. } = self.ledger;
+        // Nobody has compacted the first revision of a new store.
+        if revision
+            < first_revision.cast_signed().saturating_add((first_revision != began_empty_at).into())
+        {
             return Err(Refusal::Compacted.into());
         }
-        self.ledger.first_revision = revision.cast_unsigned();
+        (self.ledger.first_revision, self.ledger.began_empty_at) = (revision.cast_unsigned(), 0);
         Ok(self.trim()?)
     }
 

@@ -323,6 +323,14 @@ fn deletion_beyond_the_history_is_told_as_compacted_and_a_larger_one_is_refused(
     assert_eq!((events(&store, 73), events(&store, 74).unwrap().len()), (Err(74), 1));
 }
 
+/// Found by an example of the crate `etcd-client`.
+#[test]
+fn first_revision_of_a_new_store_can_be_compacted_once() {
+    let mut store = with_history();
+    let mut compact = || submit(&mut store, CompactionRequest { revision: 1 }).map(drop);
+    assert_eq!([compact(), compact()], [Ok(()), Err(Refusal::Compacted)]);
+}
+
 #[test]
 fn compaction_and_a_loaded_state_end_the_history() {
     let mut store = with_history();

@@ -43,7 +43,8 @@ pub(super) struct Ledger {
     pub(super) revision: u64,
     /// The history is complete from this revision on.
     pub(super) first_revision: u64,
-    /// Index at which the history has begun, if the store had no key then. Otherwise 0.
+    /// Index at which the history has begun, if the store had no key then. Otherwise, and after a
+    /// compaction, 0.
     pub(super) began_empty_at: u64,
     /// Number of the newest page.
     pub(super) newest_page: u64,

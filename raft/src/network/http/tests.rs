@@ -369,7 +369,7 @@ async fn bad_requests_are_refused_with_their_status() {
     let half_named = "Outrigger-Session: 0000000000000005";
     let nothing: &[&str] = &[];
     for (line, headers, status, kind) in [
-        ("GET /", nothing, 404, "no-such-route"),
+        ("GET /v1", nothing, 404, "no-such-route"),
         ("POST /v1/submit/", nothing, 404, "no-such-route"),
         ("GET /v1/submit", nothing, 405, "method-not-allowed"),
         ("POST /v1/kv/k", nothing, 405, "method-not-allowed"),
