@@ -24,7 +24,7 @@ pub(super) fn name_of_now() -> String {
     format!("outrigger-{}.backup", time.replace(':', ""))
 }
 
-/// Returns only after wrong usage, or if `every` is zero.
+/// Returns only if `every` is zero, or if the first backup fails: that is probably a mistake.
 pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError> {
     if !save.source.names_a_cluster() {
         // Any cluster that is started here later could be found in its place.
@@ -39,6 +39,7 @@ pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError
         print(&format!("The next backup is due in {}.\n", humantime::format_duration(wait)));
         pause(wait);
     }
+    let mut is_first = true;
     loop {
         let (began, name) = (Instant::now(), name_of_now());
         let file = directory.map(|directory| directory.join(&name));
@@ -56,7 +57,7 @@ pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError
                 }
                 every.saturating_sub(began.elapsed())
             }
-            Err(error) if every.is_zero() || matches!(error, CommandError::Usage(_)) => {
+            Err(error) if is_first || matches!(error, CommandError::Usage(_)) => {
                 return Err(error);
             }
             Err(error) => {
@@ -72,6 +73,7 @@ pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError
         if every.is_zero() {
             return Ok(ExitCode::SUCCESS);
         }
+        is_first = false;
         pause(next);
     }
 }

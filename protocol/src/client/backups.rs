@@ -64,7 +64,7 @@ impl Backups {
             (now_ms.saturating_sub(self.good.as_ref()?.0), self.every_s?.saturating_mul(1_000));
         (age_ms / OVERDUE_INTERVALS > every_ms).then(|| {
             let every = age_text(every_ms);
-            format!("backups are overdue: one is due every {every}. Start `outrigger save --every` again")
+            format!("backups are overdue: one is due every {every}. Check that `outrigger save --every` runs, and its token")
         })
     }
 }

@@ -61,7 +61,7 @@ impl Cause {
             Self::Removed => "was removed from the voters",
             Self::HandedOver => "handed over; its own log says why",
             Self::MajorityLost => {
-                "lost its majority, because other nodes were down, paused or stalled"
+                "lost its majority, because other nodes were stopped, down, paused or stalled"
             }
             Self::Network => "was cut off by the network: it ran, but did not reach a majority",
             Self::Silent => {
@@ -87,8 +87,10 @@ pub(super) fn elections<'a>(histories: &[History<'a>], nodes: usize) -> Vec<Elec
         let ((old_term, (before, ..)), (term, (leader, at_ms, without_leader_ms))) =
             (pair[0], pair[1]);
         let during = |(node, all): &History<'a>| (*node, of_term(all, old_term, term));
+        let stops = |(node, all): &History<'a>| Some((*node, stop_before(all, old_term)?));
+        let stopping: Vec<_> = histories.iter().filter_map(stops).collect();
         let histories: Vec<_> = histories.iter().map(during).collect();
-        let (cause, mut evidence) = cause(&histories, before, nodes);
+        let (cause, mut evidence) = cause(&histories, &stopping, before, nodes);
         evidence.sort_by_key(|(_, decision)| decision.at_ms);
         Election { at_ms, term, leader, before, without_leader_ms, cause, evidence }
     };
@@ -107,11 +109,23 @@ fn of_term(all: &[Decision], term: u64, next: u64) -> &[Decision] {
     &all[..all.iter().position(is_end).map_or(all.len(), |end| end + 1)]
 }
 
+/// Returns the stop that a node had begun when this term began. When a whole cluster stops, its nodes
+/// elect each other for a moment.
+fn stop_before(all: &[Decision], term: u64) -> Option<&Decision> {
+    let before = &all[..all.iter().position(|it| it.term >= term).unwrap_or(all.len())];
+    let last = before.iter().rfind(|it| matches!(it.what, What::Started | What::Stopping));
+    last.filter(|it| it.what == What::Stopping)
+}
+
 fn cause<'a>(
     histories: &[History<'a>],
+    stopping: &[Evidence<'a>],
     leader: &'a str,
     nodes: usize,
 ) -> (Cause, Vec<Evidence<'a>>) {
+    if stopping.iter().any(|(node, _)| *node == leader) {
+        return (Cause::Stopped, stopping.to_vec());
+    }
     let others: Vec<_> = histories.iter().filter(|(node, _)| *node != leader).copied().collect();
     let is_loss =
         |it: &&Decision| matches!(it.what, What::LeaderLost { .. } | What::HandsOver { .. });
@@ -150,7 +164,11 @@ fn cause<'a>(
     let broken =
         broken.map(|it| (leader, it)).or(recent(|it| matches!(it, What::MachineFails { .. })));
     let paused = recent(|it| matches!(it, What::Paused { .. }));
-    let (stalled, down) = (recent(|it| *it == What::DiskStalled), disrupted(&others, end.at_ms));
+    let stalled = recent(|it| *it == What::DiskStalled);
+    let mut down = disrupted(&others, end.at_ms);
+    down.extend(stopping.iter().filter(|(_, it)| end.at_ms <= it.at_ms + RECENT_MS));
+    down.sort_by_key(|(node, _)| *node);
+    down.dedup_by_key(|(node, _)| *node);
 
     let reason = if let What::Resigned { reason } = &end.what { &**reason } else { "" };
     let (cause, signs) = match &end.what {
@@ -253,6 +271,15 @@ mod tests {
         let decision =
             |((term, what), number)| Decision { number, at_ms: number * 1_000, term, what };
         all.zip(0..).map(decision).collect()
+    }
+
+    /// Found by trying `outrigger stop`: it blamed the network.
+    #[test]
+    fn leader_that_was_elected_while_it_stopped_is_not_cut_off() {
+        let (mut own, other) = (history("quorum"), history("lost"));
+        own[0].what = What::Stopping;
+        let histories = [("a", &own[..]), ("b", &other[..]), ("c", &other[..])];
+        assert_eq!(elections(&histories, 3)[0].cause, Cause::Stopped);
     }
 
     #[test]

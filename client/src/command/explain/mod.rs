@@ -66,7 +66,9 @@ impl Explain {
         }
         if let Some(name) = &self.node {
             let names = nodes.iter().map(|told| &*told.name).collect::<Vec<_>>().join(", ");
-            nodes.retain(|told| told.name.eq_ignore_ascii_case(name));
+            // `dev` numbers its nodes.
+            let meant = [name.clone(), format!("node{name}")];
+            nodes.retain(|told| meant.iter().any(|name| told.name.eq_ignore_ascii_case(name)));
             if nodes.is_empty() {
                 return Err(CliError::Usage(format!("there is no node {name:?}, only {names}")));
             }
