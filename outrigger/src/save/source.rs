@@ -124,7 +124,7 @@ impl Source {
             }
             let leaders = nodes.iter().map(|(_, it)| it).filter(|it| it.role == "leader");
             let Some(wanted) = leaders.max_by_key(|it| it.term).map(|it| it.commit_index) else {
-                return Err(no_leader(&reasons, nodes.is_empty()));
+                return Err(no_leader(reasons));
             };
             nodes.retain(|(endpoint, _)| self.local.is_none() || self.node_at(endpoint).is_some());
             // A snapshot slows its node down, and the leader has the most to do.
@@ -170,15 +170,11 @@ impl Source {
     }
 }
 
-fn no_leader(reasons: &[String], is_alone: bool) -> CommandError {
-    CommandError::Failed(if is_alone {
-        format!("no leader answers, and no other node:\n{}", reasons.join("\n"))
-    } else {
-        "no leader answers, so the newest state is not known. Start the missing nodes; `outrigger \
-         status --all` shows them. If most nodes are lost for good, stop a remaining node, and begin \
-         a new cluster with its directory: outrigger node NEW_DIR --load OLD_DIR"
-            .to_owned()
-    })
+fn no_leader(reasons: Vec<String>) -> CommandError {
+    let advice = "no leader answers, so the newest state is not known. Start the missing nodes; \
+        `outrigger status --all` shows them. If most nodes are lost for good, stop a remaining node, and \
+        begin a new cluster with its directory: outrigger node NEW_DIR --load OLD_DIR";
+    CommandError::Failed([vec![advice.to_owned()], reasons].concat().join("\n"))
 }
 
 impl Snapshot {
