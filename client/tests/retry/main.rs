@@ -60,9 +60,10 @@ async fn wait_while(condition: impl Fn() -> bool) {
     }
 }
 
-/// An address where nothing listens.
+/// An address where nothing listens. On 127.0.0.1, the node of another test could get the port.
 async fn dead() -> Endpoint {
-    Fake::start().await.crash().await
+    let freed = Fake::start().await.crash().await.to_string();
+    Endpoint::Tcp(freed.replace("127.0.0.1", "127.0.0.2"))
 }
 
 #[tokio::test]
