@@ -48,9 +48,14 @@ fn slow_explain_tells_a_transfer_from_a_stop_and_a_kill_also_after_restarts() {
         all["elections"][0].clone()
     };
     for (fault, cause) in [("transfer", "operator"), ("stop", "stopped"), ("kill", "killed")] {
-        wait_until("all is well", || json(&cluster, &["top"])["verdict"] == "well");
-        let nodes = json(&cluster, &["top"])["nodes"].as_array().unwrap().clone();
-        let old = nodes.iter().find(|node| node["role"] == "leader").unwrap();
+        // An overview can be older than the last election.
+        let mut old = Value::Null;
+        wait_until("all is well with the last leader", || {
+            let all = json(&cluster, &["top"]);
+            let mut nodes = all["nodes"].as_array().into_iter().flatten();
+            old = nodes.find(|node| node["role"] == "leader").cloned().unwrap_or_default();
+            all["verdict"] == "well" && old["term"].as_u64() >= last()["term"].as_u64().or(Some(1))
+        });
         let (name, term) = (old["name"].as_str().unwrap(), old["term"].as_u64());
         if fault == "transfer" {
             cluster.control(&["transfer"]);
