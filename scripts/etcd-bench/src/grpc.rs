@@ -12,6 +12,8 @@ use raft_client::bench::{BenchError, Kind};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::gathered::Gathered;
+
 /// Before each message: a flag for compression, and the size.
 const PREFIX_BYTES: usize = 5;
 /// So large that flow control does not slow a server down.
@@ -34,7 +36,7 @@ impl Connection {
         stream.set_nodelay(true).map_err(broken)?;
         let mut builder = h2::client::Builder::new();
         builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
-        let (sender, connection) = builder.handshake(stream).await.map_err(broken)?;
+        let (sender, connection) = builder.handshake(Gathered(stream)).await.map_err(broken)?;
         // The calls report its error.
         tokio::spawn(connection);
         Ok(Self { sender, authority, limit })

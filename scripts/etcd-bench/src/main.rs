@@ -3,6 +3,7 @@
 
 mod bare_log;
 mod etcd;
+mod gathered;
 mod grpc;
 mod http_port;
 mod proto;
