@@ -166,13 +166,15 @@ class Cluster:
 
     def suffer(self, fault: Fault) -> str:
         machine, first = self.victim(fault), len(self.writes) - 1
+        # If the leader of the store goes too, all leases get their full time again.
+        where = machine.name + (", leader of the store" if machine.store_leads() else "")
         with self.suffering(fault, machine):
             time.sleep(fault.seconds)
         self.heal()
         writes = sorted(self.writes[first:])
         outage_s = max(b.acknowledged - a.acknowledged for a, b in itertools.pairwise(writes))
         self.outages_s[fault.row()].append(outage_s)
-        what = f"{fault.action} {fault.part} ({machine.name}) for {fault.seconds:.0f} s"
+        what = f"{fault.action} {fault.part} ({where}) for {fault.seconds:.0f} s"
         return f"{what}: {outage_s:.1f} s without writes, then {writes[-1].primary}"
 
     def report(self) -> bool:
