@@ -5,7 +5,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use clap::ValueEnum;
 use serde::Serialize;
-use tracing::{Level, Metadata};
+use tracing::{Level, Metadata, Subscriber};
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -44,18 +44,27 @@ pub enum LogFormat {
 
 /// Starts logging to standard error. Call it once.
 pub fn install(common: &Common) {
-    // The filter was checked before. If it is invalid anyway, only errors are logged.
     let text = with_level(&common.log);
+    let (subscriber, handle) = subscriber(&text, common.log_format);
+    subscriber.init();
+    INSTALLED.get_or_init(|| Installed { handle, text: Mutex::new(text) });
+}
+
+fn subscriber(
+    filter: &str,
+    format: LogFormat,
+) -> (impl Subscriber + Send + Sync + use<>, reload::Handle<EnvFilter, Registry>) {
+    // The filter was checked before. If it is invalid anyway, only errors are logged.
     let (filter, handle) =
-        reload::Layer::new(parse(&text).unwrap_or_else(|_| EnvFilter::new("error")));
+        reload::Layer::new(parse(filter).unwrap_or_else(|_| EnvFilter::new("error")));
     let lines = fmt::layer().with_writer(log_file::writer());
-    let lines = match common.log_format {
+    let lines = match format {
         LogFormat::Text => lines.with_ansi(std::io::stderr().is_terminal()).boxed(),
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
-    let lines = lines.with_filter(filter_fn(has_no_client_data));
-    tracing_subscriber::registry().with(filter).with(lines).with(RecentLines).init();
-    INSTALLED.get_or_init(|| Installed { handle, text: Mutex::new(text) });
+    // With a filter for only one layer, each hidden line would ask all filters, each time.
+    let filtered = Registry::default().with(filter).with(filter_fn(has_no_client_data));
+    (filtered.with(lines).with(RecentLines), handle)
 }
 
 /// Returns false for lines that can contain keys from the key-value store. The storage engine
@@ -138,6 +147,15 @@ mod tests {
             assert!(!tracing::enabled!(target: TARPC, Level::ERROR));
             assert!(tracing::enabled!(target: "raft::network::peers", Level::INFO));
         });
+    }
+
+    /// Found in a profile: the hidden lines of HTTP/2 took a fifth of the leader's time.
+    #[test]
+    fn hidden_lines_cost_no_call_of_the_filter() {
+        let (subscriber, handle) = subscriber(DEFAULT_FILTER, LogFormat::Text);
+        assert_eq!(subscriber.max_level_hint(), Some(Level::INFO.into()));
+        handle.reload(parse("h2=trace").unwrap()).unwrap();
+        assert_eq!(subscriber.max_level_hint(), Some(Level::TRACE.into()));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -131,13 +132,10 @@ impl Port {
             stopping: stopping.clone(),
         });
         let service = service_fn(|request| {
-            let peer = Arc::clone(&peer);
-            async move {
-                let backlog = peer.server.backlog.clone();
-                Ok::<_, Infallible>(
-                    routes::serve(peer, request).await.map(|body| Held { body, backlog }),
-                )
-            }
+            let backlog = peer.server.backlog.clone();
+            // The library moves this future several times.
+            Box::pin(routes::serve(Arc::clone(&peer), request))
+                .map(|answer| Ok::<_, Infallible>(answer.map(|body| Held { body, backlog })))
         });
         let is_a_stranger = async {
             sleep(self.idle_timeout).await;
