@@ -218,7 +218,13 @@ def check_sales(cinema: Cinema) -> None:
     print(f"{len(mails)} mails with {len(ids)} different ids")
     if twice or lost or not sold or not len(sold) == len(ids) == len(set(mails)):
         sys.exit(f"FAILED: sold twice: {twice[:9]}; lost: {sorted(lost)[:9]}")
-    if cinema.command("compare").wait():
+
+    def differ() -> bool:
+        return "the copies differ" in (cinema.root / "commands.log").read_text()
+
+    # A program that has just restarted has no checksum yet.
+    until("all copies are compared", lambda: cinema.command("compare").wait() == 0 or differ())
+    if differ():
         sys.exit("FAILED: the copies differ; see commands.log")
 
 
