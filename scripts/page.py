@@ -154,7 +154,12 @@ def program(page: Page, cluster: Cluster, given: argparse.Namespace) -> None:
     expect(page.locator("#effect-rows")).to_contain_text("<b>no mail server</b>")
     page.get_by_role("button", name="Ask the program").click()
     expect(page.locator("#query-answer")).to_contain_text("sold")
-    cluster.run("submit", "--timeout-ms", "500", "crash")
+
+    def is_broken() -> bool:  # On a busy machine, an attempt can end before it reaches the log.
+        cluster.run("submit", "--timeout-ms", "500", "crash")
+        return page.locator("#headline.failing").count() > 0
+
+    until("the program fails", is_broken)
     expect(page.locator("#headline.failing")).to_contain_text("Writes fail")
     expect(page.locator("#nodes")).to_contain_text("breaks the program each time")
     look(page, "program", given.screenshots)

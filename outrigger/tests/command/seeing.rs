@@ -18,11 +18,11 @@ fn every_node_shows_who_was_refused_what_and_the_size_of_the_store() {
     assert_eq!(ask(&cluster, 2, "POST /v1/submit", &[], "INCR name").status, 422);
     let overview = |node| ask(&cluster, node, "GET /v1/overview", &[], "").body;
     for node in 1..=3 {
+        let mut all = Value::Null;
         wait_until("all is well, and counted", || {
-            let all: Value = serde_json::from_str(&overview(node)).unwrap();
+            all = serde_json::from_str(&overview(node)).unwrap();
             all["verdict"] == "well" && all["machine"]["size"]["bytes"] == 11
         });
-        let all: Value = serde_json::from_str(&overview(node)).unwrap();
         let refused = &all["commands"][0];
         let found = ["command", "outcome", "node", "client"].map(|name| refused[name].clone());
         assert_eq!(found, ["INCR name 1", "refused", "node2", "HTTP"], "{all}");
@@ -31,8 +31,10 @@ fn every_node_shows_who_was_refused_what_and_the_size_of_the_store() {
     wait_until("the metric has the count", || {
         ask(&cluster, 1, "GET /metrics", &[], "").body.contains("\noutrigger_store_keys 1\n")
     });
-    let top = cluster.client(&["top"]);
-    assert!(top.starts_with("Writes work") && top.contains(r"PUT name \u{1b}[2Jann"), "{top}");
+    wait_until("top shows the command as text", || {
+        let top = cluster.client(&["top"]);
+        top.starts_with("Writes work") && top.contains(r"PUT name \u{1b}[2Jann")
+    });
 
     let page = ask(&cluster, 1, "GET /", &[], "");
     assert!(page.headers["content-security-policy"].contains("frame-ancestors 'none'"));
