@@ -152,6 +152,11 @@ impl Foreground {
                     let text = "the cluster is running without --etcd. Stop it first";
                     return Err(CommandError::Failed(text.to_owned()));
                 }
+                if cluster.programs.flags() != started.programs.flags() {
+                    print(
+                        "warning: the cluster is running with other flags, and keeps them. Stop it first\n",
+                    );
+                }
                 cluster.is_temporary = started.is_temporary;
                 start_missing(&mut found, usize::from(cluster.nodes))?;
                 return Ok(Self { cluster, found, is_owner: false, detach: true });

@@ -94,6 +94,10 @@ impl Programs {
         }
     }
 
+    pub(crate) fn flags(&self) -> [&str; 3] {
+        [&self.raft_flags, &self.member_flags, &self.state_machine_flags]
+    }
+
     /// Checks that the program exists, and that the system can run it.
     pub(crate) fn check(&self) -> Result<(), CommandError> {
         let file = self.executable.as_deref().or(self.program.first().map(Path::new));

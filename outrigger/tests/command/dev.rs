@@ -25,7 +25,8 @@ fn cluster_survives_the_loss_of_its_leader_and_grows() {
     cluster.control(&["kill", "leader"]);
     assert_eq!(cluster.client(&["get", "color"]), "blue\n");
     assert_eq!(cluster.pids().len(), 7, "the supervisor and two nodes");
-    cluster.start(&["--nodes", "4"]);
+    assert!(!cluster.start(&["--nodes", "4"]).contains("other flags"));
+    assert!(cluster.start(&["--raft-flags=--quota-mib=9"]).contains("running with other flags"));
     assert_eq!(cluster.pids().len(), 13, "stopped and missing nodes were started");
     cluster.control(&["add"]);
     cluster.control(&["kill", "node5", "raft"]);
