@@ -110,7 +110,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.name }} of cluster {{ $labels.cluster }} is {{ $value | humanizePercentage }} full"
-          description: Free some space, or enlarge the disk. Writes are refused from 87.5 %. Do not delete files in DIR/raft.
+          description: Free some space, or enlarge the disk. Writes are refused below 256 MiB free. Do not delete files in DIR/raft.
 
       - alert: OutriggerQuotaNearlyFull
         expr: |

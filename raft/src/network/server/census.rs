@@ -21,7 +21,8 @@ const PAUSE: (Duration, u32) = (Duration::from_secs(1), 100);
 /// The same with a quota. The store can grow beyond it for this long.
 const QUOTA_PAUSE: (Duration, u32) = (Duration::from_millis(200), 10);
 
-/// A count can also take long because the store did not answer.
+/// A count can also take long because the store did not answer. So a large store can take more than
+/// its share.
 const MAX_PAUSE: Duration = Duration::from_mins(5);
 
 impl ClientServer {
