@@ -106,6 +106,9 @@ pub(crate) struct NodeDescription {
     /// The state machine, if it is one in Rust.
     #[serde(default)]
     pub(crate) executable: Option<PathBuf>,
+    /// Relative paths of both begin here.
+    #[serde(default)]
+    pub(crate) working_directory: Option<PathBuf>,
     pub(crate) processes: Vec<ProcessDescription>,
 }
 

@@ -59,9 +59,14 @@ impl Process {
         command: &[OsString],
         directory: &Path,
         program: &[String],
+        working_directory: Option<&Path>,
     ) -> std::io::Result<Self> {
         let log = File::create(directory.join("log"))?;
-        let child = Command::new(&command[0])
+        let mut child = Command::new(&command[0]);
+        if let Some(working_directory) = working_directory {
+            child.current_dir(working_directory);
+        }
+        let child = child
             .args(&command[1..])
             .arg("--data-dir")
             .arg(directory)
@@ -106,7 +111,7 @@ impl Drop for Process {
 impl Executable {
     pub(super) fn launch(command: &[OsString], directory: &Path) -> Result<Self, MachineError> {
         let runtime = runtime().map_err(failed)?;
-        let mut process = Process::start(command, directory, &[]).map_err(failed)?;
+        let mut process = Process::start(command, directory, &[], None).map_err(failed)?;
         let (socket, since) = (Endpoint::Unix(directory.join("machine.sock")), Instant::now());
         let client = loop {
             let connecting = contract::connect(&socket, OWNER.cluster, OWNER.node, BOOT, LIMIT);

@@ -149,14 +149,19 @@ impl Save {
 
     fn try_out(&self, source: &Source, backup: &Path) -> Result<(), String> {
         let machine = self.machine(source);
-        if machine != (self.executable.as_deref(), &self.program[..]) && !source.is_of_this_user() {
+        let is_of_node = machine != (self.executable.as_deref(), &self.program[..]);
+        if is_of_node && !source.is_of_this_user() {
             return Err(
                 "the program of another user is not run unasked. Run `save` as the user of \
                         the node, or add -- PROGRAM"
                     .to_owned(),
             );
         }
-        trial::load(backup, machine, self.state_machine_flags.as_deref().unwrap_or_default())
+        let node = source.local_node().filter(|_| is_of_node);
+        let place = node.and_then(|node| node.working_directory.as_deref());
+        // A node can have inherited a directory that its user cannot enter.
+        let place = place.filter(|place| place.join(".").is_dir());
+        trial::load(backup, machine, self.state_machine_flags.as_deref().unwrap_or_default(), place)
     }
 
     /// Returns the executable and the program. The key-value store has neither.

@@ -57,9 +57,7 @@ pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError
                 }
                 every.saturating_sub(began.elapsed())
             }
-            Err(error) if is_first || matches!(error, CommandError::Usage(_)) => {
-                return Err(error);
-            }
+            Err(error) if is_first => return Err(error),
             Err(error) => {
                 let next = every.min(RETRY);
                 drop(writeln!(
@@ -103,9 +101,9 @@ fn prepare(directory: &Path) -> Result<File, CommandError> {
 
 /// Backups of other clusters stay. If the clock was set back, `newest` does not have the last name.
 fn delete_oldest(directory: &Path, newest: &Path, keep: usize) {
-    let origin = |file: &Path| SnapshotReader::open(&RealDisk, file).ok().map(|it| it.origin());
+    let cluster = |file: &Path| SnapshotReader::open(&RealDisk, file).ok().map(|it| it.cluster());
     let others = backups_in(directory).into_iter().rev().filter(|file| file != newest);
-    for old in others.filter(|file| origin(file) == origin(newest)).skip(keep - 1) {
+    for old in others.filter(|file| cluster(file) == cluster(newest)).skip(keep - 1) {
         if let Err(error) = fs::remove_file(&old) {
             drop(writeln!(io::stderr(), "warning: cannot delete {}: {error}", old.display()));
         }

@@ -130,6 +130,10 @@ impl Source {
             // A snapshot slows its node down, and the leader has the most to do.
             nodes.sort_by_key(|(_, status)| status.role == "leader");
             for (endpoint, status) in nodes {
+                if self.local.is_none() && !self.sends_snapshots(&endpoint).await {
+                    reasons.push(format!("{}: it stops, or has an older release", status.name));
+                    continue;
+                }
                 match take_snapshot(&client_at(&self.options, endpoint.clone()), wanted).await {
                     Ok(index) => return Ok(Snapshot { index, endpoint }),
                     Err(error) => reasons.push(format!("{}: {error}", status.name)),
@@ -139,6 +143,15 @@ impl Source {
             let reasons = reasons.join("\n");
             Err(CommandError::Failed(format!("no node{here} can take a snapshot:\n{reasons}")))
         })
+    }
+
+    async fn sends_snapshots(&self, endpoint: &Endpoint) -> bool {
+        let credentials = self.options.credentials.as_ref();
+        let Ok(node) = connect_monitor(endpoint, credentials, CONNECT_LIMIT).await else {
+            return false;
+        };
+        // No snapshot has this index, but only a node that knows the call says so.
+        node.client.read_snapshot(within(CONNECT_LIMIT), u64::MAX, 0).await.is_ok()
     }
 
     /// Tells every node that answers. The backup is as good without that.
@@ -153,9 +166,8 @@ impl Source {
         let Ok(runtime) = runtime() else { return };
         runtime.block_on(async {
             for (endpoint, status) in Client::new(self.options.clone()).status_of_all().await {
-                if status.is_ok()
-                    && let Err(reason) = tell(&endpoint).await
-                {
+                let told = if status.is_ok() { tell(&endpoint).await } else { status.map(drop) };
+                if let Err(reason) = told {
                     drop(writeln!(
                         io::stderr(),
                         "warning: {endpoint} has not noted the backup: {reason}"

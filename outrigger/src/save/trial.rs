@@ -19,17 +19,22 @@ use crate::supervisor::this_executable;
 const START_LIMIT: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_millis(10);
 
-/// Without an executable and a program, the state machine is the key-value store.
+/// Without an executable and a program, the state machine is the key-value store. Their relative paths
+/// begin in `working_directory`.
 pub(super) fn load(
     backup: &Path,
     (executable, program): (Option<&Path>, &[String]),
     flags: &str,
+    working_directory: Option<&Path>,
 ) -> Result<(), String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let found = storage::inspect(&RealDisk, backup).map_err(|error| text(&error))?;
     let is_kv = found.machine.is_some_and(|(name, _)| name == KV_TYPE);
     let mut command: Vec<OsString> = match executable {
-        Some(file) => vec![std::path::absolute(file).map_err(|error| text(&error))?.into()],
+        Some(file) => {
+            let file = working_directory.unwrap_or(Path::new("")).join(file);
+            vec![std::path::absolute(file).map_err(|error| text(&error))?.into()]
+        }
         None if program.is_empty() && !is_kv => {
             return Err(
                 "the cluster runs a program. Add -- PROGRAM, or --executable FILE".to_owned()
@@ -43,8 +48,8 @@ pub(super) fn load(
     command.extend((!program.is_empty()).then(|| "--versions=false".into()));
     let directory = tempfile::Builder::new().prefix("outrigger-trial-").tempdir();
     let directory = directory.map_err(|error| text(&error))?;
-    let mut process =
-        Process::start(&command, directory.path(), program).map_err(|error| text(&error))?;
+    let mut process = Process::start(&command, directory.path(), program, working_directory)
+        .map_err(|error| text(&error))?;
 
     let (socket, since) = (directory.path().join("machine.sock"), Instant::now());
     while !socket.exists() && !process.has_ended() && since.elapsed() < START_LIMIT {

@@ -453,6 +453,7 @@ impl Node {
             key_file: absolute(&key_file),
             program: self.settings.programs.program.clone(),
             executable: self.settings.programs.executable.clone(),
+            working_directory: std::env::current_dir().ok().filter(|it| it.to_str().is_some()),
             processes: self.processes.iter().map(Process::describe).collect(),
         }
     }

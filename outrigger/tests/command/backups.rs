@@ -51,6 +51,26 @@ fn slow_backups_with_a_token_are_tried_and_pruned_and_missed_when_they_stay_away
     let restored =
         Cluster::started(&["--nodes", "1", "--load", &format!("{directory}/{}", names[3])]);
     assert!(restored.client(&["get", "color"]).contains("blue"));
+    let own = restored.path("backups");
+    fs::create_dir(&own).unwrap();
+    let foreign = format!("{own}/outrigger-2020-01-01T000000Z.backup");
+    fs::rename(format!("{directory}/{}", names[3]), &foreign).unwrap();
+    restored.control(&["save", &own, "--every", "0", "--keep", "1"]);
+    assert!(fs::exists(foreign).unwrap(), "a loaded cluster keeps the backups of its source");
+}
+
+#[test]
+fn slow_trial_finds_the_program_from_another_directory() {
+    if !is_installed("python3") {
+        return;
+    }
+    let cluster = Cluster::new();
+    let counter = "../examples/python/counter.py";
+    cluster.start(&["--nodes", "1", "--", "python3", counter]);
+    expect_outputs(
+        cluster.directory.path(),
+        &[("outrigger save --data data --trial good", "passed its trial")],
+    );
 }
 
 #[test]

@@ -42,6 +42,11 @@ impl SnapshotReader {
         Ok(Self { file, path: path.to_owned(), bytes, progress, head })
     }
 
+    /// Returns the id of the cluster that took the snapshot.
+    pub fn cluster(&self) -> u128 {
+        self.head.cluster
+    }
+
     /// Returns the id of the cluster in which this state began.
     pub fn origin(&self) -> u128 {
         self.head.origin
