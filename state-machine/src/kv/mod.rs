@@ -196,6 +196,8 @@ mod lease_tests;
 #[cfg(test)]
 mod model_tests;
 #[cfg(test)]
+mod page_tests;
+#[cfg(test)]
 mod stream_tests;
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::position::FORMAT;
+use super::position::{FORMAT_WITH_PAGES, Position};
 use crate::machine::MachineError;
 
 const DOING: &str = "opening the store";
@@ -26,19 +26,20 @@ pub(super) fn damaged(path: &Path, what: &str) -> MachineError {
 
 /// Refuses the data of a newer version.
 pub(super) fn check_format(path: &Path, format: u8) -> Result<(), MachineError> {
-    if format <= FORMAT {
+    if format <= FORMAT_WITH_PAGES {
         return Ok(());
     }
     Err(MachineError::UnknownFormat(format!(
-        "{} has format {format}, but this version reads up to format {FORMAT}. Use a newer version",
+        "{} has format {format}, but this version reads up to format {FORMAT_WITH_PAGES}. Use a \
+         newer version",
         path.display()
     )))
 }
 
-/// Notes that the store is durable up to `index`. The note itself need not be durable: an older
+/// Notes that the store is durable up to `position`. The note itself need not be durable: an older
 /// note, or none, only proves less.
-pub(super) fn note_synced(directory: &Path, index: u64) {
-    let mut bytes = [&[FORMAT][..], &index.to_le_bytes()].concat();
+pub(super) fn note_synced(directory: &Path, position: Position) {
+    let mut bytes = [&[position.format][..], &position.applied.index.to_le_bytes()].concat();
     bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
     drop(open_to_write(&directory.join(SYNCED)).and_then(|file| file.write_all_at(&bytes, 0)));
 }

@@ -7,11 +7,10 @@ use std::thread::{Builder, JoinHandle};
 use fjall::PersistMode;
 
 use super::overlay::Overlay;
-use super::position::Position;
 use super::store::Store;
 use crate::machine::{LogId, MachineError};
 
-type Written = Result<Position, MachineError>;
+type Written = Result<Store, MachineError>;
 
 /// One batch on its way to the store. Dropping it waits for its end.
 pub(super) struct Flush {
@@ -35,7 +34,7 @@ impl Flush {
                 if is_synced {
                     store.sync(PersistMode::SyncData)?;
                 }
-                Ok(store.position)
+                Ok(store)
             }
         };
         let thread = Builder::new().name("store".to_owned()).spawn(job()).ok();
@@ -47,7 +46,7 @@ impl Flush {
         self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// Waits for the end. Returns the new position of the store.
+    /// Waits for the end. Returns the store with the batch.
     pub(super) fn finish(mut self) -> Written {
         match self.thread.take() {
             Some(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),

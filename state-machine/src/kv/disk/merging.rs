@@ -1,7 +1,8 @@
 //! When the new tables of the store are merged into the older ones.
 //!
 //! For writes, that should be rare. But an iterator must search each new table. So they are merged
-//! early once the iterators have spent about as much time on them as the merge takes.
+//! early once the iterators have spent about as much time on them as the merge takes. A large memtable
+//! counts as such a table, because an iterator passes all its old values of a key.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{Builder, JoinHandle};
@@ -17,6 +18,8 @@ const NEW_TABLES: u8 = 12;
 const FEW_NEW_TABLES: u8 = 2;
 /// Size of the first level below the new tables.
 const LEVEL_BYTES: u64 = 96 << 20;
+/// A memtable of this size is large.
+const LARGE_MEMTABLE_BYTES: u64 = 512 << 10;
 /// An early merge begins after this many searches in new tables.
 const SEARCHES: usize = 20_000;
 
@@ -39,15 +42,22 @@ impl EarlyMerges {
     pub(super) fn note_iterator(&self, database: &Database, keyspace: &Keyspace) {
         let (searches, thread) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let tables = keyspace.l0_table_count();
-        *searches = if tables < FEW_NEW_TABLES.into() { 0 } else { *searches + tables };
+        let is_large = keyspace.tree.active_memtable().size() >= LARGE_MEMTABLE_BYTES;
+        let is_quick = tables < FEW_NEW_TABLES.into() && !is_large;
+        *searches = if is_quick { 0 } else { *searches + tables + usize::from(is_large) };
         if *searches < SEARCHES || thread.as_ref().is_some_and(|it| !it.is_finished()) {
             return;
         }
-        let tree = keyspace.tree.clone();
+        let keyspace = keyspace.clone();
         let unused_below = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
         let merge = move || {
+            let merged = if is_large {
+                keyspace.rotate_memtable().map(drop)
+            } else {
+                keyspace.tree.compact(at(FEW_NEW_TABLES), unused_below).map_err(Into::into)
+            };
             // The old tables stay in use. The next usual merge meets the same error, and reports it.
-            if let Err(error) = tree.compact(at(FEW_NEW_TABLES), unused_below) {
+            if let Err(error) = merged {
                 tracing::debug!(%error, "cannot merge the new tables early");
             }
         };

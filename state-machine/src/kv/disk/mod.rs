@@ -5,7 +5,7 @@
 //! | name | content |
 //! |---|---|
 //! | `current` | number of the store in use, in decimal |
-//! | `store-N` | a fjall database with the keyspace `kv` |
+//! | `store-N` | a fjall database with the keyspace `kv`; in it, the directory of the [`pages`] |
 //! | `synced` | format (1 byte), an index that the store has at least (8 bytes), CRC32C of both |
 //! | `opening` | exists while the store is opened |
 //!
@@ -26,6 +26,7 @@
 //! | `0x00` | applied term and index (8 bytes each, little-endian), format (1 byte), number of the last batch (8 bytes) |
 //! | `0x00`, number of a batch (big-endian) | empty; see [`position`] |
 //! | `0x01`, user's key | index of the last change, user's value |
+//! | `0x02`, key of a page | its [place](pages::Place); it hides a value under `0x01` |
 //!
 //! All are in one keyspace and one write batch, so they agree after a crash. A separate keyspace
 //! for the log id would be flushed rarely, and keep old journals alive.
@@ -36,6 +37,7 @@ mod flush;
 mod loading;
 mod merging;
 mod overlay;
+mod pages;
 mod position;
 mod store;
 
@@ -68,6 +70,8 @@ pub struct DiskEngine {
     store: Store,
     /// Changes that are not in the store yet.
     overlay: Overlay,
+    /// The last batch of the store. Keys that change often need no search there.
+    written: Overlay,
     applied: LogId,
     durable_index: u64,
     restoring: Option<Loading>,
@@ -90,13 +94,14 @@ impl DiskEngine {
         store.sync(PersistMode::SyncAll)?;
         sync_directory(directory).map_err(MachineError::storage("opening the store"))?;
         let durable_index = applied.index;
-        note_synced(directory, durable_index);
+        note_synced(directory, store.position);
         Ok(DiskEngine {
             directory: directory.to_owned(),
             flush: None,
             owes_sync: false,
             store,
             overlay: Overlay::default(),
+            written: Overlay::default(),
             applied,
             durable_index,
             restoring: None,
@@ -118,11 +123,14 @@ impl DiskEngine {
 
     fn finish_flush(&mut self) -> Result<(), MachineError> {
         let Some(flush) = self.flush.take() else { return Ok(()) };
-        let is_synced = flush.is_synced;
-        self.store.position = flush.finish()?;
+        let (is_synced, changes) = (flush.is_synced, flush.changes.clone());
+        self.store = flush.finish()?;
+        if !changes.changes().is_empty() {
+            self.written = changes;
+        }
         if is_synced {
             self.durable_index = self.store.position.applied.index;
-            note_synced(&self.directory, self.durable_index);
+            note_synced(&self.directory, self.store.position);
         }
         Ok(())
     }
@@ -184,7 +192,8 @@ impl Engine for DiskEngine {
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, MachineError> {
-        match self.overlay.get(key).or_else(|| self.flush.as_ref()?.changes.get(key)) {
+        let flushed = || self.flush.as_ref()?.changes.get(key);
+        match self.overlay.get(key).or_else(flushed).or_else(|| self.written.get(key)) {
             Some(change) => Ok(change.clone()),
             None => self.store.get(key),
         }
@@ -248,9 +257,10 @@ impl Engine for DiskEngine {
         let Some(loading) = self.restoring.take() else { return Ok(()) };
         let old = std::mem::replace(&mut self.store, loading.into_store());
         self.overlay.clear();
+        self.written.clear();
         self.applied = applied;
         self.durable_index = applied.index;
-        note_synced(&self.directory, self.durable_index);
+        note_synced(&self.directory, self.store.position);
         crash_point("switched");
         old.remove();
         Ok(())

@@ -9,8 +9,10 @@ use bytes::Buf;
 
 use crate::machine::LogId;
 
-/// Format of the store. Format 2 has no links. In format 1, values have no index either.
+/// Format of a new store. Format 2 has no links. In format 1, values have no index either.
 pub(super) const FORMAT: u8 = 3;
+/// The newest format. A store has it from its first file of [pages](super::pages) on.
+pub(super) const FORMAT_WITH_PAGES: u8 = 4;
 /// Key of the position, and prefix of the links.
 pub(super) const POSITION_KEY: [u8; 1] = [0];
 
@@ -19,7 +21,7 @@ pub(super) struct Position {
     pub(super) applied: LogId,
     pub(super) format: u8,
     /// Number of batches that have written a link.
-    batches: u64,
+    pub(super) batches: u64,
 }
 
 impl Position {
@@ -28,7 +30,7 @@ impl Position {
 
     /// Returns the position after one more batch.
     pub(super) fn next(self, applied: LogId) -> Position {
-        Position { applied, format: FORMAT, batches: self.batches + 1 }
+        Position { applied, format: self.format.max(FORMAT), batches: self.batches + 1 }
     }
 
     /// Keys of the links that an intact store has, in ascending order.
@@ -48,7 +50,11 @@ impl Position {
     pub(super) fn decode(mut bytes: &[u8]) -> Option<Position> {
         let (term, index) = (bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
         let format = bytes.try_get_u8().unwrap_or(1);
-        let batches = if format == FORMAT { bytes.try_get_u64_le().ok()? } else { 0 };
+        let batches = if (FORMAT..=FORMAT_WITH_PAGES).contains(&format) {
+            bytes.try_get_u64_le().ok()?
+        } else {
+            0
+        };
         Some(Position { applied: LogId { term, index }, format, batches })
     }
 }

@@ -7,19 +7,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode};
+use fjall::{
+    CompressionType, Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode,
+};
 use lsm_tree::{AbstractTree, Guard};
 
 use super::checks::{check_format, check_manifests, damaged};
 use super::directory::store_path;
 use super::merging::{self, EarlyMerges};
-use super::position::{POSITION_KEY, Position};
+use super::pages::Pages;
+use super::position::{FORMAT_WITH_PAGES, POSITION_KEY, Position};
 use crate::crash_point::crash_point;
 use crate::kv::engine::{Changes, Pair, Pairs};
+use crate::kv::own;
 use crate::machine::{LogId, MachineError};
 
 const KEYSPACE: &str = "kv";
 const USER_PREFIX: u8 = 1;
+const PLACE_PREFIX: u8 = 2;
 
 /// With one worker, the journal grows past its limit, and the next start replays it for 30 seconds.
 /// The first of several workers only flushes, and it spins while all the others are compacting.
@@ -32,12 +37,13 @@ const CACHE_BYTES: u64 = 64 << 20;
 /// Only damage leads beyond it. At twice this number, fjall panics at each write.
 const MAX_SEQUENCE_NUMBER: u64 = 1 << 62;
 
-/// Clones share the database, but not the position.
+/// Clones share the database, but not the position and the pages.
 #[derive(Clone)]
 pub(super) struct Store {
     pub(super) path: PathBuf,
     pub(super) number: u64,
     pub(super) position: Position,
+    pages: Pages,
     /// Ends before the database is closed.
     early_merges: Arc<EarlyMerges>,
     database: Database,
@@ -62,6 +68,7 @@ impl Store {
         let database = Database::builder(&path)
             .worker_threads(WORKERS)
             .max_journaling_size(MAX_JOURNAL_BYTES)
+            .journal_compression(CompressionType::None)
             .cache_size(CACHE_BYTES)
             .open()
             .map_err(broken("opening the store"))?;
@@ -75,10 +82,26 @@ impl Store {
         let keyspace =
             database.keyspace(KEYSPACE, options).map_err(broken("opening the keyspace"))?;
         let position = read_position(&keyspace, &path)?;
-        Ok(Store { path, number, position, early_merges: Arc::default(), database, keyspace })
+        let mut pages = Pages::of_store(&path);
+        for place in keyspace.prefix([PLACE_PREFIX]) {
+            let (key, place) = place.into_inner().map_err(broken("reading the history"))?;
+            pages.load(Bytes::copy_from_slice(&key[1..]), &place)?;
+        }
+        Ok(Store {
+            path,
+            number,
+            position,
+            pages,
+            early_merges: Arc::default(),
+            database,
+            keyspace,
+        })
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, MachineError> {
+        if let Some(page) = self.pages.get(key) {
+            return Ok(Some(page));
+        }
         let value = self.keyspace.get(user_key(key)).map_err(broken("reading a value"))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
@@ -86,13 +109,23 @@ impl Store {
     /// Writes the changes and the applied log id, atomically.
     pub(super) fn write(&mut self, changes: &Changes, applied: LogId) -> Result<(), MachineError> {
         let mut batch: OwnedWriteBatch = self.database.batch();
+        let mut next = self.position.next(applied);
+        let places = self.pages.write(next.batches, changes);
+        let places = places.map_err(MachineError::storage("writing the history"))?;
         for (key, change) in changes {
+            if let Some(place) = places.get(key) {
+                batch.insert(&self.keyspace, place_key(key), &own::encode(place)[..]);
+                next.format = FORMAT_WITH_PAGES;
+                continue;
+            }
+            if self.pages.forget(key) {
+                batch.remove(&self.keyspace, place_key(key));
+            }
             match change {
                 Some(value) => batch.insert(&self.keyspace, user_key(key), &value[..]),
                 None => batch.remove(&self.keyspace, user_key(key)),
             }
         }
-        let next = self.position.next(applied);
         let (old, new) = (self.position.links(), next.links());
         for link in old.iter().filter(|link| !new.contains(link)) {
             batch.remove(&self.keyspace, &link[..]);
@@ -117,7 +150,9 @@ impl Store {
     }
 
     pub(super) fn sync(&self, mode: PersistMode) -> Result<(), MachineError> {
-        self.database.persist(mode).map_err(|error| self.refused("syncing the store", error))
+        self.database.persist(mode).map_err(|error| self.refused("syncing the store", error))?;
+        self.pages.remove_unused_files();
+        Ok(())
     }
 
     /// Adds the probable reason to an error. After a worker of the store failed, later calls fail
@@ -142,12 +177,13 @@ impl Store {
     pub(super) fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs {
         self.early_merges.note_iterator(&self.database, &self.keyspace);
         let pinned = self.database.snapshot();
-        let from = match from {
+        let start = match from {
             Bound::Unbounded => Bound::Included(user_key(&[])),
             bounded @ (Bound::Included(_) | Bound::Excluded(_)) => bounded.map(user_key),
         };
-        let range = (from, Bound::Unbounded);
-        Box::new(self.keyspace.tree.range(range, pinned.seqno(), None).map(read_pair))
+        let range = (start, Bound::Excluded(vec![PLACE_PREFIX]));
+        let stored = self.keyspace.tree.range(range, pinned.seqno(), None).map(read_pair);
+        self.pages.merge(Box::new(stored), from)
     }
 
     /// Closes the store and deletes its files. Files that cannot be deleted now are deleted at the
@@ -178,6 +214,10 @@ fn remove_tree(path: &Path) {
 
 fn user_key(key: &[u8]) -> Vec<u8> {
     [&[USER_PREFIX], key].concat()
+}
+
+fn place_key(key: &[u8]) -> Vec<u8> {
+    [&[PLACE_PREFIX], key].concat()
 }
 
 fn read_pair(guard: impl Guard) -> Result<Pair, MachineError> {
