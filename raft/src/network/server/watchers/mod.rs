@@ -1,9 +1,9 @@
 //! Watches of keys, for the etcd port and the HTTP port.
 //!
 //! While there are watchers, one task reads all new changes from the store of this node, and keeps
-//! the newest in memory. A watcher has only a position, and no queue. It takes its changes from that
-//! memory, or from the history of the store if it is further behind. So a client that does not read
-//! costs no memory, and loses nothing until the store forgets its position.
+//! the newest in memory until all watchers have them. A watcher has only a position, and no queue. It
+//! takes its changes from that memory, or from the history of the store if it is further behind. So a
+//! client that does not read costs no memory, and loses nothing until the store forgets its position.
 
 mod recent;
 
@@ -11,8 +11,7 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use protocol::etcd::{History, HistoryRequest, KeyRange, read_history};
+use protocol::etcd::{History, HistoryRequest, read_history};
 use tokio::time::sleep;
 
 use self::recent::{Recent, Turn};
@@ -63,8 +62,8 @@ impl ClientServer {
         let present = HistoryRequest { from_revision: 0, ..request.clone() };
         let revision = self.ask_store(deadline, Source::Nearest, present).await?.revision;
         let from = if request.from_revision > 0 { request.from_revision } else { revision + 1 };
-        let keys = KeyRange::new(&request.key, &request.range_end);
-        let (id, is_first) = self.shared.watchers.lock().add(keys, from).ok_or(StoreError::Busy)?;
+        let request = HistoryRequest { from_revision: from, ..request };
+        let (id, is_first) = self.shared.watchers.lock().add(&request).ok_or(StoreError::Busy)?;
         if is_first {
             tokio::spawn(Self::new(Arc::clone(&self.shared)).feed_watchers());
         }
@@ -76,13 +75,12 @@ impl ClientServer {
         let (mut commits, mut committed) =
             (self.shared.commits.clone(), self.shared.committed.clone());
         loop {
-            let Some(from) = self.shared.watchers.lock().wanted() else { return };
+            let Some(wanted) = self.shared.watchers.lock().wanted() else { return };
             commits.mark_unchanged();
-            let all = HistoryRequest::new(KeyRange::of_prefix(Bytes::new()), from);
-            match self.history(HistoryRequest { prev_kv: true, ..all }).await {
+            let prev_kv = wanted.prev_kv;
+            match self.history(wanted).await {
                 Ok(History::Changes { events, next, has_more }) => {
-                    self.shared.watchers.lock().publish(events, next);
-                    if has_more {
+                    if !self.shared.watchers.lock().publish(events, next, prev_kv) || has_more {
                         continue;
                     }
                 }

@@ -1,12 +1,12 @@
 //! The newest changes, and the position of each watcher. No I/O.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use prost::Message;
 use protocol::etcd::messages::Event;
-use protocol::etcd::{History, KeyRange};
+use protocol::etcd::{History, HistoryRequest, KeyRange};
 
 use super::StoreError;
 
@@ -25,10 +25,14 @@ pub(super) struct Recent {
     next: i64,
     batches: VecDeque<Changes>,
     bytes: usize,
+    /// Whether the events have the previous pairs. They do from the first watcher on that wants them.
+    prev_kv: bool,
     last_id: u64,
     watchers: BTreeMap<u64, Position>,
+    /// Number of those that have a waker.
+    waiting: usize,
     /// The watchers by their only key. Those of ranges have the empty one.
-    by_key: BTreeSet<(Bytes, u64)>,
+    by_key: HashMap<Bytes, BTreeSet<u64>>,
 }
 
 #[derive(Debug)]
@@ -93,19 +97,26 @@ pub(super) enum Turn {
 impl Recent {
     /// Returns the id of a new watcher, and whether the feeding task must be started. `None` if there
     /// are too many.
-    pub(super) fn add(&mut self, keys: KeyRange, next: i64) -> Option<(u64, bool)> {
+    pub(super) fn add(&mut self, request: &HistoryRequest) -> Option<(u64, bool)> {
+        let (keys, next) = (KeyRange::new(&request.key, &request.range_end), request.from_revision);
         (self.watchers.len() < MAX_WATCHERS).then(|| {
+            if request.prev_kv && !std::mem::replace(&mut self.prev_kv, true) {
+                self.forget_batches();
+            }
             self.last_id += 1;
             let watcher = Position { keys, next, read: 0, waker: None, failure: None };
-            self.by_key.insert((watcher.only_key(), self.last_id));
+            self.by_key.entry(watcher.only_key()).or_default().insert(self.last_id);
             self.watchers.insert(self.last_id, watcher);
             (self.last_id, !std::mem::replace(&mut self.is_fed, true))
         })
     }
 
     pub(super) fn remove(&mut self, id: u64) {
-        if let Some(watcher) = self.watchers.remove(&id) {
-            self.by_key.remove(&(watcher.only_key(), id));
+        let Some(watcher) = self.watchers.remove(&id) else { return };
+        self.waiting -= usize::from(watcher.waker.is_some());
+        let key = watcher.only_key();
+        if self.by_key.get_mut(&key).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
+            self.by_key.remove(&key);
         }
     }
 
@@ -119,12 +130,13 @@ impl Recent {
         Some(next.max(watcher.read) - 1).filter(|revision| *revision > 0)
     }
 
-    /// Returns the revision to feed next; 0 for the present one. `None` ends the feeding task.
-    pub(super) fn wanted(&mut self) -> Option<i64> {
+    /// Returns what to feed next. `None` ends the feeding task.
+    pub(super) fn wanted(&mut self) -> Option<HistoryRequest> {
         if self.watchers.is_empty() {
             self.stop_feeding();
         }
-        self.is_fed.then_some(self.next)
+        let all = HistoryRequest::new(KeyRange::of_prefix(Bytes::new()), self.next);
+        self.is_fed.then_some(HistoryRequest { prev_kv: self.prev_kv, ..all })
     }
 
     /// Ends all watches, and the feeding task.
@@ -136,7 +148,7 @@ impl Recent {
     }
 
     fn stop_feeding(&mut self) {
-        self.is_fed = false;
+        (self.is_fed, self.prev_kv) = (false, false);
         self.skip_to(0);
     }
 
@@ -144,33 +156,48 @@ impl Recent {
     pub(super) fn skip_to(&mut self, next: i64) {
         let waiting = self.watchers.values_mut().filter_map(|it| it.stop_waiting(self.next));
         waiting.for_each(Waker::wake);
-        (self.first, self.next, self.bytes) = (next, next, 0);
+        (self.next, self.waiting) = (next, 0);
+        self.forget_batches();
+    }
+
+    fn forget_batches(&mut self) {
+        (self.first, self.bytes) = (self.next, 0);
         self.batches.clear();
     }
 
-    /// Adds all changes from the wanted revision up to `next`, and wakes their watchers.
-    pub(super) fn publish(&mut self, events: Vec<Event>, next: i64) {
+    /// Adds all wanted changes up to `next`, and wakes their watchers. Returns false if they lack
+    /// the previous pairs, which a new watcher wants.
+    pub(super) fn publish(&mut self, events: Vec<Event>, next: i64, prev_kv: bool) -> bool {
+        if self.prev_kv && !prev_kv {
+            return false;
+        }
         if self.next == 0 {
-            return self.skip_to(next);
+            self.skip_to(next);
+        } else if next != self.next {
+            self.add_batch(Changes::new(events, next));
         }
-        if next == self.next {
-            return;
+        true
+    }
+
+    fn add_batch(&mut self, changes: Changes) {
+        if self.waiting == self.watchers.len() {
+            self.forget_batches();
         }
-        let changes = Changes::new(events, next);
-        let pairs = changes.by_key.iter().filter_map(|place| changes.events[*place].kv.as_ref());
-        let mut keys: Vec<_> = pairs.map(|kv| kv.key.clone()).chain([Bytes::new()]).collect();
+        let keys = changes.by_key.iter().map(|place| changes.events[*place].key());
+        let mut keys: Vec<&[u8]> = keys.chain([&[][..]]).collect();
         keys.dedup();
         for key in keys {
-            for (_, id) in self.by_key.range((key.clone(), 0)..=(key, u64::MAX)) {
+            for id in self.by_key.get(key).into_iter().flatten() {
                 if let Some(watcher) = self.watchers.get_mut(id)
-                    && changes.places_in(&watcher.keys).next().is_some()
+                    && (!key.is_empty() || changes.places_in(&watcher.keys).next().is_some())
                     && let Some(waker) = watcher.stop_waiting(self.next)
                 {
+                    self.waiting -= 1;
                     waker.wake();
                 }
             }
         }
-        self.next = next;
+        self.next = changes.next;
         self.bytes += changes.bytes + size_of::<Changes>();
         self.batches.push_back(changes);
         while self.bytes > MAX_BYTES
@@ -192,7 +219,7 @@ impl Recent {
             return Poll::Ready(Err(failure.clone()));
         }
         if watcher.next >= self.next || watcher.waker.is_some() {
-            watcher.waker = Some(context.waker().clone());
+            self.waiting += usize::from(watcher.waker.replace(context.waker().clone()).is_none());
             return Poll::Pending;
         }
         if watcher.next < self.first {
@@ -233,9 +260,12 @@ mod tests {
 
     fn fed_from_10() -> Recent {
         let mut recent = Recent::default();
-        assert_eq!(recent.add(KeyRange::of_prefix("a".into()), 10), Some((1, true)));
-        assert_eq!(recent.wanted(), Some(0));
-        recent.publish(Vec::new(), 10);
+        assert_eq!(
+            recent.add(&HistoryRequest::new(KeyRange::of_prefix("a".into()), 10)),
+            Some((1, true))
+        );
+        assert_eq!(recent.wanted().unwrap().from_revision, 0);
+        recent.publish(Vec::new(), 10, false);
         recent
     }
 
@@ -250,13 +280,17 @@ mod tests {
     #[test]
     fn watcher_gets_its_changes_once_and_in_order() {
         let mut recent = fed_from_10();
-        assert_eq!(recent.add(KeyRange::of_key("ab".into()), 13), Some((2, false)));
+        assert_eq!(
+            recent.add(&HistoryRequest::new(KeyRange::of_key("ab".into()), 13)),
+            Some((2, false))
+        );
         assert_eq!((turn(&mut recent, 1), turn(&mut recent, 2)), (Poll::Pending, Poll::Pending));
-        recent.publish(vec![put("b", 10, 0)], 11);
+        recent.publish(vec![put("b", 10, 0)], 11, false);
         assert_eq!((turn(&mut recent, 1), recent.delivered(1)), (Poll::Pending, Some(10)));
         recent.publish(
             vec![put("ab", 12, 0), put("aa", 12, 0), put("b", 13, 0), put("ab", 14, 0)],
             15,
+            false,
         );
         assert_eq!(recent.delivered(1), Some(10));
         let expected = vec![put("ab", 12, 0), put("aa", 12, 0), put("ab", 14, 0)];
@@ -269,7 +303,7 @@ mod tests {
     fn watcher_that_does_not_read_costs_no_memory_and_is_sent_to_the_store() {
         let mut recent = fed_from_10();
         for revision in 10..30 {
-            recent.publish(vec![put("a", revision, 1 << 20)], revision + 1);
+            recent.publish(vec![put("a", revision, 1 << 20)], revision + 1, false);
             assert!(recent.bytes <= MAX_BYTES);
         }
         assert_eq!(turn(&mut recent, 1), Poll::Ready(Ok(Turn::Behind(10))));
@@ -280,12 +314,15 @@ mod tests {
     #[test]
     fn waiting_watcher_does_not_fall_behind_changes_of_other_keys() {
         let mut recent = fed_from_10();
-        assert_eq!(recent.add(KeyRange::of_key("ab".into()), 10), Some((2, false)));
+        assert_eq!(
+            recent.add(&HistoryRequest::new(KeyRange::of_key("ab".into()), 10)),
+            Some((2, false))
+        );
         assert_eq!((turn(&mut recent, 1), turn(&mut recent, 2)), (Poll::Pending, Poll::Pending));
         for revision in 10..30 {
-            recent.publish(vec![put("b", revision, 1 << 20)], revision + 1);
+            recent.publish(vec![put("b", revision, 1 << 20)], revision + 1, false);
         }
-        recent.publish(vec![put("aa", 30, 0)], 31);
+        recent.publish(vec![put("aa", 30, 0)], 31, false);
         assert_eq!(turn(&mut recent, 1), found(vec![put("aa", 30, 0)], 31));
         assert_eq!((turn(&mut recent, 2), recent.delivered(2)), (Poll::Pending, Some(30)));
         recent.skip_to(40);
@@ -296,18 +333,54 @@ mod tests {
     fn failure_ends_the_watches_and_the_next_watcher_starts_again() {
         let mut recent = fed_from_10();
         recent.fail(&StoreError::NoLeader);
-        assert_eq!(recent.add(KeyRange::of_key("a".into()), 10), Some((2, true)));
+        assert_eq!(
+            recent.add(&HistoryRequest::new(KeyRange::of_key("a".into()), 10)),
+            Some((2, true))
+        );
         assert_eq!(turn(&mut recent, 1), Poll::Ready(Err(StoreError::NoLeader)));
-        assert_eq!((turn(&mut recent, 2), recent.wanted()), (Poll::Pending, Some(0)));
+        assert_eq!(
+            (turn(&mut recent, 2), recent.wanted().unwrap().from_revision),
+            (Poll::Pending, 0)
+        );
         recent.remove(1);
         recent.remove(2);
         assert_eq!(recent.wanted(), None);
     }
 
     #[test]
+    fn changes_are_kept_only_while_a_watcher_may_need_them() {
+        let mut recent = fed_from_10();
+        recent.add(&HistoryRequest::new(KeyRange::of_key("b".into()), 10));
+        assert_eq!(turn(&mut recent, 2), Poll::Pending);
+        recent.publish(vec![put("a", 10, 0)], 11, false);
+        recent.remove(2);
+        recent.publish(vec![put("a", 11, 0)], 12, false);
+        assert_eq!(turn(&mut recent, 1), found(vec![put("a", 10, 0), put("a", 11, 0)], 12));
+        assert_eq!((turn(&mut recent, 1), turn(&mut recent, 1)), (Poll::Pending, Poll::Pending));
+        recent.publish(vec![put("a", 12, 0)], 13, false);
+        assert_eq!(recent.batches.len(), 1);
+        assert_eq!(turn(&mut recent, 1), found(vec![put("a", 12, 0)], 13));
+    }
+
+    #[test]
+    fn watcher_that_wants_previous_pairs_gets_no_batch_without_them() {
+        let mut recent = fed_from_10();
+        assert!(!recent.wanted().unwrap().prev_kv);
+        recent.publish(vec![put("a", 10, 0)], 11, false);
+        let request = HistoryRequest::new(KeyRange::of_key("a".into()), 10);
+        recent.add(&HistoryRequest { prev_kv: true, ..request });
+        assert_eq!(turn(&mut recent, 2), Poll::Ready(Ok(Turn::Behind(10))));
+        assert!(!recent.publish(vec![put("a", 11, 0)], 12, false), "it was asked for too early");
+        let wanted = recent.wanted().unwrap();
+        assert_eq!((wanted.from_revision, wanted.prev_kv), (11, true));
+    }
+
+    #[test]
     fn number_of_watchers_is_limited() {
         let mut recent = Recent::default();
-        let added = std::iter::from_fn(|| recent.add(KeyRange::of_key("a".into()), 1));
+        let added = std::iter::from_fn(|| {
+            recent.add(&HistoryRequest::new(KeyRange::of_key("a".into()), 1))
+        });
         assert_eq!(added.take(2 * MAX_WATCHERS).count(), MAX_WATCHERS);
     }
 }
