@@ -20,10 +20,10 @@ use crate::commands::CommandError;
 use crate::logs;
 use crate::ports::RAFT_OFFSET;
 
-/// Makes the GNU C library return large buffers to the system. By default, it raises both limits
-/// after the first such buffer, and then keeps the memory of a burst for good.
+/// Settings of our allocator. Huge pages would take 7 to 30 MiB more in each process, and gain no
+/// speed. Large buffers go back to the system at once, because an idle process would keep them.
 const MALLOC: [(&str, &str); 2] =
-    [("MALLOC_MMAP_THRESHOLD_", "786432"), ("MALLOC_TRIM_THRESHOLD_", "2097152")];
+    [("MIMALLOC_ALLOW_THP", "0"), ("MIMALLOC_ARENA_PURGE_IMMEDIATE_SIZE", "768KiB")];
 
 /// New nodes vote at once, because the nodes of one machine rarely fail alone. Copies are compared
 /// often, because mistakes are made here.
@@ -259,7 +259,7 @@ impl NodeSettings {
         command.arg("--data-dir").arg(&self.dir).arg("--ready-file").arg(self.ready_file(program));
         // A user's program would inherit them from `state-machine`.
         let is_store = self.programs.program.is_empty() && self.programs.executable.is_none();
-        if program == Program::Raft || (program == Program::StateMachine && is_store) {
+        if program != Program::StateMachine || is_store {
             command.envs(MALLOC.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()));
         }
         command.envs(self.variables.iter().cloned());

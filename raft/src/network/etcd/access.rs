@@ -6,14 +6,17 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, HeaderName};
 use protocol::etcd::messages::{AuthenticateRequest, AuthenticateResponse};
 use protocol::token::{Role, Token};
 use tonic::Status;
 
 use super::caller::{Caller, Encoding, Peer, invalid_token};
 use crate::network::http::may_be_of_another_site;
+
+const LEADER_HEADERS: [&str; 2] = ["hasleader", "grpc-metadata-hasleader"];
+static TOKEN: HeaderName = HeaderName::from_static("token");
 
 /// Checks a call that needs this role, or none.
 pub(super) fn admit(
@@ -22,8 +25,7 @@ pub(super) fn admit(
     headers: &HeaderMap,
     needed: Option<Role>,
 ) -> Result<Caller, Status> {
-    let needs_leader =
-        ["hasleader", "grpc-metadata-hasleader"].into_iter().any(|name| headers.contains_key(name));
+    let needs_leader = headers.keys().any(|name| LEADER_HEADERS.contains(&name.as_str()));
     let mut caller = Caller { role: peer.role, peer, encoding, token: None, needs_leader };
     let access = &caller.shared().access;
     if caller.role.is_some() && may_be_of_another_site(access, headers) {
@@ -34,7 +36,7 @@ pub(super) fn admit(
     }
     let Some(needed) = needed else { return Ok(caller) };
     require_encryption(&caller)?;
-    match headers.get("token").or_else(|| headers.get(AUTHORIZATION)) {
+    match headers.get(&TOKEN).or_else(|| headers.get(AUTHORIZATION)) {
         // A token also limits a client that needs none.
         Some(text) => {
             let token = text.to_str().ok().and_then(|text| text.rsplit(' ').next()?.parse().ok());

@@ -2,45 +2,44 @@
 //! HTTP/1 or HTTP/2.
 
 use std::convert::Infallible;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use axum::http::Request;
 use futures_util::FutureExt;
-use hyper::body::{Body, Bytes, Frame, SizeHint};
+use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
+use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use protocol::token::Role;
 use protocol::wire::{Io, Listener};
 use rustls::ServerConfig;
-use tokio::io::{join, split};
+use tokio::io::{AsyncReadExt, join, split};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use super::authority::Repaired;
 use super::caller::Peer;
 use super::corked::Corked;
-use super::routes;
+use super::{http2, routes};
 use crate::network::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
 use crate::network::http::{https, refuse};
 use crate::network::server::{ClientServer, Shared};
 use crate::pipeline::backlog::Backlog;
 
-/// Most calls in progress on one connection of HTTP/2. Clients wait with further ones.
-const MAX_STREAMS: u32 = 1024;
-/// Maximum size of a request's head, in bytes.
-const MAX_HEAD_BYTES: u32 = 32 * 1024;
-/// A silent client of HTTP/2 gets a ping after this time, and must answer within as much.
+/// How a client of HTTP/2 begins.
+const PREFACE: [u8; 4] = *b"PRI ";
+/// Time between two pings to such a client.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What all connections share.
 struct Port {
     shared: Arc<Shared>,
     tls: Option<Arc<ServerConfig>>,
-    http: Builder<TokioExecutor>,
+    http1: Builder,
     idle_timeout: Duration,
     stopping: watch::Receiver<bool>,
 }
@@ -53,18 +52,11 @@ pub(crate) async fn run(
     idle_timeout: Duration,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let mut http = Builder::new(TokioExecutor::new());
-    http.http1()
+    let mut http1 = Builder::new();
+    http1
         .timer(TokioTimer::new())
         .header_read_timeout(idle_timeout)
-        .max_buf_size(MAX_HEAD_BYTES as usize);
-    http.http2()
-        .timer(TokioTimer::new())
-        .auto_date_header(false)
-        .max_concurrent_streams(MAX_STREAMS)
-        .max_header_list_size(MAX_HEAD_BYTES)
-        .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_INTERVAL);
+        .max_buf_size(http2::MAX_HEAD_BYTES as usize);
     let tls = shared.access.https.as_deref().cloned().map(|mut config| {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Arc::new(config)
@@ -72,7 +64,7 @@ pub(crate) async fn run(
     let port = Arc::new(Port {
         shared: shared.into(),
         tls,
-        http,
+        http1,
         idle_timeout,
         stopping: stopping.clone(),
     });
@@ -115,9 +107,14 @@ impl Port {
         let address = io.tcp().and_then(|stream| stream.peer_addr().ok());
         let address = address.map(|address| address.to_string()).unwrap_or_default();
         let mut stopping = self.stopping.clone();
-        let io = tokio::select! {
+        let accepting = async {
+            let (mut io, mut first) =
+                (https::accept(self.tls.clone(), io).await?, [0; PREFACE.len()]);
+            io.read_exact(&mut first).await.map(|_| (io, first))
+        };
+        let (io, first) = tokio::select! {
             biased;
-            accepted = timeout(self.idle_timeout, https::accept(self.tls.clone(), io)) => accepted??,
+            accepted = timeout(self.idle_timeout, accepting) => accepted??,
             _ = evicted => return Ok(()),
             _ = stopping.wait_for(|stop| *stop) => return Ok(()),
         };
@@ -131,28 +128,41 @@ impl Port {
             is_encrypted: matches!(io, Io::Tls(_)),
             stopping: stopping.clone(),
         });
-        let service = service_fn(|request| {
+        let handler = |request| {
             let backlog = peer.server.backlog.clone();
-            // The library moves this future several times.
-            Box::pin(routes::serve(Arc::clone(&peer), request))
-                .map(|answer| Ok::<_, Infallible>(answer.map(|body| Held { body, backlog })))
-        });
+            let answering = routes::serve(Arc::clone(&peer), request);
+            answering.map(|answer| answer.map(|body| Held { body, backlog }))
+        };
+        let stop = async move { drop(stopping.wait_for(|stop| *stop).await) };
+        let (reader, writer) = split(io);
+        let reader = first.chain(reader);
+        let serving = async {
+            if first == PREFACE {
+                let (writer, cork) = Corked::pair(writer);
+                let io = join(Repaired::new(reader), writer);
+                return Ok(cork.drive(http2::serve(io, handler, stop, PING_INTERVAL)).await??);
+            }
+            let service = service_fn(|request: Request<Incoming>| {
+                handler(request.map(axum::body::Body::new)).map(Ok::<_, Infallible>)
+            });
+            let io = TokioIo::new(join(reader, writer));
+            let mut connection = pin!(self.http1.serve_connection(io, service));
+            tokio::select! {
+                biased;
+                end = connection.as_mut() => return Ok(end?),
+                () = stop => connection.as_mut().graceful_shutdown(),
+            }
+            Ok(connection.await?)
+        };
         let is_a_stranger = async {
             sleep(self.idle_timeout).await;
             !peer.has_had_a_role.load(Ordering::Relaxed)
         };
-        let (reader, writer) = split(io);
-        let (writer, cork) = Corked::pair(writer);
-        let io = TokioIo::new(join(Repaired::new(reader), writer));
-        let connection = self.http.serve_connection(io, service);
-        tokio::pin!(connection);
         tokio::select! {
             biased;
-            end = cork.drive(connection.as_mut()) => return end?,
-            true = is_a_stranger => return Ok(()),
-            _ = stopping.wait_for(|stop| *stop) => connection.as_mut().graceful_shutdown(),
+            end = serving => end,
+            true = is_a_stranger => Ok(()),
         }
-        cork.drive(connection).await?
     }
 }
 

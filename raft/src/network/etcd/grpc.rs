@@ -1,49 +1,116 @@
-//! gRPC, by tonic. Messages pass it as bytes, so that its code is compiled once for all calls.
+//! gRPC. tonic writes the errors, and serves the streams. Messages pass it as bytes, so that its code
+//! is compiled once for all calls. A call with one message needs none of its buffers.
 
-use std::future::{Ready, ready};
+use std::convert::Infallible;
+use std::future::{Ready, poll_fn, ready};
+use std::mem::{replace, take};
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
-use axum::body::Body;
-use axum::http::Request;
+use axum::body::{Body, HttpBody};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Request};
 use axum::response::Response;
 use bytes::{Buf, BufMut, Bytes};
-use futures_util::future::{BoxFuture, MapOk};
-use futures_util::{StreamExt, TryFutureExt};
-use hyper::body::Incoming;
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use hyper::body::Frame;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::server::{Grpc, StreamingService, UnaryService};
+use tonic::server::{Grpc, StreamingService};
 use tonic::{Status, Streaming};
 
-use super::caller::{Caller, Handler, Messages, StreamHandler, UnaryHandler};
+use super::caller::{Caller, Handler, Messages, StreamHandler, invalid_request};
 
-/// Most messages are small, and each call allocates two buffers.
+/// Most messages are small, and each stream allocates two buffers.
 const BUFFER_BYTES: usize = 512;
 /// Messages of a stream are sent together, up to this size.
 const CHUNK_BYTES: usize = 32 << 10;
+/// Before each message: whether it is compressed (1 byte), and its size (4 bytes).
+const PREFIX_BYTES: usize = 5;
 
-pub(super) async fn serve(
+pub(super) fn serve(
     caller: Caller,
     handler: Handler,
-    request: Request<Incoming>,
-) -> Response {
-    let mut grpc = Grpc::new(Unchanged).max_decoding_message_size(caller.max_request_bytes());
-    let response = match handler {
-        Handler::Unary(handler) => grpc.unary(Unary(caller, handler), request).await,
-        Handler::Stream(handler) => {
-            Box::pin(grpc.streaming(Stream(caller, handler), request)).await
+    request: Request<Body>,
+) -> BoxFuture<'static, Response> {
+    match handler {
+        Handler::Unary(handler) => {
+            let body = request.into_body();
+            Box::pin(async move {
+                let answer = async {
+                    let message = read_message(body, caller.max_request_bytes()).await?;
+                    respond(&handler(caller, message).await?)
+                };
+                answer.await.unwrap_or_else(Status::into_http)
+            })
         }
-    };
-    response.map(Body::new)
+        Handler::Stream(handler) => Box::pin(async move {
+            let mut grpc =
+                Grpc::new(Unchanged).max_decoding_message_size(caller.max_request_bytes());
+            grpc.streaming(Stream(caller, handler), request).await.map(Body::new)
+        }),
+    }
 }
 
-struct Unary(Caller, UnaryHandler);
+/// Reads the only message of a call. Usually it is one frame, and is not copied.
+async fn read_message(mut body: Body, max_bytes: usize) -> Result<Bytes, Status> {
+    let (mut first, mut joined) = (Bytes::new(), Vec::new());
+    while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
+        let frame = frame.map_err(|_gone| Status::cancelled("the request did not arrive"));
+        let Some(data) = frame?.into_data().ok().filter(|data| !data.is_empty()) else { continue };
+        if first.len() + joined.len() + data.len() > PREFIX_BYTES + max_bytes {
+            return Err(Status::out_of_range(format!("the message exceeds {max_bytes} bytes")));
+        }
+        if first.is_empty() && joined.is_empty() {
+            first = data;
+        } else {
+            joined.extend_from_slice(&take(&mut first));
+            joined.extend_from_slice(&data);
+        }
+    }
+    let mut message = if joined.is_empty() { first } else { joined.into() };
+    match (message.try_get_u8(), message.try_get_u32()) {
+        (Ok(0), Ok(bytes)) if bytes as usize == message.len() => Ok(message),
+        (Ok(1), Ok(_)) => Err(Status::unimplemented("turn off the compression of gRPC")),
+        _ => Err(invalid_request("this call needs exactly one message")),
+    }
+}
 
-impl UnaryService<Bytes> for Unary {
-    type Response = Bytes;
-    type Future =
-        MapOk<BoxFuture<'static, Result<Bytes, Status>>, fn(Bytes) -> tonic::Response<Bytes>>;
+fn respond(message: &[u8]) -> Result<Response, Status> {
+    let bytes = u32::try_from(message.len());
+    let bytes =
+        bytes.map_err(|_too_large| Status::resource_exhausted("the answer is too large"))?;
+    let message = Some([&[0][..], &bytes.to_be_bytes(), message].concat().into());
+    let mut response = Response::new(Body::new(Answer { message, has_ended: false }));
+    *response.headers_mut() = header(CONTENT_TYPE, "application/grpc");
+    Ok(response)
+}
 
-    fn call(&mut self, request: tonic::Request<Bytes>) -> Self::Future {
-        self.1(self.0.clone(), request.into_inner()).map_ok(tonic::Response::new)
+fn header(name: HeaderName, value: &'static str) -> HeaderMap {
+    let mut headers = HeaderMap::with_capacity(1);
+    headers.insert(name, HeaderValue::from_static(value));
+    headers
+}
+
+/// One message, and then the status "OK".
+struct Answer {
+    message: Option<Bytes>,
+    has_ended: bool,
+}
+
+impl HttpBody for Answer {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let frame = self.message.take().map(Frame::data).or_else(|| {
+            let is_due = !replace(&mut self.has_ended, true);
+            is_due.then(|| Frame::trailers(header(Status::GRPC_STATUS, "0")))
+        });
+        Poll::Ready(frame.map(Ok))
     }
 }
 
@@ -100,5 +167,40 @@ impl Decoder for Unchanged {
 
     fn buffer_settings(&self) -> BufferSettings {
         BufferSettings::new(BUFFER_BYTES, CHUNK_BYTES)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::{FutureExt, stream};
+    use tonic::Code;
+
+    use super::*;
+
+    fn read(frames: &[&'static [u8]]) -> Result<Bytes, Code> {
+        let frames: Vec<_> = frames.iter().map(|frame| Ok::<_, Infallible>(*frame)).collect();
+        let reading = read_message(Body::from_stream(stream::iter(frames)), 4);
+        reading.now_or_never().unwrap().map_err(|status| status.code())
+    }
+
+    #[test]
+    fn message_is_whole_wherever_its_frames_end() {
+        let sent = b"\0\0\0\0\x04four";
+        for first in 0..=sent.len() {
+            for second in first..=sent.len() {
+                let frames = [&sent[..first], &sent[first..second], &sent[second..]];
+                assert_eq!(read(&frames), Ok("four".into()), "{first}, {second}");
+            }
+        }
+        assert_eq!(read(&[&[0; 5]]), Ok(Bytes::new()));
+    }
+
+    #[test]
+    fn anything_but_one_plain_message_is_refused() {
+        assert_eq!(read(&[b"\0\0\0\0\x05five", b"!"]), Err(Code::OutOfRange));
+        assert_eq!(read(&[b"\x01\0\0\0\x01z"]), Err(Code::Unimplemented));
+        for sent in [&b""[..], b"\0\0", b"\0\0\0\0\x02a", b"\0\0\0\0\x01ab", b"\x02\0\0\0\0"] {
+            assert_eq!(read(&[sent]), Err(Code::InvalidArgument), "{sent:?}");
+        }
     }
 }

@@ -10,7 +10,6 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use hyper::body::Incoming;
 use protocol::etcd::Refusal;
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Value, json};
@@ -22,8 +21,8 @@ use super::caller::{Caller, Handler, invalid_request};
 /// Longest wait for a complete body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn read(body: Incoming, max_bytes: usize) -> Result<Bytes, Status> {
-    let read = timeout(BODY_TIMEOUT, to_bytes(Body::new(body), max_bytes)).await;
+pub(super) async fn read(body: Body, max_bytes: usize) -> Result<Bytes, Status> {
+    let read = timeout(BODY_TIMEOUT, to_bytes(body, max_bytes)).await;
     let read = read.map_err(|_elapsed| invalid_request("the body did not arrive in time"))?;
     // After any other error, the client is gone.
     read.map_err(|_too_large| Status::invalid_argument(Refusal::TooLarge.text()))

@@ -5,7 +5,8 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `connection`, `authority` | connections and their limits; an invalid header of etcdctl |
+//! | `connection` | connections and their limits |
+//! | `http2`, `corked`, `authority` | calls of HTTP/2; their writes; an invalid header of etcdctl |
 //! | `routes` | which handler serves which call, for which role |
 //! | `grpc`, `json` | the two encodings |
 //! | `access`, `caller` | who calls; what handlers get, and their errors |
@@ -19,6 +20,7 @@ mod cluster;
 mod connection;
 mod corked;
 mod grpc;
+mod http2;
 mod json;
 mod kv;
 mod locks;

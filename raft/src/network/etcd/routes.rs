@@ -4,12 +4,13 @@ use std::future::ready;
 use std::sync::Arc;
 use std::task::Poll;
 
+use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{Method, Request};
 use axum::response::Response;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
-use hyper::body::Incoming;
 use protocol::token::Role;
 use serde_json::json;
 use tonic::Status;
@@ -81,18 +82,18 @@ const ROUTES: &[(&str, &[&str], Option<Role>, Handler)] = &[
     ("/v3electionpb.Election/Resign", &["election/resign"], WRITE, unary!(locks::resign)),
 ];
 
-pub(super) async fn serve(peer: Arc<Peer>, request: Request<Incoming>) -> Response {
+pub(super) fn serve(peer: Arc<Peer>, request: Request<Body>) -> BoxFuture<'static, Response> {
     let content_type = request.headers().get(CONTENT_TYPE);
     if content_type.is_some_and(|it| it.as_bytes().starts_with(b"application/grpc")) {
         return match find(peer, Encoding::Protobuf, &request) {
-            Ok((caller, handler)) => grpc::serve(caller, handler, request).await,
-            Err(status) => status.into_http(),
+            Ok((caller, handler)) => grpc::serve(caller, handler, request),
+            Err(status) => ready(status.into_http()).boxed(),
         };
     }
-    Box::pin(serve_json(peer, request)).await.unwrap_or_else(|status| json::error(&status))
+    serve_json(peer, request).map(|end| end.unwrap_or_else(|status| json::error(&status))).boxed()
 }
 
-async fn serve_json(peer: Arc<Peer>, request: Request<Incoming>) -> Result<Response, Status> {
+async fn serve_json(peer: Arc<Peer>, request: Request<Body>) -> Result<Response, Status> {
     let found = find(Arc::clone(&peer), Encoding::Json, &request);
     let (head, body) = request.into_parts();
     let max_bytes =
