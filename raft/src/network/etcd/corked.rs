@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncWrite, BufWriter};
+use tokio::task::coop::unconstrained;
 
 const BUFFER_BYTES: usize = 32 << 10;
 
@@ -27,15 +28,18 @@ impl<W: AsyncWrite + Unpin> Corked<W> {
     /// Runs the future that writes, and flushes whenever it waits, and at its end.
     pub(super) async fn drive<T>(&self, writing: impl Future<Output = T>) -> io::Result<T> {
         let mut writing = pin!(writing);
+        // Many calls at once use up the turn of the task. Their answers must leave nevertheless.
+        let flush =
+            || unconstrained(poll_fn(|context| self.with(|writer| writer.poll_flush(context))));
         let end = poll_fn(|context| match writing.as_mut().poll(context) {
             Poll::Ready(end) => Poll::Ready(Ok(end)),
-            Poll::Pending => match self.with(|writer| writer.poll_flush(context)) {
+            Poll::Pending => match pin!(flush()).poll(context) {
                 Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
                 Poll::Ready(Ok(())) | Poll::Pending => Poll::Pending,
             },
         });
         let end = end.await?;
-        poll_fn(|context| self.with(|writer| writer.poll_flush(context))).await.map(|()| end)
+        flush().await.map(|()| end)
     }
 
     fn with<T>(&self, call: impl FnOnce(Pin<&mut BufWriter<W>>) -> T) -> T {

@@ -51,11 +51,10 @@ impl EarlyMerges {
         let keyspace = keyspace.clone();
         let unused_below = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
         let merge = move || {
-            let merged = if is_large {
-                keyspace.rotate_memtable().map(drop)
-            } else {
-                keyspace.tree.compact(at(FEW_NEW_TABLES), unused_below).map_err(Into::into)
-            };
+            let merged =
+                keyspace.tree.compact(at(FEW_NEW_TABLES), unused_below).map_err(Into::into);
+            let merged =
+                merged.and_then(|()| if is_large { keyspace.rotate_memtable() } else { Ok(false) });
             // The old tables stay in use. The next usual merge meets the same error, and reports it.
             if let Err(error) = merged {
                 tracing::debug!(%error, "cannot merge the new tables early");

@@ -70,7 +70,7 @@ pub struct DiskEngine {
     store: Store,
     /// Changes that are not in the store yet.
     overlay: Overlay,
-    /// The last batch of the store. Keys that change often need no search there.
+    /// The last batch of the store, unless it was huge. Keys that change often need no search there.
     written: Overlay,
     applied: LogId,
     durable_index: u64,
@@ -125,9 +125,7 @@ impl DiskEngine {
         let Some(flush) = self.flush.take() else { return Ok(()) };
         let (is_synced, changes) = (flush.is_synced, flush.changes.clone());
         self.store = flush.finish()?;
-        if !changes.changes().is_empty() {
-            self.written = changes;
-        }
+        self.written = if changes.is_huge() { Overlay::default() } else { changes };
         if is_synced {
             self.durable_index = self.store.position.applied.index;
             note_synced(&self.directory, self.store.position);

@@ -51,6 +51,11 @@ impl Overlay {
         self.bytes >= MAX_BYTES
     }
 
+    /// One command can change far more than the limit.
+    pub(super) fn is_huge(&self) -> bool {
+        self.bytes >= 2 * MAX_BYTES
+    }
+
     pub(super) fn is_half_full(&self) -> bool {
         self.bytes >= MAX_BYTES / 2
     }

@@ -301,6 +301,21 @@ mod tests {
         assert_eq!(read(&Store::open(directory.path(), 1).unwrap()), "8");
     }
 
+    #[test]
+    fn many_iterators_flush_a_memtable_of_old_values() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store = Store::open(directory.path(), 1).unwrap();
+        for index in 1..=8 {
+            let changes = [("key".into(), Some(vec![7; 100 << 10].into()))].into();
+            store.write(&changes, LogId { term: 1, index }).unwrap();
+        }
+        let has_old_values = |_: &u32| {
+            drop(store.pairs_from(Bound::Unbounded));
+            store.keyspace.tree.active_memtable().size() > 0
+        };
+        assert!((2_000..2_000_000).contains(&(0..2_000_000).take_while(has_old_values).count()));
+    }
+
     /// Found with ten million keys: each state machine grew to 700 MiB during its snapshots.
     #[test]
     fn iterator_keeps_its_own_state_but_no_later_one() {

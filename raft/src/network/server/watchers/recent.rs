@@ -171,6 +171,9 @@ impl Recent {
         if self.prev_kv && !prev_kv {
             return false;
         }
+        if self.waiting == self.watchers.len() {
+            self.forget_batches();
+        }
         if self.next == 0 {
             self.skip_to(next);
         } else if next != self.next {
@@ -180,9 +183,6 @@ impl Recent {
     }
 
     fn add_batch(&mut self, changes: Changes) {
-        if self.waiting == self.watchers.len() {
-            self.forget_batches();
-        }
         let keys = changes.by_key.iter().map(|place| changes.events[*place].key());
         let mut keys: Vec<&[u8]> = keys.chain([&[][..]]).collect();
         keys.dedup();
@@ -360,6 +360,9 @@ mod tests {
         recent.publish(vec![put("a", 12, 0)], 13, false);
         assert_eq!(recent.batches.len(), 1);
         assert_eq!(turn(&mut recent, 1), found(vec![put("a", 12, 0)], 13));
+        assert_eq!(turn(&mut recent, 1), Poll::Pending);
+        recent.publish(Vec::new(), 13, false);
+        assert_eq!((recent.batches.len(), recent.delivered(1)), (0, Some(12)));
     }
 
     #[test]
