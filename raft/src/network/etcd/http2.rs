@@ -170,7 +170,7 @@ mod tests {
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> (SendRequest<Bytes>, JoinHandle<Result<(), Error>>) {
         let (near, far) = duplex(4096);
-        let server = tokio::spawn(serve(far, handler, stop, Duration::from_secs(60)));
+        let server = tokio::spawn(serve(far, handler, stop, Duration::from_mins(1)));
         let (client, connection) = h2::client::handshake(near).await.unwrap();
         tokio::spawn(connection);
         (client, server)
@@ -226,10 +226,10 @@ mod tests {
     #[tokio::test]
     async fn cancelled_call_is_dropped_before_and_during_its_answer() {
         for has_begun in [false, true] {
-            let (started, mut calls) = mpsc::unbounded_channel();
+            let (started, mut calls) = mpsc::channel(1);
             let handler = move |_| {
                 let (alive, dropped) = mpsc::channel::<()>(1);
-                started.send(dropped).unwrap();
+                started.try_send(dropped).unwrap();
                 let never = async move {
                     let _alive = alive;
                     pending::<Result<Bytes, Infallible>>().await
