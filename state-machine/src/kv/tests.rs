@@ -407,7 +407,7 @@ fn store_of_a_newer_format_is_not_damage() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path()));
     let (database, keyspace) = fjall_store(&directory.path().join("store-1"));
-    keyspace.insert([0], [4; 17]).unwrap();
+    keyspace.insert([0], [200; 17]).unwrap();
     drop((keyspace, database));
     let error = DiskEngine::open(directory.path()).err().unwrap();
     assert!(matches!(error, MachineError::UnknownFormat(_)), "{error}");
