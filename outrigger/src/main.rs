@@ -40,7 +40,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// Under load, the allocator of the C library takes a tenth of the time of a node.
+/// Each call allocates many small buffers, and the allocator of the C library is slower for those.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,5 +1,5 @@
 //! A connection with HTTP/2, by the library h2. All its calls run in its one task: a task for each call,
-//! as hyper would start, takes a tenth of the time of a busy leader. So a panic in a call ends its
+//! as hyper would start, costs a busy leader time. So a panic in a call ends its
 //! connection.
 
 use std::future::poll_fn;
