@@ -109,7 +109,7 @@ async fn repaired_directory_still_refuses_another_cluster() {
 
 #[tokio::test]
 async fn files_of_a_newer_version_are_not_damage() {
-    for (file, content) in [("attachment", &b"OUTRATT2 more"[..]), ("synced", b"\x04 more")] {
+    for (file, content) in [("attachment", &b"OUTRATT2 more"[..]), ("synced", b"\xc8 more")] {
         let data_dir = TempDir::new().unwrap();
         let machine = data_dir.path().join("machine");
         start_with_table(&data_dir).await.0.kill();
