@@ -115,13 +115,14 @@ fn watch_continues_over_a_killed_leader_and_a_restart_and_is_told_of_a_compactio
     assert_eq!(next(&mut open)["error"]["grpc_code"], 14);
     cluster.start(&[]);
     assert_eq!(events(&mut watch(&cluster, 1, first), seen.len()), seen);
-    call(&cluster, 1, "kv/compaction", &json!({"revision": last}));
-    let mut late = watch(&cluster, 1, first);
-    wait_until("this node has applied the compaction", || {
-        late = watch(&cluster, 1, first);
-        next(&mut late)["result"]["compact_revision"].as_str() == Some(&last.to_string())
-    });
-    assert_eq!(late.chunk().unwrap(), "", "the stream ends");
+    // A follower acknowledges a compaction before its own store has applied it.
+    for node in [1, 2, 3].repeat(3) {
+        let last = put(&cluster, node, "a", "later");
+        call(&cluster, node, "kv/compaction", &json!({"revision": last}));
+        let mut late = watch(&cluster, node, last - 1);
+        assert_eq!(next(&mut late)["result"]["compact_revision"], last.to_string(), "node {node}");
+        assert_eq!(late.chunk().unwrap(), "", "the stream ends");
+    }
 }
 
 /// Found with Patroni, which discards an answer whose term is lower than one that it knows.

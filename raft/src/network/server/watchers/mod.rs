@@ -11,7 +11,7 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use protocol::etcd::{History, HistoryRequest, read_history};
+use protocol::etcd::{History, HistoryPart, HistoryRequest, read_history};
 use tokio::time::sleep;
 
 use self::recent::{Recent, Turn};
@@ -38,6 +38,8 @@ pub(crate) struct Watcher {
     server: ClientServer,
     id: u64,
     request: HistoryRequest,
+    /// Where the history began at its start. This node may still have earlier changes.
+    first_revision: i64,
 }
 
 /// Tells how far a watcher is.
@@ -60,14 +62,15 @@ impl ClientServer {
         request: HistoryRequest,
     ) -> Result<(Watcher, i64), StoreError> {
         let present = HistoryRequest { from_revision: 0, ..request.clone() };
-        let revision = self.ask_store(deadline, Source::Nearest, present).await?.revision;
+        let HistoryPart { revision, first_revision, .. } =
+            self.ask_store(deadline, Source::Nearest, present).await?;
         let from = if request.from_revision > 0 { request.from_revision } else { revision + 1 };
         let request = HistoryRequest { from_revision: from, ..request };
         let (id, is_first) = self.shared.watchers.lock().add(&request).ok_or(StoreError::Busy)?;
         if is_first {
             tokio::spawn(Self::new(Arc::clone(&self.shared)).feed_watchers());
         }
-        Ok((Watcher { server: self.clone(), id, request }, revision))
+        Ok((Watcher { server: self.clone(), id, request, first_revision }, revision))
     }
 
     /// Runs until no watcher is left.
@@ -118,6 +121,9 @@ impl Watcher {
     /// Waits for the next changes, or for the news that they are lost. Nothing is lost if the future
     /// is dropped.
     pub(crate) async fn next(&self) -> Result<History, StoreError> {
+        if self.request.from_revision < self.first_revision {
+            return Ok(History::Compacted { first: self.first_revision });
+        }
         let watchers = &self.server.shared.watchers;
         loop {
             let mut history =
