@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use protocol::client::health::connect_monitor;
 use protocol::client::{self, NodeStatus};
 use protocol::keys::{KEY_FILE, KeyFile};
 use protocol::wire::{Credentials, Endpoint};
@@ -79,10 +80,23 @@ impl Cluster {
         let mut cluster = Self::empty(settings);
         fs::copy(key_file().path(), cluster.root().join(KEY_FILE)).expect("the root is ours");
         for _ in 0..size {
-            cluster.add_node().await;
+            if cluster.add_node().await == 0 {
+                cluster.founder_has_its_level().await;
+            }
         }
         cluster.all_vote().await;
         cluster
+    }
+
+    /// A node that joins and is killed before that would hold back the level, and cause a warning.
+    async fn founder_has_its_level(&self) {
+        let (endpoint, credentials) = (self.endpoint(0), Some(&self.credentials));
+        eventually("the level of the founder", async || {
+            let node = connect_monitor(&endpoint, credentials, STATUS_TIMEOUT).await.ok()?;
+            let level = node.client.level(tarpc::context::current()).await.ok()?;
+            (level.known? <= level.cluster).then_some(())
+        })
+        .await;
     }
 
     /// Lists `size` nodes in a peers file, without starting them.
