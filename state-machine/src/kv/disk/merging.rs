@@ -14,8 +14,6 @@ use lsm_tree::AbstractTree;
 /// New tables are merged when there are this many. With fjall's defaults, each 12 MiB of changes
 /// would rewrite up to 256 MiB.
 const NEW_TABLES: u8 = 12;
-/// The same for an early merge.
-const FEW_NEW_TABLES: u8 = 2;
 /// Size of the first level below the new tables.
 const LEVEL_BYTES: u64 = 96 << 20;
 /// A memtable of this size is large.
@@ -43,16 +41,15 @@ impl EarlyMerges {
         let (searches, thread) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let tables = keyspace.l0_table_count();
         let is_large = keyspace.tree.active_memtable().size() >= LARGE_MEMTABLE_BYTES;
-        let is_quick = tables < FEW_NEW_TABLES.into() && !is_large;
-        *searches = if is_quick { 0 } else { *searches + tables + usize::from(is_large) };
+        let new = tables + usize::from(is_large);
+        *searches = if new == 0 { 0 } else { *searches + new };
         if *searches < SEARCHES || thread.as_ref().is_some_and(|it| !it.is_finished()) {
             return;
         }
         let keyspace = keyspace.clone();
         let unused_below = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
         let merge = move || {
-            let merged =
-                keyspace.tree.compact(at(FEW_NEW_TABLES), unused_below).map_err(Into::into);
+            let merged = keyspace.tree.compact(at(1), unused_below).map_err(Into::into);
             let merged =
                 merged.and_then(|()| if is_large { keyspace.rotate_memtable() } else { Ok(false) });
             // The old tables stay in use. The next usual merge meets the same error, and reports it.

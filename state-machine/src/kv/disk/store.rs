@@ -223,7 +223,7 @@ fn place_key(key: &[u8]) -> Vec<u8> {
 fn read_pair(guard: impl Guard) -> Result<Pair, MachineError> {
     let pair = guard.into_inner().map_err(fjall::Error::from);
     let (key, value) = pair.map_err(broken("reading a snapshot"))?;
-    Ok((Bytes::copy_from_slice(&key[1..]), Bytes::copy_from_slice(&value)))
+    Ok((Bytes::copy_from_slice(&key[1..]), Bytes::from_owner(value)))
 }
 
 /// Reads and checks the position. A store without one must be empty.
@@ -299,6 +299,22 @@ mod tests {
         assert_eq!((store.keyspace.l0_table_count(), read(&store)), (0, "8".into()));
         drop(store);
         assert_eq!(read(&Store::open(directory.path(), 1).unwrap()), "8");
+    }
+
+    #[test]
+    fn many_iterators_merge_a_single_new_table() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store = Store::open(directory.path(), 1).unwrap();
+        for index in 1..=2 {
+            let changes = [("key".into(), Some(index.to_string().into()))].into();
+            store.write(&changes, LogId { term: 1, index }).unwrap();
+            store.keyspace.rotate_memtable_and_wait().unwrap();
+            let has_new_table = |_: &u32| {
+                drop(store.pairs_from(Bound::Unbounded));
+                store.keyspace.l0_table_count() > 0
+            };
+            assert!((0..2_000_000).take_while(has_new_table).count() < 2_000_000);
+        }
     }
 
     #[test]
