@@ -54,6 +54,7 @@ mod command {
     mod restore;
     mod room;
     mod seeing;
+    mod sellers;
     mod settings;
     mod shortages;
     mod signs;

@@ -1,10 +1,11 @@
 //! Starts the process, connects to it and builds batches.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
+use std::{fs, io, thread};
 
 use bytes::Bytes;
 use protocol::kv::command::decode_value;
@@ -49,8 +50,11 @@ pub(crate) fn command(data_dir: &Path, arguments: &[&str]) -> Command {
 
 /// Runs a process that must refuse to start. Returns its exit code and log.
 pub(crate) fn refusal(mut command: Command) -> (Option<i32>, String) {
-    let Output { status, stderr, .. } = command.output().unwrap();
-    (status.code(), String::from_utf8(stderr).unwrap())
+    let mut child = command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let (stderr, (sender, log)) = (child.stderr.take().unwrap(), mpsc::channel());
+    thread::spawn(move || sender.send(io::read_to_string(stderr).unwrap()));
+    let log = log.recv_timeout(PATIENCE).inspect_err(|_| child.kill().unwrap());
+    (child.wait().unwrap().code(), log.expect("it refuses to start"))
 }
 
 /// A running process, killed on drop.
