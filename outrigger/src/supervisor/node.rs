@@ -22,8 +22,13 @@ use crate::ports::RAFT_OFFSET;
 
 /// Settings of our allocator. Huge pages would take 7 to 30 MiB more in each process, and gain no
 /// speed. Large buffers go back to the system at once, because an idle process would keep them.
-const MALLOC: [(&str, &str); 2] =
-    [("MIMALLOC_ALLOW_THP", "0"), ("MIMALLOC_ARENA_PURGE_IMMEDIATE_SIZE", "768KiB")];
+const MALLOC: [(&str, &str); 4] = [
+    ("MIMALLOC_ALLOW_THP", "0"),
+    ("MIMALLOC_ARENA_PURGE_IMMEDIATE_SIZE", "768KiB"),
+    // The separate programs have the allocator of the C library.
+    ("MALLOC_MMAP_THRESHOLD_", "786432"),
+    ("MALLOC_TRIM_THRESHOLD_", "2097152"),
+];
 
 /// New nodes vote at once, because the nodes of one machine rarely fail alone. Copies are compared
 /// often, because mistakes are made here.

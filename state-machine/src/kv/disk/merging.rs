@@ -18,8 +18,12 @@ const NEW_TABLES: u8 = 12;
 const LEVEL_BYTES: u64 = 96 << 20;
 /// A memtable of this size is large.
 const LARGE_MEMTABLE_BYTES: u64 = 512 << 10;
-/// An early merge begins after this many searches in new tables.
-const SEARCHES: usize = 20_000;
+/// An early merge begins after this many searches in new tables, for each [`SEARCHES_BYTES`] that it
+/// may rewrite.
+const SEARCHES: u64 = 20_000;
+const SEARCHES_BYTES: u64 = 8 << 20;
+/// Most usual merges that follow an early one.
+const MISSED_MERGES: usize = 8;
 
 /// The rule for writes.
 pub(super) fn usual() -> Arc<Leveled> {
@@ -34,31 +38,44 @@ fn at(new_tables: u8) -> Arc<Leveled> {
 
 /// Dropping it waits for the end of a merge.
 #[derive(Default)]
-pub(super) struct EarlyMerges(Mutex<(usize, Option<JoinHandle<()>>)>);
+pub(super) struct EarlyMerges(Mutex<(u64, Option<JoinHandle<()>>)>);
 
 impl EarlyMerges {
     pub(super) fn note_iterator(&self, database: &Database, keyspace: &Keyspace) {
         let (searches, thread) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let tables = keyspace.l0_table_count();
         let is_large = keyspace.tree.active_memtable().size() >= LARGE_MEMTABLE_BYTES;
-        let new = tables + usize::from(is_large);
+        let new = tables as u64 + u64::from(is_large);
         *searches = if new == 0 { 0 } else { *searches + new };
-        if *searches < SEARCHES || thread.as_ref().is_some_and(|it| !it.is_finished()) {
+        if *searches < SEARCHES
+            || *searches < keyspace.disk_space().min(LEVEL_BYTES) / SEARCHES_BYTES * SEARCHES
+            || thread.as_ref().is_some_and(|it| !it.is_finished())
+        {
             return;
         }
         let keyspace = keyspace.clone();
         let unused_below = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
         let merge = move || {
-            let merged = keyspace.tree.compact(at(1), unused_below).map_err(Into::into);
-            let merged =
-                merged.and_then(|()| if is_large { keyspace.rotate_memtable() } else { Ok(false) });
             // The old tables stay in use. The next usual merge meets the same error, and reports it.
-            if let Err(error) = merged {
+            if let Err(error) = merge_early(&keyspace, unused_below, is_large) {
                 tracing::debug!(%error, "cannot merge the new tables early");
             }
         };
         (*searches, *thread) = (0, Builder::new().name("merge".to_owned()).spawn(merge).ok());
     }
+}
+
+fn merge_early(keyspace: &Keyspace, unused_below: u64, is_large: bool) -> fjall::Result<()> {
+    keyspace.tree.compact(at(1), unused_below)?;
+    // Meanwhile fjall could not merge the tables that came. It tries again only after a further one,
+    // but with too many of them it halts all writes.
+    for _ in (0..MISSED_MERGES).take_while(|_| keyspace.l0_table_count() >= NEW_TABLES.into()) {
+        keyspace.tree.compact(usual(), unused_below)?;
+    }
+    if is_large {
+        keyspace.rotate_memtable()?;
+    }
+    Ok(())
 }
 
 impl Drop for EarlyMerges {

@@ -223,7 +223,8 @@ fn place_key(key: &[u8]) -> Vec<u8> {
 fn read_pair(guard: impl Guard) -> Result<Pair, MachineError> {
     let pair = guard.into_inner().map_err(fjall::Error::from);
     let (key, value) = pair.map_err(broken("reading a snapshot"))?;
-    Ok((Bytes::copy_from_slice(&key[1..]), Bytes::from_owner(value)))
+    // A slice would keep its whole block in memory, with a neighbour that may be large.
+    Ok((Bytes::copy_from_slice(&key[1..]), Bytes::copy_from_slice(&value)))
 }
 
 /// Reads and checks the position. A store without one must be empty.
@@ -302,18 +303,20 @@ mod tests {
     }
 
     #[test]
-    fn many_iterators_merge_a_single_new_table() {
+    fn single_new_table_is_merged_later_in_a_larger_store() {
         let directory = tempfile::tempdir().unwrap();
         let mut store = Store::open(directory.path(), 1).unwrap();
-        for index in 1..=2 {
-            let changes = [("key".into(), Some(index.to_string().into()))].into();
+        // The first table may go to the last level at once.
+        for (index, bytes, least) in [(1, 1, 0), (2, 1, 19_999), (3, 25 << 20, 59_999)] {
+            let changes = [("key".into(), Some(vec![7; bytes].into()))].into();
             store.write(&changes, LogId { term: 1, index }).unwrap();
             store.keyspace.rotate_memtable_and_wait().unwrap();
             let has_new_table = |_: &u32| {
                 drop(store.pairs_from(Bound::Unbounded));
-                store.keyspace.l0_table_count() > 0
+                store.keyspace.tree.sealed_memtable_count() + store.keyspace.l0_table_count() > 0
             };
-            assert!((0..2_000_000).take_while(has_new_table).count() < 2_000_000);
+            let reads = (0..20_000_000).take_while(has_new_table).count();
+            assert!((least..20_000_000).contains(&reads), "{index}: {reads}");
         }
     }
 
