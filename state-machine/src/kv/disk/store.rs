@@ -305,9 +305,10 @@ mod tests {
     #[test]
     fn single_new_table_is_merged_later_in_a_larger_store() {
         let directory = tempfile::tempdir().unwrap();
-        let mut store = Store::open(directory.path(), 1).unwrap();
         // The first table may go to the last level at once.
         for (index, bytes, least) in [(1, 1, 0), (2, 1, 19_999), (3, 25 << 20, 59_999)] {
+            // Opened again, so that the searches during the last merge do not count.
+            let mut store = Store::open(directory.path(), 1).unwrap();
             let changes = [("key".into(), Some(vec![7; bytes].into()))].into();
             store.write(&changes, LogId { term: 1, index }).unwrap();
             store.keyspace.rotate_memtable_and_wait().unwrap();
