@@ -227,6 +227,8 @@ def verify(target: Store, pairs: Pairs) -> None:
         raise Failure(f"the copy is wrong. Does a program write to the target?{listed(wrong)}")
     if expired:
         print(f"These keys have already ended in the target, with their leases:{listed(expired)}")
+    if others := [shown(key) for key in copies if key not in pairs]:
+        print(f"These keys are only in the target, and stay there:{listed(others)}")
 
 
 def changes(source: Store, pairs: Pairs) -> list[str]:

@@ -272,10 +272,11 @@ impl Foreground {
         } else {
             String::new()
         };
+        let survivors = if *nodes >= 3 { "; the others answer" } else { "" };
         let nodes = if *nodes == 1 { "1 node".to_owned() } else { format!("{nodes} nodes") };
         format!(
             "{nodes}, {machine}. Leader: {leader}. {data}\n  {examples}{others}{etcd}\n  {outrigger} status \
-             --all\n  {outrigger} kill leader  # kill -9; the others answer\n  {end}\n{held}"
+             --all\n  {outrigger} kill leader  # kill -9{survivors}\n  {end}\n{held}"
         )
     }
 

@@ -112,3 +112,33 @@ fn lock_of_etcdctl_and_ours_exclude_each_other() {
     expect(&cluster, &flags, &[(inside, "another client holds the lock")]);
     wait_until("both have left the queue", || !cluster.client(&["list", "job/"]).contains("job/"));
 }
+
+#[test]
+fn keys_are_copied_with_their_leases_and_those_only_in_the_target_are_named() {
+    let (source, target) = (Cluster::new(), Cluster::new());
+    if !has_etcdctl(&source) {
+        return;
+    }
+    let [from, to] = [&source, &target].map(|cluster| {
+        cluster.start(&["--etcd", "--nodes", "1"]);
+        format!("http://127.0.0.1:{}", cluster.port(1, 5))
+    });
+    source.client(&["put", "a", "1"]);
+    source.client(&["put", "--ttl", "1h", "b", "2"]);
+    target.client(&["put", "old", "3"]);
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/etcd_copy.py");
+    let copy = format!("python3 {script} {from} {to}");
+    expect(
+        &target,
+        &format!("--endpoints={to}"),
+        &[
+            (&copy, "Nothing was written"),
+            (
+                &format!("{copy} --overwrite"),
+                "only in the target, and stay there:\n  'old'\nCopied",
+            ),
+            ("e get --prefix '' --print-value-only", "1\n2\n3"),
+            ("e lease timetolive --keys $(e lease list | tail -n 1)", "TTL(3600s)"),
+        ],
+    );
+}

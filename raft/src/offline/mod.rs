@@ -7,7 +7,7 @@ mod log;
 mod read_only;
 mod report;
 mod snapshot;
-pub(crate) mod text_mode;
+pub(crate) mod wrong_file;
 
 use std::ffi::OsString;
 use std::io::{self, Write};

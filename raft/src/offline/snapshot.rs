@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::read_only::ReadOnlyDisk;
 use super::report::{Report, id_json, membership_json, membership_text};
-use super::{Verdict, text_mode};
+use super::{Verdict, wrong_file};
 use crate::session::SessionTableHeader;
 use crate::snapshots::storage::{self, Inspection, SnapshotError};
 
@@ -24,7 +24,7 @@ pub(super) fn inspect<W: Write>(file: &Path, report: &mut Report<W>) -> io::Resu
         }
         Err(error) => Some(error),
     };
-    let Some(fault) = fault.map(text_mode::explain) else {
+    let Some(fault) = fault.map(wrong_file::explain) else {
         report.line(|| "intact", || json!({"type": "verdict", "whole": true}))?;
         return Ok(Verdict::Intact);
     };

@@ -71,7 +71,10 @@ pub enum RunError {
     #[error("--load names the directory of this node. Load it into a new --data-dir")]
     LoadItself,
     /// The directory of --load is not the data directory of a node, or the node had no data yet.
-    #[error("there is no data of a node. Name the directory that contains raft/")]
+    #[error(
+        "there is no data of a node. Name the directory that contains raft/. Keys of etcd are copied \
+         with scripts/etcd_copy.py"
+    )]
     NothingToLoad,
     /// An earlier start with --load was interrupted.
     #[error(
@@ -102,7 +105,7 @@ pub enum RunError {
     /// A port cannot be opened.
     #[error(
         "{0}. If another process uses the port, stop it, or choose another \
-         --port-base, --raft-port or --http-port"
+         --port-base, --raft-port, --http-port or --etcd-port"
     )]
     Listen(io::Error),
     /// The ready file cannot be written.

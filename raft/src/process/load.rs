@@ -16,7 +16,7 @@ use crate::consensus::{
 };
 use crate::fatal::FatalError;
 use crate::membership::identity::{self, DataDir, IdentityError};
-use crate::offline::{ReadOnlyDisk, text_mode};
+use crate::offline::{ReadOnlyDisk, wrong_file};
 use crate::session::SessionTable;
 use crate::settings::Config;
 use crate::snapshots::storage::{self, SnapshotError, SnapshotReader, Store};
@@ -137,7 +137,7 @@ struct SavedSnapshot {
 impl Saved {
     fn of_file(file: &Path) -> Result<Self, RunError> {
         let unusable =
-            |error| RunError::Load { file: file.to_owned(), source: text_mode::explain(error) };
+            |error| RunError::Load { file: file.to_owned(), source: wrong_file::explain(error) };
         let found = storage::inspect(&ReadOnlyDisk, file).map_err(unusable)?;
         if let Some(fault) = found.fault {
             return Err(unusable(fault));

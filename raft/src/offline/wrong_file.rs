@@ -1,4 +1,4 @@
-//! Recognises a saved state that was copied as if it were text, or that is compressed.
+//! Recognises a saved state that was copied as if it were text, is compressed, or comes from etcd.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -14,6 +14,10 @@ pub(crate) fn explain(mut error: SnapshotError) -> SnapshotError {
     let SnapshotError::Damaged(damage) = &mut error else { return error };
     if is_compressed(&damage.file) {
         "the file is compressed. Unpack it first".clone_into(&mut damage.what);
+    } else if is_from_etcd(&damage.file) {
+        "the file is a database of etcd, which cannot be loaded. Start etcd with it, and copy the keys \
+         with scripts/etcd_copy.py"
+            .clone_into(&mut damage.what);
     } else if let Ok(Some(sign)) = sign(&damage.file) {
         damage.what = format!(
             "{}. {sign}, so it was probably copied in text mode: by FTP, git, an editor, ssh -t, \
@@ -31,6 +35,13 @@ fn is_compressed(path: &Path) -> bool {
     let mut head = [0; 4];
     File::open(path).and_then(|mut file| file.read_exact(&mut head)).is_ok()
         && marks.iter().any(|mark| head.starts_with(mark))
+}
+
+/// Looks for the mark of bbolt, after the header of the first page.
+fn is_from_etcd(path: &Path) -> bool {
+    let mut head = [0; 20];
+    File::open(path).and_then(|mut file| file.read_exact(&mut head)).is_ok()
+        && head.ends_with(&0xED0C_DAED_u32.to_le_bytes())
 }
 
 fn sign(path: &Path) -> io::Result<Option<&'static str>> {
