@@ -170,6 +170,11 @@ pub trait Machine: Send + 'static {
         false
     }
 
+    /// Returns whether the state is so small that one pass over it may run on that thread too.
+    fn is_small(&self) -> bool {
+        false
+    }
+
     /// Returns the present state as a stream of bytes. Another thread reads the stream while
     /// entries are applied. These entries must not change the stream. Dropping the stream releases
     /// its resources.

@@ -87,12 +87,15 @@ impl<M: Machine> Connection<M> {
         self.check_attached(request.boot)?;
         let (reply, answers) = oneshot::channel();
         let may_be_slow = request.queries.iter().any(kv::is_list);
+        let is_one_pass = may_be_slow && matches!(&*request.queries, [one] if kv::is_one_pass(one));
         let work = move |host: &mut LiveHost<M>| {
             let began = Instant::now();
             drop(reply.send(host.queries(request, || began.elapsed() < QUERIES_TIME)?));
             Ok(())
         };
-        if may_be_slow {
+        if is_one_pass {
+            self.machine.run_if(M::is_small, bytes, work)
+        } else if may_be_slow {
             self.machine.send(bytes, work)
         } else {
             self.machine.run_or_send(bytes, work)

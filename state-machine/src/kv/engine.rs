@@ -66,6 +66,11 @@ pub trait Engine: Send + 'static {
         false
     }
 
+    /// Returns whether any iterator ends within some ten milliseconds, also over deleted keys.
+    fn is_small(&self) -> bool {
+        false
+    }
+
     /// Returns an iterator over the present state, which stays pinned. It starts at `from`.
     fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs;
 

@@ -74,6 +74,14 @@ pub(crate) fn is_list(query: &Bytes) -> bool {
         }
 }
 
+/// Returns whether a query passes the present keys at most once, and reads no history.
+pub(crate) fn is_one_pass(query: &Bytes) -> bool {
+    match Command::decode(query) {
+        Ok(Command::Etcd(request)) => matches!(*request, Request::Range(it) if it.revision <= 0),
+        other => matches!(other, Ok(Command::List(_))),
+    }
+}
+
 impl<E: Engine> Machine for Kv<E> {
     fn name(&self) -> &'static str {
         "kv"
@@ -147,6 +155,10 @@ impl<E: Engine> Machine for Kv<E> {
 
     fn is_quick(&self) -> bool {
         self.engine.has_room()
+    }
+
+    fn is_small(&self) -> bool {
+        self.engine.is_small()
     }
 
     fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {

@@ -111,10 +111,21 @@ impl<M: Machine> MachineHandle<M> {
         bytes: usize,
         work: impl FnOnce(&mut LiveHost<M>) -> Result<(), MachineError> + Send + 'static,
     ) -> Result<(), AccessError> {
+        self.run_if(|_| true, bytes, work)
+    }
+
+    /// Like [`MachineHandle::run_or_send`], for work that is quick only in some states.
+    pub(crate) fn run_if(
+        &self,
+        is_quick: impl FnOnce(&M) -> bool,
+        bytes: usize,
+        work: impl FnOnce(&mut LiveHost<M>) -> Result<(), MachineError> + Send + 'static,
+    ) -> Result<(), AccessError> {
         let slot = self.worker.upgrade().filter(|_| bytes <= MAX_QUICK_BYTES);
         let mut locked = slot.as_ref().and_then(|slot| slot.try_lock().ok());
         let worker = locked.as_mut().and_then(|locked| locked.as_mut());
-        let Some(worker) = worker.filter(|worker| worker.can_be_borrowed()) else {
+        let Some(worker) = worker.filter(|it| it.can_be_borrowed() && is_quick(it.host.machine()))
+        else {
             drop(locked);
             return self.send(bytes, work);
         };

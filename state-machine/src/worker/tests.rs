@@ -137,6 +137,20 @@ async fn only_small_work_of_a_quick_machine_runs_on_the_thread_of_the_caller() {
 }
 
 #[tokio::test]
+async fn work_runs_on_the_thread_of_the_caller_only_if_its_condition_holds() {
+    for holds in [true, false] {
+        let (handle, _ended) = start(quick(""), NEVER);
+        let (reply, thread) = oneshot::channel();
+        let work = move |_: &mut LiveHost<_>| {
+            let _ = reply.send(thread::current().id());
+            Ok(())
+        };
+        handle.run_if(|_| holds, 0, work).unwrap();
+        assert_eq!(thread.await.unwrap() == thread::current().id(), holds);
+    }
+}
+
+#[tokio::test]
 async fn quick_work_is_synced_and_its_errors_end_the_thread() {
     for failing in ["applying", "syncing"] {
         let (handle, ended) = start(quick(failing), SOON);

@@ -225,6 +225,11 @@ impl Engine for DiskEngine {
         !(self.overlay.is_half_full() && self.is_flushing())
     }
 
+    fn is_small(&self) -> bool {
+        let mut layers = self.flush.iter().map(|flush| &flush.changes).chain([&self.overlay]);
+        !layers.any(Overlay::is_huge) && self.store.is_small()
+    }
+
     fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs {
         let layers = self.flush.iter().map(|flush| &flush.changes).chain([&self.overlay]);
         layers.fold(self.store.pairs_from(from), |older, layer| layer.merge(older, from))

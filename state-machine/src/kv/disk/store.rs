@@ -34,6 +34,9 @@ const MAX_JOURNAL_BYTES: u64 = 64 << 20;
 /// caches.
 const MAX_MEMTABLE_BYTES: u64 = 2 << 20;
 const CACHE_BYTES: u64 = 64 << 20;
+/// Limits of a small store. Deleted keys and old values count, until a merge drops them.
+const SMALL_ITEMS: usize = 20_000;
+const SMALL_BYTES: u64 = 16 << 20;
 /// Only damage leads beyond it. At twice this number, fjall panics at each write.
 const MAX_SEQUENCE_NUMBER: u64 = 1 << 62;
 
@@ -104,6 +107,10 @@ impl Store {
         }
         let value = self.keyspace.get(user_key(key)).map_err(broken("reading a value"))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+    }
+
+    pub(super) fn is_small(&self) -> bool {
+        self.keyspace.disk_space() <= SMALL_BYTES && self.keyspace.approximate_len() <= SMALL_ITEMS
     }
 
     /// Writes the changes and the applied log id, atomically.
@@ -319,6 +326,17 @@ mod tests {
             let reads = (0..20_000_000).take_while(has_new_table).count();
             assert!((least..20_000_000).contains(&reads), "{index}: {reads}");
         }
+    }
+
+    #[test]
+    fn deleted_keys_count_for_a_small_store() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store = Store::open(directory.path(), 1).unwrap();
+        assert!(store.is_small());
+        // They fit into the memtable, so no merge drops them.
+        let deleted = (0..SMALL_ITEMS).map(|key| (key.to_string().into(), None)).collect();
+        store.write(&deleted, LogId { term: 1, index: 1 }).unwrap();
+        assert_eq!((store.pairs_from(Bound::Unbounded).count(), store.is_small()), (0, false));
     }
 
     #[test]
