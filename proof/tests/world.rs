@@ -13,7 +13,7 @@ const MOST_SEEDS: u64 = 200;
 /// Runs a fifth of `SEEDS`, and then more seeds until every kind of fault has taken effect. Rare
 /// coincidences need the longer runs of `simulate`, which requires them too.
 #[test]
-fn simulated_clusters_survive_all_faults() {
+fn slow_simulated_clusters_survive_all_faults() {
     let (mut seed, mut answered, mut coverage) = (0, 0, Coverage::default());
     while seed < seed_count(250) / 5 || !coverage.missing_faults().is_empty() && seed < MOST_SEEDS {
         seed += 1;
@@ -31,7 +31,7 @@ fn simulated_clusters_survive_all_faults() {
 }
 
 #[test]
-fn same_seed_gives_the_same_run() {
+fn slow_same_seed_gives_the_same_run() {
     let mut traces = Vec::new();
     for seed in 1..=3 {
         let plan = Plan::of(seed, CHAOS_SECONDS);
@@ -58,7 +58,7 @@ fn find(plant: PlantedBug) -> String {
 }
 
 #[test]
-fn simulation_detects_acknowledgement_before_sync() {
+fn slow_simulation_detects_acknowledgement_before_sync() {
     let what = find(PlantedBug::AcknowledgeBeforeSync);
     assert!(
         what.contains("durable") || what.contains("on disk") || what.contains("disks"),
@@ -67,31 +67,31 @@ fn simulation_detects_acknowledgement_before_sync() {
 }
 
 #[test]
-fn simulation_detects_lost_vote() {
+fn slow_simulation_detects_lost_vote() {
     let what = find(PlantedBug::ForgetVotes);
     assert!(what.contains("vote") || what.contains("two leaders"), "{what}");
 }
 
 #[test]
-fn simulation_detects_read_without_quorum() {
+fn slow_simulation_detects_read_without_quorum() {
     let what = find(PlantedBug::ReadWithoutAsking);
     assert!(what.contains("not linearizable"), "{what}");
 }
 
 #[test]
-fn simulation_detects_retry_applied_twice() {
+fn slow_simulation_detects_retry_applied_twice() {
     let what = find(PlantedBug::RetryUnderNewNumber);
     assert!(what.contains("not linearizable") || what.contains("not exactly once"), "{what}");
 }
 
 #[test]
-fn simulation_detects_old_entries_with_new_rules() {
+fn slow_simulation_detects_old_entries_with_new_rules() {
     let what = find(PlantedBug::NewRulesForOldEntries);
     assert!(what.contains("slot 0 applies entry") && what.contains("another version"), "{what}");
 }
 
 #[test]
-fn simulation_detects_effect_repeated_without_a_reason() {
+fn slow_simulation_detects_effect_repeated_without_a_reason() {
     let what = find(PlantedBug::HideResults);
     assert!(what.contains("repeats the finished effect"), "{what}");
 }

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn slow_receiver_learns_how_many_notices_it_missed() {
+    async fn sluggish_receiver_learns_how_many_notices_it_missed() {
         let (sender, receiver) = broadcast::channel(2);
         let mut notices = Notices::new(receiver);
         for term in 1..=3 {

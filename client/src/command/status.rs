@@ -291,7 +291,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slow_state_machine_is_not_shown_as_failing() {
+    fn sluggish_state_machine_is_not_shown_as_failing() {
         let busy = "busy with entries 1000001 to 1000009 for 4 s";
         let status = NodeStatus { state_machine: busy.to_owned(), ..NodeStatus::default() };
         let told = ("h:1".parse().unwrap(), Ok(Told::new(status, Details::default())));

@@ -270,7 +270,7 @@ async fn many_commands_share_one_connection_and_one_session() {
 }
 
 #[tokio::test]
-async fn slow_command_never_falls_out_of_window() {
+async fn sluggish_command_never_falls_out_of_window() {
     let released = Arc::<Notify>::default();
     let node = Fake::start().await.then([Step::Wait(Arc::clone(&released))]);
     let client = client(&[&node]);

@@ -16,7 +16,7 @@ use rand::{RngExt, SeedableRng};
 use world::World;
 
 #[test]
-fn simultaneous_joins_converge_with_bounded_traffic() {
+fn slow_simultaneous_joins_converge_with_bounded_traffic() {
     for seed in 0..3 {
         let mut world = World::new(seed, 100);
         world.loss = 0.02;
@@ -334,7 +334,7 @@ fn duplicate_identity_does_not_flood_network() {
 }
 
 #[test]
-fn same_seed_gives_the_same_run() {
+fn slow_same_seed_gives_the_same_run() {
     let run = |seed| {
         let mut world = World::new(seed, 8);
         world.loss = 0.1;

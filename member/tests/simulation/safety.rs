@@ -9,7 +9,7 @@ use protocol::member::{State, Tags};
 use crate::world::World;
 
 #[test]
-fn no_false_deaths_at_five_percent_loss() {
+fn slow_no_false_deaths_at_five_percent_loss() {
     for (seed, loss) in [(1, 0.0), (2, 0.01), (3, 0.05), (4, 0.05)] {
         let mut world = World::converged(seed, 5);
         world.loss = loss;
@@ -20,7 +20,7 @@ fn no_false_deaths_at_five_percent_loss() {
 
 /// Members that pause must not blame the others for the answers that they miss (Lifeguard).
 #[test]
-fn pauses_and_loss_cause_no_false_deaths_in_a_large_group() {
+fn slow_pauses_and_loss_cause_no_false_deaths_in_a_large_group() {
     let mut world = World::converged(1, 40);
     world.loss = 0.1;
     for round in 0..60 {
@@ -46,7 +46,7 @@ fn slow_network_causes_no_false_deaths() {
 }
 
 #[test]
-fn reconnected_suspect_refutes_suspicion() {
+fn slow_reconnected_suspect_refutes_suspicion() {
     for seed in 0..20 {
         let mut world = World::converged(seed, 5);
         world.groups[2] = 1;
@@ -59,7 +59,7 @@ fn reconnected_suspect_refutes_suspicion() {
 }
 
 #[test]
-fn paused_member_returns_without_false_deaths() {
+fn slow_paused_member_returns_without_false_deaths() {
     for seed in 0..20 {
         let mut world = World::converged(seed, 5);
         let paused = world.nodes[2].id;
@@ -76,7 +76,7 @@ fn paused_member_returns_without_false_deaths() {
 }
 
 #[test]
-fn suspicion_does_not_expire_during_pause() {
+fn slow_suspicion_does_not_expire_during_pause() {
     for seed in 0..20 {
         let mut world = World::converged(seed, 5);
         let suspect = world.nodes[3].id;
@@ -97,7 +97,7 @@ fn suspicion_does_not_expire_during_pause() {
 /// buffer and had missed their refutation. It declared live members dead, because those did not
 /// answer suspicions of an old incarnation.
 #[test]
-fn missed_refutation_causes_no_false_death() {
+fn slow_missed_refutation_causes_no_false_death() {
     for seed in 0..20 {
         let mut world = World::converged(seed, 5);
         world.run(5_000);
@@ -133,7 +133,7 @@ fn accuse(world: &mut World, accuser: usize, hearer: usize, accused: usize, of: 
 }
 
 #[test]
-fn indirect_probes_prevent_false_death() {
+fn slow_indirect_probes_prevent_false_death() {
     for seed in 0..5 {
         let mut world = World::converged(seed, 5);
         world.cuts.insert((1, 2));
@@ -143,7 +143,7 @@ fn indirect_probes_prevent_false_death() {
 }
 
 #[test]
-fn replayed_datagrams_never_revive_dead_member() {
+fn slow_replayed_datagrams_never_revive_dead_member() {
     for seed in 0..5 {
         let mut world = World::new(seed, 5);
         world.recording = Some(Vec::new());
@@ -167,7 +167,7 @@ fn replayed_datagrams_never_revive_dead_member() {
 }
 
 #[test]
-fn member_with_lost_incarnation_refutes_its_death() {
+fn slow_member_with_lost_incarnation_refutes_its_death() {
     let mut world = World::converged(1, 4);
     world.kill(2);
     world.expect_within(20_000, |world| world.all_see(2, State::Dead));
@@ -178,7 +178,7 @@ fn member_with_lost_incarnation_refutes_its_death() {
 }
 
 #[test]
-fn members_recover_after_fifty_percent_loss() {
+fn slow_members_recover_after_fifty_percent_loss() {
     for seed in 0..5 {
         let mut world = World::converged(seed, 5);
         world.loss = 0.5;

@@ -138,7 +138,7 @@ fn as_number(value: Option<String>) -> u64 {
 /// Suspends all processes, as when the whole machine sleeps. Afterwards, the nodes
 /// must not conclude that the leader has failed.
 #[tokio::test]
-async fn suspended_cluster_resumes_with_few_elections() {
+async fn slow_suspended_cluster_resumes_with_few_elections() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let load = Load::start(&cluster, "suspended");
     for _ in 0..2 {

@@ -41,7 +41,7 @@ async fn ids(cluster: &Cluster, nodes: &[usize]) -> BTreeSet<String> {
 }
 
 #[tokio::test]
-async fn half_of_nodes_leave_at_once_under_load() {
+async fn slow_half_of_nodes_leave_at_once_under_load() {
     let mut cluster = Cluster::form(6, LEAVERS).await;
     let staying = [0, 1, 2];
     let expected = ids(&cluster, &staying).await;

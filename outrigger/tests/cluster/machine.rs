@@ -28,7 +28,7 @@ async fn writes_continue_while_state_machine_is_down() {
 }
 
 #[tokio::test]
-async fn state_machine_catches_up_after_long_absence() {
+async fn slow_state_machine_catches_up_after_long_absence() {
     let mut cluster = Cluster::form(3, STEADY).await;
     let follower = cluster.follower().await;
     cluster.node(follower).kill(Program::StateMachine);

@@ -63,7 +63,7 @@ async fn node_with_a_new_address_is_found_again() {
 
 /// The first node has no seeds. It learns of the cluster only because the others call it.
 #[tokio::test]
-async fn first_node_with_a_new_disk_replaces_its_old_id() {
+async fn slow_first_node_with_a_new_disk_replaces_its_old_id() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let old = cluster.answer(0).await;
     let first = cluster.node(0);

@@ -33,7 +33,7 @@ fn is_voter(status: &NodeStatus) -> bool {
 }
 
 #[tokio::test]
-async fn listed_nodes_keep_their_cluster_through_restarts_and_replacements() {
+async fn slow_listed_nodes_keep_their_cluster_through_restarts_and_replacements() {
     let mut cluster = Cluster::listed(3, IMPATIENT);
     start(&mut cluster, &[2, 0, 1]).await;
     let key_file = cluster.use_listed_key();

@@ -139,7 +139,7 @@ fn slow_copy_that_differs_twice_stays_out_until_a_restart_or_an_upgrade() {
 }
 
 #[test]
-fn copies_that_all_differ_are_found_at_a_switch_and_none_is_rebuilt() {
+fn slow_copies_that_all_differ_are_found_at_a_switch_and_none_is_rebuilt() {
     let Some(cluster) = start(&[]) else { return };
     assert!(cluster.client(&["compare"]).contains("All 3 copies are equal at entry"));
     cluster.client(&["submit", "random all"]);

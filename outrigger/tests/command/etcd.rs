@@ -139,7 +139,7 @@ fn term_does_not_fall_in_a_restart_without_a_leader() {
 }
 
 #[test]
-fn watcher_that_does_not_read_holds_up_nobody_and_then_gets_everything() {
+fn slow_watcher_that_does_not_read_holds_up_nobody_and_then_gets_everything() {
     let cluster = Cluster::started(&["--etcd", "--nodes", "1"]);
     let (mut slow, value) = (watch(&cluster, 1, 0), "x".repeat(900_000));
     // More than the sockets and the memory of the node hold, and less than the history.

@@ -64,7 +64,7 @@ fn commands_run_one_at_a_time_with_rising_numbers() {
 }
 
 #[test]
-fn command_ends_when_its_client_is_paused_or_killed_or_loses_its_key_or_the_cluster() {
+fn slow_command_ends_when_its_client_is_paused_or_killed_or_loses_its_key_or_the_cluster() {
     let cluster = Cluster::started(&["--nodes", "1"]);
     let paused = Holder::start(&cluster);
     let busy = "outrigger --data data lock job --wait 0s -- true; echo code $?";

@@ -197,7 +197,7 @@ fn dev_waits_until_the_entry_that_breaks_the_program_is_found() {
 }
 
 #[test]
-fn stopped_learners_do_not_block_an_upgrade() {
+fn slow_stopped_learners_do_not_block_an_upgrade() {
     let cluster = Cluster::started(&["--nodes", "1", "--raft-flags=--target-voters=1"]);
     cluster.control(&["add"]);
     cluster.control(&["add"]);

@@ -146,12 +146,12 @@ fn dev_opens_one_node_with_a_snapshot() {
 }
 
 #[test]
-fn dev_opens_three_nodes_without_snapshots() {
+fn slow_dev_opens_three_nodes_without_snapshots() {
     check_dev(3, "log");
 }
 
 #[test]
-fn dev_opens_three_nodes_with_snapshots() {
+fn slow_dev_opens_three_nodes_with_snapshots() {
     check_dev(3, "snapshots");
 }
 
@@ -191,7 +191,7 @@ pub(crate) fn start_node(cluster: &Cluster, node: u16, more: &[&str]) -> Node {
 }
 
 #[test]
-fn node_opens_with_the_commands_of_the_manual() {
+fn slow_node_opens_with_the_commands_of_the_manual() {
     for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
         for fixture in fixtures(name) {
             let cluster = unpack(&fixture);
@@ -222,7 +222,7 @@ fn check_load(source: &Path, nodes: u16, expected: &Path) {
 }
 
 #[test]
-fn directory_of_a_release_loads() {
+fn slow_directory_of_a_release_loads() {
     for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
         for fixture in fixtures(name) {
             let old = unpack(&fixture);
@@ -232,7 +232,7 @@ fn directory_of_a_release_loads() {
 }
 
 #[test]
-fn snapshot_of_a_release_loads() {
+fn slow_snapshot_of_a_release_loads() {
     for fixture in fixtures("1-snapshots") {
         let old = unpack(&fixture);
         let mut files = fs::read_dir(format!("{}/node1/raft/snapshots", old.data())).unwrap();

@@ -106,7 +106,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(20_000))]
 
     #[test]
-    fn checker_agrees_with_brute_force(operations in operations()) {
+    fn slow_checker_agrees_with_brute_force(operations in operations()) {
         let expected = has_order(&operations, 0, None);
         let history: History = operations.into_iter().collect();
         match check(&history, Limit::default()) {

@@ -9,7 +9,7 @@ const SMALL: Workload =
     Workload { clients: 8, keys: 3, operations: 400, unknown_percent: 10, refused_percent: 5 };
 
 #[test]
-fn correct_histories_are_accepted() {
+fn slow_correct_histories_are_accepted() {
     for seed in 0..300 {
         let (history, finals) = run(&SMALL, seed);
         let verdict = check(&history, Limit::default());
@@ -19,7 +19,7 @@ fn correct_histories_are_accepted() {
 }
 
 #[test]
-fn one_wrong_read_is_detected_with_small_witness() {
+fn slow_one_wrong_read_is_detected_with_small_witness() {
     let mut sizes = Vec::new();
     for seed in 0..100 {
         let (history, _) = run(&Workload { unknown_percent: 3, ..SMALL }, seed);
@@ -37,7 +37,7 @@ fn one_wrong_read_is_detected_with_small_witness() {
 }
 
 #[test]
-fn one_lost_append_among_hundreds_is_detected() {
+fn slow_one_lost_append_among_hundreds_is_detected() {
     for seed in 0..100 {
         let (history, mut finals) = run(&SMALL, seed);
         let list = finals.get_mut("key0").expect("hundreds of operations on three keys");
@@ -52,7 +52,7 @@ fn one_lost_append_among_hundreds_is_detected() {
 }
 
 #[test]
-fn checker_handles_100_000_operations_on_ten_keys() {
+fn slow_checker_handles_100_000_operations_on_ten_keys() {
     let workload = Workload {
         clients: 16,
         keys: 10,

@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_answer_is_no_reading() {
+    fn sluggish_answer_is_no_reading() {
         let mut clock = of_voters(3);
         show(&mut clock, 9_000, &[NOW]);
         clock.read_peer(NodeId(2), NOW, 0);

@@ -31,7 +31,7 @@ fn random_timeouts_resolve_split_votes() {
 }
 
 #[test]
-fn crashed_leader_is_replaced_before_election_timeout() {
+fn slow_crashed_leader_is_replaced_before_election_timeout() {
     for voters in [&[1, 2, 3][..], &[1, 2, 3, 4, 5]] {
         let slow = (0..1000).filter(|&seed| !fails_over_early(seed, voters)).count();
         assert!(slow <= 20, "{slow} of 1000 clusters of {} waited for a timeout", voters.len());

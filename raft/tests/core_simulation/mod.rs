@@ -73,7 +73,7 @@ fn every_invariant_holds_in_every_run() {
 }
 
 #[test]
-fn same_seed_gives_same_cluster_run() {
+fn slow_same_seed_gives_same_cluster_run() {
     for seed in 0..5 {
         assert_eq!(World::new(seed).run(), World::new(seed).run(), "seed {seed}");
     }

@@ -81,7 +81,7 @@ fn three_nodes_progress_if_one_reaches_majority() {
 }
 
 #[test]
-fn five_nodes_progress_if_one_reaches_majority() {
+fn slow_five_nodes_progress_if_one_reaches_majority() {
     for links in Links::all(5).filter(|links| links.one_node_reaches_majority(5)) {
         assert_progress(5, &links, 1);
     }

@@ -103,7 +103,7 @@ fn check_identity(disk: &Arc<SimulatedDisk>, state: &State, flip: &Flip, coverag
 }
 
 #[test]
-fn flipped_bit_never_changes_a_value() {
+fn slow_flipped_bit_never_changes_a_value() {
     type Check = fn(&Arc<SimulatedDisk>, &State, &Flip, &mut Coverage);
     let (required, mut coverage) = (number_of_cases("DAMAGE_FLIPS", 40_000), Coverage::default());
     let (mut flips, mut seed) = (0, 10_000);

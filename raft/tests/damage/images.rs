@@ -169,7 +169,7 @@ fn count_acts(acts: &[(Act, State)], coverage: &mut Coverage) {
 }
 
 #[test]
-fn power_cut_loses_no_acknowledged_write() {
+fn slow_power_cut_loses_no_acknowledged_write() {
     let (required, nothing) = (number_of_cases("DAMAGE_IMAGES", 80_000), State::default());
     let (mut coverage, mut images, mut seed) = (Coverage::default(), 0, 0);
     while images < required {

@@ -221,7 +221,7 @@ fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
 
 /// Found by review. The leader's state machine needs 600 ms for each of 30 commands.
 #[test]
-fn all_nodes_know_when_a_slow_leader_is_behind_by_the_request_timeout() {
+fn all_nodes_know_when_a_sluggish_leader_is_behind_by_the_request_timeout() {
     let (mut nodes, mut answers) = (cluster((NEXT, NEXT)), Vec::new());
     let (applied, name, version) = (nodes[0].applied, "slow".to_owned(), String::new());
     let slow = MachineEvent::Attached { attachment: 1, applied, name, version };

@@ -70,7 +70,7 @@ fn hanging_command_marks_responsive_machine_broken() {
 }
 
 #[test]
-fn slow_machine_with_long_queue_is_healthy() {
+fn sluggish_machine_with_long_queue_is_healthy() {
     let mut world = World::attached();
     for index in 1..=20 {
         world.feed(&[command(index, 0, 0)]);

@@ -47,7 +47,7 @@ fn power_cut_during_recovery_loses_no_entries() {
 }
 
 #[test]
-fn power_cut_loses_no_acknowledged_write() {
+fn slow_power_cut_loses_no_acknowledged_write() {
     for seed in 0..12 {
         let steps = History::new(seed).steps(40);
         let disk = SimulatedDisk::new();

@@ -48,7 +48,7 @@ fn segments(disk: &SimulatedDisk) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-fn flipped_log_bit_is_refused_or_harmless() {
+fn slow_flipped_log_bit_is_refused_or_harmless() {
     let (disk, model) = small_log();
     let mut refused = 0;
     for (path, bytes) in segments(&disk) {

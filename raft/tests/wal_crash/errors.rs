@@ -7,7 +7,7 @@ use super::model::{At, History, assert_stopped, batch, empty, entry, open, open_
 use crate::support::simulated_disk::{Fault, SimulatedDisk};
 
 #[test]
-fn io_error_stops_log_without_losing_entries() {
+fn slow_io_error_stops_log_without_losing_entries() {
     for (seed, fault) in [(0, Fault::Error), (1, Fault::Error), (2, Fault::NoSpace)] {
         let steps = History::new(seed).steps(30);
         let all = {

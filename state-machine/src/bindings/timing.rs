@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_snapshots_are_taken_less_often() {
+    fn sluggish_snapshots_are_taken_less_often() {
         let timing = Timing::new(SECOND);
         timing.snapshot_ended(30 * SECOND);
         timing.applied(599 * SECOND);

@@ -10,7 +10,7 @@ use crate::crash_point::CRASH_POINT;
 
 /// Environment variable for the child process: its data directory.
 const DIRECTORY: &str = "STATE_MACHINE_CRASH_DIRECTORY";
-const THIS_TEST: &str = "kv::crash_tests::crash_during_restore_leaves_old_or_new_state";
+const THIS_TEST: &str = "kv::crash_tests::slow_crash_during_restore_leaves_old_or_new_state";
 
 /// Crash points in order, and whether the new state is in use after the crash.
 const STEPS: [(&str, bool); 10] = [
@@ -55,7 +55,7 @@ fn restore_and_die(directory: &std::path::Path, step: &str) {
 }
 
 #[test]
-fn crash_during_restore_leaves_old_or_new_state() {
+fn slow_crash_during_restore_leaves_old_or_new_state() {
     let body = snapshot();
     if let Some(directory) = env::var_os(DIRECTORY) {
         restore(&mut open(directory.as_ref()), &body);

@@ -82,7 +82,7 @@ async fn feed(
 }
 
 #[tokio::test]
-async fn data_matches_applied_index_after_kill() {
+async fn slow_data_matches_applied_index_after_kill() {
     let data_dir = TempDir::new().unwrap();
     let mut durable_index = 0;
     for round in 0..KILLS {

@@ -231,7 +231,7 @@ async fn reads_forwarded_by_a_peer_have_a_limited_backlog() {
 }
 
 #[tokio::test]
-async fn slow_request_does_not_delay_its_batch() {
+async fn sluggish_request_does_not_delay_its_batch() {
     let (_dir, shared, mut events) = Shared::for_tests();
     let peer = PeerServer::new(shared, NodeId(PEER));
     let context = tarpc::context::current();

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_sync_does_not_keep_batches_small() {
+    fn sluggish_sync_does_not_keep_batches_small() {
         let pace = &mut Pace::new(PROGRAM_TYPE, 100);
         assert_eq!(sizes(pace, |_| 25)[9], 256);
         assert_eq!(sizes(pace, |_| 90), [256; 10]);
