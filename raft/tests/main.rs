@@ -29,6 +29,8 @@ mod hostile;
 mod offline;
 mod old_bugs;
 mod paper;
+#[path = "../../proof/tests/messages/recorded.rs"]
+mod recorded;
 mod recorded_log;
 mod support;
 
@@ -40,9 +42,12 @@ mod pipeline {
     mod condition;
     mod copies;
     mod entries;
+    mod fixture;
     mod levels;
     mod machine;
     mod quarantine;
+    mod room;
+    mod sentences;
     mod snapshots;
     mod switches;
 }

@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod recorded;
 mod samples;
+mod sentences;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;

@@ -18,6 +18,8 @@ use raft::pipeline::{QueryOutcome, StageError::Final, SubmitOutcome, Ticket};
 use raft::session::{CommandId, SessionTable, checksum};
 use tokio::sync::oneshot;
 
+use super::fixture::attached;
+
 /// A committed entry, and its caller.
 pub(crate) type Committed = (Entry, Option<Waiting>);
 
@@ -116,7 +118,7 @@ impl World {
     pub(crate) fn attach(&mut self, applied: u64) {
         self.attachment += 1;
         self.unanswered.clear();
-        self.machine(attached(self.attachment, id(applied)));
+        self.machine(attached(self.attachment, id(applied), "kv", ""));
     }
 
     /// Accepts the state machine. Returns the index from which it must be fed.
@@ -176,10 +178,6 @@ impl World {
     pub(crate) fn applied_indexes(&self) -> Vec<u64> {
         self.applied.iter().map(|(index, _)| *index).collect()
     }
-}
-
-pub(crate) fn attached(attachment: u64, applied: LogId) -> MachineEvent {
-    MachineEvent::Attached { attachment, applied, name: "kv".to_owned(), version: String::new() }
 }
 
 pub(crate) fn id(index: u64) -> LogId {

@@ -25,7 +25,8 @@ use raft::pipeline::{
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::commits::{attached, entry};
+use super::commits::entry;
+use super::fixture::attached;
 use crate::support::membership;
 use crate::support::victim::agree_up_to;
 
@@ -154,7 +155,7 @@ pub(crate) fn taken(stage: &mut DigestEntries) -> Vec<u64> {
 
 /// Connects a state machine, and runs the second stage.
 pub(crate) fn attach(stage: &mut DigestEntries, applied: LogId) -> EntriesActions {
-    stage.digest_commits(&mut vec![CommitsEvent::Machine(attached(1, applied))])
+    stage.digest_commits(&mut vec![CommitsEvent::Machine(attached(1, applied, "kv", ""))])
 }
 
 /// Answers the oldest batch, which has one entry.

@@ -5,86 +5,64 @@ use protocol::client::{Outcome, SubmitError};
 use protocol::level::{KNOWN, Level, LevelStatus};
 use protocol::machine::CommandResult;
 use raft::command::{Command, Kind};
-use raft::consensus::{Config, Envelope, Index, LogId, NodeId, Payload, Raft, Restored, Term};
+use raft::consensus::{Index, LogId, NodeId, Payload, Restored, Term};
 use raft::pipeline::StageError::Final;
-use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
-use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent, Greeting};
+use raft::pipeline::digest_commits::{MachineEvent, MachineTask};
+use raft::pipeline::digest_entries::{EntriesEvent, Greeting};
 use raft::session::Sessions;
 use tokio::sync::oneshot;
 
-use crate::pipeline::commits::{World, command, entry, entry_of};
-use crate::pipeline::condition::{Member, greet, run};
-use crate::pipeline::entries::{settle, stage_of, submission};
-use crate::support::log::LogContent;
-use crate::support::membership;
+use super::commits::{World, command, entry, entry_of};
+use super::fixture::{self, Machine, attached, commits, greet, run, three};
 
 pub(super) const NEXT: Level = KNOWN + 1;
 
+type Node = fixture::Node<Store>;
+
 fn store(level: Level, applied: LogId) -> MachineEvent {
-    let (name, version) = ("kv".to_owned(), format!("9.0.0+level.{level}"));
-    MachineEvent::Attached { attachment: 0, applied, name, version }
+    attached(0, applied, "kv", &format!("9.0.0+level.{level}"))
 }
 
-pub(super) struct Node {
-    stage: DigestEntries,
-    pub(super) inbox: Vec<EntriesEvent>,
-    pub(super) from_store: Vec<CommitsEvent>,
+/// A durable state machine that keeps its commands.
+#[derive(Default)]
+pub(super) struct Store {
     pub(super) applied: LogId,
     commands: Vec<Bytes>,
 }
 
+impl Machine for Store {
+    fn execute(&mut self, task: MachineTask) -> Option<MachineEvent> {
+        let MachineTask::Apply { first, entries } = task else { return None };
+        assert_eq!(first, self.applied.index.next());
+        let mut results = Vec::new();
+        for entry in entries.decode().unwrap() {
+            self.applied = LogId::new(Term(entry.header.term), self.applied.index.next());
+            self.commands.extend(Some(entry.command).filter(|command| !command.is_empty()));
+            results.push(CommandResult::Skipped);
+        }
+        Some(MachineEvent::Applied { results })
+    }
+}
+
 impl Node {
     /// Takes the levels that its `raft` and its store know.
-    fn new(id: NodeId, known: (Level, Level), log: Restored, applied: LogId) -> Self {
-        let commits = DigestCommits::new(Index(1), None).with_known_level(known.0);
-        let stage = stage_of(Raft::new(Config::new(id, id.0), log), commits).with_tick_ms(10);
-        let from_store = vec![CommitsEvent::Machine(store(known.1, applied))];
-        Self { stage, inbox: Vec::new(), from_store, applied, commands: Vec::new() }
+    fn knowing(known: (Level, Level), id: NodeId, log: Restored, machine: Store) -> Self {
+        let mut node = Self::new(id, log, commits().with_known_level(known.0), machine);
+        node.answers.push(store(known.1, node.machine.applied));
+        node
     }
 
     /// Restarts the node with its data, and with programs that know the next level.
     pub(super) fn upgrade(&mut self) {
-        let (raft, status) = (self.stage.raft(), self.stage.raft().status());
-        let entries = raft.cached_entries(Index(1), status.last.index, usize::MAX);
-        let log = LogContent { hard_state: raft.hard_state(), entries, ..LogContent::default() };
-        *self = Self {
-            commands: self.commands.clone(),
-            ..Self::new(status.id, (NEXT, NEXT), log.restored(usize::MAX), self.applied)
-        };
-    }
-}
-
-impl Member for Node {
-    fn stage(&mut self) -> (&mut DigestEntries, &mut Vec<EntriesEvent>) {
-        (&mut self.stage, &mut self.inbox)
-    }
-
-    fn tick(&mut self) -> Vec<Envelope> {
-        self.inbox.push(EntriesEvent::Tick);
-        let mut sent = settle(&mut self.stage, std::mem::take(&mut self.inbox)).send;
-        sent.extend(self.stage.digest_commits(&mut self.from_store).send);
-        while let Some(call) = self.stage.next_call() {
-            let MachineTask::Apply { first, entries } = call.task else { continue };
-            assert_eq!(first, self.applied.index.next());
-            let mut results = Vec::new();
-            for entry in entries.decode().unwrap() {
-                self.applied = LogId::new(Term(entry.header.term), self.applied.index.next());
-                self.commands.extend(Some(entry.command).filter(|command| !command.is_empty()));
-                results.push(CommandResult::Skipped);
-            }
-            self.from_store.push(CommitsEvent::Machine(MachineEvent::Applied { results }));
-        }
-        sent
+        let (id, log) = self.stored();
+        *self = Self::knowing((NEXT, NEXT), id, log, std::mem::take(&mut self.machine));
     }
 }
 
 /// Nodes 1 and 2 know the next level. Node 1 leads.
 pub(super) fn cluster(third: (Level, Level)) -> [Node; 3] {
-    let mut nodes = [(1, (NEXT, NEXT)), (2, (NEXT, NEXT)), (3, third)]
-        .map(|(id, known)| Node::new(NodeId(id), known, Restored::default(), LogId::default()));
-    nodes[0].inbox.push(EntriesEvent::Bootstrap(membership(&[1, 2, 3], &[])));
-    run(&mut nodes, 200);
-    nodes
+    let known = |id| if id == NodeId(3) { third } else { (NEXT, NEXT) };
+    three(|id| Node::knowing(known(id), id, Restored::default(), Store::default()), 200)
 }
 
 fn levels(nodes: &mut [Node; 3]) -> [Level; 3] {
@@ -108,7 +86,10 @@ fn level_rises_once_when_the_last_program_is_upgraded() {
         nodes.iter_mut().for_each(Node::upgrade);
         run(&mut nodes, 300);
         let entries = Index(3 + u64::from(NEXT));
-        assert_eq!(nodes[0].applied.index, entries, "the membership, two no-ops, the raises");
+        assert_eq!(
+            nodes[0].machine.applied.index, entries,
+            "the membership, two no-ops, the raises"
+        );
     }
 }
 
@@ -121,14 +102,14 @@ fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade()
         run(&mut nodes[..2], 200);
         assert_eq!(levels(&mut nodes), [NEXT, NEXT, KNOWN]);
 
-        nodes[0].inbox.push(submission("PUT a 1".into()).0);
+        nodes[0].submit(Kind::Apply, "PUT a 1");
         run(&mut nodes, 200);
         let halt = nodes[2].condition().halt.unwrap();
         assert_contains!(
             halt,
             format!("level {NEXT}, but this {program} knows only level {KNOWN}")
         );
-        assert_eq!(nodes.each_ref().map(|node| node.commands.len()), [1, 1, 0]);
+        assert_eq!(nodes.each_ref().map(|node| node.machine.commands.len()), [1, 1, 0]);
 
         let (target, (reply, mut transfer)) = (Some(NodeId(3)), oneshot::channel());
         nodes[0].inbox.push(EntriesEvent::TransferLeadership { target, timeout_ticks: 50, reply });
@@ -139,7 +120,7 @@ fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade()
         nodes[2].upgrade();
         run(&mut nodes, 50);
         assert_eq!(nodes[2].condition().halt, None);
-        assert_eq!(nodes[2].commands, ["PUT a 1"]);
+        assert_eq!(nodes[2].machine.commands, ["PUT a 1"]);
     }
 }
 
@@ -177,8 +158,7 @@ fn program_behind_a_state_machine_of_an_earlier_release_gets_no_entry_at_level_2
     for (version, is_refused) in [("0.1.0", true), ("0.1.0+level.2", false)] {
         let mut world = World::new();
         world.feed(&[entry_of(1, Kind::Level, (0, 0), Command::level_body(2))]);
-        let (applied, name, version) = (LogId::default(), "program".to_owned(), version.to_owned());
-        world.machine(MachineEvent::Attached { attachment: 0, applied, name, version });
+        world.machine(attached(0, LogId::default(), "program", version));
         assert_eq!(world.stage.status().machine.contains("knows only level 1"), is_refused);
     }
 }
@@ -204,7 +184,7 @@ fn snapshot_of_an_unknown_level_is_not_restored() {
 #[test]
 fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
     let mut world = World::new();
-    world.stage = DigestCommits::new(Index(1), None).with_known_level(NEXT);
+    world.stage = commits().with_known_level(NEXT);
     let apply = |index, line| entry_of(index, Kind::Apply, (0, 0), line);
     let raise = entry_of(3, Kind::Level, (0, 0), Command::level_body(NEXT));
     let log = [apply(1, "PUT a 1"), apply(2, "NEW a"), raise, apply(4, "NEW a")];
@@ -223,18 +203,17 @@ fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
 #[test]
 fn all_nodes_know_when_a_sluggish_leader_is_behind_by_the_request_timeout() {
     let (mut nodes, mut answers) = (cluster((NEXT, NEXT)), Vec::new());
-    let (applied, name, version) = (nodes[0].applied, "slow".to_owned(), String::new());
-    let slow = MachineEvent::Attached { attachment: 1, applied, name, version };
-    nodes[0].from_store.push(CommitsEvent::Machine(slow));
+    let slow = attached(1, nodes[0].machine.applied, "slow", "");
+    nodes[0].answers.push(slow);
     run(&mut nodes, 1);
-    nodes[0].inbox.extend((0..30).map(|_| submission("x".into()).0));
+    (0..30).for_each(|_| drop(nodes[0].submit(Kind::Apply, "x")));
     for (commands, is_behind) in [(16, false), (4, true), (11, false)] {
         for _ in 0..commands {
             for _ in 0..60 {
                 run(&mut nodes, 1);
-                answers.append(&mut nodes[0].from_store);
+                answers.append(&mut nodes[0].answers);
             }
-            nodes[0].from_store.extend(answers.drain(..answers.len().min(1)));
+            nodes[0].answers.extend(answers.drain(..answers.len().min(1)));
         }
         assert_eq!(nodes.each_mut().map(|node| node.condition().is_leader_behind), [is_behind; 3]);
         assert_eq!(nodes[0].stage.raft().leader(), Some(NodeId(1)));

@@ -4,13 +4,13 @@ use bytes::Bytes;
 use protocol::client::{QueryError, SubmitError};
 use raft::consensus::{Envelope, Index, MachineState, Message, NodeId};
 use raft::pipeline::StageError::{self, Final};
-use raft::pipeline::digest_commits::{DigestCommits, MachineEvent};
+use raft::pipeline::digest_commits::MachineEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 
 use super::commits::{World, command, read_at};
 use super::entries::{append, bootstrap, settle, stage, submission};
+use super::fixture::{Trio, commits};
 use super::quarantine::quarantine;
-use crate::support::victim::agree_up_to;
 
 /// Ticks without progress before a state machine counts as broken.
 const TIMEOUT_TICKS: u64 = 100;
@@ -109,7 +109,7 @@ fn machine_crashing_repeatedly_on_entry_is_broken() {
 /// A stage that declares its state machine broken after ten ticks.
 fn impatient() -> World {
     let mut world = World::new();
-    world.stage = DigestCommits::new(Index(1), None).with_machine_timeout(10);
+    world.stage = commits().with_machine_timeout(10);
     world.accept(0);
     world
 }
@@ -231,65 +231,6 @@ fn follower_with_broken_machine_campaigns_last() {
     for link_lost in [false, true] {
         let ticks = campaigns_after(broken, link_lost);
         assert!((LONGEST_TIMEOUT..=2 * LONGEST_TIMEOUT).contains(&ticks), "{ticks}");
-    }
-}
-
-/// Three voters. The stage under test is the first; the test plays the other two.
-struct Trio {
-    stage: DigestEntries,
-    /// Applied indexes of the other voters' state machines.
-    applied: [Option<Index>; 2],
-    /// Voters that were asked to take over leadership.
-    successors: Vec<NodeId>,
-    /// Whether the disk of the first voter hangs.
-    disk_hangs: bool,
-    /// Whether the third voter stops accepting entries.
-    third_is_behind: bool,
-}
-
-impl Trio {
-    fn led_by_us() -> Self {
-        let mut stage = stage(1024 * 1024);
-        bootstrap(&mut stage, &[1, 2, 3], &[]);
-        let (applied, successors) = ([Some(Index(0)); 2], Vec::new());
-        let (disk_hangs, third_is_behind) = (false, false);
-        let mut trio = Self { stage, applied, successors, disk_hangs, third_is_behind };
-        trio.pass(100);
-        assert!(trio.stage.raft().status().leader_ready);
-        trio
-    }
-
-    fn pass(&mut self, ticks: u32) {
-        for _ in 0..ticks {
-            self.tell(EntriesEvent::Tick);
-        }
-    }
-
-    fn tell(&mut self, event: EntriesEvent) {
-        let mut events = vec![event];
-        while !events.is_empty() {
-            let sent = if self.disk_hangs {
-                self.stage.handle(&mut events, 1_000).send
-            } else {
-                settle(&mut self.stage, std::mem::take(&mut events)).send
-            };
-            events.extend(sent.iter().filter_map(|message| self.answer(message)));
-        }
-    }
-
-    fn answer(&mut self, sent: &Envelope) -> Option<EntriesEvent> {
-        if sent.body == Message::TimeoutNow {
-            self.successors.push(sent.to);
-            return None;
-        }
-        let is_third = sent.to == NodeId(3);
-        let answer = agree_up_to(sent, |last| (last, self.applied[usize::from(is_third)]));
-        let answer = EntriesEvent::PeerMessage(answer.expect("a request"));
-        (!(is_third && self.third_is_behind)).then_some(answer)
-    }
-
-    fn machine(&mut self, state: MachineState) {
-        self.stage.note_machine(state, &mut EntriesActions::default());
     }
 }
 

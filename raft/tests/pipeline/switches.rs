@@ -1,19 +1,18 @@
 //! No version of a program gets an entry of another version.
 
-use protocol::machine::failure::STARTING;
 use protocol::machine::versions::{Offer, Report, Version};
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, MachineState};
-use raft::pipeline::digest_commits::{CommitsEvent, MachineEvent};
+use raft::pipeline::digest_commits::MachineEvent;
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::pipeline::machine_link::versions::{OwnFiles, Trial};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::commits::{World, command, entry_of, id};
-use super::condition::{Member, run};
-use super::entries::submission;
+use super::fixture::{attached, run};
 use super::levels::{NEXT, cluster};
+use crate::recorded::sentence;
 
 fn switch(index: u64, version: u64, from: Option<u64>) -> Entry {
     let body = Command::switch_body(Version(version), from.map(Index));
@@ -24,9 +23,8 @@ fn switch(index: u64, version: u64, from: Option<u64>) -> Entry {
 fn connect(world: &mut World, version: u64, applied: u64) -> bool {
     world.attachment += 1;
     world.unanswered.clear();
-    let (attachment, name) = (world.attachment, "program".to_owned());
     let version = Version(version).added_to("1");
-    world.machine(MachineEvent::Attached { attachment, applied: id(applied), name, version });
+    world.machine(attached(world.attachment, id(applied), "program", &version));
     accept(world)
 }
 
@@ -136,10 +134,7 @@ fn program_that_may_have_obeyed_a_switch_waits_until_a_restarted_raft_has_read_i
         world.run(|stage| stage.inherit(tail, tail.last().map_or(Index(4), |it| it.id.index)));
         world.run(|stage| stage.note_snapshot(Index(1)));
         world.feed(&log[..3]);
-        let (name, version) = ("program".to_owned(), Version(1).added_to("1"));
-        let attached =
-            MachineEvent::Attached { attachment: 0, applied: id(applied), name, version };
-        world.machine(attached);
+        world.machine(attached(0, id(applied), "program", &Version(1).added_to("1")));
         assert_eq!(world.stage.awaits_switch(Index(applied), Index(last)), waits);
         world.feed(&log[3..]);
         assert!(!world.stage.awaits_switch(Index(applied), Index(4)));
@@ -166,16 +161,16 @@ fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
         run(&mut nodes, 100);
         assert_eq!(nodes[0].condition().program.cluster, Some(broken));
 
-        nodes[0].inbox.push(submission("breaks it".into()).0);
+        nodes[0].submit(Kind::Apply, "breaks it");
         for (place, node) in nodes.iter_mut().enumerate() {
-            let poison = (place != lacking).then_some(node.applied.index.next());
+            let poison = (place != lacking).then_some(node.machine.applied.index.next());
             let failed = MachineEvent::Detached { reason: "it ended".to_owned(), poison };
-            node.from_store.push(CommitsEvent::Machine(failed));
+            node.answers.push(failed);
         }
         run(&mut nodes, 20);
         if restarts {
             nodes[lacking].upgrade();
-            nodes[lacking].from_store.clear();
+            nodes[lacking].answers.clear();
         }
         for (place, node) in nodes.iter_mut().enumerate() {
             node.inbox.push(files(corrected, (place == lacking).then_some(broken)));
@@ -195,7 +190,7 @@ fn switch_is_no_failure_until_it_takes_long() {
     (1..1_000).for_each(|now| world.tick(now));
     assert_eq!(world.states, []);
     let stall = world.stage.status().stall.unwrap();
-    assert_eq!(&*stall, "busy with the snapshot for version 0000000000000002 for 9 s");
+    assert_eq!(&*stall, sentence("status/busy-with-snapshot"));
     (1_000..1_200).for_each(|now| world.tick(now));
     assert_eq!(world.states, [MachineState::Broken { given: Index(2) }]);
 }
@@ -204,7 +199,10 @@ fn switch_is_no_failure_until_it_takes_long() {
 #[test]
 fn next_version_that_cannot_run_is_a_failure_at_once() {
     let broken = [MachineState::Broken { given: Index(2) }];
-    for (reason, expected) in [(STARTING, &[][..]), ("this node has no copy of it", &broken)] {
+    for (reason, expected) in
+        [("status/starting", &[][..]), ("status/switching", &[]), ("failure/no-copy", &broken)]
+    {
+        let reason = sentence(reason);
         let mut world = World::new();
         connect(&mut world, 1, 0);
         world.apply(&[switch(1, 1, Some(1)), switch(2, 2, None), command(3, 0, 0)]);
@@ -214,4 +212,15 @@ fn next_version_that_cannot_run_is_a_failure_at_once() {
         (2..200).for_each(|now| world.tick(now));
         assert_eq!(world.states, expected, "{reason}");
     }
+}
+
+#[test]
+fn switch_is_said_as_recorded() {
+    let mut world = World::new();
+    connect(&mut world, 1, 0);
+    world.apply(&[switch(1, 1, Some(1)), switch(2, 2, None)]);
+    world.run(|stage| stage.note_snapshot(Index(2)));
+    assert_eq!(&*world.stage.status().machine, sentence("status/switching"), "while it drains");
+    assert!(!accept(&mut world));
+    assert_eq!(&*world.stage.status().machine, sentence("status/switching"), "once it is refused");
 }

@@ -1,0 +1,91 @@
+//! `protocol` says and recognises the texts in `sentences.txt`. The other crates test their own.
+
+use protocol::client::overview::{CommandRow, MAX_ROWS, NodeRow, Overview, Verdict};
+use protocol::client::{MemberStatus, NodeStatus, SubmitError};
+use protocol::level;
+use protocol::machine::failure::{blames_command, is_at_entries};
+use protocol::machine::versions::Version;
+use protocol::machine::{KV_TYPE, PROGRAM_TYPE, RestoreError, agenda, queries};
+
+use crate::recorded::sentence;
+
+#[test]
+fn recorded_refusals_are_said_and_recognised() {
+    let refused = |name| SubmitError::Refused { reason: sentence(name).to_owned() };
+    let (no_room, reused) = (refused("refusal/no-room"), refused("refusal/sequence-reused"));
+    assert_eq!(SubmitError::no_room("the disk is full"), no_room);
+    assert_eq!(SubmitError::sequence_reused(7), reused);
+    assert_eq!((no_room.is_no_room(), no_room.is_sequence_reused()), (true, false));
+    assert_eq!((reused.is_no_room(), reused.is_sequence_reused()), (false, true));
+}
+
+#[test]
+fn bad_snapshot_is_said_as_recorded() {
+    let error = RestoreError::BadSnapshot { reason: "it is too short".to_owned() };
+    assert_eq!(error.to_string(), sentence("failure/bad-snapshot"));
+}
+
+#[test]
+fn recorded_failures_blame_commands_and_name_entries() {
+    for (name, expected) in [
+        ("failure/raised", (true, true)),
+        ("failure/panicked-at-command", (true, true)),
+        ("failure/panicked", (false, true)),
+        ("failure/ended-at-entry", (false, true)),
+        ("failure/ended-at-entries", (false, true)),
+        ("failure/ended", (false, false)),
+    ] {
+        let failure = sentence(name);
+        assert_eq!((blames_command(failure), is_at_entries(failure)), expected, "{name}");
+    }
+}
+
+#[test]
+fn recorded_versions_announce_what_a_state_machine_can_do() {
+    assert_eq!([KV_TYPE, PROGRAM_TYPE], ["type/store", "type/program"].map(sentence));
+    for (name, has_queries, program) in
+        [("version/store", true, None), ("version/program", false, Some(Version(2)))]
+    {
+        let version = sentence(name);
+        assert_eq!((level::named_in(version), agenda::is_announced(version)), (3, true), "{name}");
+        assert_eq!(queries::is_announced(version), has_queries, "{name}");
+        assert_eq!(Version::named_in(version), program, "{name}");
+    }
+}
+
+#[test]
+fn recorded_states_of_members_are_said_and_recognised() {
+    assert_eq!(protocol::member::State::Alive.to_string(), sentence("state/alive"));
+    for name in ["member/connected", "member/not-used"] {
+        let status = NodeStatus { member: sentence(name).to_owned(), ..NodeStatus::default() };
+        assert!(status.finds_peers(), "{name}");
+    }
+    for (configured, state, is_current) in [
+        ("configured/voter", "dead", true),
+        ("configured/none", sentence("state/alive"), true),
+        ("configured/none", "dead", false),
+    ] {
+        let member = MemberStatus {
+            name: String::new(),
+            id: String::new(),
+            state: state.to_owned(),
+            configured: sentence(configured).to_owned(),
+            raft_address: String::new(),
+            gossip_address: String::new(),
+            http_address: String::new(),
+        };
+        assert_eq!(member.is_current(), is_current, "{configured}, {state}");
+    }
+}
+
+#[test]
+fn overview_recognises_the_recorded_leader_and_applied_commands() {
+    let leader = NodeRow { role: sentence("role/leader").to_owned(), ..NodeRow::default() };
+    let row = |outcome: &str| CommandRow { outcome: outcome.to_owned(), ..CommandRow::default() };
+    let mut commands = vec![row(sentence("outcome/applied")); MAX_ROWS + 1];
+    commands.push(row("refused"));
+    let other = Overview { nodes: vec![leader], commands, ..Overview::default() };
+    let merged = Overview::default().merge(vec![other], Vec::new());
+    assert_eq!(merged.verdict, Verdict::Well, "{}", merged.headline);
+    assert_eq!(merged.commands.len(), MAX_ROWS + 1, "applied commands have a limit of their own");
+}
