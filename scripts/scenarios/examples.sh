@@ -2,11 +2,13 @@
 # Tests the example programs: each one alone, then replicated on three nodes. Skips languages that
 # are not installed. BIN is the directory of built programs, as for cluster.sh.
 set -euo pipefail
-cd "${BASH_SOURCE[0]%/*}/.."
+cd "$(dirname "$(realpath "$0")")/../.."
+source scripts/harness/ports.sh
 
 work=$(mktemp -d)
 readonly client=${BIN:-${CARGO_TARGET_DIR:-target}/release}/raft-client
-export PORT_BASE=$((28000 + $$ % 400 * 10)) DATA_DIR=$work/none
+reserve_ports
+export PORT_BASE=$ports DATA_DIR=$work/none
 
 clean_up() {
   scripts/cluster.sh down >/dev/null 2>&1 || true

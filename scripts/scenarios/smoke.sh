@@ -2,12 +2,13 @@
 # Tests the first steps of a new user: starts three nodes, writes a value, reads it from every node,
 # and checks that nothing is left afterwards. Uses its own ports and data.
 set -euo pipefail
-cd "${BASH_SOURCE[0]%/*}/.."
+cd "$(dirname "$(realpath "$0")")/../.."
+source scripts/harness/ports.sh
 
 readonly value='peporoni peppr cheddar anchoves onn it'
 work=$(mktemp -d)
-export DATA_DIR=$work/data
-export PORT_BASE=$((20000 + $$ % 1000 * 10))
+reserve_ports
+export DATA_DIR=$work/data PORT_BASE=$ports
 
 clean_up() {
   scripts/cluster.sh down >/dev/null 2>&1 || true

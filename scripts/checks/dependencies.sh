@@ -2,7 +2,7 @@
 # Checks licences, names and sources of all dependencies against deny.toml, with cargo only. `cargo
 # deny check` checks more, but takes minutes to install. scripts/test.sh uses it if installed.
 set -euo pipefail
-cd "${BASH_SOURCE[0]%/*}/.."
+cd "$(dirname "$(realpath "$0")")/../.."
 
 # Prints the entries of a list in deny.toml, one per line.
 list() { # KEY

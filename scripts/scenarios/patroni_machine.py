@@ -2,7 +2,6 @@
 
 import contextlib
 import glob
-import http.client
 import json
 import os
 import re
@@ -16,7 +15,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from mishaps import paused
+from harness.faults import paused
+from harness.web import Connection
 
 IN_NAMESPACE = "PATRONI_TEST_IN_NAMESPACE"
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
@@ -34,6 +34,7 @@ def enter_namespace() -> None:
     if os.environ.get(IN_NAMESPACE):
         run("mount -t tmpfs tmpfs /run")
         run("mount -t tmpfs tmpfs /dev/shm")
+        run("ip link set lo up")
         run("ip link add bridge type bridge")
         run("ip address add 10.0.0.254/24 dev bridge")
         run("ip link set bridge up")
@@ -155,15 +156,11 @@ class Machine:
         yield
         run(f"{iptables} -F")
 
-    def ask(self, port: int, path: str, body: str | None = None) -> dict[str, Any]:
+    def ask(self, port: int, path: str, body: str = "") -> dict[str, Any]:
         """Returns nothing unless the status is 200."""
-        connection = http.client.HTTPConnection(self.address, port, timeout=2)
-        with (contextlib.closing(connection),
-              contextlib.suppress(OSError, http.client.HTTPException)):
-            connection.request("POST" if body else "GET", path, body)
-            if (answer := connection.getresponse()).status == 200:
-                return dict(json.load(answer))
-        return {}
+        method = "POST" if body else "GET"
+        status, answer = Connection(port, 2, self.address).ask_once(method, path, body)
+        return dict(json.loads(answer)) if status == 200 else {}
 
     def store_works(self) -> bool:
         return self.ask(2379, "/health").get("health") == "true"

@@ -1,0 +1,195 @@
+#!/usr/bin/env python3
+"""Tests packaging/alerts.yml with promtool, and with a real Prometheus that watches three nodes.
+
+Fails if an alert fires under load or for one election, if a fault does not fire its alert, or if
+an alert stays after the repair. Prometheus gets a copy of the rules in which each minute lasts 3 s.
+Needs prometheus and promtool. The nearly full disk needs permission for a mount namespace.
+"""
+
+import argparse
+import contextlib
+import json
+import re
+import shutil
+import subprocess
+import time
+import urllib.parse
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from harness.cluster import Cluster
+from harness.faults import paused, pids_of
+from harness.load import turns
+from harness.namespaces import enter_namespace
+from harness.node import HTTP, Node
+from harness.run import REPOSITORY, Run, begin, fail, skip, until
+from harness.web import Connection
+
+RULES = REPOSITORY / "packaging/alerts.yml"
+MINUTE_S = 3
+
+MACHINE = """
+import os, time
+from outrigger import Machine, run
+
+class Counter(Machine):
+    state = 0
+
+    def apply(self, command, entry):
+        if os.path.exists(os.environ["FAULTS"] + ".slow"):
+            time.sleep(0.1)
+        if os.path.exists(os.environ["FAULTS"] + ".broken"):
+            raise OSError("broken for the test")
+        self.state += 1
+        return self.state
+
+run(Counter())
+"""
+
+CONFIGURATION = """
+global: {{scrape_interval: 1s, evaluation_interval: 1s}}
+rule_files: [alerts.yml]
+scrape_configs: [{{job_name: outrigger, static_configs: [{{targets: {targets}}}]}}]
+"""
+
+
+class Prometheus:
+    def __init__(self, run: Run, nodes: list[Node]) -> None:
+        root, self.port = run.root, run.port_base + 30
+        print(f"in a copy of the rules, each minute of `for`, ranges and offsets is {MINUTE_S} s")
+        minutes = re.compile(r"(for: |offset |\[)(\d+)m\b")
+        rules = minutes.sub(lambda it: f"{it[1]}{int(it[2]) * MINUTE_S}s", RULES.read_text())
+        (root / "alerts.yml").write_text(rules)
+        targets = [f"127.0.0.1:{node.port + HTTP}" for node in nodes]
+        (root / "prometheus.yml").write_text(CONFIGURATION.format(targets=targets))
+        command = ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series"]
+        command += [f"--web.listen-address=127.0.0.1:{self.port}"]
+        run.start_server("prometheus", command, lambda: Connection(self.port).get("/-/ready"))
+
+    def api(self, path: str) -> Any:
+        time.sleep(0.2)  # Polling at the rate of `until` would take CPU from the nodes.
+        answer = until("Prometheus answers", lambda: Connection(self.port).get(f"/api/v1/{path}"))
+        return json.loads(answer)["data"]
+
+    def query(self, expression: str) -> Any:
+        return self.api(f"query?query={urllib.parse.quote(expression)}")["result"]
+
+    def alerts(self) -> list[Any]:
+        """Returns those that are pending or firing."""
+        rules = [rule for group in self.api("rules")["groups"] for rule in group["rules"]]
+        for rule in rules:
+            if rule["health"] == "err":
+                fail(f"the rule {rule['name']}: {rule['lastError']}")
+        return [alert for rule in rules for alert in rule.get("alerts", [])]
+
+    def await_scrapes(self, count: int) -> None:
+        enough = f"min(sum_over_time(up[1h])) >= {count}"
+        until(f"{count} scrapes of each node", lambda: self.query(enough))
+
+    def await_firing(self, name: str, node: Node) -> None:
+        labels = {"alertname": name, "name": node.name, "cluster": node.await_status()["cluster"]}
+
+        def summaries() -> list[str]:
+            firing = [alert for alert in self.alerts() if alert["state"] == "firing"]
+            ours = [alert for alert in firing if labels.items() <= alert["labels"].items()]
+            return [alert["annotations"]["summary"] for alert in ours]
+
+        until(f"{name} fires for {node.name}", summaries)
+        found = summaries()
+        if not found or node.name not in found[0] or labels["cluster"] not in found[0]:
+            fail(f"{name} does not stay, or lacks the node or the cluster: {found}")
+        print(f"  {name}: {found[0]}")
+
+    def await_silence(self) -> None:
+        until("no alert is pending or firing", lambda: not self.alerts())
+
+
+def write(node: Node) -> None:
+    with contextlib.closing(node.connect()) as connection:
+        for _ in turns(node.run, 0.05):
+            connection.ask("POST", "/v1/submit?timeout_ms=200", "add")
+
+
+def start_cluster(run: Run) -> Cluster:
+    """Each node gets a client."""
+    cluster = Cluster(run)
+    for node in cluster.nodes:
+        node.variables["FAULTS"] = str(node.disk)
+    cluster.start(*run.save_program("program/counter.py", MACHINE))
+    for node in cluster.nodes:
+        run.thread(write, node)
+    return cluster
+
+
+@contextlib.contextmanager
+def file(path: Path, size_bytes: int = 0) -> Iterator[None]:
+    path.write_bytes(bytes(size_bytes))
+    try:
+        yield
+    finally:
+        path.unlink()
+
+
+def healthy(prometheus: Prometheus, cluster: Cluster) -> None:
+    prometheus.await_scrapes(2 * MINUTE_S)
+    cluster.heal()
+    leader = cluster.leader()
+    term = leader.await_status()["term"]
+    leader.command("kill", "1", "raft")
+    until("an election", lambda: leader.status().get("term", term) > term)
+    cluster.heal()
+    prometheus.await_scrapes(6 * MINUTE_S)
+    load = 'sum(outrigger_submits_total{outcome="applied"}) > 100'
+    until("the clients cause load", lambda: prometheus.query(load))
+    if fired := prometheus.query('count_over_time(ALERTS{alertstate="firing"}[1h])'):
+        fail(f"false alarms: {fired}")
+
+
+def two_nodes_hang(prometheus: Prometheus, cluster: Cluster) -> None:
+    leader = cluster.leader()
+    with paused(pids_of(cluster.others(leader))):
+        prometheus.await_firing("OutriggerNoMajority", leader)
+        prometheus.await_firing("OutriggerNoLeader", leader)
+
+
+def each_node_ails(prometheus: Prometheus, cluster: Cluster) -> None:
+    """Three faults at once. Each has its own node and its own alert."""
+    leader = cluster.leader()
+    slow, broken = cluster.others(leader)
+    with contextlib.ExitStack() as faults:
+        faults.enter_context(file(slow.disk.with_suffix(".slow")))
+        faults.enter_context(file(broken.disk.with_suffix(".broken")))
+        if leader.has_small_disk:
+            leader.resize_disk(128)
+            disk = shutil.disk_usage(leader.disk)
+            # Above the 80 % of the alert, and below the 87.5 % at which writes are refused.
+            faults.enter_context(file(leader.disk / "filler", disk.total * 83 // 100 - disk.used))
+            prometheus.await_firing("OutriggerDiskNearlyFull", leader)
+        else:
+            skip("the alert for a nearly full disk")
+        prometheus.await_firing("OutriggerProgramFails", broken)
+        prometheus.await_firing("OutriggerNodeLags", slow)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    enter_namespace()
+    with begin(parser, "alerts", "release") as run:
+        if not shutil.which("promtool"):
+            fail("cannot find promtool")
+        for verb, path in (("check", RULES), ("test", RULES.with_suffix(".test.yml"))):
+            if subprocess.call(["promtool", verb, "rules", path]) != 0:
+                fail(f"promtool {verb} rules")
+        cluster = start_cluster(run)
+        prometheus = Prometheus(run, cluster.nodes)
+        for step in (healthy, two_nodes_hang, each_node_ails):
+            cluster.heal()
+            run.say(step.__name__)
+            step(prometheus, cluster)
+            prometheus.await_silence()
+        run.say("no false alarm; each alert fired and ended")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,178 @@
+#!/usr/bin/env python3
+"""Uses the page in headless Chromium, on real clusters. Needs `chromium`, and Playwright for Python."""
+
+import argparse
+import functools
+import http.server
+import json
+import shutil
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from harness.cluster import Cluster
+from harness.node import HTTP, Node
+from harness.run import Run, begin, until
+from playwright.sync_api import Page, expect, sync_playwright  # type: ignore[import-not-found, unused-ignore]
+
+MARKUP = "<img src=x onerror=document.title='hacked'><b>bold</b>"
+PROGRAM = """import os, outrigger
+
+class Shop(outrigger.Machine):
+    state = {"sold": 0}
+
+    def apply(self, command, entry):
+        if command == "crash":
+            os._exit(3)
+        if command != "sell":
+            raise outrigger.Refused(f"no such thing: {command}")
+        self.state["sold"] += 1
+        entry.after("sell", hours=1)
+        entry.effect("mail", to="<b>ann</b>")
+        return self.state["sold"]
+
+    def perform(self, effect):
+        raise OSError("<b>no mail server</b>")
+
+    def query(self, query):
+        return self.state
+
+outrigger.run(Shop())
+"""
+# Returns how each attempt to read has ended.
+OF_ANOTHER_SITE = """async (node) => {
+  await fetch(`${node}/v1/submit`, {method: "POST", mode: "no-cors", body: "PUT planted 1"}).catch(() => {});
+  const frame = Object.assign(document.createElement("iframe"), {src: node});
+  await new Promise((loaded) => document.body.append(Object.assign(frame, {onload: loaded})));
+  const read = (path) => fetch(node + path).then(() => "read", () => "blocked");
+  return Promise.all(["/v1/overview", "/v1/kv", "/"].map(read));
+}"""
+
+
+def url(node: Node) -> str:
+    return f"http://127.0.0.1:{node.port + HTTP}"
+
+
+def look(page: Page, name: str, screenshots: Path | None) -> None:
+    """Checks both themes and a narrow screen."""
+    for theme, width in [("light", 1200), ("dark", 1200), ("dark", 360)]:
+        page.emulate_media(color_scheme="dark" if theme == "dark" else "light")
+        page.set_viewport_size({"width": width, "height": 800})
+        assert page.evaluate("document.documentElement.scrollWidth") <= width, f"{name} is too wide"
+        assert page.locator("main img, main b").count() == 0 and "hacked" not in page.title()
+        if screenshots:
+            page.screenshot(path=screenshots / f"{name}-{theme}-{width}.png", full_page=True)
+    page.set_viewport_size({"width": 1200, "height": 800})
+
+
+def store(page: Page, cluster: Cluster, given: argparse.Namespace) -> None:
+    def leader_in_top() -> Node | None:
+        nodes = json.loads(cluster.command("top", "--output", "json").stdout)["nodes"]
+        names = [it["name"] for it in nodes if it["role"] == "leader"]
+        return next((node for node in cluster.nodes if node.name in names), None)
+
+    leader = until("a node leads", leader_in_top)
+    follower = cluster.others(leader)[0]
+    page.goto(url(follower))
+
+    def shows_leader() -> bool:
+        cluster.make_leader(leader)  # A busy machine can cause an election.
+        return bool(page.locator("#headline.well", has_text=f"{leader.name} leads").count())
+
+    until("the page names the leader", shows_leader)
+    cluster.command("put", MARKUP, MARKUP)
+    cluster.command("incr", MARKUP)
+    expect(page.locator("tr.refused")).to_contain_text("not a whole number")
+    expect(page.locator("tr.applied")).to_contain_text(MARKUP)
+    look(page, "commands", given.screenshots)
+    page.fill("#search", "WHOLE NUMBER")
+    expect(page.locator("#command-rows tbody tr")).to_have_count(1)
+
+    # With the keyboard alone.
+    page.get_by_role("link", name="Keys").press("Enter")
+    page.get_by_role("button", name=MARKUP).press("Enter")
+    expect(page.locator("#value")).to_have_value(MARKUP)
+    page.keyboard.press("Control+A")
+    page.keyboard.type("grün")
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(page.locator("#key-news")).to_contain_text("Saved")
+    assert "grün" in cluster.command("get", MARKUP).stdout
+    look(page, "keys", given.screenshots)
+    cluster.command("put", MARKUP, "newer")
+    page.click("#save")
+    expect(page.locator("#key-news")).to_contain_text("somebody else has changed the key")
+
+    until("the page names the leader", shows_leader)
+    cluster.command("kill", leader.name)
+    killed = time.monotonic()
+    page.wait_for_selector("article.failing:has-text('unreachable')")
+    took_ms = 1000 * (time.monotonic() - killed)
+    print(f"the page showed the killed leader after {took_ms:.0f} ms")
+    assert took_ms < given.late_ms
+    expect(page.locator("#headline.attention")).to_contain_text(leader.name)
+    page.get_by_role("link", name="Log").click()
+    expect(page.locator("#log-rows")).to_contain_text("leader lost")
+    look(page, "log", given.screenshots)
+
+    other_site(page, follower, cluster.run)
+    cluster.command("kill", follower.name)
+    expect(page.locator("#headline.failing")).to_contain_text(f"{follower.name} does not answer")
+
+
+def other_site(ours: Page, node: Node, run: Run) -> None:
+    site = run.root / "site"
+    site.mkdir()
+    port = run.serve(functools.partial(http.server.SimpleHTTPRequestHandler, directory=site))
+    page = ours.context.new_page()
+    page.goto(f"http://localhost:{port}/")
+    assert page.evaluate(OF_ANOTHER_SITE, url(node)) == ["blocked"] * 3
+    assert not any(frame.url.startswith(url(node)) for frame in page.frames), "the page is framed"
+    page.close()
+    planted = until("the keys are listed", lambda: node.connect().get("/v1/kv?prefix=planted"))
+    assert json.loads(planted)["pairs"] == []
+
+
+def program(page: Page, cluster: Cluster, given: argparse.Namespace) -> None:
+    page.goto(url(cluster.nodes[0]))
+    cluster.command("submit", MARKUP)
+    expect(page.locator("tr.refused")).to_contain_text(f"no such thing: {MARKUP}")
+    until("a seat is sold", lambda: cluster.command("submit", "sell").stdout)
+    page.get_by_role("link", name="State machine").click()
+    expect(page.locator("#effect-rows")).to_contain_text("<b>no mail server</b>")
+    page.get_by_role("button", name="Ask the program").click()
+    expect(page.locator("#query-answer")).to_contain_text("sold")
+
+    def is_broken() -> bool:  # On a busy machine, an attempt can end before it reaches the log.
+        cluster.command("submit", "--timeout-ms", "500", "crash")
+        return page.locator("#headline.failing").count() > 0
+
+    until("the program fails", is_broken)
+    expect(page.locator("#headline.failing")).to_contain_text("Writes fail")
+    expect(page.locator("#nodes")).to_contain_text("breaks the program each time")
+    look(page, "program", given.screenshots)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--late-ms", type=int, default=1000, help="time to show a killed leader")
+    parser.add_argument("--screenshots", type=Path, metavar="DIR", help="keep pictures there")
+    expect.set_options(timeout=30_000)
+    errors: list[object] = []
+    with begin(parser, "page") as run, ThreadPoolExecutor() as pool, sync_playwright() as driver:
+        keys, shop = Cluster(run, dev="store"), Cluster(run, dev="shop", port_offset=30)
+        keys_start = pool.submit(keys.start)
+        shop_start = pool.submit(shop.start, *run.save_program("shop.py", PROGRAM))
+        browser = driver.chromium.launch(executable_path=shutil.which("chromium"))
+        page = browser.new_context().new_page()
+        page.on("pageerror", lambda error: errors.append(error))
+        keys_start.result()
+        store(page, keys, run.given)
+        shop_start.result()
+        program(page, shop, run.given)
+        assert not errors, errors
+    print("ok")
+
+
+if __name__ == "__main__":
+    main()
