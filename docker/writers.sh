@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes counters, for scripts/e2e-docker.sh. Runs in a container next to the nodes. Each of CLIENTS
+# Writes counters, for scripts/scenarios/e2e-docker.sh. Runs in a container next to the nodes. Each of CLIENTS
 # writers increments its own key until the file STOP exists, and checks every answer. If a counter
 # is not one higher than before, a write was lost or applied twice. A signal would not do for STOP:
 # bash 5.2 loses a trap that is due while it parses a command substitution.

@@ -1,5 +1,5 @@
 # promtool test rules packaging/alerts.test.yml
-# Each value is one minute. scripts/alerts.py tests the other alerts with a real cluster.
+# Each value is one minute. scripts/scenarios/alerts.py tests the other alerts with a real cluster.
 rule_files: [alerts.yml]
 tests:
   - name: healthy clusters fire nothing, with load, an election, a restart and a failed snapshot

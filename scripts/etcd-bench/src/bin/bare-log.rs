@@ -1,4 +1,4 @@
-//! A replicated log without Raft: the speed that this machine allows. `scripts/bench.sh` runs it.
+//! A replicated log without Raft: the speed that this machine allows. `scripts/bench/bench.sh` runs it.
 //!
 //! The leader makes one batch of all requests that have arrived. It sends the batch to two
 //! followers, and writes its own log at the same time. When two of the three have synced the batch,
