@@ -15,6 +15,13 @@ FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 HTTP, RAFT = 3, 4  # Offsets of ports. Gossip has the first port.
 
 
+def pids_in(table: str, node: str = "", process: str = "") -> list[int]:
+    """Reads the output of `outrigger ps`. An empty name stands for all."""
+    rows = [row.split() for row in table.splitlines()]
+    alive = [row for row in rows if row[3:4] in (["running"], ["starting"])]
+    return [int(row[2]) for row in alive if node in ("", row[0]) and process in ("", row[1])]
+
+
 class Node:
     """An `outrigger node` with its own disk and clock, or a node of `outrigger dev` in `dev`.
 
@@ -80,9 +87,7 @@ class Node:
     def pids(self, process: str = "") -> list[int]:
         """Returns the ids of its three processes, or of one."""
         # Not the pid files: they are empty if a process has started on a full disk.
-        rows = [row.split() for row in self.command("ps").splitlines()]
-        alive = [row for row in rows if row[3:4] in (["running"], ["starting"])]
-        return [int(row[2]) for row in alive if row[0] == self.name and process in ("", row[1])]
+        return pids_in(self.command("ps"), self.name, process)
 
     def connect(self, timeout_s: float = 5) -> Connection:
         return Connection(self.port + HTTP, timeout_s)

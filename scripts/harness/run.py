@@ -75,10 +75,11 @@ class Run:
 
     def outrigger(self, *words: str) -> "subprocess.CompletedProcess[str]":
         """Runs a command. Its output is also written to commands.log."""
-        command = [self.given.outrigger, *words]
+        command, began = [self.given.outrigger, *words], time.monotonic() - self.began
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         with (self.root / "commands.log").open("a") as log:
-            log.write(f"$ {' '.join(words)}\n{done.stdout}{done.stderr}")
+            when = f"{began:.1f} to {time.monotonic() - self.began:.1f} s"
+            log.write(f"{when}: {' '.join(words)}\n{done.stdout}{done.stderr}")
         return done
 
     def save_program(self, name: str, text: str) -> list[str]:

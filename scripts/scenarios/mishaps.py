@@ -121,7 +121,7 @@ class Mishaps:
                     while True:
                         filler.write(bytes(1 << 20))
             # Large writes use up the space that the log has reserved.
-            spared.connect().ask_once("PUT", "/v1/kv/ballast?timeout_ms=1000", bytes(200_000))
+            spared.connect().ask_once("PUT", "/v1/kv/ballast?timeout_ms=1000", bytes(1_000_000))
             last_write = max(self.writers.written_at(each)[-1] for each in nodes)
             return time.monotonic() - last_write > 2 * GREEN_LIMIT_S
 

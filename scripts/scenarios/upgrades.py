@@ -15,9 +15,9 @@ import shutil
 import time
 
 from harness.cluster import Cluster
-from harness.faults import kill, paused, pids_of, programs_of
+from harness.faults import kill, paused, programs_of
 from harness.load import turns
-from harness.node import Node
+from harness.node import Node, pids_in
 from harness.run import Run, begin, fail, until
 
 CLIENTS = 16
@@ -75,8 +75,9 @@ class Upgrades:
             with paused(node.pids()):
                 time.sleep(random.uniform(0.5, 6))
         elif victim == "all":
-            supervisors = re.findall(r"supervisor\D*(\d+)", command("ps").stdout, re.IGNORECASE)
-            kill([int(supervisors[0]), *pids_of(self.nodes)])
+            table = command("ps").stdout
+            supervisors = re.findall(r"supervisor\D*(\d+)", table, re.IGNORECASE)
+            kill([int(supervisors[0]), *pids_in(table)])
             self.cluster.start(*self.flags)
         elif victim == "program":
             kill(programs_of(node.pids()))
