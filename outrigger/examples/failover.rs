@@ -91,7 +91,7 @@ async fn inject_fault(cluster: &mut Cluster, leader: usize, fault: Fault, disks:
         Fault::MachineDown => cluster.node(leader).kill(Program::StateMachine),
         Fault::MachineHung => cluster.node(leader).signal(Program::StateMachine, Signal::STOP),
         Fault::MachineDiskFull => {
-            disks[leader].fill();
+            disks[leader - 1].fill();
             cluster.node(leader).ended(Program::StateMachine).await;
         }
     }
@@ -103,7 +103,7 @@ async fn remove_fault(cluster: &mut Cluster, node: usize, fault: Fault, disks: &
         Fault::MachineDown => cluster.node(node).start(Program::StateMachine).await,
         Fault::MachineHung => cluster.node(node).signal(Program::StateMachine, Signal::CONT),
         Fault::MachineDiskFull => {
-            disks[node].free();
+            disks[node - 1].free();
             cluster.node(node).start(Program::StateMachine).await;
         }
     }

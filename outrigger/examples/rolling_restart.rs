@@ -73,7 +73,7 @@ async fn main() {
 
 fn client(cluster: &Cluster, number: usize) -> Client {
     let mut endpoints = cluster.endpoints();
-    endpoints.rotate_left(number % cluster.numbers().len());
+    endpoints.rotate_left(number % cluster.numbers().count());
     Client::new(Options::new(endpoints))
 }
 

@@ -13,9 +13,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use crate::harness::caller::Caller;
-use crate::harness::cluster::{Cluster, QUICK, STEADY};
-use crate::harness::node::GOSSIP;
+use crate::harness::cluster::Cluster;
+use crate::harness::ports::GOSSIP;
 use crate::harness::process::credentials;
+use crate::harness::settings::{QUICK, STEADY};
 use crate::harness::wait::PATIENCE;
 
 /// A cluster id with a typing error.
@@ -32,8 +33,8 @@ async fn ids(cluster: &Cluster, node: usize) -> (u128, u64) {
 #[tokio::test]
 async fn clients_and_peers_of_other_cluster_are_refused() {
     let cluster = Cluster::form(1, QUICK).await;
-    let (own, id) = ids(&cluster, 0).await;
-    let endpoint = cluster.endpoint(0);
+    let (own, id) = ids(&cluster, 1).await;
+    let endpoint = cluster.endpoint(1);
     let as_client = |cluster| client::connect(&endpoint, None, cluster, PATIENCE);
     assert!(as_client(own).await.is_ok());
     let as_peer = |cluster, expected| {
@@ -146,7 +147,7 @@ async fn nonsense_on_every_port_harms_nobody() {
             send(endpoint, Some(hello), &bytes).await;
         }
     }
-    send_datagrams(&mut cluster, victim);
+    send_datagrams(&cluster, victim);
 
     for node in cluster.numbers() {
         for program in Program::ALL {
@@ -163,9 +164,9 @@ async fn nonsense_on_every_port_harms_nobody() {
     assert_eq!(caller.failures, Vec::<String>::new());
 }
 
-fn send_datagrams(cluster: &mut Cluster, victim: usize) {
+fn send_datagrams(cluster: &Cluster, victim: usize) {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let gossip = cluster.node(victim).address(GOSSIP);
+    let gossip = cluster.address(victim, GOSSIP);
     for length in [0, 1, 3, 24, 100, 1_400, 1_401, 9_000, 60_000] {
         for byte in [0, 0x4f, 0xff] {
             socket.send_to(&vec![byte; length], &gossip).unwrap();
@@ -179,7 +180,7 @@ async fn stalled_client_does_not_delay_others() {
     const YEARS: Duration = Duration::from_hours(1_000_000);
     const STATUS: u8 = 3;
     let cluster = Cluster::form(1, QUICK).await;
-    let endpoint = cluster.endpoint(0);
+    let endpoint = cluster.endpoint(1);
     // An incomplete hello.
     let mut slow = endpoint.connect(None, PATIENCE).await.unwrap();
     slow.write_all(b"OUT").await.unwrap();

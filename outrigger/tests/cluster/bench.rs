@@ -6,7 +6,8 @@ use protocol::client::NodeStatus;
 use protocol::settings::Program;
 use serde_json::Value;
 
-use crate::harness::cluster::{Cluster, QUICK};
+use crate::harness::cluster::Cluster;
+use crate::harness::settings::QUICK;
 use crate::harness::typed::{ask, client, succeed};
 
 const SMALL: [&str; 6] =

@@ -8,7 +8,8 @@ use raft_client::{Endpoint, MAX_COMMAND_BYTES};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::harness::cluster::{Cluster, QUICK, STEADY};
+use crate::harness::cluster::Cluster;
+use crate::harness::settings::{QUICK, STEADY};
 use crate::harness::typed::{ask, client, client_with_input, succeed};
 use crate::harness::wait::eventually;
 
@@ -19,8 +20,6 @@ const SHORT: &str = "--timeout-ms=1500";
 async fn put_and_get_work_with_endpoints_file() {
     let cluster = Cluster::form(3, QUICK).await;
     let lines: Vec<_> = cluster.endpoints().iter().map(Endpoint::to_string).collect();
-    // A launcher creates this directory.
-    fs::create_dir(cluster.root().join("data")).unwrap();
     fs::write(cluster.root().join("data/endpoints"), lines.join("\n")).unwrap();
 
     let words = ["PUT", "pizzatoppings", "peporoni", "peppr", "cheddar", "anchoves", "onn", "it"];
@@ -110,7 +109,7 @@ async fn log_prints_every_entry_once() {
 async fn refused_client_commands_explain_why() {
     let cluster = Cluster::form(1, QUICK).await;
     let through = cluster.endpoints();
-    let status = cluster.answer(0).await;
+    let status = cluster.answer(1).await;
     let id = status.cluster.unwrap();
     let http_port = format!("--endpoints={}", status.http_address);
     succeed(&through, &["PUT", "k", "no number"]);
@@ -251,8 +250,8 @@ async fn write_without_state_machine_is_applied_later() {
 #[tokio::test]
 async fn status_shows_node_and_its_peers() {
     let mut cluster = Cluster::form(3, QUICK).await;
-    let one = ask(&[cluster.endpoint(1)], &["--output=json", "status"]).json();
-    assert_eq!((&one["name"], &one["fsync"]), (&json!("n1"), &json!(true)));
+    let one = ask(&[cluster.endpoint(2)], &["--output=json", "status"]).json();
+    assert_eq!((&one["name"], &one["fsync"]), (&json!("node2"), &json!(true)));
     for key in ["id", "role", "pid", "term", "commit_index", "applied_index", "version", "voters"] {
         assert!(!one[key].is_null(), "{key} is missing: {one}");
     }
@@ -285,13 +284,13 @@ async fn health_covers_one_node_and_its_processes() {
         let endpoint = endpoint.to_string();
         ask(&[], &["--output=json", "health", "--local", "--endpoint", &endpoint])
     };
-    for other in [0, 2] {
+    for other in [1, 3] {
         cluster.node(other).kill_all();
     }
-    assert_eq!(probe(&cluster.endpoint(1)).code, Some(0), "peers do not count");
-    let dead = probe(&cluster.endpoint(2));
+    assert_eq!(probe(&cluster.endpoint(2)).code, Some(0), "peers do not count");
+    let dead = probe(&cluster.endpoint(3));
     assert_eq!((dead.code, &dead.json()["error"]), (Some(1), &json!("unhealthy")));
-    cluster.node(1).kill(Program::StateMachine);
-    cluster.until(1, "machine away", |status| status.state_machine != "attached").await;
-    assert_eq!(probe(&cluster.endpoint(1)).code, Some(1));
+    cluster.node(2).kill(Program::StateMachine);
+    cluster.until(2, "machine away", |status| status.state_machine != "attached").await;
+    assert_eq!(probe(&cluster.endpoint(2)).code, Some(1));
 }

@@ -9,8 +9,9 @@ use rustix::process::Signal;
 use tokio::time::timeout;
 
 use crate::harness::caller::{AttemptError, Caller, number};
-use crate::harness::cluster::{Cluster, QUICK};
+use crate::harness::cluster::Cluster;
 use crate::harness::load::{ENOUGH_COMMANDS, Load, counter};
+use crate::harness::settings::QUICK;
 use crate::harness::wait::eventually;
 
 /// A value that only up-to-date nodes have.
@@ -60,9 +61,9 @@ async fn cluster_recovers_with_any_start_order() {
         cluster.node(node).kill_all();
     }
     for (program, nodes) in [
-        (Program::StateMachine, [2, 0, 1]),
-        (Program::Raft, [1, 2, 0]),
-        (Program::Member, [0, 2, 1]),
+        (Program::StateMachine, [3, 1, 2]),
+        (Program::Raft, [2, 3, 1]),
+        (Program::Member, [1, 3, 2]),
     ] {
         for node in nodes {
             cluster.node(node).start(program).await;
@@ -144,7 +145,7 @@ async fn slow_suspended_cluster_resumes_with_few_elections() {
     for _ in 0..2 {
         load.proceeds(ENOUGH_COMMANDS).await;
         let before = cluster.terms().await.into_iter().max().unwrap();
-        let mut direct = Caller::new(vec![cluster.endpoint(0)], 0);
+        let mut direct = Caller::new(vec![cluster.endpoint(1)], 0);
         drop(direct.get_here("k").await);
         signal_all(&mut cluster, Signal::STOP);
         let silence = timeout(SUSPENDED, direct.get_here("k"));

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use protocol::settings::Program;
 
 use crate::harness::caller::Caller;
-use crate::harness::cluster::{Cluster, QUICK};
+use crate::harness::cluster::Cluster;
 use crate::harness::process::{alone, called, ends_with};
+use crate::harness::settings::QUICK;
 
 /// Block size of the log's checksums, in bytes.
 const BLOCK_BYTES: usize = 512;
@@ -61,7 +62,7 @@ async fn node_with_damaged_log_rejoins_as_new_node() {
     // Follows the instructions of the error message.
     cluster.node(victim).kill_all();
     fs::remove_dir_all(&data_dir).unwrap();
-    cluster.node(victim).start_all().await;
+    cluster.member(victim).start_all().await;
     let new = cluster.until(victim, "learns", |status| status.learners.contains(&status.id)).await;
     assert_ne!(new.id, old_id);
     let leader = cluster.leader().await;

@@ -3,8 +3,9 @@
 use std::process::Command;
 
 use crate::harness::caller::Caller;
-use crate::harness::cluster::{Cluster, QUICK, SMALL, STEADY};
+use crate::harness::cluster::Cluster;
 use crate::harness::process::{binaries, outcome};
+use crate::harness::settings::{QUICK, SMALL, STEADY};
 
 #[tokio::test]
 async fn request_without_forwarding_returns_leader_address() {
@@ -55,6 +56,6 @@ async fn separate_programs_work_together() {
         assert_eq!(std::fs::read_link(running).unwrap(), binaries().join("raft"));
         let words = ["--endpoints", &cluster.endpoint(node).to_string(), "INCR", "n"];
         let told = outcome(Command::new(&client).env_clear().args(words));
-        assert_eq!(told, (Some(0), format!("{}\n", node + 1)));
+        assert_eq!(told, (Some(0), format!("{node}\n")));
     }
 }

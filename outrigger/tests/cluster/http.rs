@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use protocol::settings::Program;
 use serde_json::json;
 
-use crate::harness::cluster::{Cluster, QUICK, STEADY};
+use crate::harness::cluster::Cluster;
 use crate::harness::http::{HttpCaller, Reply};
+use crate::harness::settings::{QUICK, STEADY};
 use crate::harness::wait::eventually;
 
 #[tokio::test]
@@ -194,7 +195,7 @@ async fn unused_session_expires_on_every_node() {
     eventually("log time passes", async || (used.elapsed() > 2 * TTL).then_some(())).await;
     for node in cluster.numbers() {
         let mut caller = HttpCaller::new(vec![cluster.http(node)], 0);
-        let sequence = (node + 1).to_string();
+        let sequence = node.to_string();
         let under = |session| [("outrigger-session", session), ("outrigger-sequence", &*sequence)];
         let alive = caller.until_done("POST /v1/submit", &under(&lasting), "INCR k").await;
         assert_eq!(alive.status, 200, "{alive:?}");

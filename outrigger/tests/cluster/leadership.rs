@@ -5,7 +5,8 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::harness::caller::Caller;
-use crate::harness::cluster::{Cluster, QUICK, STEADY};
+use crate::harness::cluster::Cluster;
+use crate::harness::settings::{QUICK, STEADY};
 use crate::harness::typed::{ask, succeed};
 
 #[tokio::test]
@@ -48,9 +49,9 @@ async fn leadership_transfer_refuses_unsuitable_targets() {
     let before = cluster.answer(leader).await;
     let through = [cluster.endpoint(learner)];
     for (words, part) in [
-        (&["transfer", "n3"][..], "is a learner"),
+        (&["transfer", "node4"][..], "is a learner"),
         (&["campaign"], "is a learner"),
-        (&["transfer", "n9"], "no node has a name"),
+        (&["transfer", "node9"], "no node has a name"),
         (&["transfer", "127."], "may be any of"),
         (&["campaign", &before.id], "is already the leader"),
     ] {

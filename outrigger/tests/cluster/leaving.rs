@@ -6,8 +6,9 @@ use protocol::client::NodeStatus;
 use protocol::settings::Program;
 
 use crate::harness::caller::Caller;
-use crate::harness::cluster::{Cluster, IMPATIENT, LEAVERS, QUICK};
+use crate::harness::cluster::Cluster;
 use crate::harness::load::{ENOUGH_COMMANDS, Load};
+use crate::harness::settings::{IMPATIENT, LEAVERS, QUICK};
 use crate::harness::typed::{ask, succeed};
 
 /// Sends SIGTERM to these nodes at the same time, and waits until their `raft` processes exit with
@@ -43,33 +44,33 @@ async fn ids(cluster: &Cluster, nodes: &[usize]) -> BTreeSet<String> {
 #[tokio::test]
 async fn slow_half_of_nodes_leave_at_once_under_load() {
     let mut cluster = Cluster::form(6, LEAVERS).await;
-    let staying = [0, 1, 2];
+    let staying = [1, 2, 3];
     let expected = ids(&cluster, &staying).await;
     let load = Load::start(&cluster, "leaving");
     load.proceeds(ENOUGH_COMMANDS).await;
     // The leader is one of the leaving nodes.
-    let status = cluster.answer(0).await;
-    let leaving = ids(&cluster, &[3, 4, 5]).await;
+    let status = cluster.answer(1).await;
+    let leaving = ids(&cluster, &[4, 5, 6]).await;
     let next_leader = leaving.iter().find(|id| status.voters.contains(id)).unwrap();
     if status.leader.is_none_or(|leader| format!("{:016x}", leader.node) != *next_leader) {
         succeed(&cluster.endpoints(), &["transfer", next_leader]);
     }
-    terminate_together(&mut cluster, &[3, 4, 5]).await;
+    terminate_together(&mut cluster, &[4, 5, 6]).await;
     for node in staying {
         let status = voters(&cluster, node, 3).await;
         assert_eq!(BTreeSet::from_iter(status.voters), expected);
         cluster.until(node, "no learners", |status| status.learners.is_empty()).await;
     }
     load.proceeds(ENOUGH_COMMANDS).await;
-    for node in [3, 4, 5] {
+    for node in [4, 5, 6] {
         assert!(cluster.node(node).data_dir().join("raft/left").exists(), "node {node}");
     }
 
-    cluster.node(4).start(Program::Raft).await;
-    cluster.until(4, "learns", |status| status.role == "learner").await;
-    assert!(!cluster.node(4).data_dir().join("raft/left").exists());
     cluster.node(5).start(Program::Raft).await;
-    let status = voters(&cluster, 4, 5).await;
+    cluster.until(5, "learns", |status| status.role == "learner").await;
+    assert!(!cluster.node(5).data_dir().join("raft/left").exists());
+    cluster.node(6).start(Program::Raft).await;
+    let status = voters(&cluster, 5, 5).await;
     assert!(status.voters.contains(&status.id), "both are back: {status:?}");
     load.stop().await.check(&cluster).await;
 }
@@ -79,7 +80,7 @@ async fn cluster_keeps_three_voters_when_all_leave() {
     let mut cluster = Cluster::form(5, LEAVERS).await;
     let mut caller = Caller::with_session(cluster.endpoints()).await;
     caller.put("k", "v").await;
-    terminate_together(&mut cluster, &[0, 1, 2, 3, 4]).await;
+    terminate_together(&mut cluster, &[1, 2, 3, 4, 5]).await;
     let stayed: Vec<usize> = cluster
         .numbers()
         .filter(|node| !cluster.node(*node).data_dir().join("raft/left").exists())
@@ -122,7 +123,7 @@ async fn leave_command_keeps_minimum_number_of_voters() {
 #[tokio::test]
 async fn learner_replaces_unreachable_voter() {
     let mut cluster = Cluster::form(4, IMPATIENT).await;
-    let mut gone = 0;
+    let mut gone = 1;
     while cluster.answer(gone).await.role != "follower" {
         gone += 1;
     }

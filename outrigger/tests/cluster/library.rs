@@ -13,9 +13,10 @@ use protocol::settings::Program;
 use raft_client::{Client, Credentials, Endpoint, Options, Role, Token};
 use tokio::time::timeout;
 
-use crate::harness::cluster::{Cluster, QUICK};
+use crate::harness::cluster::Cluster;
 use crate::harness::load::{CLIENTS, Load};
 use crate::harness::process::key_file;
+use crate::harness::settings::QUICK;
 use crate::harness::wait::PATIENCE;
 
 /// Concurrent commands of one session.
@@ -30,7 +31,7 @@ async fn client_with_many_commands_survives_leader_crashes() {
     let client = Client::new(Options {
         timeout: PATIENCE,
         hedging_delay: Duration::from_secs(1),
-        ..Options::new(vec![cluster.endpoint(0)])
+        ..Options::new(vec![cluster.endpoint(1)])
     });
     let mut load = Load::start_with("library", |_| client.clone());
     for number in CLIENTS..COMMANDS {
@@ -44,9 +45,9 @@ async fn client_with_many_commands_survives_leader_crashes() {
         cluster.all_catch_up().await;
     }
     // Kills all processes of the only node that the client was given.
-    cluster.node(0).kill_all();
+    cluster.node(1).kill_all();
     load.proceeds(ENOUGH_COMMANDS).await;
-    cluster.node(0).start_all().await;
+    cluster.node(1).start_all().await;
     load.stop().await.check(&cluster).await;
 }
 
@@ -110,7 +111,7 @@ async fn each_call_of_a_batch_has_its_own_answer() {
     }
     assert_eq!(rounds[0], rounds[1]);
     let requests = vec![submit(0, 0, "INCR n"), query("GET n", 0)];
-    let answers = in_batch(&cluster.endpoint(0), Role::Read, requests).await;
+    let answers = in_batch(&cluster.endpoint(1), Role::Read, requests).await;
     assert!(matches!(answers[0], Response::Submit(Err(SubmitError::Denied(_)))), "{answers:?}");
     assert!(matches!(answers[1], Response::Query(Ok(_))), "{answers:?}");
     let client = Client::new(Options::new(cluster.endpoints()));

@@ -3,8 +3,9 @@
 use protocol::client::NodeStatus;
 use protocol::settings::Program;
 
-use crate::harness::cluster::{Cluster, FRAGILE, QUICK, STEADY};
+use crate::harness::cluster::Cluster;
 use crate::harness::load::{ENOUGH_COMMANDS, Load};
+use crate::harness::settings::{FRAGILE, QUICK, STEADY};
 use crate::harness::typed::{ask, succeed};
 use crate::harness::wait::eventually;
 
@@ -91,7 +92,7 @@ async fn programs_continue_after_quarantine() {
     cluster.node(follower).start_all().await;
     cluster.all_catch_up().await;
     // It may have become the leader in the meantime.
-    let moved = ask(&through, &["transfer", &format!("n{follower}")]);
+    let moved = ask(&through, &["transfer", &format!("node{follower}")]);
     assert!(moved.code == Some(0) || moved.err.contains("already the leader"), "{}", moved.err);
     assert_eq!(succeed(&through, &["query", "count"]), "2");
 }

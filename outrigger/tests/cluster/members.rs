@@ -7,8 +7,9 @@ use protocol::settings::Program;
 use rustix::process::Signal;
 
 use crate::harness::caller::Caller;
-use crate::harness::cluster::{Cluster, QUICK, STEADY};
+use crate::harness::cluster::Cluster;
 use crate::harness::load::{ENOUGH_COMMANDS, Load};
+use crate::harness::settings::{QUICK, STEADY};
 use crate::harness::wait::{PATIENCE, eventually};
 
 /// The directories of the processes of a node.
@@ -43,15 +44,15 @@ async fn raft_that_restarts_without_gossip_finds_its_peers() {
     for node in cluster.numbers() {
         cluster.node(node).bounce(Program::Raft).await;
     }
-    writes_and_applies(&cluster, 0).await;
+    writes_and_applies(&cluster, 1).await;
 }
 
 #[tokio::test]
 async fn node_with_a_new_address_is_found_again() {
     let mut cluster = Cluster::form(3, QUICK).await;
-    let id = cluster.answer(2).await.id;
-    cluster.node(2).kill_all();
-    let (old, new) = (cluster.node(2).data_dir(), cluster.root().join("n3"));
+    let id = cluster.answer(3).await.id;
+    cluster.node(3).kill_all();
+    let (old, new) = (cluster.node(3).data_dir(), cluster.root().join("data/node4"));
     fs::create_dir(&new).unwrap();
     for name in DATA {
         fs::rename(old.join(name), new.join(name)).unwrap();
@@ -65,15 +66,15 @@ async fn node_with_a_new_address_is_found_again() {
 #[tokio::test]
 async fn slow_first_node_with_a_new_disk_replaces_its_old_id() {
     let mut cluster = Cluster::form(3, QUICK).await;
-    let old = cluster.answer(0).await;
-    let first = cluster.node(0);
+    let old = cluster.answer(1).await;
+    let first = cluster.node(1);
     first.kill_all();
     for name in DATA {
         fs::remove_dir_all(first.data_dir().join(name)).unwrap();
     }
     first.set("bootstrap = 'window'\ndiscovery_window_ms = 10000");
     first.start_all().await;
-    let new = cluster.until(0, "votes", |status| status.voters.contains(&status.id)).await;
+    let new = cluster.until(1, "votes", |status| status.voters.contains(&status.id)).await;
     assert_eq!(new.cluster, old.cluster);
     assert!(!new.voters.contains(&old.id), "{new:?}");
 }
@@ -82,17 +83,17 @@ async fn slow_first_node_with_a_new_disk_replaces_its_old_id() {
 #[tokio::test]
 async fn slow_silent_connections_to_peer_and_state_machine_are_replaced() {
     let mut cluster = Cluster::form(3, QUICK).await;
-    let logged = cluster.node(1).log_text(Program::Raft).len();
-    cluster.node(1).signal(Program::StateMachine, Signal::STOP);
-    cluster.node(2).signal(Program::Raft, Signal::STOP);
+    let logged = cluster.node(2).log_text(Program::Raft).len();
+    cluster.node(2).signal(Program::StateMachine, Signal::STOP);
+    cluster.node(3).signal(Program::Raft, Signal::STOP);
     for event in ["disconnected from peer", "its process does not answer"] {
-        let node = cluster.node(1);
+        let node = cluster.node(2);
         let is_logged = || node.log_text(Program::Raft)[logged..].contains(event);
         eventually(event, async || is_logged().then_some(())).await;
     }
-    cluster.node(1).signal(Program::StateMachine, Signal::CONT);
-    cluster.node(2).signal(Program::Raft, Signal::CONT);
-    for node in [1, 2] {
+    cluster.node(2).signal(Program::StateMachine, Signal::CONT);
+    cluster.node(3).signal(Program::Raft, Signal::CONT);
+    for node in [2, 3] {
         writes_and_applies(&cluster, node).await;
     }
 }
@@ -113,7 +114,7 @@ async fn all_see_all_alive(cluster: &Cluster) {
             let members = client.members(tarpc::context::current()).await.ok()?;
             let good =
                 |member: &MemberStatus| member.state == "alive" && member.configured == "voter";
-            (members.len() == cluster.numbers().len() && members.iter().all(good)).then_some(())
+            (members.len() == cluster.numbers().count() && members.iter().all(good)).then_some(())
         })
         .await;
     }

@@ -8,8 +8,9 @@ use protocol::settings::Program;
 
 use super::killed_clients::{RetryingClient, SingleAttemptClient};
 use super::snapshots::{fill, is_compacted, take_snapshot};
-use crate::harness::cluster::{CRAWLING, Cluster, ORDERED_SNAPSHOTS, QUICK};
+use crate::harness::cluster::Cluster;
 use crate::harness::load::{CLIENTS, ENOUGH_COMMANDS, Load};
+use crate::harness::settings::{CRAWLING, ORDERED_SNAPSHOTS, QUICK};
 use crate::harness::typed::{ask, succeed};
 use crate::harness::wait::eventually;
 
@@ -115,7 +116,7 @@ async fn slow_crashes_during_snapshot_lose_no_commands() {
             _ => (leader, Victim::All),
         };
         let before = scene.cluster.answer(taker).await.snapshot_index;
-        let (endpoints, name) = (scene.cluster.endpoints(), format!("n{taker}"));
+        let (endpoints, name) = (scene.cluster.endpoints(), format!("node{taker}"));
         let taking = tokio::task::spawn_blocking(move || ask(&endpoints, &["snapshot", &name]));
         let part = snapshot_file(&mut scene.cluster, taker, "taking.tmp");
         eventually("a snapshot that is being taken", async || part.exists().then_some(())).await;
@@ -160,7 +161,7 @@ async fn slow_crashes_during_install_or_restore_lose_nothing() {
         })
         .await;
         let leader = scene.cluster.leader().await;
-        let other = 3 - leader - receiver;
+        let other = 6 - leader - receiver;
         let victim = match round {
             0 => Victim::Raft(receiver),
             1 => Victim::Machine(receiver),

@@ -4,8 +4,9 @@ use protocol::kv::command::Command;
 use protocol::settings::Program;
 
 use crate::harness::caller::Caller;
-use crate::harness::cluster::{Cluster, SNAPPY};
+use crate::harness::cluster::Cluster;
 use crate::harness::http::HttpCaller;
+use crate::harness::settings::SNAPPY;
 use crate::harness::wait::eventually;
 
 const KEY: &str = "marked-key-4b1d";
@@ -61,7 +62,7 @@ fn assert_silent(whose: &str, log: &str) {
 
 async fn write_and_read(cluster: &Cluster) {
     for node in cluster.numbers() {
-        let mut caller = Caller::new(cluster.endpoints(), node);
+        let mut caller = Caller::new(cluster.endpoints(), node - 1);
         caller.open_session().await;
         caller.put(KEY, VALUE).await;
         let (key, value) = (|| KEY.to_owned().into(), || VALUE.to_owned().into());

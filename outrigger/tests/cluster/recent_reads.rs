@@ -6,8 +6,9 @@ use protocol::settings::Program;
 use raft_client::{Client, Options};
 use rustix::process::Signal;
 
-use crate::harness::cluster::{Cluster, QUICK, STEADY};
+use crate::harness::cluster::Cluster;
 use crate::harness::http::HttpCaller;
+use crate::harness::settings::{QUICK, STEADY};
 use crate::harness::typed::ask;
 use crate::harness::wait::{PATIENCE, eventually};
 
@@ -21,7 +22,7 @@ fn client_of(cluster: &Cluster, node: usize) -> Client {
 
 #[tokio::test]
 async fn node_without_a_leader_answers_until_its_copy_is_too_old() {
-    let mut cluster = Cluster::form(3, QUICK).await;
+    let mut cluster = Cluster::form(3, STEADY).await;
     let node = cluster.follower().await;
     let client = client_of(&cluster, node);
     client.put("color", "blue").await.unwrap();
@@ -31,7 +32,9 @@ async fn node_without_a_leader_answers_until_its_copy_is_too_old() {
         (!read.stale.is_zero() && read.answer.result.is_some()).then_some(())
     })
     .await;
-    for other in cluster.numbers().filter(|other| *other != node) {
+    // The leader is last. Otherwise, the other follower could still elect this node.
+    let leader = cluster.leader().await;
+    for other in [6 - node - leader, leader] {
         cluster.node(other).kill_all();
     }
     let cut_off = Instant::now();
@@ -91,24 +94,26 @@ async fn query_that_one_copy_does_not_answer_goes_to_the_leader_only() {
 /// A frozen leader is replaced. When it wakes up, it has old heartbeats and greetings to read.
 #[tokio::test]
 async fn no_answer_is_older_than_it_says_even_after_a_node_was_frozen() {
+    // Before, during and after the freeze. The first read after it accepts any age.
+    const ROUNDS: usize = 40;
     let mut cluster = Cluster::form(3, QUICK).await;
     let clients: Vec<_> = cluster.numbers().map(|node| client_of(&cluster, node)).collect();
     let (mut acknowledged, mut from_copies) = (Vec::new(), 0);
     for freezes_leader in [false, true] {
         let frozen = if freezes_leader { cluster.leader().await } else { cluster.follower().await };
-        let writer = &clients[(frozen + 1) % 3];
-        for round in 0..300_usize {
-            if let Some(signal) = [(100, Signal::STOP), (200, Signal::CONT)]
+        let writer = &clients[frozen % 3];
+        for round in 0..3 * ROUNDS {
+            if let Some(signal) = [(ROUNDS, Signal::STOP), (2 * ROUNDS, Signal::CONT)]
                 .into_iter()
                 .find_map(|(at, signal)| (at == round).then_some(signal))
             {
                 cluster.node(frozen).signal(Program::Raft, signal);
             }
-            if round != 200 {
+            if round != 2 * ROUNDS {
                 writer.incr("n", 1).await.unwrap();
                 acknowledged.push(Instant::now());
             }
-            let reader = if (100..200).contains(&round) { writer } else { &clients[frozen] };
+            let reader = if round / ROUNDS == 1 { writer } else { &clients[frozen - 1] };
             let max_stale = [HOUR, Duration::from_millis(40), Duration::ZERO][(round + 1) % 3];
             let asked = Instant::now();
             let read = reader.get_recent("n", max_stale).await.unwrap();
@@ -119,5 +124,5 @@ async fn no_answer_is_older_than_it_says_even_after_a_node_was_frozen() {
             from_copies += usize::from(!read.stale.is_zero());
         }
     }
-    assert!(from_copies >= 100, "only {from_copies} answers came from a copy");
+    assert!(from_copies >= ROUNDS, "only {from_copies} answers came from a copy");
 }

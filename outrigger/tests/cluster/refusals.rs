@@ -5,9 +5,10 @@ use std::fs;
 
 use protocol::settings::Program;
 
-use crate::harness::cluster::{Cluster, QUICK, SMALL};
-use crate::harness::node::{GOSSIP, INTRODUCER, RAFT};
+use crate::harness::cluster::Cluster;
+use crate::harness::ports::{GOSSIP, INTRODUCER, RAFT};
 use crate::harness::process::{alone, ends_with};
+use crate::harness::settings::{QUICK, SMALL};
 
 #[test]
 fn invalid_flags_and_configuration_are_refused() {
@@ -79,7 +80,7 @@ fn unusable_directories_are_refused_by_name() {
 #[tokio::test]
 async fn directories_and_ports_in_use_are_refused() {
     let mut cluster = Cluster::form(1, QUICK).await;
-    let in_use = cluster.node(0).data_dir();
+    let in_use = cluster.node(1).data_dir();
     let other = cluster.root().join("other");
     for (program, offset, flag) in [
         (Program::Member, GOSSIP, "--gossip-port"),
@@ -88,14 +89,14 @@ async fn directories_and_ports_in_use_are_refused() {
     ] {
         let words = [in_use.to_str().unwrap(), "another"];
         ends_with(&mut alone(program, &in_use), 4, &words);
-        let address = cluster.node(0).address(offset);
+        let address = cluster.address(1, offset);
         let port = format!("{flag}={}", address.rsplit_once(':').unwrap().1);
         let mut flags = vec![port.as_str()];
         if flag == "--introducer-port" {
             flags.push("--introducer");
         }
         ends_with(alone(program, &other).args(flags), 3, &[&address]);
-        assert!(cluster.node(0).runs(program));
+        assert!(cluster.node(1).runs(program));
     }
     cluster.all_vote().await;
 }
@@ -103,12 +104,12 @@ async fn directories_and_ports_in_use_are_refused() {
 #[tokio::test]
 async fn raft_refuses_state_machine_of_other_cluster() {
     let mut cluster = Cluster::form(1, QUICK).await;
-    let socket = cluster.node(0).data_dir().join("machine.sock");
+    let socket = cluster.node(1).data_dir().join("machine.sock");
     let settings = format!("state_machine = 'unix:{}'", socket.display());
-    let mut other = Cluster::form(0, &[SMALL, &settings]).await;
+    let mut other = Cluster::with(&[SMALL, &settings]);
     other.add_node().await;
     other
-        .until(0, "names the other cluster", |status| status.state_machine.contains("cluster"))
+        .until(1, "names the other cluster", |status| status.state_machine.contains("cluster"))
         .await;
     cluster.all_vote().await;
 }

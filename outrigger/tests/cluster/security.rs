@@ -12,8 +12,9 @@ use protocol::token::{Role, Token};
 use protocol::wire::{Credentials, Endpoint, Hello, Service};
 use raft_client::{Client, CommandId, Error, Options, Refusal};
 
-use crate::harness::cluster::{Cluster, QUICK, SMALL, STEADY};
+use crate::harness::cluster::Cluster;
 use crate::harness::process::{credentials, key_file};
+use crate::harness::settings::{QUICK, SMALL, STEADY};
 use crate::harness::typed::{ask, client as run, succeed};
 use crate::harness::wait::{PATIENCE, eventually};
 
@@ -24,13 +25,12 @@ const GUARDED: &[&str] = &[SMALL, "client_auth = 'all'"];
 async fn node_joins_with_a_token() {
     let mut cluster = Cluster::form(1, QUICK).await;
     let token = succeed(&cluster.endpoints(), &["token", "join"]);
-    let joiner = cluster.define_node("");
-    cluster.node(joiner).launch(&[], &[("OUTRIGGER_JOIN_TOKEN", token.into())]);
+    cluster.define(2).launch_with(&[], &[("OUTRIGGER_JOIN_TOKEN", token.into())]);
     // The new node gets addresses together with the key, so it needs no seeds.
-    cluster.until(0, "two nodes", |status| status.learners.len() + status.voters.len() == 2).await;
-    let key = cluster.node(joiner).data_dir().join("cluster.key");
+    cluster.until(1, "two nodes", |status| status.learners.len() + status.voters.len() == 2).await;
+    let key = cluster.key_file(2);
     assert_eq!(KeyFile::new(&key).read().unwrap(), key_file().read().unwrap());
-    assert!(cluster.node(0).log_text(Program::Raft).contains("a new node got the cluster key"));
+    assert!(cluster.node(1).log_text(Program::Raft).contains("a new node got the cluster key"));
 }
 
 #[tokio::test]
@@ -71,7 +71,7 @@ async fn client_needs_a_token_with_the_right_role() {
             .fails(1, &format!("needs the role {needed}"));
     }
     assert!(succeed(&endpoints, &[&admin, "snapshot"]).contains("holds a snapshot"));
-    let log = cluster.node(0).log_text(Program::Raft);
+    let log = cluster.node(1).log_text(Program::Raft);
     assert!(log.contains("operation") && log.contains("Snapshot"), "operations are logged");
     assert_eq!(succeed(&endpoints, &[&read, "GET", "k"]), "v");
 }
@@ -106,8 +106,12 @@ async fn session_of_another_client_cannot_be_used() {
 
 #[tokio::test]
 async fn cluster_key_is_replaced_under_load() {
-    let mut cluster = Cluster::form(3, QUICK).await;
-    let file = KeyFile::new(cluster.root().join("cluster.key"));
+    // The nodes share one key file.
+    let shared = tempfile::tempdir().unwrap();
+    let file = KeyFile::new(shared.path().join("cluster.key"));
+    file.write(&key_file().read().unwrap().unwrap()).unwrap();
+    let cluster =
+        Cluster::form(3, &[SMALL, &format!("key_file = '{}'", file.path().display())]).await;
     let client = Client::new(Options::new(cluster.endpoints()));
     let load = tokio::spawn(async move {
         let mut written = 0;
@@ -116,7 +120,7 @@ async fn cluster_key_is_replaced_under_load() {
             assert_eq!(client.incr("n", 1).await.unwrap().result, Some(written));
         }
     });
-    let mut watch = TcpStream::connect(cluster.http(0)).unwrap();
+    let mut watch = TcpStream::connect(cluster.http(1)).unwrap();
     let token = Token::new(&file.read().unwrap().unwrap(), Role::Read, PATIENCE, &[]);
     let request = format!("Host: x\r\nConnection: close\r\nAuthorization: Bearer {token}");
     write!(watch, "GET /v1/watch HTTP/1.1\r\n{request}\r\n\r\n").unwrap();
@@ -136,9 +140,12 @@ async fn cluster_key_is_replaced_under_load() {
     watch.read_to_string(&mut events).expect("a watch ends with its token");
     assert!(events.starts_with("HTTP/1.1 200") && events.contains("INCR"), "{events}");
     // The old key no longer works, and the nodes still talk to each other.
-    let endpoint = cluster.endpoint(0);
+    let endpoint = cluster.endpoint(1);
     assert!(client::connect(&endpoint, Some(&credentials()), 0, PATIENCE).await.is_err());
-    cluster.set_credentials(Credentials::from_keys(&file.read().unwrap().unwrap()));
+    let new = Credentials::from_keys(&file.read().unwrap().unwrap());
+    for endpoint in cluster.endpoints() {
+        client::connect(&endpoint, Some(&new), 0, PATIENCE).await.unwrap();
+    }
     cluster.all_vote().await;
     eventually("gossip continues", async || {
         let members = client::connect(&endpoint, None, 0, PATIENCE).await.ok()?.client;

@@ -7,8 +7,9 @@ use protocol::settings::Program;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::cluster::{Cluster, QUICK};
+use crate::harness::cluster::Cluster;
 use crate::harness::process::{Process, alone, ends_with};
+use crate::harness::settings::QUICK;
 use crate::harness::typed::{ask, succeed};
 use crate::harness::wait::{PATIENCE, eventually};
 
@@ -82,22 +83,22 @@ async fn client_shows_and_changes_log_filter() {
     let through = cluster.endpoints();
     let now = || succeed(&through, &["log-filter"]);
     let first = now();
-    assert_eq!(first, "n0 logs info,tarpc=off");
+    assert_eq!(first, "node1 logs info,tarpc=off");
     let refused = ask(&through, &["--output=json", "log-filter", "inof"]);
     assert_eq!((refused.code, &refused.json()["error"]), (Some(1), &"refused".into()));
     assert!(refused.out.contains("is not a level"), "{}", refused.out);
     assert_eq!(now(), first);
-    assert!(!cluster.node(0).log_text(Program::Raft).contains(" DEBUG "));
+    assert!(!cluster.node(1).log_text(Program::Raft).contains(" DEBUG "));
     let told = ask(&through, &["--output=json", "log-filter", "debug"]).json();
-    assert_eq!(told, serde_json::json!({ "node": "n0", "filter": "debug" }));
-    assert_eq!(now(), "n0 logs debug");
-    assert!(cluster.node(0).log_text(Program::Raft).contains("log filter set by a client"));
+    assert_eq!(told, serde_json::json!({ "node": "node1", "filter": "debug" }));
+    assert_eq!(now(), "node1 logs debug");
+    assert!(cluster.node(1).log_text(Program::Raft).contains("log filter set by a client"));
     eventually("a line of the new level", async || {
         // The node notes a connection that ends before its hello.
         drop(through[0].connect(None, PATIENCE).await);
-        cluster.node(0).log_text(Program::Raft).contains(" DEBUG ").then_some(())
+        cluster.node(1).log_text(Program::Raft).contains(" DEBUG ").then_some(())
     })
     .await;
-    cluster.node(0).signal(Program::Raft, Signal::HUP);
+    cluster.node(1).signal(Program::Raft, Signal::HUP);
     eventually("the filter of the settings", async || (now() == first).then_some(())).await;
 }

@@ -11,12 +11,13 @@ use raft::snapshots::storage::PIECE_BYTES;
 use serde_json::Value;
 
 use crate::harness::caller::{Caller, number};
-use crate::harness::cluster::{
-    CRAWLING, Cluster, LONG_TAIL, NO_TAIL, ORDERED_SNAPSHOTS, SLOW_SNAPSHOTS, SNAPPY,
-};
+use crate::harness::cluster::Cluster;
 use crate::harness::http::HttpCaller;
 use crate::harness::load::{ENOUGH_COMMANDS, Load};
 use crate::harness::process::{called, outcome};
+use crate::harness::settings::{
+    CRAWLING, LONG_TAIL, NO_TAIL, ORDERED_SNAPSHOTS, SLOW_SNAPSHOTS, SNAPPY,
+};
 use crate::harness::typed::{ask, succeed};
 use crate::harness::wait::eventually;
 
@@ -34,7 +35,7 @@ pub(crate) async fn fill(cluster: &Cluster, values: usize) {
 
 /// Takes a snapshot on a node. Returns its last index.
 pub(crate) fn take_snapshot(cluster: &Cluster, node: usize) -> u64 {
-    let name = format!("n{node}");
+    let name = format!("node{node}");
     let words = ["--output", "json", "snapshot", &name];
     let taken = ask(&cluster.endpoints(), &words);
     assert_eq!(taken.code, Some(0), "{}{}", taken.out, taken.err);
@@ -92,8 +93,8 @@ async fn new_node_joins_by_snapshot_under_load() {
 async fn log_command_starts_after_compacted_entries() {
     let cluster = Cluster::form(1, ORDERED_SNAPSHOTS).await;
     fill(&cluster, 2).await;
-    take_snapshot(&cluster, 0);
-    cluster.until(0, "compacted its log", is_compacted).await;
+    take_snapshot(&cluster, 1);
+    cluster.until(1, "compacted its log", is_compacted).await;
     // The log may have no entry since the snapshot.
     succeed(&cluster.endpoints(), &["PUT", "k", "v"]);
     let log = succeed(&cluster.endpoints(), &["log"]);
@@ -185,12 +186,12 @@ async fn retry_is_recognized_after_snapshot_install() {
 async fn restarted_node_compacts_log_up_to_snapshot() {
     let mut cluster = Cluster::form(1, LONG_TAIL).await;
     fill(&cluster, 8).await;
-    take_snapshot(&cluster, 0);
-    assert_eq!(cluster.answer(0).await.first_index, 1, "the whole log stays for slow followers");
-    cluster.node(0).kill(Program::Raft);
-    cluster.node(0).set(NO_TAIL);
-    cluster.node(0).start(Program::Raft).await;
-    cluster.until(0, "compacts its log", is_compacted).await;
+    take_snapshot(&cluster, 1);
+    assert_eq!(cluster.answer(1).await.first_index, 1, "the whole log stays for slow followers");
+    cluster.node(1).kill(Program::Raft);
+    cluster.node(1).set(NO_TAIL);
+    cluster.node(1).start(Program::Raft).await;
+    cluster.until(1, "compacts its log", is_compacted).await;
 }
 
 #[tokio::test]
@@ -205,8 +206,8 @@ async fn sessions_of_single_commands_are_closed() {
     assert_eq!(refused.code, Some(1), "the sum is beyond 64 bits: {}", refused.err);
     // With JSON output the command prints its session, which therefore stays open.
     assert_eq!(ask(&cluster.endpoints(), &["--output=json", "PUT", "k", "4"]).code, Some(0));
-    let index = take_snapshot(&cluster, 0);
-    let file = newest_snapshot(&mut cluster, 0);
+    let index = take_snapshot(&cluster, 1);
+    let file = newest_snapshot(&mut cluster, 1);
     let file = file.to_str().unwrap();
     let (code, output) =
         outcome(called("raft").args(["snapshot", "inspect", "--output", "json", file]));
@@ -221,7 +222,7 @@ async fn machine_failure_aborts_only_current_snapshot() {
     let follower = cluster.follower().await;
     fill(&cluster, 16).await;
     let endpoints = cluster.endpoints();
-    let name = format!("n{follower}");
+    let name = format!("node{follower}");
     let taking = tokio::task::spawn_blocking({
         let (endpoints, name) = (endpoints.clone(), name.clone());
         move || ask(&endpoints, &["snapshot", &name])

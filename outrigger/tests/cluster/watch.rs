@@ -11,9 +11,10 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::harness::cluster::{Cluster, QUICK, STEADY};
+use crate::harness::cluster::Cluster;
 use crate::harness::http::HttpCaller;
 use crate::harness::process::called;
+use crate::harness::settings::{QUICK, STEADY};
 use crate::harness::wait::PATIENCE;
 
 /// Commands before and after the leader is killed.
@@ -77,7 +78,7 @@ async fn watchers_see_each_command_once_and_in_order_across_a_killed_leader() {
     let mut cluster = Cluster::form(3, QUICK).await;
     let leader = cluster.leader().await;
     let mut order: Vec<_> = cluster.numbers().collect();
-    order.rotate_left(leader);
+    order.rotate_left(leader - 1);
     let addresses = order.iter().map(|node| cluster.http(*node)).collect();
     let endpoints: Vec<_> = order.iter().map(|node| cluster.endpoint(*node).to_string()).collect();
     let watchers = tokio::spawn(async move {

@@ -4,15 +4,16 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use crate::harness::command::{Cluster, expect_outputs, fail, is_installed, outrigger, succeed};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{expect_outputs, fail, is_installed, outrigger, succeed};
+use crate::harness::ports::RAFT;
 use crate::harness::wait::wait_until;
 
 #[test]
 fn slow_backups_with_a_token_are_tried_and_pruned_and_missed_when_they_stay_away() {
     let cluster = Cluster::started(&["--nodes", "1"]);
     cluster.client(&["put", "color", "blue"]);
-    let (directory, endpoint) =
-        (cluster.path("backups"), format!("127.0.0.1:{}", cluster.port(1, 4)));
+    let (directory, endpoint) = (cluster.path("backups"), cluster.address(1, RAFT));
     let token = |role| cluster.control(&["token", role]).trim().to_owned();
     let remote = ["save", &cluster.path("one"), "--endpoints", &endpoint, "--token"];
     fail(&[&remote[..], &[&token("write")]].concat(), "admin");
@@ -37,7 +38,7 @@ fn slow_backups_with_a_token_are_tried_and_pruned_and_missed_when_they_stay_away
     wait_until("they are missed", || cluster.client(&["status"]).contains("backups are overdue"));
     assert!(cluster.client(&["status", "--all"]).contains("Last good backup: "));
     expect_outputs(
-        cluster.directory.path(),
+        cluster.root(),
         &[
             ("outrigger save --data data --trial --pipe 'exit 3 | cat'", "exit status: 3"),
             ("outrigger --data data status", "the last backup failed: cannot save to a command"),
@@ -68,7 +69,7 @@ fn slow_trial_finds_the_program_from_another_directory() {
     let counter = "../examples/python/counter.py";
     cluster.start(&["--nodes", "1", "--", "python3", counter]);
     expect_outputs(
-        cluster.directory.path(),
+        cluster.root(),
         &[("outrigger save --data data --trial good", "passed its trial")],
     );
 }

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use super::processes::{WRAPPER, script};
 use super::programs::{PROGRAM, edit};
-use crate::harness::command::{Cluster, is_installed, outrigger};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{is_installed, outrigger};
 
 const NUMBERS: &str = "5\n7\n-3\n";
 const WORDS: &str = "pear\napple\nfig\nplum\n";

@@ -3,8 +3,8 @@
 use std::fs;
 use std::thread;
 
-use super::programs::wait_for_status;
-use crate::harness::command::{Cluster, fail, is_installed, run};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::is_installed;
 use crate::harness::wait::wait_until;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
@@ -53,21 +53,12 @@ fn start(flags: &[&str]) -> Option<Cluster> {
     Some(cluster)
 }
 
-fn ask(cluster: &Cluster, words: &[&str]) -> String {
-    run(&[&["--data", &cluster.data()], words].concat()).1
-}
-
 fn wait_for_note(cluster: &Cluster, note: &str) -> String {
-    let mut all = String::new();
-    wait_until(note, || {
-        all = ask(cluster, &["status", "--all"]);
-        all.contains(note)
-    });
-    all
+    cluster.until_told(&["status", "--all"], note)
 }
 
 fn wait_until_healthy(cluster: &Cluster) {
-    wait_until("all copies are equal", || ask(cluster, &["compare"]).contains("All 3 copies"));
+    cluster.until_told(&["compare"], "All 3 copies");
     wait_for_note(cluster, "3 of 3 voters can commit");
 }
 
@@ -78,9 +69,7 @@ fn each_node_is_named_and_rebuilt(mistakes: &[&str]) {
         |node| fs::exists(cluster.path(&format!("data/node{node}/outdated"))).unwrap();
     for (node, mistake) in (1..).zip(mistakes) {
         if node == 1 {
-            wait_until("node 1 leads", || {
-                ask(&cluster, &["transfer", "node1"]).contains("already")
-            });
+            cluster.make_leader(1);
         }
         cluster.client(&["submit", &format!("{mistake} node{node}")]);
         cluster.client(&["query"]);
@@ -112,7 +101,7 @@ fn slow_copy_that_differs_twice_stays_out_until_a_restart_or_an_upgrade() {
     let Some(cluster) = start(&[]) else { return };
     let differ = || {
         cluster.client(&["submit", "clock node3"]);
-        let text = fail(&["--data", &cluster.data(), "compare"], "the copies differ");
+        let text = cluster.refuses(&["compare"], "the copies differ");
         assert!(
             text.lines().all(|line| line.contains("DIFFERS") == line.contains("node3")),
             "{text}"
@@ -146,7 +135,7 @@ fn slow_copies_that_all_differ_are_found_at_a_switch_and_none_is_rebuilt() {
     fs::write(cluster.path("careless.py"), format!("{PROGRAM}# Another version.")).unwrap();
     cluster.control(&["upgrade"]);
     wait_for_note(&cluster, "node1, node2, node3: the copies differ at entry");
-    fail(&["--data", &cluster.data(), "compare"], "no majority agrees");
+    cluster.refuses(&["compare"], "no majority agrees");
     assert_eq!(cluster.client(&["submit", "sell"]), "3\n");
 }
 
@@ -158,7 +147,7 @@ fn command_that_raises_an_exception_breaks_only_its_own_request() {
             scope.spawn(|| (0..10).for_each(|_| drop(cluster.client(&["submit", "sell"]))));
         }
         let refusal = "not applied: the program raised an exception: KeyError: 'missing'";
-        fail(&["--data", &cluster.data(), "submit", "raise"], refusal);
+        cluster.refuses(&["submit", "raise"], refusal);
     });
     assert_eq!(cluster.client(&["query"]), "31\n", "the half of the command is undone");
     wait_for_note(&cluster, "was skipped on all nodes: the program raised an exception: KeyError");
@@ -170,10 +159,10 @@ fn slow_full_disk_on_all_nodes_skips_no_command() {
     let Some(cluster) = start(&[]) else { return };
     let full = cluster.path("full");
     fs::write(&full, "").unwrap();
-    ask(&cluster, &["submit", &format!("disk {full}")]);
+    cluster.run(&["submit", &format!("disk {full}")]);
     assert!(wait_for_note(&cluster, "breaks the program each time").contains("No space left"));
     fs::remove_file(full).unwrap();
-    wait_until("the command is applied", || ask(&cluster, &["query"]) == "2\n");
+    wait_until("the command is applied", || cluster.run(&["query"]).1 == "2\n");
 }
 
 #[test]
@@ -185,12 +174,12 @@ fn slow_command_that_hangs_is_named_after_one_timeout_and_stays_named() {
         log.matches("program failed").count()
     };
     thread::scope(|scope| {
-        scope.spawn(|| ask(&cluster, &["submit", "hang"]));
-        wait_for_status(&cluster, "breaks the program each time");
+        scope.spawn(|| cluster.run(&["submit", "hang"]).1);
+        cluster.until_told(&["status"], "breaks the program each time");
         assert_eq!(timeouts(), 1);
     });
     wait_until("it has hung twice more", || {
-        let status = ask(&cluster, &["status"]);
+        let status = cluster.run(&["status"]).1;
         assert!(status.contains("no answer to apply within 5 s (at entry"), "{status}");
         timeouts() >= 3
     });

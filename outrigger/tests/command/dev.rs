@@ -7,7 +7,8 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::command::{Cluster, fail, is_alive, pids, succeed};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{fail, is_alive, pids, succeed};
 use crate::harness::wait::wait_until;
 
 #[test]
@@ -58,7 +59,7 @@ fn commands_work_after_directories_are_deleted() {
 fn used_ports_are_explained() {
     let cluster = Cluster::started(&["--nodes", "1"]);
     let reason = format!("is in use by the cluster in {}", cluster.data());
-    let text = fail(&["dev", "--nodes", "1", "--port-base", &cluster.port_base], &reason);
+    let text = fail(&["dev", "--nodes", "1", "--port-base", &cluster.port_base()], &reason);
     assert!(text.contains("use other ports: --port-base "), "{text}");
 }
 
@@ -78,12 +79,12 @@ fn upgrade_restarts_all_nodes_and_a_saved_state_begins_a_new_cluster() {
     assert_eq!(other.client(&["get", "color"]), "blue\n");
     other.control(&["stop"]);
 
-    let survivor = format!("{}/node2", cluster.data());
-    for (name, source) in [("from-file", file), ("from-node", &survivor)] {
-        let mut node = cluster.start_node(name, 1, &["--load", source]);
-        assert_eq!(cluster.client(&["get", "color"]), "blue\n");
-        succeed(&["stop", "--data", node.data_dir().to_str().unwrap()]);
-        assert_eq!(node.supervisor().exit_code(), Some(0));
+    for source in [file, &cluster.directory(2)] {
+        let mut new = Cluster::new();
+        new.define(1).launch(&["--load", source]);
+        assert_eq!(new.client(&["get", "color"]), "blue\n");
+        succeed(&["stop", "--data", &new.directory(1)]);
+        assert_eq!(new.node(1).exit_code(), Some(0));
     }
 }
 
@@ -103,13 +104,10 @@ fn saved_state_is_loaded_only_once() {
     first.start(&["--nodes", "1", "--", "sh", PROGRAM]);
     first.client(&["submit", "one"]);
     first.control(&["save", file]);
-    let data = second.data();
-    let without_program = ["dev", "--detach", "--data", &data, "--port-base", &second.port_base];
-    let reason = "runs an external program";
-    fail(&[&without_program[..], &["--nodes", "1", "--load", file]].concat(), reason);
-    fs::remove_dir_all(&data).unwrap();
+    second.fails_to_start(&["--nodes", "1", "--load", file], "runs an external program");
+    fs::remove_dir_all(second.data()).unwrap();
     second.start(&["--nodes", "1", "--load", file, "--", "sh", PROGRAM]);
-    succeed(&["upgrade", "--data", &second.data(), "--", "sh", PROGRAM]);
+    second.control(&["upgrade", "--", "sh", PROGRAM]);
     assert_eq!(second.client(&["submit", "two"]), "2\n");
     let settings = fs::read_to_string(Path::new(&second.data()).join("cluster.json")).unwrap();
     assert!(!settings.contains(file), "an empty disk would load it again: {settings}");
@@ -137,8 +135,8 @@ fn only_directory(directory: &Path) -> PathBuf {
 #[test]
 fn temporary_data_is_kept_if_the_next_start_names_it() {
     let cluster = Cluster::new();
-    let (mut dev, _line) = start_in_foreground(&cluster.port_base, cluster.directory.path());
-    let data = only_directory(cluster.directory.path());
+    let (mut dev, _line) = start_in_foreground(&cluster.port_base(), cluster.root());
+    let data = only_directory(cluster.root());
     let data = data.to_str().unwrap();
     cluster.client(&["put", "color", "blue"]);
     let pids = pids(&succeed(&["ps", "--data", data]));
@@ -155,8 +153,8 @@ fn temporary_data_is_kept_if_the_next_start_names_it() {
 #[test]
 fn nothing_is_left_when_the_foreground_process_is_killed() {
     let cluster = Cluster::new();
-    let directory = cluster.directory.path();
-    let (mut dev, line) = start_in_foreground(&cluster.port_base, directory);
+    let directory = cluster.root();
+    let (mut dev, line) = start_in_foreground(&cluster.port_base(), directory);
     assert!(line.contains("Data is temporary"), "{line}");
     let data = only_directory(directory);
     let pids = pids(&succeed(&["ps", "--data", data.to_str().unwrap()]));

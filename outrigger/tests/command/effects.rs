@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use crate::harness::command::{Cluster, fail, is_alive, is_installed, run, succeed};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{fail, is_alive, is_installed};
+use crate::harness::ports::RAFT;
 use crate::harness::wait::wait_until;
 
 const HELPER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/outrigger.py");
@@ -85,14 +87,6 @@ fn start(flags: &[&str]) -> Option<Cluster> {
     prepare().inspect(|cluster| drop(launch(cluster, flags)))
 }
 
-fn operate(cluster: &Cluster, words: &[&str]) -> String {
-    succeed(&[&["--data", &cluster.data()], words].concat())
-}
-
-fn wait_for(cluster: &Cluster, words: &[&str], text: &str) {
-    wait_until(text, || run(&[&["--data", &cluster.data()], words].concat()).1.contains(text));
-}
-
 fn lines(cluster: &Cluster, file: &str) -> Vec<String> {
     fs::read_to_string(cluster.path(file)).unwrap_or_default().lines().map(str::to_owned).collect()
 }
@@ -104,20 +98,17 @@ fn timer_fires_after_a_restart_and_its_effect_is_repeated_until_it_works() {
     for command in ["in 1500 do mail 1", "in 0 raise", "in 0 a", "in 86400000 never"] {
         cluster.client(&["submit", command]);
     }
-    wait_for(&cluster, &["status", "--all"], "the timer \"raise\" failed and was dropped");
+    cluster.until_told(&["status", "--all"], "the timer \"raise\" failed and was dropped");
     assert!(cluster.client(&["query", "time"]).trim().parse::<u64>().unwrap() > 1_700_000_000_000);
-    operate(&cluster, &["snapshot"]);
+    cluster.control(&["snapshot"]);
     cluster.control(&["stop"]);
     launch(&cluster, &[]);
-    wait_for(
-        &cluster,
-        &["status"],
-        "(mail) has failed, and is tried again: OSError: server is down",
-    );
-    wait_for(&cluster, &["compare"], "All 3 copies are equal");
+    cluster
+        .until_told(&["status"], "(mail) has failed, and is tried again: OSError: server is down");
+    cluster.until_told(&["compare"], "All 3 copies are equal");
     fs::remove_file(cluster.path("down")).unwrap();
-    operate(&cluster, &["effects", "retry"]);
-    wait_for(&cluster, &["query"], "a ok");
+    cluster.control(&["effects", "retry"]);
+    cluster.until_told(&["query"], "a ok");
     assert_eq!(lines(&cluster, "sent").len(), 1);
 }
 
@@ -128,14 +119,14 @@ fn effect_that_hangs_ends_or_gives_up_stops_no_other_and_leaves_no_process() {
     for command in ["do exit 1", "do never 1"] {
         cluster.client(&["submit", command]);
     }
-    wait_for(&cluster, &["query"], "no such address");
-    wait_for(&cluster, &["effects"], "the program ended (exit status: 3)");
+    cluster.until_told(&["query"], "no such address");
+    cluster.until_told(&["effects"], "the program ended (exit status: 3)");
     wait_until("the effect hangs", || !lines(&cluster, "hangs").is_empty());
-    let endpoint = format!("--endpoints=127.0.0.1:{}", cluster.port(1, 4));
+    let endpoint = format!("--endpoints=127.0.0.1:{}", cluster.port(1, RAFT));
     fail(&[&endpoint, "effects", "drop", hanging.trim()], "needs the role admin");
-    fail(&["--data", &cluster.data(), "effects", "drop", "1-0"], "no effect \"1-0\" waits");
-    assert!(operate(&cluster, &["effects", "drop", hanging.trim()]).contains("may still succeed"));
-    wait_for(&cluster, &["query"], "no such address dropped by an operator");
+    cluster.refuses(&["effects", "drop", "1-0"], "no effect \"1-0\" waits");
+    assert!(cluster.control(&["effects", "drop", hanging.trim()]).contains("may still succeed"));
+    cluster.until_told(&["query"], "no such address dropped by an operator");
     cluster.client(&["submit", "do hang 1"]);
     wait_until("a second effect hangs", || lines(&cluster, "hangs").len() == 2);
     cluster.control(&["kill", "1", "state-machine"]);
@@ -151,7 +142,7 @@ fn slow_effect_that_hangs_is_killed_after_its_time() {
     let flags = ["--nodes", "1", "--state-machine-flags=--answer-timeout-ms=500"];
     let Some(cluster) = start(&flags) else { return };
     cluster.client(&["submit", "do hang 1"]);
-    wait_for(&cluster, &["effects"], "no answer to perform within 15 s");
+    cluster.until_told(&["effects"], "no answer to perform within 15 s");
     wait_until("it is tried again", || lines(&cluster, "hangs").len() == 2);
     assert!(!is_alive(lines(&cluster, "hangs")[0].parse().unwrap()));
 }
@@ -169,14 +160,14 @@ fn slow_cluster_from_a_backup_sends_nothing_until_it_is_told_to() {
         // A timer needs as many ticks as an effect would. Then all of that again, from a snapshot.
         for _ in 0..2 {
             new.client(&["submit", "in 300 woken"]);
-            wait_for(&new, &["query"], "woken");
-            wait_for(&new, &["status", "--all"], "100 waiting (held until");
+            new.until_told(&["query"], "woken");
+            new.until_told(&["status", "--all"], "100 waiting (held until");
             new.control(&["stop"]);
             launch(&new, &[]);
         }
         assert_eq!(lines(&new, "sent"), [""; 0]);
-        wait_for(&new, &["effects", "resume"], "100 were held");
-        wait_for(&new, &["effects"], "Effects: none waiting\n");
+        new.until_told(&["effects", "resume"], "100 were held");
+        new.until_told(&["effects"], "Effects: none waiting\n");
         assert_eq!(lines(&new, "sent").len(), 100);
         new.control(&["stop"]);
         fs::remove_file(new.path("sent")).unwrap();
@@ -189,18 +180,15 @@ fn slow_effects_are_performed_by_the_version_in_force_and_never_by_a_trial() {
     let send = |count| {
         cluster.client(&["submit", "in 1 do mail 1"]);
         wait_until("it is sent", || lines(&cluster, "sent").len() >= count);
-        wait_for(&cluster, &["effects"], "none waiting");
+        cluster.until_told(&["effects"], "none waiting");
     };
     send(1);
     fs::write(cluster.path("mailer.py"), PROGRAM.replace("v1", "v2")).unwrap();
     // New processes must come from the copy.
     cluster.client(&["submit", "do exit 1"]);
-    wait_for(&cluster, &["effects"], "exit status: 3");
+    cluster.until_told(&["effects"], "exit status: 3");
     let list = cluster.client(&["effects"]);
-    operate(
-        &cluster,
-        &["effects", "drop", list.lines().nth(1).unwrap().split(' ').next().unwrap()],
-    );
+    cluster.control(&["effects", "drop", list.lines().nth(1).unwrap().split(' ').next().unwrap()]);
     send(2);
     cluster.control(&["upgrade"]);
     send(3);
@@ -214,24 +202,24 @@ fn slow_effects_are_performed_by_the_version_in_force_and_never_by_a_trial() {
 fn slow_upgrade_refuses_a_version_whose_timers_fail_and_keeps_the_warning_of_the_old_one() {
     let Some(cluster) = start(&["--nodes", "1"]) else { return };
     cluster.client(&["submit", "in 1 woken"]);
-    wait_for(&cluster, &["query"], "woken");
+    cluster.until_told(&["query"], "woken");
     let mistyped = PROGRAM.replace("self.state.append(command)", "self.state.append(comand)");
     fs::write(cluster.path("mailer.py"), mistyped).unwrap();
-    fail(&["upgrade", "--data", &cluster.data()], "NameError");
+    cluster.refuses(&["upgrade"], "NameError");
 
     cluster.client(&["submit", "in 1 raise"]);
-    wait_for(&cluster, &["status"], "was dropped");
+    cluster.until_told(&["status"], "was dropped");
     // Found by review: the dropped timer must not end the comparison.
     cluster.client(&["submit", "late"]);
     let late = PROGRAM.replace("case [\"raise\"]", "case [\"raise\" | \"late\"]");
     fs::write(cluster.path("mailer.py"), late).unwrap();
-    fail(&["upgrade", "--data", &cluster.data()], "the new version fails at entry");
+    cluster.refuses(&["upgrade"], "the new version fails at entry");
     fs::write(cluster.path("mailer.py"), PROGRAM.replace("v1", "v2")).unwrap();
     cluster.control(&["upgrade"]);
     fs::write(cluster.path("down"), "").unwrap();
     cluster.client(&["submit", "do mail 1"]);
-    wait_for(&cluster, &["status"], "server is down");
-    assert!(operate(&cluster, &["status"]).contains("was dropped"));
+    cluster.until_told(&["status"], "server is down");
+    assert!(cluster.control(&["status"]).contains("was dropped"));
 }
 
 #[test]
@@ -241,7 +229,7 @@ fn program_with_frames_and_no_helper_is_woken_and_performs() {
     let flags = ["--nodes", "1", "--state-machine-flags=--frames"];
     cluster.start(&[&flags[..], &["--", "python3", &cluster.path("frames.py")]].concat());
     cluster.client(&["submit", "x"]);
-    wait_for(&cluster, &["query"], r#"[{}, {"effect": "1-0", "result": "[7] at 1"}]"#);
+    cluster.until_told(&["query"], r#"[{}, {"effect": "1-0", "result": "[7] at 1"}]"#);
 }
 
 #[test]

@@ -3,16 +3,18 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use crate::harness::command::{Cluster, fail};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::fail;
 use crate::harness::plain_http::{Http, ask};
+use crate::harness::ports::ETCD;
 use crate::harness::wait::wait_until;
 
 fn base64(text: &str) -> String {
     BASE64_STANDARD.encode(text)
 }
 
-fn connect(cluster: &Cluster, node: u16) -> Http {
-    Http::at(cluster.port(node, 5)).unwrap()
+fn connect(cluster: &Cluster, node: usize) -> Http {
+    Http::at(cluster.port(node, ETCD)).unwrap()
 }
 
 fn post(http: &mut Http, path: &str, headers: &[&str], body: &Value) -> (u16, Value) {
@@ -21,7 +23,7 @@ fn post(http: &mut Http, path: &str, headers: &[&str], body: &Value) -> (u16, Va
 }
 
 /// Repeats the call while there is no leader.
-fn call(cluster: &Cluster, node: u16, path: &str, body: &Value) -> Value {
+fn call(cluster: &Cluster, node: usize, path: &str, body: &Value) -> Value {
     let mut answer = (0, Value::Null);
     wait_until(path, || {
         answer = post(&mut connect(cluster, node), path, &[], body);
@@ -35,14 +37,14 @@ fn number(value: &Value) -> u64 {
     value.as_str().unwrap().parse().unwrap()
 }
 
-fn put(cluster: &Cluster, node: u16, key: &str, value: &str) -> u64 {
+fn put(cluster: &Cluster, node: usize, key: &str, value: &str) -> u64 {
     let answer =
         call(cluster, node, "kv/put", &json!({"key": base64(key), "value": base64(value)}));
     number(&answer["header"]["revision"])
 }
 
 /// Watches all keys. 0: from now on.
-fn watch(cluster: &Cluster, node: u16, from: u64) -> Http {
+fn watch(cluster: &Cluster, node: usize, from: u64) -> Http {
     let mut http = connect(cluster, node);
     let create =
         json!({"create_request": {"key": "AA==", "range_end": "AA==", "start_revision": from}});
@@ -71,7 +73,8 @@ fn all_interfaces_and_nodes_see_one_store_and_a_lease_ends_by_itself() {
     let cluster = Cluster::started(&["--etcd"]);
     wait_until("all members have their URL", || {
         let members = call(&cluster, 2, "cluster/member/list", &json!({}))["members"].to_string();
-        (1..=3).all(|node| members.contains(&format!("http://127.0.0.1:{}", cluster.port(node, 5))))
+        (1..=3)
+            .all(|node| members.contains(&format!("http://127.0.0.1:{}", cluster.port(node, ETCD))))
     });
     cluster.client(&["put", "plain", "1"]);
     let found = call(&cluster, 3, "kv/range", &json!({"key": base64("plain")}));
@@ -134,7 +137,7 @@ fn term_does_not_fall_in_a_restart_without_a_leader() {
     for words in [["kill", "node1"], ["kill", "node2"], ["kill", "node3"], ["start", "node3"]] {
         cluster.control(&words);
     }
-    wait_until("the node listens", || Http::at(cluster.port(3, 5)).is_ok());
+    wait_until("the node listens", || Http::at(cluster.port(3, ETCD)).is_ok());
     assert!(before > 1 && term(call(&cluster, 3, "cluster/member/list", &json!({}))) >= before);
 }
 

@@ -1,37 +1,32 @@
 //! The etcd port, with gRPC as etcdctl uses it.
 
-use crate::harness::command::{Cluster, expect_outputs, shell, skip};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{expect_outputs, is_installed};
+use crate::harness::ports::ETCD;
 use crate::harness::wait::wait_until;
 
 const CERTIFICATES: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../raft/src/network/http/test-data");
 
-fn has_etcdctl(cluster: &Cluster) -> bool {
-    let has_it = shell(cluster.directory.path(), "etcdctl version").contains("etcdctl version: 3");
-    if !has_it {
-        skip("etcdctl is not installed");
-    }
-    has_it
-}
-
 /// Runs lines of bash, in which `e` is etcdctl with these flags.
 fn expect(cluster: &Cluster, flags: &str, cases: &[(&str, &str)]) {
     for (line, expected) in cases {
         let line = format!("e() {{ timeout 60 etcdctl {flags} \"$@\"; }}\n{line}");
-        expect_outputs(cluster.directory.path(), &[(&line, expected)]);
+        expect_outputs(cluster.root(), &[(&line, expected)]);
     }
 }
 
 #[test]
 fn commands_of_etcdctl_work_and_its_snapshot_is_loaded() {
     let (cluster, loaded) = (Cluster::new(), Cluster::new());
-    if !has_etcdctl(&cluster) {
+    if !is_installed("etcdctl") {
         return;
     }
     cluster.start(&["--etcd"]);
     // With a scheme, the header `:authority` of maintenance calls is invalid.
-    let endpoint =
-        |cluster: &Cluster, node| format!("--endpoints=http://127.0.0.1:{}", cluster.port(node, 5));
+    let endpoint = |cluster: &Cluster, node| {
+        format!("--endpoints=http://127.0.0.1:{}", cluster.port(node, ETCD))
+    };
     let first_change = "e watch a --rev 1 -- sh -c 'kill $PPID'";
     expect(
         &cluster,
@@ -70,7 +65,7 @@ fn commands_of_etcdctl_work_and_its_snapshot_is_loaded() {
 #[test]
 fn client_needs_tls_and_a_token_with_the_right_role_as_its_password() {
     let cluster = Cluster::new();
-    if !has_etcdctl(&cluster) {
+    if !is_installed("etcdctl") {
         return;
     }
     let flags = format!(
@@ -78,7 +73,7 @@ fn client_needs_tls_and_a_token_with_the_right_role_as_its_password() {
          --http-certificate-key {CERTIFICATES}/key.pem"
     );
     cluster.start(&["--etcd", "--nodes", "1", &flags]);
-    let port = cluster.port(1, 5);
+    let port = cluster.port(1, ETCD);
     expect(&cluster, &format!("--endpoints=127.0.0.1:{port}"), &[("e get a", "need TLS")]);
     let flags = format!(
         "--endpoints=https://127.0.0.1:{port} --insecure-skip-tls-verify --insecure-transport=false"
@@ -103,11 +98,11 @@ fn client_needs_tls_and_a_token_with_the_right_role_as_its_password() {
 #[test]
 fn lock_of_etcdctl_and_ours_exclude_each_other() {
     let cluster = Cluster::new();
-    if !has_etcdctl(&cluster) {
+    if !is_installed("etcdctl") {
         return;
     }
     cluster.start(&["--etcd", "--nodes", "1"]);
-    let flags = format!("--endpoints=127.0.0.1:{}", cluster.port(1, 5));
+    let flags = format!("--endpoints=127.0.0.1:{}", cluster.port(1, ETCD));
     let inside = "e lock job -- outrigger --data data lock job --wait 0s -- echo both";
     expect(&cluster, &flags, &[(inside, "another client holds the lock")]);
     wait_until("both have left the queue", || !cluster.client(&["list", "job/"]).contains("job/"));
@@ -116,12 +111,12 @@ fn lock_of_etcdctl_and_ours_exclude_each_other() {
 #[test]
 fn keys_are_copied_with_their_leases_and_those_only_in_the_target_are_named() {
     let (source, target) = (Cluster::new(), Cluster::new());
-    if !has_etcdctl(&source) {
+    if !is_installed("etcdctl") {
         return;
     }
     let [from, to] = [&source, &target].map(|cluster| {
         cluster.start(&["--etcd", "--nodes", "1"]);
-        format!("http://127.0.0.1:{}", cluster.port(1, 5))
+        format!("http://127.0.0.1:{}", cluster.port(1, ETCD))
     });
     source.client(&["put", "a", "1"]);
     source.client(&["put", "--ttl", "1h", "b", "2"]);

@@ -3,7 +3,8 @@
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use crate::harness::command::{Cluster, expect_outputs, outrigger};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{expect_outputs, outrigger};
 use crate::harness::plain_http::{Http, ask};
 
 /// Returns the text up to the end of the next event with data.
@@ -32,7 +33,7 @@ fn key_with_a_ttl_ends_and_a_watch_by_http_sees_it() {
         assert_eq!(ask(&cluster, 1, line, &[], "").status, 400, "{line}");
     }
     expect_outputs(
-        cluster.directory.path(),
+        cluster.root(),
         &[
             ("outrigger --data data put --ttl 1h k v", "Success! Set \"k\" to: \"v\" (for 1h)"),
             ("outrigger --data data put k v --ttl 1h", "--ttl is stored as a part of the value"),
@@ -49,7 +50,7 @@ fn watch_of_the_command_continues_over_a_killed_leader() {
     let cluster = Cluster::started(&[]);
     cluster.client(&["put", "before", "1"]);
     let refused = "outrigger --data data watch --prefix --from 1";
-    expect_outputs(cluster.directory.path(), &[(refused, "knows its changes only from index")]);
+    expect_outputs(cluster.root(), &[(refused, "knows its changes only from index")]);
     let from = &ask(&cluster, 1, "PUT /v1/kv/k1", &[], "a b").headers["outrigger-index"];
     let words = ["--data", &cluster.data(), "watch", "--prefix", "k", "--from", from];
     let mut watch = outrigger().args(words).stdout(Stdio::piped()).spawn().unwrap();

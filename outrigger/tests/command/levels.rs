@@ -11,11 +11,12 @@ use raft::snapshots::storage::{self, Store};
 use raft::wal::{Options, RealDisk, Wal};
 
 use super::releases::start_node;
-use crate::harness::command::{Cluster, expect_outputs, run, succeed};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{expect_outputs, run};
 use crate::harness::plain_http::ask;
 use crate::harness::wait::wait_until;
 
-pub(crate) fn wait_for_level(cluster: &Cluster, node: u16) {
+pub(crate) fn wait_for_level(cluster: &Cluster, node: usize) {
     let line = format!("\noutrigger_level {KNOWN}\n");
     wait_until("the level is raised", || {
         ask(cluster, node, "GET /metrics", &[], "").body.contains(&line)
@@ -34,7 +35,7 @@ fn level_is_shown_saved_and_loaded() {
     let (first, second) = (one_node(), Cluster::new());
     let inspected = format!("level       {KNOWN}\n");
     expect_outputs(
-        first.directory.path(),
+        first.root(),
         &[
             ("outrigger --data data status", &format!("{KNOWN} (this node knows {KNOWN})")),
             ("outrigger raft log dump data/node1 | grep level", &format!("bytes: {KNOWN}")),
@@ -46,12 +47,12 @@ fn level_is_shown_saved_and_loaded() {
     );
     second.start(&["--nodes", "1", "--load", &format!("{}/../backup", first.data())]);
     let inspect = "outrigger raft snapshot inspect data/node1/raft/snapshots/*.snapshot";
-    expect_outputs(second.directory.path(), &[(inspect, &inspected)]);
+    expect_outputs(second.root(), &[(inspect, &inspected)]);
 }
 
 #[test]
 fn node_stops_at_a_later_level_and_says_so() {
-    let cluster = one_node();
+    let mut cluster = one_node();
     cluster.control(&["stop"]);
     let log = Path::new(&cluster.data()).join("node1/raft/wal");
     let (mut wal, _) = Wal::open(Arc::new(RealDisk), &log, Options::default()).unwrap();
@@ -66,8 +67,8 @@ fn node_stops_at_a_later_level_and_says_so() {
     }
     drop(wal);
 
-    let node = start_node(&cluster, 1, &[]);
-    let directory = node.data_dir().display().to_string();
+    start_node(&mut cluster, 1, &[]);
+    let directory = cluster.directory(1);
     let reason = format!("this raft knows only level {KNOWN}. Upgrade Outrigger on this node");
     wait_until("status says why", || run(&["--data", &directory, "status"]).1.contains(&reason));
     let get = |route| ask(&cluster, 1, &format!("GET {route}"), &[], "");
@@ -79,7 +80,7 @@ fn node_stops_at_a_later_level_and_says_so() {
     assert!(status["applied_index"].as_u64().unwrap() <= known, "{status}");
     assert_eq!(status["level"]["cluster"], KNOWN + 1);
     wait_until("one error says why", || {
-        let logs = node.output();
+        let logs = cluster.log(1);
         logs.lines().filter(|line| line.contains("ERROR") && line.contains(&reason)).count() == 1
     });
 }
@@ -87,7 +88,7 @@ fn node_stops_at_a_later_level_and_says_so() {
 #[test]
 fn snapshot_in_a_later_format_ends_the_start_and_is_kept() {
     let cluster = one_node();
-    succeed(&["--data", &cluster.data(), "snapshot"]);
+    cluster.control(&["snapshot"]);
     cluster.control(&["stop"]);
     let snapshots = Path::new(&cluster.data()).join("node1/raft/snapshots");
     let file = fs::read_dir(&snapshots).unwrap().next().unwrap().unwrap().path();
@@ -96,7 +97,7 @@ fn snapshot_in_a_later_format_ends_the_start_and_is_kept() {
     let (store, _) = Store::open(Arc::new(RealDisk), &snapshots, None, 1).unwrap();
     store.take(&old.stored.meta, old.cluster, &[99, 0]).unwrap().finish().unwrap();
 
-    let (started, text) = run(&["dev", "--detach", "--data", &cluster.data()]);
-    assert!(!started && text.contains("format 99") && text.contains("Use a newer raft"), "{text}");
+    let text = cluster.fails_to_start(&[], "format 99");
+    assert!(text.contains("Use a newer raft"), "{text}");
     assert!(file.exists());
 }

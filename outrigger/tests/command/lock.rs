@@ -5,7 +5,8 @@ use std::process::{Child, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::command::{Cluster, expect_outputs, is_alive, outrigger, shell};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{expect_outputs, is_alive, outrigger, shell};
 use crate::harness::wait::wait_until;
 
 /// A client that holds the lock `job`, with a command that ignores SIGTERM and has a child.
@@ -44,9 +45,9 @@ fn commands_run_one_at_a_time_with_rising_numbers() {
     let line = format!(
         "for _ in 1 2 3 4 5; do outrigger --data data lock job -- sh -c '{job}' & done; wait"
     );
-    assert_eq!(shell(cluster.directory.path(), &line), "1\n2\n3\n4\n5");
+    assert_eq!(shell(cluster.root(), &line), "1\n2\n3\n4\n5");
     expect_outputs(
-        cluster.directory.path(),
+        cluster.root(),
         &[
             ("sort -n -u -c fences && echo rising", "rising"),
             ("outrigger --data data lock job -- sh -c 'exit 7'; echo code $?", "code 7"),
@@ -68,7 +69,7 @@ fn slow_command_ends_when_its_client_is_paused_or_killed_or_loses_its_key_or_the
     let cluster = Cluster::started(&["--nodes", "1"]);
     let paused = Holder::start(&cluster);
     let busy = "outrigger --data data lock job --wait 0s -- true; echo code $?";
-    expect_outputs(cluster.directory.path(), &[(busy, "code 75")]);
+    expect_outputs(cluster.root(), &[(busy, "code 75")]);
     paused.signal(Signal::STOP);
     let deleted = Holder::start(&cluster);
     assert!(deleted.fence > paused.fence);

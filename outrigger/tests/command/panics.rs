@@ -8,8 +8,7 @@ use state_machine::settings::ProcessConfig;
 use state_machine::state::{Context, InMemory, Outcome, State};
 use state_machine::worker::SyncPolicy;
 
-use super::programs::wait_for_status;
-use crate::harness::command::{Cluster, run};
+use crate::harness::cluster::Cluster;
 
 #[derive(PartialEq, serde::Serialize, serde::Deserialize)]
 struct Fragile(Vec<u8>);
@@ -40,10 +39,10 @@ impl State for Fragile {
 }
 
 fn use_cluster(cluster: &Cluster) {
-    let ask = |words: &[&str]| run(&[&["--data", &cluster.data()], words].concat()).1;
+    let ask = |words: &[&str]| cluster.run(words).1;
     cluster.client(&["submit", "good"]);
     ask(&["submit", "bad"]);
-    let status = wait_for_status(cluster, "was skipped on all nodes");
+    let status = cluster.until_told(&["status"], "was skipped on all nodes");
     assert!(
         status.contains("the state machine panicked at a command: no seat (at entry"),
         "{status}"

@@ -11,8 +11,10 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::programs::{PROGRAM, cluster_that_sold, edit};
-use crate::harness::command::{Cluster, is_alive, run, skip};
-use crate::harness::nodes::Nodes;
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{is_alive, skip};
+use crate::harness::ports::RAFT;
+use crate::harness::settings::LOYAL;
 use crate::harness::wait::{PATIENCE, wait_until};
 
 const OUTRIGGER: &str = env!("CARGO_BIN_EXE_outrigger");
@@ -24,7 +26,7 @@ const WAIT: &str = r#"sh -c 'echo $$ >"$0.pid"; while [ -e "$0" ]; do sleep 0.1;
 
 /// Writes an executable file, and returns its path.
 pub(crate) fn script(cluster: &Cluster, text: &str) -> String {
-    let path = format!("{}/script", cluster.directory.path().display());
+    let path = cluster.path("script");
     // If this process had it open, the child of another test could keep it busy (ETXTBSY).
     let write = r#"printf %s "$1" >"$0" && chmod +x "$0""#;
     assert!(Command::new("sh").args(["-c", write, &path, text]).status().unwrap().success());
@@ -33,9 +35,7 @@ pub(crate) fn script(cluster: &Cluster, text: &str) -> String {
 
 /// Returns the process that runs [`WAIT`].
 fn waiting(cluster: &Cluster) -> u32 {
-    let read = || {
-        fs::read_to_string(cluster.directory.path().join("settings.pid")).ok()?.trim().parse().ok()
-    };
+    let read = || fs::read_to_string(cluster.root().join("settings.pid")).ok()?.trim().parse().ok();
     wait_until("it runs", || read().is_some());
     read().unwrap()
 }
@@ -132,7 +132,7 @@ fn dev_says_why_a_file_cannot_run_and_leaves_nothing() {
         let (cluster, empty) = (Cluster::new(), tempfile::tempdir().unwrap());
         let file = text.map_or("./missing".to_owned(), |text| script(&cluster, text));
         let output = Command::new(OUTRIGGER)
-            .args(["dev", "--nodes", "1", "--port-base", &cluster.port_base, flag, &file])
+            .args(["dev", "--nodes", "1", "--port-base", &cluster.port_base(), flag, &file])
             .env("TMPDIR", empty.path())
             .current_dir(&empty)
             .output()
@@ -151,7 +151,7 @@ fn pid_file_that_cannot_be_written_is_removed() {
     std::os::unix::fs::symlink("/dev/full", &file).unwrap();
     cluster.start(&[]);
     assert!(!file.is_symlink());
-    assert!(run(&["--data", &cluster.data(), "health", "--local"]).0);
+    assert!(cluster.run(&["health", "--local"]).0);
 }
 
 #[test]
@@ -161,23 +161,26 @@ fn name_of_a_new_data_directory_is_synced() {
     }
     let cluster = Cluster::new();
     // The node ends at once, because its port is in use.
-    let _port = TcpListener::bind(("127.0.0.1", cluster.port(1, 4))).unwrap();
+    let _port = TcpListener::bind(("127.0.0.1", cluster.port(1, RAFT))).unwrap();
     let output = Command::new("strace")
         .args(["-y", "-e", "trace=fsync", OUTRIGGER, "node", &cluster.data()])
-        .args(["--port-base", &cluster.port_base])
+        .args(["--port-base", &cluster.port_base()])
         .output()
         .unwrap();
     let calls = String::from_utf8_lossy(&output.stderr);
-    let parent = cluster.directory.path().canonicalize().unwrap();
+    let parent = cluster.root().canonicalize().unwrap();
     assert!(calls.contains(&format!("<{}>", parent.display())), "{calls}");
 }
 
 /// Without `READY=1`, `systemctl start` hangs. It must come without a leader, too.
-#[test]
-fn systemd_is_told_when_the_node_is_ready_and_when_it_stops() {
-    let mut nodes = Nodes::three();
-    "abc".chars().for_each(|name| nodes.stop(name));
-    let path = nodes.path("notify").display().to_string();
+#[tokio::test]
+async fn systemd_is_told_when_the_node_is_ready_and_when_it_stops() {
+    let mut cluster = Cluster::form(3, LOYAL).await;
+    cluster.node(1).shut_down();
+    cluster.node(2).shut_down();
+    cluster.node(3).shut_down();
+
+    let path = cluster.path("notify");
     for (variable, address) in [
         (path.clone(), SocketAddr::from_pathname(&path)),
         (format!("@{path}"), SocketAddr::from_abstract_name(&path)),
@@ -189,11 +192,11 @@ fn systemd_is_told_when_the_node_is_ready_and_when_it_stops() {
             let bytes = systemd.recv(&mut message).unwrap();
             String::from_utf8_lossy(&message[..bytes]).into_owned()
         };
-        nodes.start_with('a', &[], &[("NOTIFY_SOCKET", variable.into())]);
+        cluster.define(1).launch_with(&[], &[("NOTIFY_SOCKET", variable.into())]);
         assert_eq!(next(), "STATUS=starting");
         assert!(next().starts_with("READY=1\n"));
-        assert_eq!(nodes.status('a')["name"], "a", "it answers at once");
-        nodes.stop('a');
+        assert_eq!(cluster.status(1).await.unwrap().name, "node1", "it answers at once");
+        cluster.node(1).shut_down();
         assert_eq!(next(), "STOPPING=1");
     }
 }

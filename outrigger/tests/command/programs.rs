@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::harness::command::{Cluster, fail, run, succeed};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{fail, run};
 use crate::harness::wait::wait_until;
 
 pub(crate) const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/seats.sh");
@@ -40,12 +41,12 @@ fn upgrade_does_not_apply_a_new_rule_to_old_commands() {
     assert_eq!(cluster.client(&["submit", "sell"]), "5\n", "the new rule sells no more");
     // The new nodes have never run the old program.
     cluster.start(&["--nodes", "5"]);
-    for node in ["node1", "node2", "node3", "node4", "node5"] {
-        wait_until("the node leads", || run(&["--data", &cluster.data(), "transfer", node]).0);
-        assert_eq!(sold(&cluster), 5, "{node}");
+    for node in 1..=5 {
+        cluster.make_leader(node);
+        assert_eq!(sold(&cluster), 5, "node {node}");
     }
     cluster.control(&["stop", "1"]);
-    fail(&["upgrade", "--data", &cluster.data()], "node1 does not run");
+    cluster.refuses(&["upgrade"], "node1 does not run");
 }
 
 #[test]
@@ -65,9 +66,9 @@ fn slow_upgrade_saves_the_state_of_a_program_that_is_still_starting() {
 #[test]
 fn older_version_begins_at_the_newest_snapshot_after_a_crash() {
     let cluster = cluster_that_sold(2, "1", "");
-    succeed(&["--data", &cluster.data(), "snapshot"]);
+    cluster.control(&["snapshot"]);
     cluster.client(&["submit", "sell"]);
-    succeed(&["--data", &cluster.data(), "snapshot"]);
+    cluster.control(&["snapshot"]);
     edit(&cluster, "seats=0");
     cluster.control(&["kill", "1"]);
     cluster.start(&[]);
@@ -79,7 +80,7 @@ fn upgrade_restarts_nothing_if_the_state_cannot_be_saved() {
     let cluster = cluster_that_sold(2, "1", "can_save() { false; }");
     edit(&cluster, "");
     let before = cluster.pids();
-    fail(&["upgrade", "--data", &cluster.data()], "out of paper");
+    cluster.refuses(&["upgrade"], "out of paper");
     assert_eq!(cluster.pids(), before);
     cluster.control(&["upgrade", "--no-snapshot"]);
     assert_eq!(sold(&cluster), 2);
@@ -90,7 +91,7 @@ fn upgrade_stops_at_the_first_node_that_does_not_come_back() {
     let cluster = cluster_that_sold(2, "3", "");
     let fails_with = |reason: &str, seats: &str| {
         let before = cluster.pids();
-        let text = fail(&["upgrade", "--data", &cluster.data()], "the others were not restarted");
+        let text = cluster.refuses(&["upgrade"], "the others were not restarted");
         assert!(text.contains(reason), "{text}");
         let kept = cluster.pids().into_iter().filter(|pid| before.contains(pid));
         assert_eq!(kept.count(), 7, "the supervisor and two nodes");
@@ -111,7 +112,7 @@ fn failed_snapshot_is_shown_and_repeated_until_it_succeeds() {
     let settings = r#"file=$1; can_save() { [ ! -s "$file" ]; }; before_command() { sleep 0.5; }"#;
     let cluster = cluster_that_sold(10, "1", settings);
     let warning = "the last snapshot failed: the program reported an error: out of paper";
-    let is_shown = || run(&["--data", &cluster.data(), "status"]).1.contains(warning);
+    let is_shown = || cluster.run(&["status"]).1.contains(warning);
     wait_until("status shows the failure", is_shown);
     edit(&cluster, "");
     wait_until("a snapshot is taken", || log_of(&cluster, "raft").contains("took a snapshot"));
@@ -134,20 +135,11 @@ fn slow_dev_waits_for_a_slow_program_and_shows_how_far_it_is() {
 #[test]
 fn slow_dev_reports_a_restore_that_hangs() {
     let cluster = cluster_that_sold(1, "1", "");
-    succeed(&["--data", &cluster.data(), "snapshot"]);
+    cluster.control(&["snapshot"]);
     cluster.control(&["stop"]);
     edit(&cluster, "before_restore() { cat >/dev/null; }");
-    let (data, flags) = (cluster.data(), "--state-machine-flags=--answer-timeout-ms=1000");
-    fail(&["dev", "--detach", "--data", &data, "--wait-s=10", flags], "no answer to restore");
-}
-
-pub(crate) fn wait_for_status(cluster: &Cluster, text: &str) -> String {
-    let mut status = String::new();
-    wait_until(text, || {
-        status = run(&["--data", &cluster.data(), "status"]).1;
-        status.contains(text)
-    });
-    status
+    let flags = ["--wait-s=10", "--state-machine-flags=--answer-timeout-ms=1000"];
+    cluster.fails_to_start(&flags, "no answer to restore");
 }
 
 #[test]
@@ -180,10 +172,10 @@ fn long_snapshot_is_shown() {
     let cluster = cluster_that_sold(1, "1", settings);
     let data = cluster.data();
     let snapshot = std::thread::spawn(move || run(&["--data", &data, "snapshot"]));
-    wait_for_status(&cluster, "a snapshot has been running for ");
+    cluster.until_told(&["status"], "a snapshot has been running for ");
     edit(&cluster, "");
     snapshot.join().unwrap();
-    let status = || run(&["--data", &cluster.data(), "status"]).1;
+    let status = || cluster.run(&["status"]).1;
     wait_until("the warning is gone", || !status().contains("has been running"));
 }
 
@@ -201,7 +193,7 @@ fn slow_stopped_learners_do_not_block_an_upgrade() {
     let cluster = Cluster::started(&["--nodes", "1", "--raft-flags=--target-voters=1"]);
     cluster.control(&["add"]);
     cluster.control(&["add"]);
-    let members = || run(&["--data", &cluster.data(), "members"]).1;
+    let members = || cluster.run(&["members"]).1;
     wait_until("both are learners", || members().matches("learner").count() >= 2);
     cluster.control(&["kill", "2"]);
     cluster.control(&["kill", "3"]);

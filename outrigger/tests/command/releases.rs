@@ -3,14 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::LazyLock;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::harness::command::{Cluster, fail, run, succeed};
-use crate::harness::node::Node;
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{fail, run, succeed};
 use crate::harness::plain_http::ask;
+use crate::harness::ports::{GOSSIP, RAFT};
 use crate::harness::wait::wait_until;
 
 const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
@@ -18,20 +17,18 @@ const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
 const RECORDED_PORTS: &str = "279";
 const ALL_FIELDS: &[&str] = &["key", "value", "index"];
 
-/// Returns this fixture of each release, as a path without an extension.
-fn fixtures(name: &str) -> Vec<PathBuf> {
-    static UNPACKED: LazyLock<TempDir> = LazyLock::new(|| {
-        let unpacked = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let files = fs::read_dir(RELEASES).unwrap().map(|item| item.unwrap().path());
-        for archive in files.filter(|file| file.extension().is_some_and(|it| it == "tar")) {
-            untar(&archive, unpacked.path());
-        }
-        unpacked
-    });
-    let releases = fs::read_dir(UNPACKED.path()).unwrap();
-    let fixtures: Vec<_> = releases.map(|item| item.unwrap().path().join(name)).collect();
-    assert!(fixtures.len() >= 4);
-    fixtures
+/// Returns this fixture of each release, as a path without an extension. The files end with the
+/// iterator.
+fn fixtures(name: &str) -> impl Iterator<Item = PathBuf> {
+    let unpacked = tempfile::tempdir().unwrap();
+    let files = fs::read_dir(RELEASES).unwrap().map(|item| item.unwrap().path());
+    let archives: Vec<_> =
+        files.filter(|file| file.extension().is_some_and(|it| it == "tar")).collect();
+    assert!(archives.len() >= 4);
+    archives.into_iter().map(move |archive| {
+        untar(&archive, unpacked.path());
+        unpacked.path().join(archive.file_stem().unwrap()).join(name)
+    })
 }
 
 fn untar(archive: &Path, into: &Path) {
@@ -55,22 +52,16 @@ fn unpack(fixture: &Path) -> Cluster {
     untar(&fixture.with_extension("tar.gz"), &data);
     for file in ["cluster.json", "endpoints"].map(|name| data.join(name)) {
         if let Ok(text) = fs::read_to_string(&file) {
-            fs::write(file, text.replace(RECORDED_PORTS, &cluster.port_base[..3])).unwrap();
+            fs::write(file, text.replace(RECORDED_PORTS, &cluster.port_base()[..3])).unwrap();
         }
     }
     cluster
 }
 
 /// Returns all pairs as the state machine of this node has them. Only a leader answers reads.
-pub(crate) fn pairs_at(cluster: &Cluster, node: u16) -> Vec<Value> {
+pub(crate) fn pairs_at(cluster: &Cluster, node: usize) -> Vec<Value> {
     let (name, mut pairs) = (format!("node{node}"), None);
-    let address = format!("127.0.0.1:{}", cluster.port(node, 4));
-    let key_files =
-        ["cluster.key", "node1/cluster.key"].map(|file| format!("{}/{file}", cluster.data()));
-    let key_file = key_files.iter().find(|file| Path::new(file).exists()).unwrap();
-    let client = |words: &[&str]| {
-        run(&[&["--endpoints", &address, "--key-file", key_file], words].concat()).0
-    };
+    let client = |words: &[&str]| cluster.ask(node, words).0;
     let leads = || get(cluster, node, "status")["role"] == "leader";
     wait_until(&format!("{name} leads and answers"), || {
         client(&["status"]) && (leads() || client(&["transfer", &name])) && {
@@ -81,12 +72,12 @@ pub(crate) fn pairs_at(cluster: &Cluster, node: u16) -> Vec<Value> {
     pairs.unwrap()
 }
 
-fn get(cluster: &Cluster, node: u16, route: &str) -> Value {
+fn get(cluster: &Cluster, node: usize, route: &str) -> Value {
     serde_json::from_str(&ask(cluster, node, &format!("GET /v1/{route}"), &[], "").body).unwrap()
 }
 
 /// Checks that all nodes have the same pairs and indexes, with these fields as in the file.
-fn check_pairs(cluster: &Cluster, nodes: u16, file: &Path, fields: &[&str]) {
+fn check_pairs(cluster: &Cluster, nodes: usize, file: &Path, fields: &[&str]) {
     let (pairs, expected) = (pairs_at(cluster, 1), fs::read_to_string(file).unwrap());
     assert_eq!(pairs.len(), expected.lines().count(), "{pairs:?}");
     for (pair, line) in pairs.iter().zip(expected.lines()) {
@@ -111,7 +102,7 @@ fn etag(cluster: &Cluster) -> String {
     ask(cluster, 1, "GET /v1/kv/k1", &[], "").headers["etag"].clone()
 }
 
-fn check_dev(nodes: u16, kind: &str) {
+fn check_dev(nodes: usize, kind: &str) {
     for fixture in fixtures(&format!("{nodes}-{kind}")) {
         let cluster = unpack(&fixture);
         let machine = |node| Path::new(&cluster.data()).join(format!("node{node}/machine"));
@@ -167,14 +158,15 @@ fn dev_refuses_a_program_for_an_old_store() {
 /// Before the conversion, the nodes would give different answers to the same condition.
 #[test]
 fn conditional_write_is_not_committed_before_the_conversion() {
-    let oldest = fixtures("1-log").into_iter().find(|it| it.ends_with("9e7614db/1-log")).unwrap();
-    let cluster = unpack(&oldest);
+    let mut all = fixtures("1-log");
+    let oldest = all.find(|it| it.ends_with("9e7614db/1-log")).unwrap();
+    let mut cluster = unpack(&oldest);
     // The state machine cannot start, so nothing is converted.
     let lock = fs::File::open(format!("{}/node1/machine/lock", cluster.data())).unwrap();
     lock.lock().unwrap();
-    let node = start_node(&cluster, 1, &[]);
+    start_node(&mut cluster, 1, &[]);
     wait_until("the node leads", || {
-        run(&["--data", node.data_dir().to_str().unwrap(), "status"]).0
+        run(&["--data", &cluster.directory(1), "status"]).0
             && get(&cluster, 1, "status")["role"] == "leader"
     });
     let reply = ask(&cluster, 1, "PUT /v1/kv/k1?timeout_ms=300", &["If-Match: \"1\""], "new");
@@ -183,37 +175,35 @@ fn conditional_write_is_not_committed_before_the_conversion() {
     check_pairs(&cluster, 1, &last_pairs(&oldest), &["value"]);
 }
 
-pub(crate) fn start_node(cluster: &Cluster, node: u16, more: &[&str]) -> Node {
+pub(crate) fn start_node(cluster: &mut Cluster, node: usize, more: &[&str]) {
     let data = cluster.data();
     // On its own machine, a node has its own copy. The first release had no key.
     drop(fs::copy(format!("{data}/cluster.key"), format!("{data}/node{node}/cluster.key")));
-    cluster.start_node(&format!("data/node{node}"), node, more)
+    cluster.define(node).launch(more);
 }
 
 #[test]
 fn slow_node_opens_with_the_commands_of_the_manual() {
     for (nodes, name) in [(1, "1-log"), (3, "3-snapshots")] {
         for fixture in fixtures(name) {
-            let cluster = unpack(&fixture);
-            let first = start_node(&cluster, 1, &[]);
+            let mut cluster = unpack(&fixture);
+            start_node(&mut cluster, 1, &[]);
             // An earlier token would contain only the recorded addresses.
-            let address = format!("127.0.0.1:{}", cluster.port(1, 4));
+            let address = cluster.address(1, RAFT);
             wait_until("the first node knows its new address", || {
-                let (answers, members) =
-                    run(&["--data", first.data_dir().to_str().unwrap(), "members"]);
+                let (answers, members) = run(&["--data", &cluster.directory(1), "members"]);
                 answers && members.contains(&address)
             });
-            let token = succeed(&["--data", first.data_dir().to_str().unwrap(), "token", "join"]);
-            let seed = format!("127.0.0.1:{}", cluster.port_base);
+            let token = succeed(&["--data", &cluster.directory(1), "token", "join"]);
+            let seed = cluster.address(1, GOSSIP);
             let join = ["--join", &seed, "--join-token", token.lines().next().unwrap()];
-            let _others: Vec<_> =
-                (2..=nodes).map(|node| start_node(&cluster, node, &join)).collect();
+            (2..=nodes).for_each(|node| start_node(&mut cluster, node, &join));
             check_pairs(&cluster, nodes, &last_pairs(&fixture), ALL_FIELDS);
         }
     }
 }
 
-fn check_load(source: &Path, nodes: u16, expected: &Path) {
+fn check_load(source: &Path, nodes: usize, expected: &Path) {
     let cluster =
         Cluster::started(&["--nodes", &nodes.to_string(), "--load", source.to_str().unwrap()]);
     let first_etag = etag(&cluster);

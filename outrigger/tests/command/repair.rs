@@ -4,7 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::releases::pairs_at;
-use crate::harness::command::{Cluster, is_installed, succeed};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::is_installed;
 
 const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/counter.py");
 const ONE_NODE: [&str; 3] =
@@ -63,7 +64,7 @@ fn single_node_rebuilds_its_damaged_store() {
     for (number, (file, damage)) in (1..).zip(cases) {
         if file == "current" {
             // From now on, a repair needs the snapshot, and restores it into the second store.
-            succeed(&["--data", &cluster.data(), "snapshot"]);
+            cluster.control(&["snapshot"]);
         }
         cluster.client(&["append", "files", file]);
         let pairs = pairs_at(&cluster, 1);
@@ -86,7 +87,7 @@ fn store_that_is_older_than_the_snapshot_is_rebuilt() {
     cluster.start(&[]);
     let old = fs::read(&journal).unwrap();
     cluster.client(&["incr", "n"]);
-    succeed(&["--data", &cluster.data(), "snapshot"]);
+    cluster.control(&["snapshot"]);
     cluster.control(&["stop"]);
     fs::write(journal, old).unwrap();
     cluster.start(&[]);

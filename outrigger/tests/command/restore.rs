@@ -4,7 +4,8 @@ use std::fs;
 
 use raft_client::{Client, Options};
 
-use crate::harness::command::{Cluster, fail, is_installed, run, succeed};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{is_installed, run, succeed};
 use crate::harness::plain_http::{Reply, ask};
 use crate::harness::wait::wait_until;
 
@@ -60,14 +61,6 @@ fn index(reply: &Reply) -> u64 {
     reply.headers["outrigger-index"].parse().unwrap()
 }
 
-/// Only the state machine of the leader answers queries.
-fn lead(cluster: &Cluster, node: &str) {
-    wait_until("the node leads", || {
-        let (succeeded, text) = run(&["--data", &cluster.data(), "transfer", node]);
-        succeeded || text.contains("already")
-    });
-}
-
 #[test]
 fn etag_from_before_a_restore_matches_only_the_same_value() {
     let old = Cluster::started(&["--nodes", "1"]);
@@ -121,10 +114,9 @@ async fn position_beyond_the_log_gets_an_answer() {
         assert_eq!(get("/v1/kv/owner?after_index").body, "value");
     }
     let from = beyond.to_string();
-    let (_, text) = run(&["--data", &cluster.data(), "log", "--follow", &from]);
+    let (_, text) = cluster.run(&["log", "--follow", &from]);
     assert!(text.contains("there is no entry"), "{text}");
-    let endpoint = format!("127.0.0.1:{}", cluster.port(1, 4));
-    let client = Client::new(Options::new(vec![endpoint.parse().unwrap()]));
+    let client = Client::new(Options::new(vec![cluster.endpoint(1)]));
     let text = client.watch(beyond).await.unwrap_err().to_string();
     assert!(text.contains("there is no entry"), "{text}");
 }
@@ -141,8 +133,9 @@ fn loaded_directory_keeps_conditional_writes_and_sessions() {
     let count = |cluster| ask(cluster, 1, "POST /v1/submit", &id, "INCR count").body;
     assert_eq!([count(&old), count(&old)], ["1", "1"]);
     let new = Cluster::started(&["--load", &stop(&old)]);
-    for node in ["node1", "node3"] {
-        lead(&new, node);
+    // Only the state machine of the leader answers queries.
+    for node in [1, 3] {
+        new.make_leader(node);
         let read = get(&new, "/v1/kv/owner");
         assert_eq!((&*read.body, &read.headers["etag"]), ("second", &format!("\"{second}\"")));
         assert!(index(&read) > 1 << 50, "{read:?}");
@@ -168,12 +161,12 @@ fn state_survives_three_restores(program: &str, first: &str, command: &str, quer
     }
     old.client(&["submit", command]);
     let expected = state(&old);
-    lead(&old, "node2");
+    old.make_leader(2);
     assert_eq!(state(&old), expected, "a node that joined later");
-    succeed(&["--data", &old.data(), "snapshot", "node3"]);
+    old.control(&["snapshot", "node3"]);
     stop(&old);
     old.start(&[]);
-    lead(&old, "node3");
+    old.make_leader(3);
     assert_eq!(state(&old), expected, "after a restart from its own snapshot");
 }
 
@@ -199,11 +192,10 @@ fn slow_load_says_why_the_program_cannot_save_its_state() {
     let dice = write_dice(&old);
     old.start(&["--nodes", "1", "--", "python3", &dice]);
     old.client(&["submit", "set"]);
-    let dev = ["dev", "--detach", "--data", &new.data(), "--port-base", &new.port_base];
     let load = ["--nodes", "1", "--load", &stop(&old), "--", "python3", &dice];
-    fail(&[&dev[..], &load].concat(), "cannot save the loaded state");
+    new.fails_to_start(&load, "cannot save the loaded state");
     fs::write(&dice, DICE.replace("set()", "'repaired'")).unwrap();
-    fail(&dev, "upgrade --recompute");
+    new.fails_to_start(&[], "upgrade --recompute");
     new.control(&["upgrade", "--recompute"]);
     assert!(new.client(&["query", "all"]).contains("repaired"));
 }
@@ -213,22 +205,20 @@ fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     if !is_installed("python3") {
         return;
     }
-    let (old, new) = (Cluster::new(), Cluster::new());
+    let (old, mut new) = (Cluster::new(), Cluster::new());
     let dice = write_dice(&old);
     old.start(&["--nodes", "1", "--", "python3", &dice]);
     old.client(&["submit", "roll"]);
     let expected = old.client(&["query", "all"]);
     let poison = index(&ask(&old, 1, "POST /v1/submit", &[], "fail")).to_string();
-    let data = new.data();
-    let start =
-        |flags: &[&str]| new.start_node("data", 1, &[flags, &["--", "python3", &dice]].concat());
+    let data = new.directory(1);
     let shows =
         |text: &str| wait_until(text, || run(&["--data", &data, "status"]).1.contains(text));
-    let mut node = start(&["--load", &stop(&old)]);
+    new.define(1).launch(&["--load", &stop(&old), "--", "python3", &dice]);
     shows("a bug");
-    stop(&new);
-    assert_eq!(node.supervisor().exit_code(), Some(0));
-    let mut node = start(&[]);
+    succeed(&["stop", "--data", &data]);
+    assert_eq!(new.node(1).exit_code(), Some(0));
+    new.define(1).launch(&["--", "python3", &dice]);
     shows(&format!("outrigger quarantine {poison}"));
     assert_eq!(ask(&new, 1, "POST /v1/submit", &[], "roll").status, 503);
     assert_eq!(get(&new, "/readyz").status, 503);
@@ -236,6 +226,6 @@ fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     succeed(&["--data", &data, "quarantine", &poison]);
     assert_eq!(new.client(&["--timeout-ms", "60000", "query", "all"]), expected);
     assert!(index(&ask(&new, 1, "POST /v1/submit", &[], "roll")) > 1 << 50);
-    stop(&new);
-    assert_eq!(node.supervisor().exit_code(), Some(0));
+    succeed(&["stop", "--data", &data]);
+    assert_eq!(new.node(1).exit_code(), Some(0));
 }

@@ -1,13 +1,14 @@
 //! The quota. `scripts/full_disk.py` fills a disk.
 
-use crate::harness::command::{Cluster, expect_outputs, run};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::expect_outputs;
 use crate::harness::plain_http::ask;
 use crate::harness::wait::wait_until;
 
 #[test]
 fn quota_warns_then_refuses_writes_but_no_read_or_delete_and_ends_by_itself() {
     let cluster = Cluster::started(&["--raft-flags=--quota-mib=1"]);
-    let status = || run(&["--data", &cluster.data(), "status", "--all"]).1;
+    let status = || cluster.run(&["status", "--all"]).1;
     let put =
         |key: &str, bytes| ask(&cluster, 2, &format!("PUT /v1/kv/{key}"), &[], &"x".repeat(bytes));
     let get = |path: &str| ask(&cluster, 2, &format!("GET {path}"), &[], "").status;
@@ -27,7 +28,7 @@ fn quota_warns_then_refuses_writes_but_no_read_or_delete_and_ends_by_itself() {
         ("outrigger --data data incr c", "delete keys, or raise --quota-mib"),
         ("outrigger --data data del a", "Success"),
     ];
-    expect_outputs(cluster.directory.path(), &cases);
+    expect_outputs(cluster.root(), &cases);
 
     wait_until("writes go on", || put("c", 1).status == 204);
     wait_until("it warns no more", || !status().contains("quota"));

@@ -2,12 +2,13 @@
 
 use serde_json::Value;
 
-use crate::harness::command::{Cluster, expect_outputs, run};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::expect_outputs;
 use crate::harness::plain_http::ask;
 use crate::harness::wait::wait_until;
 
 fn json(cluster: &Cluster, words: &[&str]) -> Value {
-    let (_, text) = run(&[&["--data", &cluster.data(), "--output", "json"], words].concat());
+    let (_, text) = cluster.run(&[&["--output", "json"], words].concat());
     serde_json::from_str(&text).unwrap_or_default()
 }
 
@@ -79,7 +80,7 @@ fn slow_explain_tells_a_transfer_from_a_stop_and_a_kill_also_after_restarts() {
         });
     }
     expect_outputs(
-        cluster.directory.path(),
+        cluster.root(),
         &[
             ("outrigger --data data explain --at 1s", "Cause: the leader node"),
             ("outrigger --data data explain --at 2020-01-02T03:12", "No election is known at 2020"),

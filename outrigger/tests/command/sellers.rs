@@ -6,7 +6,8 @@ use std::process::Command;
 use raft_client::{Client, Options};
 use tokio::task::JoinSet;
 
-use crate::harness::command::{Cluster, is_installed};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::is_installed;
 use crate::harness::process::binaries;
 use crate::harness::wait::PATIENCE;
 
@@ -168,8 +169,7 @@ impl Seller {
 
 #[tokio::main(flavor = "current_thread")]
 pub(super) async fn sell(cluster: &Cluster, seats: usize) {
-    let endpoints = [1, 2, 3].map(|node| format!("127.0.0.1:{}", cluster.port(node, 4)));
-    let endpoints = endpoints.map(|endpoint| endpoint.parse().unwrap()).into();
+    let endpoints = [1, 2, 3].map(|node| cluster.endpoint(node)).into();
     let client = Client::new(Options { timeout: PATIENCE, ..Options::new(endpoints) });
     let mut sales = JoinSet::new();
     for _ in 0..seats {

@@ -1,10 +1,12 @@
 //! Settings as people and orchestrators write them: files, variables, old flags. Log rotation.
 
 use std::fs;
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 
-use crate::harness::command::{Cluster, expect_outputs, run, shell};
-use crate::harness::nodes::Nodes;
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{expect_outputs, run, shell};
+use crate::harness::plain_http::is_ready;
+use crate::harness::ports::GOSSIP;
 use crate::harness::wait::wait_until;
 
 /// Returns the lines of a printed configuration that are in force, without their comments.
@@ -71,11 +73,11 @@ fn nothing_in_the_file_is_ignored() {
 
 #[test]
 fn flag_of_a_process_and_a_missing_key_get_the_right_advice() {
-    let (cluster, advice) = (Cluster::new(), "write --raft-flags='--heartbeat-ms …'");
-    expect_outputs(cluster.directory.path(), &[("outrigger node d --heartbeat-ms=40", advice)]);
-    let _node =
-        cluster.start_node("d", 2, &["--join", &format!("127.0.0.1:{}", cluster.port_base)]);
-    let status = ["--data", &cluster.path("d"), "status", "--timeout-ms=100"];
+    let (mut cluster, advice) = (Cluster::new(), "write --raft-flags='--heartbeat-ms …'");
+    expect_outputs(cluster.root(), &[("outrigger node d --heartbeat-ms=40", advice)]);
+    let seed = cluster.address(1, GOSSIP);
+    cluster.define(2).launch(&["--join", &seed]);
+    let status = ["--data", &cluster.directory(2), "status", "--timeout-ms=100"];
     wait_until("status names the cause", || run(&status).1.contains("waits for the cluster key"));
 }
 
@@ -128,13 +130,12 @@ fn misspelt_variables_and_old_settings_get_a_warning() {
 
 #[test]
 fn ports_without_authentication_are_on_loopback_only() {
-    let mut nodes = Nodes::none();
-    let [member, machine] =
-        [2, 5].map(|offset| nodes.address('a', offset).parse::<SocketAddr>().unwrap().port());
+    let mut cluster = Cluster::new();
+    let [member, machine] = [2, 5].map(|offset| cluster.port(1, offset));
     let rpc_port = format!("--member-flags=--rpc-port {member}");
     let listen = format!("--state-machine-flags=--listen 0.0.0.0:{machine}");
-    nodes.start('a', &["--bootstrap=now", &rpc_port, &listen]);
-    wait_until("all processes run", || nodes.log('a').contains("the node is running"));
+    cluster.define(1).launch(&["--bootstrap=now", &rpc_port, &listen]);
+    wait_until("all processes run", || cluster.log(1).contains("the node is running"));
     for port in [member, machine] {
         assert!(TcpStream::connect(("127.0.0.1", port)).is_ok(), "{port}");
         assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "{port}");
@@ -153,28 +154,30 @@ fn each_process_reads_what_it_prints() {
 
 #[test]
 fn processes_follow_the_file_of_their_node_and_a_rotated_log() {
-    let mut nodes = Nodes::none();
-    let (root, file, address) = (nodes.path(""), nodes.path("node.toml"), nodes.address('a', 7));
-    let (port, key) = (address.rsplit(':').next().unwrap(), nodes.path("key"));
+    let mut cluster = Cluster::new();
+    let (root, file) = (cluster.root().join("data"), cluster.root().join("node.toml"));
+    let (port, key) = (cluster.port(1, 7), cluster.root().join("key"));
     fs::write(&key, from_notepad(&"ab".repeat(32))).unwrap();
     let text = format!(
         "bootstrap = 'now'\nlog_files = true\nmachine = 'register'\nraft_port = {port}\nkey_file = '{}'\n",
         key.display()
     );
     fs::write(&file, from_notepad(&text)).unwrap();
-    nodes.start_with('a', &[], &[("OUTRIGGER_CONFIG", file.clone()), ("RUST_LOG", "".into())]);
-    nodes.until_voters('a', 1);
-    wait_until("all processes handle signals", || nodes.log('a').contains("the node is running"));
-    expect_outputs(&root, &[("outrigger status --data a --output json", "register")]);
+    cluster
+        .define(1)
+        .launch_with(&[], &[("OUTRIGGER_CONFIG", file.clone()), ("RUST_LOG", "".into())]);
+    wait_until("the node is ready", || is_ready(&cluster, 1));
+    wait_until("all processes handle signals", || cluster.log(1).contains("the node is running"));
+    expect_outputs(&root, &[("outrigger status --data node1 --output json", "register")]);
     fs::write(&file, text + "log = 'info,other=trace'").unwrap();
     for program in ["raft", "member", "state-machine"] {
-        let log = format!("a/log/{program}.log");
-        shell(&root, &format!("mv {log} {log}.1; kill -HUP $(cat a/run/{program}.pid)"));
+        let log = format!("node1/log/{program}.log");
+        shell(&root, &format!("mv {log} {log}.1; kill -HUP $(cat node1/run/{program}.pid)"));
         wait_until(&format!("a new {log}"), || {
             fs::read_to_string(root.join(&log)).is_ok_and(|new| new.contains("other=trace"))
         });
     }
-    shell(&root, "mv a.log a.log.1; touch a.log");
-    nodes.stop('a');
-    assert!(nodes.log('a').contains("stopping"));
+    shell(&root, "mv node1.log node1.log.1; touch node1.log");
+    cluster.node(1).shut_down();
+    assert!(cluster.node(1).output().contains("stopping"));
 }

@@ -2,75 +2,76 @@
 
 use std::fs;
 
-use protocol::keys::{ClusterKeys, KeyFile};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
-use crate::harness::nodes::Nodes;
+use crate::harness::cluster::Cluster;
+use crate::harness::plain_http::{Http, body, is_ready};
+use crate::harness::ports::{GOSSIP, RAFT};
+use crate::harness::settings::LOYAL;
 use crate::harness::wait::{PATIENCE, wait_until};
 
-fn limit_open_files(pid: u64, files: u64) {
+fn limit_open_files(pid: u32, files: u64) {
     let pid = Pid::from_raw(pid.try_into().unwrap()).unwrap();
     let limit = Rlimit { current: Some(files), maximum: Some(files) };
     prlimit(Some(pid), Resource::Nofile, limit).unwrap();
 }
 
 /// Found with `prlimit`: the node ended for good, with "check the disk".
-#[test]
-fn log_without_a_free_descriptor_restarts_and_loses_nothing() {
-    let nodes = Nodes::form("a", &["--raft-flags=--segment-mib 16"]);
-    let mut client = nodes.http('a').unwrap();
+#[tokio::test]
+async fn log_without_a_free_descriptor_restarts_and_loses_nothing() {
+    let cluster = Cluster::form(1, LOYAL).await.that_may_crash();
+    let mut client = Http::connect(&cluster, 1).unwrap();
     assert_eq!(client.ask("PUT /v1/kv/kept", &[], "yes").unwrap().status, 204);
-    limit_open_files(nodes.status('a')["pid"].as_u64().unwrap(), 3);
+    limit_open_files(cluster.answer(1).await.pid, 3);
     let value = "x".repeat(1_000_000);
     wait_until("the log needs a new file", || client.ask("PUT /v1/kv/big", &[], &value).is_err());
-    wait_until("raft is back", || nodes.get('a', "/v1/kv/kept") == "yes");
-    let log = nodes.log('a');
+    wait_until("raft is back", || body(&cluster, 1, "/v1/kv/kept") == "yes");
+    let log = cluster.log(1);
     assert!(log.contains("exit code 16") && !log.contains("Check the disk"), "{log}");
 }
 
-#[test]
-fn health_answers_when_clients_use_all_connections() {
-    let mut nodes = Nodes::one();
+#[tokio::test]
+async fn health_answers_when_clients_use_all_connections() {
+    let mut cluster = Cluster::form(1, LOYAL).await;
     // A new raft inherits the limit of the supervisor.
-    let old = nodes.status('a')["pid"].clone();
+    let old = cluster.answer(1).await.pid;
     let status = fs::read_to_string(format!("/proc/{old}/status")).unwrap();
     let supervisor = status.lines().find_map(|line| line.strip_prefix("PPid:\t")).unwrap();
     limit_open_files(supervisor.parse().unwrap(), 64);
-    let old = Pid::from_raw(old.as_i64().unwrap().try_into().unwrap()).unwrap();
+    let old = Pid::from_raw(old.cast_signed()).unwrap();
     rustix::process::kill_process(old, rustix::process::Signal::KILL).unwrap();
-    wait_until("a new raft", || nodes.log('a').contains("open_files=64") && nodes.is_ready('a'));
-    let (runtime, mut clients) = (tokio::runtime::Runtime::new().unwrap(), Vec::new());
-    let endpoint = nodes.address('a', 4).parse().unwrap();
+    wait_until("a new raft", || cluster.log(1).contains("open_files=64") && is_ready(&cluster, 1));
+    let (endpoint, mut clients) = (cluster.endpoint(1), Vec::new());
     let refused = loop {
-        match runtime.block_on(protocol::client::connect(&endpoint, None, 0, PATIENCE)) {
+        match protocol::client::connect(&endpoint, None, 0, PATIENCE).await {
             Ok(client) => clients.push(client),
             Err(error) => break error.to_string(),
         }
     };
     assert!(refused.contains("too many connections"), "{refused}");
-    wait_until("healthy", || nodes.ask('a', &["health", "--endpoint", &nodes.address('a', 4)]).0);
-    nodes.stop('a');
+    wait_until("healthy", || cluster.ask(1, &["health", "--endpoint", &endpoint.to_string()]).0);
+    cluster.node(1).shut_down();
 }
 
-#[test]
-fn nodes_use_their_last_addresses_while_no_name_resolves() {
-    let mut nodes = Nodes::none();
-    let line = |name: char, offset| {
-        let address = nodes.address(name, offset);
-        format!("{} {address}\n", address.replace("127.0.0.1", &format!("{name}.invalid")))
+#[tokio::test]
+async fn nodes_use_their_last_addresses_while_no_name_resolves() {
+    let mut cluster = Cluster::new();
+    let line = |node, offset| {
+        format!("node{node}.invalid:{0} 127.0.0.1:{0}\n", cluster.port(node, offset))
     };
-    let peers: String = "abc".chars().map(|name| line(name, 4)).collect();
-    let (keys, seed) = (ClusterKeys::random(), nodes.address('a', 0));
-    for name in "abc".chars() {
-        KeyFile::new(nodes.path(name).join("cluster.key")).write(&keys).unwrap();
-        for (process, text) in [("raft", &peers), ("member", &line(name, 0))] {
-            fs::create_dir(nodes.path(name).join(process)).unwrap();
-            fs::write(nodes.path(name).join(process).join("hosts"), text).unwrap();
+    let peers: String = (1..=3).map(|node| line(node, RAFT)).collect();
+    for node in 1..=3 {
+        for (process, text) in [("raft", &peers), ("member", &line(node, GOSSIP))] {
+            let directory = format!("{}/{process}", cluster.directory(node));
+            fs::create_dir_all(&directory).unwrap();
+            fs::write(directory + "/hosts", text).unwrap();
         }
     }
-    nodes.start('a', &["--advertise", "a.invalid", "--bootstrap", "now"]);
-    nodes.until_voters('a', 1);
-    nodes.start('b', &["--advertise", "b.invalid", "--join", &seed]);
-    nodes.start('c', &["--advertise", "c.invalid", "--join", &seed]);
-    "abc".chars().for_each(|name| nodes.until_voters(name, 3));
+    cluster.member(1).launch(&["--advertise", "node1.invalid"]);
+    cluster.until_voters(1, 1).await;
+    cluster.member(2).launch(&["--advertise", "node2.invalid"]);
+    cluster.member(3).launch(&["--advertise", "node3.invalid"]);
+    for node in 1..=3 {
+        cluster.until_voters(node, 3).await;
+    }
 }

@@ -2,83 +2,91 @@
 
 use std::fs;
 
-use crate::harness::nodes::Nodes;
+use crate::harness::cluster::Cluster;
+use crate::harness::plain_http::{body, is_ready};
+use crate::harness::ports::GOSSIP;
+use crate::harness::settings::LOYAL;
 use crate::harness::wait::wait_until;
 
-fn last_line(nodes: &Nodes) -> String {
-    nodes.succeed('a', &["status", "--all"]).lines().last().unwrap().to_owned()
+fn last_line(cluster: &Cluster) -> String {
+    cluster.succeed(1, &["status", "--all"]).lines().last().unwrap().to_owned()
 }
 
-#[test]
-fn all_signs_are_red_without_a_majority() {
-    let mut nodes = Nodes::three();
-    nodes.stop('c');
-    wait_until("c is missed", || {
-        last_line(&nodes).ends_with("2 of 3 voters can commit; missing: c")
+#[tokio::test]
+async fn all_signs_are_red_without_a_majority() {
+    let mut cluster = Cluster::form(3, LOYAL).await;
+    cluster.node(3).shut_down();
+    wait_until("node3 is missed", || {
+        last_line(&cluster).ends_with("2 of 3 voters can commit; missing: node3")
     });
-    wait_until("a is healthy", || nodes.ask('a', &["health"]).0);
+    wait_until("node1 is healthy", || cluster.ask(1, &["health"]).0);
 
-    nodes.stop('b');
-    let reason = "no majority of the voters can commit; missing: b, c";
+    cluster.node(2).shut_down();
+    let reason = "no majority of the voters can commit; missing: node2, node3";
     wait_until("the log says it twice", || {
         let is_alarm = |line: &&str| line.contains("ERROR") && line.contains(reason);
-        nodes.log('a').lines().filter(is_alarm).count() >= 2
+        cluster.log(1).lines().filter(is_alarm).count() >= 2
     });
-    let (is_healthy, text) = nodes.ask('a', &["health"]);
+    let (is_healthy, text) = cluster.ask(1, &["health"]);
     assert!(!is_healthy && text.contains(reason), "{text}");
-    assert_eq!(nodes.succeed('a', &["health", "--local"]), "healthy");
-    assert!(!nodes.is_ready('a') && nodes.get('a', "/readyz").contains(reason));
-    assert_eq!(last_line(&nodes), format!("WRITES FAIL: {reason}"));
-    let metrics = nodes.get('a', "/metrics");
+    assert_eq!(cluster.succeed(1, &["health", "--local"]), "healthy");
+    assert!(!is_ready(&cluster, 1) && body(&cluster, 1, "/readyz").contains(reason));
+    assert_eq!(last_line(&cluster), format!("WRITES FAIL: {reason}"));
+    let metrics = body(&cluster, 1, "/metrics");
     for line in ["\noutrigger_ready 0\n", "\noutrigger_voters_working 1\n"] {
         assert!(metrics.contains(line), "{line}: {metrics}");
     }
 
-    nodes.join('b');
-    wait_until("the end is logged", || nodes.log('a').contains("writes are committed again"));
+    cluster.member(2).launch(&[]);
+    wait_until("the end is logged", || cluster.log(1).contains("writes are committed again"));
 }
 
-#[test]
-fn node_that_forgot_to_join_once_ends_with_code_12() {
-    let mut nodes = Nodes::one();
-    nodes.start('b', &["--bootstrap", "now"]);
-    nodes.until_voters('b', 1);
-    nodes.stop('b');
-    let (token, seed) = (nodes.token.clone(), nodes.address('a', 0));
+#[tokio::test]
+async fn node_that_forgot_to_join_once_ends_with_code_12() {
+    let mut cluster = Cluster::form(1, LOYAL).await;
+    cluster.define(2).launch(&["--bootstrap", "now"]);
+    cluster.until_voters(2, 1).await;
+    cluster.node(2).shut_down();
+    let (token, seed) = (cluster.succeed(1, &["token", "join"]), cluster.address(1, GOSSIP));
     for flags in [["--join-token", &token], ["--join", &seed]] {
-        nodes.start('b', &flags);
-        assert_eq!(nodes.exit_code('b'), Some(12), "{}", flags[0]);
+        cluster.define(2).launch(&flags);
+        assert_eq!(cluster.node(2).exit_code(), Some(12), "{}", flags[0]);
     }
-    assert!(nodes.log('b').contains("(--join) belongs to another cluster"));
+    assert!(cluster.log(2).contains("(--join) belongs to another cluster"));
 
-    nodes.stop('a');
-    nodes.start('b', &["--join", &seed]);
-    nodes.until_voters('b', 1);
-    nodes.start('a', &[]);
-    assert_eq!(nodes.exit_code('b'), Some(12), "the other cluster came later");
+    cluster.node(1).shut_down();
+    cluster.define(2).launch(&["--join", &seed]);
+    cluster.until_voters(2, 1).await;
+    cluster.define(1).launch(&[]);
+    assert_eq!(cluster.node(2).exit_code(), Some(12), "the other cluster came later");
 }
 
-#[test]
-fn member_survives_an_old_token_and_a_stranger_behind_its_join() {
-    let mut nodes = Nodes::three();
-    nodes.succeed('a', &["rotate-key"]);
-    "ab".chars().for_each(|name| nodes.stop(name));
-    fs::remove_dir_all(nodes.path('a')).unwrap();
-    nodes.start('a', &["--bootstrap", "now"]);
-    nodes.until_voters('a', 1);
-    nodes.join('b');
-    nodes.until_voters('b', 3);
+#[tokio::test]
+async fn member_survives_an_old_token_and_a_stranger_behind_its_join() {
+    let mut cluster = Cluster::form(3, LOYAL).await;
+    let token = cluster.succeed(1, &["token", "join"]);
+    cluster.succeed(1, &["rotate-key"]);
+    cluster.node(1).shut_down();
+    cluster.node(2).shut_down();
+
+    fs::remove_dir_all(cluster.directory(1)).unwrap();
+    cluster.define(1).launch(&["--bootstrap", "now"]);
+    cluster.until_voters(1, 1).await;
+    let seed = cluster.address(1, GOSSIP);
+    cluster.define(2).launch(&["--join-token", &token, "--join", &seed]);
+    cluster.until_voters(2, 3).await;
 }
 
-#[test]
-fn empty_replacement_joins_when_it_gets_the_token() {
-    let mut nodes = Nodes::three();
-    nodes.stop('c');
-    fs::remove_dir_all(nodes.path('c')).unwrap();
-    nodes.start('c', &["--raft-flags=--discovery-window-ms=60000"]);
-    wait_until("c waits", || nodes.log('c').contains("found an existing cluster"));
-    nodes.stop('c');
-    nodes.join('c');
-    wait_until("c has joined", || nodes.is_ready('c'));
-    assert_eq!(nodes.status('c')["cluster"], nodes.status('a')["cluster"]);
+#[tokio::test]
+async fn empty_replacement_joins_when_it_gets_the_token() {
+    let mut cluster = Cluster::form(3, LOYAL).await;
+    cluster.node(3).shut_down();
+    fs::remove_dir_all(cluster.directory(3)).unwrap();
+    cluster.define(3).launch(&["--raft-flags=--discovery-window-ms=60000"]);
+    wait_until("node3 waits", || cluster.log(3).contains("found an existing cluster"));
+    cluster.node(3).shut_down();
+    let (token, seed) = (cluster.succeed(1, &["token", "join"]), cluster.address(1, GOSSIP));
+    cluster.define(3).launch(&["--join-token", &token, "--join", &seed]);
+    wait_until("node3 has joined", || is_ready(&cluster, 3));
+    assert_eq!(cluster.answer(3).await.cluster, cluster.answer(1).await.cluster);
 }

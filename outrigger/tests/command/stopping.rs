@@ -9,7 +9,8 @@ use std::thread;
 use protocol::client::{self, Submit, SubmitError};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::command::{Cluster, is_alive, succeed};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::is_alive;
 use crate::harness::plain_http::{Http, ask};
 use crate::harness::wait::{PATIENCE, wait_until};
 
@@ -27,7 +28,7 @@ struct Writers<'a> {
 
 impl Writers<'_> {
     /// Clients 0 and 1 use HTTP, 2 and 3 use RPC. Clients 1 and 3 have a session.
-    fn run(&self, number: usize, mut node: u16) {
+    fn run(&self, number: usize, mut node: usize) {
         let open = || ask(self.cluster, node, "POST /v1/sessions", &[], "");
         let session = (number % 2 == 1).then(|| open().headers["outrigger-session"].clone());
         let (session, applied) = (session.as_deref(), &self.applied[number]);
@@ -50,7 +51,7 @@ impl Writers<'_> {
 
     fn over_http(
         &self,
-        node: u16,
+        node: usize,
         session: Option<&str>,
         applied: &AtomicU64,
     ) -> Result<(), String> {
@@ -80,12 +81,11 @@ impl Writers<'_> {
 
     async fn over_rpc(
         &self,
-        node: u16,
+        node: usize,
         session: Option<&str>,
         applied: &AtomicU64,
     ) -> Result<(), String> {
-        let port = self.cluster.port(node, 4);
-        let endpoint = format!("127.0.0.1:{port}").parse().unwrap();
+        let endpoint = self.cluster.endpoint(node);
         let Ok(node) = client::connect(&endpoint, None, 0, PATIENCE).await else { return Ok(()) };
         while let Some(sequence) = self.next_sequence() {
             let (session, sequence) =
@@ -111,7 +111,7 @@ impl Writers<'_> {
 }
 
 /// Runs `stop` while four clients write through `node`. Each write must be applied once.
-fn no_write_fails(cluster: &Cluster, node: u16, stop: impl FnOnce()) {
+fn no_write_fails(cluster: &Cluster, node: usize, stop: impl FnOnce()) {
     cluster.client(&["put", "count", "0"]);
     let (must_end, applied, failures) = Default::default();
     let writers = &Writers { cluster, must_end, applied, sequence: 1.into(), failures };
@@ -135,7 +135,7 @@ fn no_write_fails(cluster: &Cluster, node: u16, stop: impl FnOnce()) {
 }
 
 /// Runs `end`, and waits until the `raft` of this node has ended.
-fn end_raft(cluster: &Cluster, node: u16, end: impl FnOnce(Pid)) {
+fn end_raft(cluster: &Cluster, node: usize, end: impl FnOnce(Pid)) {
     let pid = fs::read_to_string(format!("{}/node{node}/run/raft.pid", cluster.data())).unwrap();
     end(Pid::from_raw(pid.trim().parse().unwrap()).unwrap());
     wait_until("raft ends", || !is_alive(pid.trim().parse().unwrap()));
@@ -160,6 +160,6 @@ fn rolling_restart_fails_no_write() {
 fn follower_that_leaves_fails_no_write() {
     let cluster = Cluster::started(&[]);
     cluster.start(&["--nodes", "4"]);
-    let leave = |_| drop(succeed(&["--data", &cluster.data(), "leave", "node2"]));
+    let leave = |_| drop(cluster.control(&["leave", "node2"]));
     no_write_fails(&cluster, 2, || end_raft(&cluster, 2, leave));
 }

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use crate::harness::command::{Cluster, expect_outputs, shell};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{expect_outputs, shell};
 use crate::harness::wait::wait_until;
 
 #[test]
@@ -50,13 +51,13 @@ fn commands_take_any_bytes_and_options_anywhere() {
         ("outrigger leave --help | tr -s ' \n' ' '", "--data DIR"),
         ("outrigger kill 1 --data data", "outrigger start 1 --data data"),
     ];
-    expect_outputs(cluster.directory.path(), &cases);
+    expect_outputs(cluster.root(), &cases);
 }
 
 #[test]
 fn state_is_saved_through_a_pipe_and_text_mode_is_named() {
     let (cluster, copy) = (Cluster::new(), Cluster::new());
-    let root = cluster.directory.path();
+    let root = cluster.root();
     cluster.start(&["--nodes", "1"]);
     cluster.client(&["put", "k", "one\ntwo\n"]);
     let cases = [

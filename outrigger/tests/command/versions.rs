@@ -15,8 +15,9 @@ use super::sellers::{
     CINEMA, DURABLE_CINEMA, EXAMPLES, Seller, build_bank, cinema, cinema_that_sold_five, sell,
     set_rules,
 };
-use crate::harness::command::{Cluster, fail, is_alive, outrigger, run, succeed};
-use crate::harness::node::Node;
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{fail, is_alive, outrigger, run, succeed};
+use crate::harness::ports::RAFT;
 use crate::harness::wait::wait_until;
 
 /// No process gets to see the end of another one.
@@ -30,22 +31,22 @@ fn kill_all_at_once(cluster: &Cluster) {
     wait_until("all have ended", || !pids.iter().copied().any(is_alive));
 }
 
-fn status(cluster: &Cluster, node: u16) -> Value {
-    let address = format!("127.0.0.1:{}", cluster.port(node, 4));
+fn status(cluster: &Cluster, node: usize) -> Value {
+    let address = cluster.address(node, RAFT);
     serde_json::from_str(&run(&["--endpoints", &address, "--output=json", "status"]).1)
         .unwrap_or_default()
 }
 
 /// Checks the copy of each node. Only a leader answers queries.
-fn assert_all(cluster: &Cluster, nodes: u16, query: &str, expected: &str) {
+fn assert_all(cluster: &Cluster, nodes: usize, query: &str, expected: &str) {
     for node in 1..=nodes {
         let (leads, mut answer) = (|| status(cluster, node)["role"] == "leader", String::new());
         wait_until(&format!("node {node} leads and answers"), || {
             let id = status(cluster, node)["id"].as_str().unwrap_or_default().to_owned();
-            (leads() || run(&["--data", &cluster.data(), "transfer", &id]).0) && {
+            (leads() || cluster.run(&["transfer", &id]).0) && {
                 // The program of this node may not work yet.
                 let has_answered;
-                (has_answered, answer) = run(&["--data", &cluster.data(), "query", query]);
+                (has_answered, answer) = cluster.run(&["query", query]);
                 has_answered && leads()
             }
         });
@@ -54,7 +55,7 @@ fn assert_all(cluster: &Cluster, nodes: u16, query: &str, expected: &str) {
 }
 
 fn wait_for_answer(cluster: &Cluster, expected: &str) {
-    wait_until(expected, || run(&["--data", &cluster.data(), "query"]).1.trim() == expected);
+    wait_until(expected, || cluster.run(&["query"]).1.trim() == expected);
 }
 
 #[test]
@@ -68,7 +69,7 @@ fn upgrade_shows_the_differences_switches_and_goes_back() {
 
     cluster.control(&["upgrade"]);
     assert_all(&cluster, 3, "", "5 of 2");
-    fail(&["--data", &cluster.data(), "submit", "sell"], "sold out");
+    cluster.refuses(&["submit", "sell"], "sold out");
     set_rules(&cluster, 100, "");
     cluster.control(&["upgrade"]);
     set_rules(&cluster, 99, "");
@@ -88,7 +89,7 @@ fn slow_files_that_change_while_all_nodes_are_killed_run_no_old_command() {
         set_rules(&cluster, seats, "");
         cluster.start(&[]);
         assert_all(&cluster, 3, "", &format!("{sold} of {seats}"));
-        run(&["--data", &cluster.data(), "submit", "sell"]);
+        cluster.run(&["submit", "sell"]);
     }
 }
 
@@ -98,7 +99,7 @@ fn slow_node_that_restarts_with_changed_files_runs_the_copy_and_says_who_is_miss
     set_rules(&cluster, 2, "");
     cluster.control(&["kill", "2", "state-machine"]);
     wait_until("status names the missing nodes", || {
-        let all = run(&["--data", &cluster.data(), "status", "--all"]).1;
+        let all = cluster.run(&["status", "--all"]).1;
         all.contains("1 of 3 voters have version") && all.contains("missing: node1, node3")
     });
     assert_all(&cluster, 3, "", "5 of 100");
@@ -113,7 +114,7 @@ fn slow_follower_that_missed_two_upgrades_gets_the_state() {
     for seats in [6, 2] {
         set_rules(&cluster, seats, "");
         cluster.control(&["upgrade"]);
-        run(&["--data", &cluster.data(), "submit", "sell"]);
+        cluster.run(&["submit", "sell"]);
     }
     cluster.control(&["start", "3"]);
     assert_all(&cluster, 3, "", "6 of 2");
@@ -126,8 +127,7 @@ fn slow_node_that_never_had_the_old_version_does_not_hold_up_the_switch() {
     fs::remove_dir_all(cluster.path("data/node3/machine")).unwrap();
     set_rules(&cluster, 2, "");
     cluster.control(&["start", "3"]);
-    let all = || run(&["--data", &cluster.data(), "status", "--all"]).1;
-    wait_until("node 3 offers its files", || all().contains("1 of 3 voters have version"));
+    cluster.until_told(&["status", "--all"], "1 of 3 voters have version");
     // Found by `scripts/upgrades.py`: node 3 was asked to run the old version for the comparison.
     let told = cluster.control(&["upgrade"]);
     assert!(told.contains("3 answers differ"), "{told}");
@@ -143,7 +143,7 @@ fn slow_upgrade_continues_after_a_disk_is_wiped() {
     cluster.control(&["kill", "3"]);
     fs::remove_dir_all(cluster.path("data/node3")).unwrap();
     // Found by `scripts/upgrades.py`: `dev` only said that the program does not start.
-    fail(&["dev", "--detach", "--data", &cluster.data()], "To switch all nodes to them");
+    cluster.fails_to_start(&[], "To switch all nodes to them");
     cluster.control(&["upgrade"]);
     assert_all(&cluster, 3, "", "5 of 2");
 }
@@ -168,11 +168,11 @@ fn slow_node_that_returns_during_an_upgrade_takes_part_in_it() {
 fn slow_version_that_does_not_start_or_cannot_read_the_state_changes_nothing() {
     let Some(cluster) = cinema_that_sold_five(&["--nodes", "1"]) else { return };
     fs::write(cluster.path("rules.py"), "SEATS = (").unwrap();
-    fail(&["upgrade", "--data", &cluster.data()], "SyntaxError");
+    cluster.refuses(&["upgrade"], "SyntaxError");
     set_rules(&cluster, 2, "sell");
-    fail(&["upgrade", "--data", &cluster.data()], "the new version fails at entry");
+    cluster.refuses(&["upgrade"], "the new version fails at entry");
     set_rules(&cluster, 2, "restore");
-    fail(&["upgrade", "--data", &cluster.data()], "a bug");
+    cluster.refuses(&["upgrade"], "a bug");
     assert_eq!(cluster.client(&["submit", "sell"]), "6\n");
 
     cluster.control(&["stop"]);
@@ -188,7 +188,7 @@ fn slow_corrected_program_continues_at_the_command_that_broke_the_old_one() {
     fs::write(cluster.path("rules.py"), ends).unwrap();
     cluster.control(&["upgrade"]);
     cluster.client(&["submit", "sell"]);
-    fail(&["--data", &cluster.data(), "submit", "odd"], "breaks the program");
+    cluster.refuses(&["submit", "odd"], "breaks the program");
     // It would refuse the six old commands, but must get only the last one.
     set_rules(&cluster, 0, "");
     wait_for_answer(&cluster, "6 of 0");
@@ -208,7 +208,7 @@ fn slow_old_version_that_fails_at_an_old_command_after_a_restart_is_replaced_onl
     cluster.control(&["stop"]);
     fs::remove_file(&prices).unwrap();
     set_rules(&cluster, 0, "");
-    fail(&["dev", "--detach", "--data", &cluster.data()], "may have been applied before");
+    cluster.fails_to_start(&[], "may have been applied before");
     fs::write(prices, "").unwrap();
     wait_for_answer(&cluster, "1 of 0");
 }
@@ -217,9 +217,9 @@ fn slow_old_version_that_fails_at_an_old_command_after_a_restart_is_replaced_onl
 fn data_is_not_opened_by_another_program() {
     let Some(cluster) = cinema_that_sold_five(&["--nodes", "1"]) else { return };
     cluster.control(&["stop"]);
-    let (data, counter) = (cluster.data(), format!("{EXAMPLES}/counter.py"));
-    let other = ["dev", "--detach", "--data", &data, "--", "python3", &counter];
-    fail(&other, r#"the cluster runs the program "Cinema", but this is "Counter""#);
+    let other = ["--", "python3", &format!("{EXAMPLES}/counter.py")];
+    cluster
+        .fails_to_start(&other, r#"the cluster runs the program "Cinema", but this is "Counter""#);
     assert_eq!(cluster.client(&["query"]), "5 of 100\n");
 }
 
@@ -237,7 +237,7 @@ fn slow_durable_program_that_is_rebuilt_runs_old_commands_with_the_old_version()
     fs::write(file, source.replace("FORBIDDEN = {", "FORBIDDEN = {sqlite3.SQLITE_DELETE,"))
         .unwrap();
     cluster.start(&[]);
-    fail(&["--data", &cluster.data(), "submit", "DELETE FROM seats"], "not authorized");
+    cluster.refuses(&["submit", "DELETE FROM seats"], "not authorized");
     assert_all(&cluster, 1, "SELECT name FROM seats", r#"[{"name": "ann"}]"#);
 }
 
@@ -252,8 +252,7 @@ fn slow_version_whose_interpreter_is_gone_is_replaced_only_with_recompute() {
     cluster.control(&["stop"]);
     fs::remove_file(shell).unwrap();
     fs::write(&settings, "seats=2").unwrap();
-    let data = cluster.data();
-    fail(&["dev", "--detach", "--data", &data, "--", "sh", PROGRAM, &settings], "--recompute");
+    cluster.fails_to_start(&["--", "sh", PROGRAM, &settings], "--recompute");
     let told = cluster.control(&["upgrade", "--recompute"]);
     assert!(told.contains("runs 3 commands again"), "{told}");
     assert_eq!(cluster.client(&["query"]), "2\n");
@@ -278,36 +277,26 @@ fn slow_switch_that_the_old_version_cannot_finish_ends_with_recompute() {
 
 /// Starts three nodes, each with its own supervisor. `program` installs its files in a directory,
 /// and returns its flags.
-fn machines(cluster: &Cluster, program: impl Fn(&str) -> Vec<String>) -> [Node; 3] {
-    let start = |node, flags: &[&str]| {
+fn machines(program: impl Fn(&str) -> Vec<String>) -> Cluster {
+    let mut cluster = Cluster::new();
+    for node in 1..=3 {
         let files = cluster.path(&format!("program{node}"));
         fs::create_dir(&files).unwrap();
-        let program = program(&files);
-        let flags: Vec<_> = flags.iter().copied().chain(program.iter().map(|it| &**it)).collect();
-        cluster.start_node(&format!("machine{node}"), node, &flags)
-    };
-    let first = start(1, &[]);
-    let token = || run(&["--data", &cluster.path("machine1"), "token", "join"]);
-    wait_until("the first node runs", || token().0);
-    let (seed, token) = (format!("127.0.0.1:{}", cluster.port_base), token().1);
-    let join = ["--join", &seed, "--join-token", token.lines().next().unwrap()];
-    let [second, third] = [2, 3].map(|node| start(node, &join));
+        cluster.member(node).launch(&program(&files).iter().map(|it| &**it).collect::<Vec<_>>());
+    }
     wait_until("all vote, and run the version", || {
-        (1..=3).map(|node| status(cluster, node)).all(|status| {
+        (1..=3).map(|node| status(&cluster, node)).all(|status| {
             status["voters"].as_array().is_some_and(|voters| voters.len() == 3)
                 && status["program"]["cluster"].is_string()
                 && status["program"]["running"].is_string()
         })
     });
-    [first, second, third]
+    cluster
 }
 
 #[test]
 fn slow_last_of_several_machines_switches() {
-    let cluster = Cluster::new();
-    let settings = |node: u16| cluster.path(&format!("program{node}/settings"));
-    let directory = |node| cluster.path(&format!("machine{node}"));
-    let _nodes = machines(&cluster, |files| {
+    let cluster = machines(|files| {
         let settings = format!("{files}/settings");
         fs::write(&settings, "").unwrap();
         ["--", "sh", PROGRAM, &settings].map(str::to_owned).into()
@@ -315,8 +304,8 @@ fn slow_last_of_several_machines_switches() {
     let results = [(1, "1 of 3 nodes has it"), (2, "2 of 3 nodes have it"), (3, "cluster runs")];
     for (node, expected) in results {
         assert_eq!(cluster.client(&["submit", "sell"]), format!("{node}\n"), "the old rule");
-        fs::write(settings(node), "seats=0").unwrap();
-        let told = succeed(&["upgrade", "--data", &directory(node)]);
+        fs::write(cluster.path(&format!("program{node}/settings")), "seats=0").unwrap();
+        let told = succeed(&["upgrade", "--data", &cluster.directory(node)]);
         assert!(told.contains(expected), "{told}");
     }
     assert_eq!(cluster.client(&["submit", "sell"]), "3\n", "the new rule sells no more");
@@ -325,14 +314,13 @@ fn slow_last_of_several_machines_switches() {
 /// Two versions stay on the machines while they sell, take snapshots and restart.
 #[test]
 fn slow_machines_with_different_executables_run_the_old_one_until_the_last_has_the_new_one() {
-    let cluster = Cluster::new();
-    let _nodes = machines(&cluster, |files| {
+    let cluster = machines(|files| {
         build_bank(&format!("{files}/bank"), 100, "");
         vec!["--executable".to_owned(), format!("{files}/bank")]
     });
     let results = [(1, "1 of 3 nodes has it"), (2, "2 of 3 nodes have it"), (3, "cluster runs")];
     for (node, expected) in results {
-        for directory in [1, 2, 3].map(|node| cluster.path(&format!("machine{node}"))) {
+        for directory in [1, 2, 3].map(|node| cluster.directory(node)) {
             sell(&cluster, 1);
             succeed(&["--data", &directory, "snapshot"]);
             succeed(&["kill", "1", "state-machine", "--data", &directory]);
@@ -343,7 +331,7 @@ fn slow_machines_with_different_executables_run_the_old_one_until_the_last_has_t
         });
         assert_eq!(cluster.client(&["query"]), sold);
         build_bank(&cluster.path(&format!("program{node}/bank")), 0, "");
-        let told = succeed(&["upgrade", "--data", &cluster.path(&format!("machine{node}"))]);
+        let told = succeed(&["upgrade", "--data", &cluster.directory(node)]);
         assert!(told.contains(expected), "{told}");
     }
     assert_eq!(cluster.client(&["query"]), "9 of 0\n");
@@ -363,7 +351,7 @@ fn slow_dev_upgrades_when_the_executable_is_rebuilt() {
 
 fn dev_upgrades(cluster: &Cluster, program: &[&str], seller: Seller) {
     let (data, mut dev) = (cluster.data(), outrigger());
-    dev.args(["dev", "-n", "1", "--data", &data, "--port-base", &cluster.port_base]);
+    dev.args(["dev", "-n", "1", "--data", &data, "--port-base", &cluster.port_base()]);
     let mut dev = dev.args(program).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.contains("Ctrl-C")));
@@ -401,7 +389,7 @@ fn thousand_seats_stay_sold(seller: Seller) {
         cluster.start(&[]);
         println!("{case}");
         assert_all(&cluster, 3, "", "1000 of 50");
-        fail(&["--data", &cluster.data(), "submit", "sell"], "sold out");
+        cluster.refuses(&["submit", "sell"], "sold out");
     }
 }
 
@@ -470,7 +458,7 @@ fn slow_executable_that_cannot_open_the_directory_of_its_node_can_be_replaced() 
     build_bank(&next, 2, "");
     let fails = format!("#!/bin/sh\ncase $2 in */node1) exit 11 ;; esac\nexec '{next}' \"$@\"");
     fs::rename(script(&cluster, &fails), bank).unwrap();
-    fail(&["upgrade", "--data", &cluster.data()], "does not work");
+    cluster.refuses(&["upgrade"], "does not work");
     Seller::Rust.set_seats(&cluster, 2_000);
     cluster.control(&["upgrade", "--recompute"]);
     assert_eq!(cluster.client(&["query"]), "5 of 2000\n");
@@ -481,7 +469,7 @@ fn slow_executable_that_panics_at_its_first_new_command_loses_only_that() {
     let cluster = Seller::Rust.that_sold(5, &[]).unwrap();
     build_bank(&cluster.path("bank"), 100, "odd");
     cluster.control(&["upgrade"]);
-    fail(&["--data", &cluster.data(), "submit", "odd"], "a bug");
+    cluster.refuses(&["submit", "odd"], "a bug");
     assert_all(&cluster, 3, "", "5 of 100");
     Seller::Rust.set_seats(&cluster, 6);
     cluster.control(&["upgrade"]);
@@ -566,9 +554,8 @@ fn slow_load_without_the_old_version_waits_for_its_files() {
     let seller = Seller::Python(CINEMA);
     let (Some((old, node)), new) = (stopped_and_edited(seller), Cluster::new()) else { return };
     fs::remove_dir_all(format!("{node}/machine")).unwrap();
-    let dev = ["dev", "--detach", "--data", &new.data(), "--port-base", &new.port_base];
     let load = ["--nodes", "1", "--load", &node, "--", "python3", &old.path("cinema.py")];
-    let told = fail(&[&dev[..], &load].concat(), "this node has no copy of it");
+    let told = new.fails_to_start(&load, "this node has no copy of it");
     assert!(told.contains("upgrade --recompute"), "{told}");
     seller.set_seats(&old, 2_000);
     wait_for_answer(&new, "5 of 2000");

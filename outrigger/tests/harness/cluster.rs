@@ -1,88 +1,70 @@
 //! A cluster of real nodes on loopback.
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::net::TcpListener;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use protocol::client::health::connect_monitor;
 use protocol::client::{self, NodeStatus};
 use protocol::keys::{KEY_FILE, KeyFile};
-use protocol::wire::{Credentials, Endpoint};
+use protocol::wire::Endpoint;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use super::node::{HTTP, INTRODUCER, Node, RAFT, reserve_ports};
+use super::node::Node;
+use super::ports::{GOSSIP, HTTP, Ports, RAFT};
 use super::process::{credentials, key_file};
+use super::settings::QUICK;
 use super::wait::eventually;
 
 /// Voters that the autopilot aims for.
 const MOST_VOTERS: usize = 5;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Small files and short waiting times. With the slower ticks, an idle node needs half of the CPU.
-pub(crate) const SMALL: &str = "segment_mib = 16
-    promote_after_ms = 0
-    compare_interval_ms = 600000
-    tick_ms = 30
-    heartbeat_ms = 150
-    election_timeout_min_ms = 600
-    election_timeout_max_ms = 1050
-    probe_interval_ms = 400
-    probe_timeout_ms = 190
-    rejoin_interval_ms = 1000";
-/// No election just because the machine is busy.
-pub(crate) const PATIENT: &str = "election_timeout_min_ms = 3000\nelection_timeout_max_ms = 4000";
-/// Snapshots only on request.
-const ON_REQUEST: &str = "snapshot_floor_mib = 65536";
-/// No log entries are kept before a snapshot.
-pub(crate) const NO_TAIL: &str = "keep_trailing_mib = 0\nlog_cache_mib = 8";
-
-/// The settings of most tests.
-pub(crate) const QUICK: &[&str] = &[SMALL];
-/// For tests that rely on who leads.
-pub(crate) const STEADY: &[&str] = &[SMALL, PATIENT];
-/// SIGTERM makes a node leave the cluster.
-pub(crate) const LEAVERS: &[&str] = &[SMALL, "leave_on_terminate = true"];
-/// Unreachable voters are replaced soon.
-pub(crate) const IMPATIENT: &[&str] = &[SMALL, "dead_after_ms = 1000"];
-/// A snapshot for each MiB of log.
-pub(crate) const SNAPPY: &[&str] =
-    &[SMALL, NO_TAIL, "snapshot_floor_mib = 1", "snapshot_ratio_percent = 50"];
-pub(crate) const LONG_TAIL: &[&str] = &[SMALL, ON_REQUEST];
-pub(crate) const ORDERED_SNAPSHOTS: &[&str] = &[SMALL, ON_REQUEST, NO_TAIL];
-pub(crate) const SLOW_SNAPSHOTS: &[&str] =
-    &[SMALL, PATIENT, ON_REQUEST, NO_TAIL, "snapshot_rate_mib = 4"];
-/// Slow enough to interrupt every transfer in the middle.
-pub(crate) const CRAWLING: &[&str] = &[SMALL, ON_REQUEST, NO_TAIL, "snapshot_rate_mib = 1"];
-/// The state machine is a shell script that counts commands. The command `crash` ends it.
-pub(crate) const FRAGILE: &[&str] = &[
-    SMALL,
-    concat!("program = ['sh', '", env!("CARGO_MANIFEST_DIR"), "/tests/harness/fragile.sh']"),
-];
-
-/// Nodes 0, 1, 2…; node 0 founded the cluster. On drop, all processes are killed before the
-/// directories are removed.
+/// A temporary directory and ports, with the nodes 1, 2, 3… Node N has the name `nodeN` and the
+/// directory `data/nodeN`. On drop, all processes end before the directory is removed.
+///
+/// [`Self::form`] gives each node its own `outrigger node`, as on several machines. `Cluster::started`
+/// lets `outrigger dev` run the nodes.
 pub(crate) struct Cluster {
-    nodes: Vec<Node>,
-    /// Configuration file of all nodes.
+    /// The nodes that have their own supervisor.
+    nodes: BTreeMap<usize, Node>,
+    /// Configuration file of these nodes.
     settings: String,
-    /// For status requests.
-    credentials: Credentials,
+    may_crash: bool,
     root: TempDir,
-    ports: (u16, TcpListener),
+    ports: Ports,
 }
 
 impl Cluster {
+    /// Starts nothing.
+    pub(crate) fn new() -> Self {
+        // Socket paths are limited to about a hundred bytes, so the prefix is short.
+        let root = tempfile::Builder::new().prefix("og").tempdir().expect("a temporary directory");
+        let (nodes, settings) = (BTreeMap::new(), QUICK.join("\n"));
+        Self { nodes, settings, may_crash: true, root, ports: Ports::reserve() }
+    }
+
+    /// Starts nothing. Its nodes write log files, and the test fails if a process ends by itself.
+    pub(crate) fn with(settings: &[&str]) -> Self {
+        let mut cluster = Self::new();
+        let logs = ["log_files = true", "log = 'info,tarpc=off'"];
+        (cluster.settings, cluster.may_crash) = ([&logs, settings].concat().join("\n"), false);
+        cluster
+    }
+
     /// Starts `size` nodes and waits until all are voters.
     pub(crate) async fn form(size: usize, settings: &[&str]) -> Self {
-        let mut cluster = Self::empty(settings);
-        fs::copy(key_file().path(), cluster.root().join(KEY_FILE)).expect("the root is ours");
-        for _ in 0..size {
-            if cluster.add_node().await == 0 {
-                cluster.founder_has_its_level().await;
-            }
+        let mut cluster = Self::with(settings);
+        cluster.add_node().await;
+        cluster.founder_has_its_level().await;
+        // The others start at the same time.
+        (2..=size).for_each(|node| cluster.member(node).launch(&[]));
+        for node in 2..=size {
+            cluster.node(node).start_all().await;
         }
         cluster.all_vote().await;
         cluster
@@ -90,120 +72,129 @@ impl Cluster {
 
     /// A node that joins and is killed before that would hold back the level, and cause a warning.
     async fn founder_has_its_level(&self) {
-        let (endpoint, credentials) = (self.endpoint(0), Some(&self.credentials));
+        let (endpoint, credentials) = (self.endpoint(1), credentials());
         eventually("the level of the founder", async || {
-            let node = connect_monitor(&endpoint, credentials, STATUS_TIMEOUT).await.ok()?;
+            let node = connect_monitor(&endpoint, Some(&credentials), STATUS_TIMEOUT).await.ok()?;
             let level = node.client.level(tarpc::context::current()).await.ok()?;
             (level.known? <= level.cluster).then_some(())
         })
         .await;
     }
 
-    /// Lists `size` nodes in a peers file, without starting them.
-    pub(crate) fn listed(size: usize, settings: &[&str]) -> Self {
-        let mut cluster = Self::empty(settings);
-        for _ in 0..size {
-            cluster.list_node();
+    /// Lets processes end by themselves, and nodes start over.
+    pub(crate) fn that_may_crash(mut self) -> Self {
+        self.may_crash = true;
+        self
+    }
+
+    /// Gives a node a new supervisor, which is not started and knows no other node. Its data stays.
+    pub(crate) fn define(&mut self, node: usize) -> &mut Node {
+        fs::create_dir_all(self.data()).expect("the root is ours");
+        self.nodes.insert(node, Node::new(self.directory(node).into(), self.port(node, 0)));
+        let settings = self.settings.clone();
+        self.node(node).set(&settings)
+    }
+
+    /// Like [`Self::define`]. Node 1 creates the cluster, and the others join it. A directory without
+    /// a cluster key gets the one of the tests.
+    pub(crate) fn member(&mut self, node: usize) -> &mut Node {
+        let key = KeyFile::new(Path::new(&self.directory(node)).join(KEY_FILE));
+        if !key.path().exists() {
+            fs::create_dir_all(self.directory(node)).expect("the root is ours");
+            fs::copy(key_file().path(), key.path()).expect("the root is ours");
         }
-        cluster
+        let join = format!("join = '{}'", self.address(1, GOSSIP));
+        self.define(node).set(if node == 1 { "bootstrap = 'now'" } else { &join })
     }
 
-    fn empty(settings: &[&str]) -> Self {
-        // Socket paths are limited to about a hundred bytes, so the prefix is short.
-        let root = tempfile::Builder::new().prefix("og").tempdir().expect("a temporary directory");
-        let common = ["log_files = true", "log = 'info,tarpc=off'", "bootstrap = 'never'"];
-        let settings = [&common, settings].concat().join("\n");
-        Self {
-            nodes: Vec::new(),
-            settings,
-            credentials: credentials(),
-            root,
-            ports: reserve_ports(),
-        }
+    /// Starts another member. Returns its number.
+    pub(crate) async fn add_node(&mut self) -> usize {
+        let node = self.nodes.len() + 1;
+        self.member(node).start_all().await;
+        node
     }
 
-    /// Adds a node with more settings, without starting it. Returns its number.
-    pub(crate) fn define_node(&mut self, more: &str) -> usize {
-        let number = self.nodes.len();
-        let port_base = self.ports.0 + 10 * u16::try_from(number).expect("few nodes");
-        self.nodes.push(Node::new(self.root().join(format!("n{number}")), port_base));
-        self.nodes[number].set(&format!("{}\n{more}", self.settings));
-        number
-    }
-
-    /// Adds a node at the end of the peers file, without starting it. Returns its number.
+    /// Adds a node at the end of the file `peers.json`, without starting it. Returns its number.
     pub(crate) fn list_node(&mut self) -> usize {
-        let (file, id) = (self.root().join("peers.json"), self.nodes.len() + 1);
-        let number = self.define_node(&format!("peers = '{}'\nid = {id}", file.display()));
-        let all = |port| self.nodes.iter().map(|node| node.address(port)).collect::<Vec<_>>();
+        let (file, node) = (self.path("peers.json"), self.nodes.len() + 1);
+        self.define(node).set(&format!("bootstrap = 'never'\npeers = '{file}'\nid = {node}"));
+        let all = |port| self.numbers().map(|node| self.address(node, port)).collect::<Vec<_>>();
         let peers = json!({ "peers": all(RAFT), "apis": all(HTTP) });
         fs::write(file, peers.to_string()).expect("the root is ours");
-        number
-    }
-
-    /// Uses the key that the nodes of the peers file have created.
-    pub(crate) fn use_listed_key(&mut self) -> PathBuf {
-        let path = self.root().join("peers.json.key");
-        let keys = KeyFile::new(&path).read().expect("it is valid").expect("a node created it");
-        self.credentials = Credentials::from_keys(&keys);
-        path
-    }
-
-    /// Starts another node with an empty directory. Returns its number.
-    pub(crate) async fn add_node(&mut self) -> usize {
-        let origin = match self.nodes.first() {
-            None => "bootstrap = 'now'".to_owned(),
-            Some(founder) => format!("seed = '{}'", founder.address(INTRODUCER)),
-        };
-        let key = self.root().join(KEY_FILE);
-        let number = self.define_node(&format!("{origin}\nkey_file = '{}'", key.display()));
-        self.nodes[number].start_all().await;
-        number
+        node
     }
 
     /// Kills all processes of all nodes, and starts them again.
     pub(crate) async fn restart(&mut self) {
-        self.nodes.iter().for_each(Node::kill_all);
-        for node in &mut self.nodes {
+        self.nodes.values().for_each(Node::kill_all);
+        for node in self.nodes.values_mut() {
             node.start_all().await;
         }
     }
 
-    /// Uses other credentials for status requests, after the cluster key was replaced.
-    pub(crate) fn set_credentials(&mut self, credentials: Credentials) {
-        self.credentials = credentials;
-    }
-
     pub(crate) fn node(&mut self, node: usize) -> &mut Node {
-        &mut self.nodes[node]
+        self.nodes.get_mut(&node).expect("the node is defined")
     }
 
-    /// Directory for additional test files.
+    pub(crate) fn numbers(&self) -> RangeInclusive<usize> {
+        1..=self.nodes.len()
+    }
+
+    /// What the supervisor of a node and its processes have logged.
+    pub(crate) fn log(&self, node: usize) -> String {
+        self.nodes[&node].logs().concat()
+    }
+
     pub(crate) fn root(&self) -> &Path {
         self.root.path()
     }
 
-    pub(crate) fn numbers(&self) -> std::ops::Range<usize> {
-        0..self.nodes.len()
+    /// Returns the path of a file that ends with the test.
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.root().join(name).display().to_string()
+    }
+
+    pub(crate) fn data(&self) -> String {
+        self.path("data")
+    }
+
+    pub(crate) fn directory(&self, node: usize) -> String {
+        self.path(&format!("data/node{node}"))
+    }
+
+    /// Returns the key file of a node. The nodes of `outrigger dev` share one.
+    pub(crate) fn key_file(&self, node: usize) -> PathBuf {
+        let [shared, own] =
+            [self.data(), self.directory(node)].map(|it| Path::new(&it).join(KEY_FILE));
+        if shared.exists() { shared } else { own }
+    }
+
+    pub(crate) fn port(&self, node: usize, offset: u16) -> u16 {
+        self.ports.of(node, offset)
+    }
+
+    /// Returns `host:port`.
+    pub(crate) fn address(&self, node: usize, offset: u16) -> String {
+        format!("127.0.0.1:{}", self.port(node, offset))
+    }
+
+    pub(crate) fn http(&self, node: usize) -> String {
+        self.address(node, HTTP)
+    }
+
+    pub(crate) fn endpoint(&self, node: usize) -> Endpoint {
+        Endpoint::Tcp(self.address(node, RAFT))
     }
 
     pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
         self.numbers().map(|node| self.endpoint(node)).collect()
     }
 
-    pub(crate) fn endpoint(&self, node: usize) -> Endpoint {
-        Endpoint::Tcp(self.nodes[node].address(RAFT))
-    }
-
-    /// HTTP address of one node, as `host:port`.
-    pub(crate) fn http(&self, node: usize) -> String {
-        self.nodes[node].address(HTTP)
-    }
-
     /// Status of a node; `None` if it does not answer.
     pub(crate) async fn status(&self, node: usize) -> Option<NodeStatus> {
+        let credentials = self.settings.contains("client_auth").then(credentials);
         let endpoint = self.endpoint(node);
-        let connecting = client::connect(&endpoint, Some(&self.credentials), 0, STATUS_TIMEOUT);
+        let connecting = client::connect(&endpoint, credentials.as_ref(), 0, STATUS_TIMEOUT);
         let client = connecting.await.ok()?.client;
         timeout(STATUS_TIMEOUT, client.status(tarpc::context::current())).await.ok()?.ok()
     }
@@ -258,6 +249,19 @@ impl Cluster {
         }
     }
 
+    /// Waits until the node is ready, and one of this many voters.
+    #[cfg(test)]
+    pub(crate) async fn until_voters(&self, node: usize, count: usize) {
+        self.until(node, &format!("is one of {count} voters"), |status| {
+            status.voters.len() == count
+                && status.voters.contains(&status.id)
+                && status.outgoing.is_empty()
+                && status.membership_committed
+                && super::plain_http::is_ready(self, node)
+        })
+        .await;
+    }
+
     /// Waits until every node has applied all entries committed so far, and all processes are
     /// connected.
     pub(crate) async fn all_catch_up(&self) {
@@ -284,13 +288,18 @@ fn is_whole(status: &NodeStatus) -> bool {
     status.state_machine == "attached" && status.finds_peers()
 }
 
-/// The supervisor must not hide a crash that the test did not cause.
 #[cfg(test)]
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let output: String = self.nodes.iter().map(Node::output).collect();
+        // The supervisor of `outrigger dev` is not our child.
+        if self.nodes.is_empty() || Path::new(&self.path("data/cluster.json")).exists() {
+            drop(super::command::run(&["stop", "--data", &self.data()]));
+        }
+        // A supervisor must not hide a crash that the test did not cause.
+        let output: String = self.nodes.values().map(Node::output).collect();
         let is_crash = |line: &str| line.contains("It restarts") && !line.contains("SIGKILL");
         let has_crashed = output.lines().any(is_crash) || output.contains("starts over");
-        assert!(!has_crashed || std::thread::panicking(), "a process ended by itself:\n{output}");
+        let is_expected = self.may_crash || std::thread::panicking();
+        assert!(!has_crashed || is_expected, "a process ended by itself:\n{output}");
     }
 }

@@ -1,96 +1,99 @@
-//! Runs the command `outrigger`, and clusters of `outrigger dev`.
+//! Runs the command `outrigger`, as a person would.
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
-use std::sync::LazyLock;
 
-use tempfile::TempDir;
+use super::cluster::Cluster;
+use super::ports::RAFT;
+use super::process::{find_python, search_path};
+use super::settings::SMALL;
+use super::wait::wait_until;
 
-use super::cluster::SMALL;
-use super::node::{Node, reserve_ports};
-
-/// A cluster, which ends with the test.
-pub(crate) struct Cluster {
-    pub(crate) directory: TempDir,
-    pub(crate) port_base: String,
-    _reservation: TcpListener,
-}
-
+/// Those commands that use `--data` need a cluster of `outrigger dev`.
 impl Cluster {
-    pub(crate) fn new() -> Self {
-        let (base, reservation) = reserve_ports();
-        let directory = tempfile::tempdir().unwrap();
-        Self { directory, port_base: base.to_string(), _reservation: reservation }
-    }
-
-    pub(crate) fn started(more: &[&str]) -> Self {
+    pub(crate) fn started(flags: &[&str]) -> Self {
         let cluster = Self::new();
-        cluster.start(more);
+        cluster.start(flags);
         cluster
     }
 
-    /// Returns the path of a file that ends with the test.
-    pub(crate) fn path(&self, name: &str) -> String {
-        self.directory.path().join(name).to_str().unwrap().to_owned()
+    /// Returns what `dev` says.
+    pub(crate) fn start(&self, flags: &[&str]) -> String {
+        succeeded(self.try_start(flags), flags)
     }
 
-    pub(crate) fn data(&self) -> String {
-        self.path("data")
+    pub(crate) fn fails_to_start(&self, flags: &[&str], reason: &str) -> String {
+        failed(self.try_start(flags), flags, reason)
     }
 
-    pub(crate) fn start(&self, more: &[&str]) -> String {
-        let data = self.data();
-        let dev = ["dev", "--detach", "--data", &data, "--port-base", &self.port_base];
-        succeed(&[&dev, more].concat())
+    fn try_start(&self, flags: &[&str]) -> (bool, String) {
+        let dev = ["dev", "--detach", "--data", &self.data(), "--port-base", &self.port_base()];
+        run(&[&dev, flags].concat())
     }
 
-    /// Starts `outrigger node` in a directory of this cluster, with the ports of node `number`.
-    pub(crate) fn start_node(&self, directory: &str, number: u16, flags: &[&str]) -> Node {
-        let mut node = Node::new(self.directory.path().join(directory), self.port(number, 0));
-        node.set(SMALL);
-        node.launch(flags, &[]);
-        node
+    pub(crate) fn port_base(&self) -> String {
+        self.port(1, 0).to_string()
     }
 
-    /// The first node has the number 1.
-    pub(crate) fn port(&self, node: u16, offset: u16) -> u16 {
-        self.port_base.parse::<u16>().unwrap() + 10 * (node - 1) + offset
+    /// Runs a command with `--data`. Returns whether it succeeded, and all output.
+    pub(crate) fn run(&self, words: &[&str]) -> (bool, String) {
+        run(&[&["--data", &self.data()], words].concat())
     }
 
-    /// Runs a command for the processes of this cluster.
+    /// Runs a command with `--data`, which must succeed.
     pub(crate) fn control(&self, words: &[&str]) -> String {
-        succeed(&[words, &["--data", &self.data()]].concat())
+        succeeded(self.run(words), words)
     }
 
-    /// Runs a command of the client.
-    pub(crate) fn client(&self, words: &[&str]) -> String {
-        let endpoints = [1, 2, 3].map(|node| format!("127.0.0.1:{}", self.port(node, 4))).join(",");
-        succeed(&[&["--endpoints", &endpoints], words].concat())
+    /// Runs a command with `--data`, which must fail and give this reason.
+    pub(crate) fn refuses(&self, words: &[&str], reason: &str) -> String {
+        failed(self.run(words), words, reason)
+    }
+
+    /// Repeats a command with `--data` until its output contains this text. Returns the output.
+    pub(crate) fn until_told(&self, words: &[&str], text: &str) -> String {
+        let mut told = String::new();
+        wait_until(text, || {
+            told = self.run(words).1;
+            told.contains(text)
+        });
+        told
     }
 
     pub(crate) fn pids(&self) -> Vec<u32> {
         pids(&self.control(&["ps"]))
     }
-}
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        drop(run(&["stop", "--data", &self.data()]));
+    /// Runs a command of a client that has only addresses. It must succeed.
+    pub(crate) fn client(&self, words: &[&str]) -> String {
+        let endpoints = [1, 2, 3].map(|node| self.address(node, RAFT)).join(",");
+        succeed(&[&["--endpoints", &endpoints], words].concat())
+    }
+
+    /// Runs a command of the client at one node, with its key.
+    pub(crate) fn ask(&self, node: usize, words: &[&str]) -> (bool, String) {
+        let (endpoint, key) = (self.address(node, RAFT), self.key_file(node));
+        run(&[&["--endpoints", &endpoint, "--key-file", key.to_str().unwrap()], words].concat())
+    }
+
+    /// Like [`Self::ask`], but the command must succeed. Returns its output without the line end.
+    pub(crate) fn succeed(&self, node: usize, words: &[&str]) -> String {
+        succeeded(self.ask(node, words), words).trim().to_owned()
+    }
+
+    pub(crate) fn make_leader(&self, node: usize) {
+        wait_until(&format!("node {node} leads"), || {
+            let (has_moved, text) = self.ask(node, &["transfer", &format!("node{node}")]);
+            has_moved || text.contains("already the leader")
+        });
     }
 }
 
-/// The programs that it starts find Python itself. A wrapper such as pyenv starts much more slowly.
 pub(crate) fn outrigger() -> Command {
-    static PATH: LazyLock<String> = LazyLock::new(|| {
-        let ask = "import os, sys; print(os.path.dirname(sys.executable), end=':')";
-        let python = Command::new("python3").args(["-c", ask]).output().map(|told| told.stdout);
-        String::from_utf8(python.unwrap_or_default()).unwrap() + &std::env::var("PATH").unwrap()
-    });
     let mut command = Command::new(env!("CARGO_BIN_EXE_outrigger"));
-    command.env("PATH", &*PATH);
+    command.env("PATH", search_path());
     command
 }
 
@@ -107,15 +110,21 @@ pub(crate) fn run(words: &[&str]) -> (bool, String) {
 }
 
 pub(crate) fn succeed(words: &[&str]) -> String {
-    let (succeeded, text) = run(words);
-    assert!(succeeded, "{words:?}: {text}");
-    text
+    succeeded(run(words), words)
 }
 
 /// Runs a command that must fail, and give this reason. Returns all output.
 pub(crate) fn fail(words: &[&str], reason: &str) -> String {
-    let (succeeded, text) = run(words);
-    assert!(!succeeded && text.contains(reason), "{words:?}: {text}");
+    failed(run(words), words, reason)
+}
+
+fn succeeded((is_success, text): (bool, String), words: &[&str]) -> String {
+    assert!(is_success, "{words:?}: {text}");
+    text
+}
+
+fn failed((is_success, text): (bool, String), words: &[&str], reason: &str) -> String {
+    assert!(!is_success && text.contains(reason), "{words:?}: {text}");
     text
 }
 
@@ -131,8 +140,12 @@ pub(crate) fn skip(reason: &str) {
 
 /// Calls [`skip`] if the program is missing.
 pub(crate) fn is_installed(program: &str) -> bool {
-    let version = Command::new(program).arg("--version").output();
-    let is_installed = version.is_ok_and(|version| version.status.success());
+    let runs = |flag| Command::new(program).arg(flag).output().is_ok_and(|it| it.status.success());
+    let is_installed = match program {
+        "python3" => find_python(),
+        "etcdctl" => runs("version"),
+        _ => runs("--version"),
+    };
     if !is_installed {
         skip(&format!("{program} is not installed"));
     }
@@ -154,7 +167,7 @@ pub(crate) fn is_alive(pid: u32) -> bool {
 /// Runs a line of bash in a directory, with `outrigger` on the path. Returns all output.
 pub(crate) fn shell(directory: &Path, line: &str) -> String {
     let programs = Path::new(env!("CARGO_BIN_EXE_outrigger")).parent().unwrap();
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+    let path = format!("{}:{}", programs.display(), search_path());
     let mut bash = Command::new("bash");
     bash.env_clear().env("PATH", path).current_dir(directory);
     let output = bash.args(["-c", &format!("exec 2>&1\n{line}")]).output().unwrap();

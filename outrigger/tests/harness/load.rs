@@ -209,6 +209,12 @@ impl Ledger {
 
     /// Compares the results with the content of the cluster.
     pub(crate) async fn check(&self, cluster: &Cluster) {
+        let mut caller = Caller::new(cluster.endpoints(), 0);
+        self.check_with(async |key| caller.get(key).await).await;
+    }
+
+    /// Compares the results with the values that `get` returns.
+    pub(crate) async fn check_with(&self, mut get: impl AsyncFnMut(&str) -> Option<String>) {
         assert!(self.acknowledged() > 0, "there was no load");
         let counted: Vec<Option<i64>> =
             self.accounts.iter().flat_map(|account| account.counted.iter().copied()).collect();
@@ -218,17 +224,12 @@ impl Ledger {
         for account in &self.accounts {
             assert!(account.counted.iter().flatten().is_sorted(), "a result went back");
         }
-        let total = Caller::new(cluster.endpoints(), 0).get(&counter(self.name)).await;
+        let total = get(&counter(self.name)).await;
         assert_eq!(total, Some(counted.len().to_string()), "counter against acknowledgements");
-        self.check_serials(cluster).await;
-    }
-
-    async fn check_serials(&self, cluster: &Cluster) {
         for account in &self.accounts {
             let key = list(self.name, account.client);
             let wanted: String = (0..account.serials).map(item).collect();
-            let found = Caller::new(cluster.endpoints(), account.client).get(&key).await;
-            assert_eq!(found.unwrap_or_default(), wanted, "{key}");
+            assert_eq!(get(&key).await.unwrap_or_default(), wanted, "{key}");
         }
     }
 }

@@ -2,33 +2,22 @@
 
 use std::fs;
 use std::io::Write;
-use std::net::TcpListener;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixStream};
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
 use protocol::settings::Program;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use super::process::{Process, called};
+use super::process::{Process, binaries, search_path};
 use super::wait::{PATIENCE, eventually, wait_until};
-
-/// Offsets of the ports of a node.
-pub(crate) const GOSSIP: u16 = 0;
-pub(crate) const INTRODUCER: u16 = 1;
-pub(crate) const HTTP: u16 = 3;
-pub(crate) const RAFT: u16 = 4;
-
-/// Returns the first of 99 ports, which no other test gets while the listener exists. They are below
-/// the range that the system uses for outgoing connections.
-pub(crate) fn reserve_ports() -> (u16, TcpListener) {
-    let reserve = |base| Some((base, TcpListener::bind(("127.0.0.1", base + 99)).ok()?));
-    (20_000..26_000).step_by(100).find_map(reserve).expect("free ports")
-}
 
 /// A node with the name of its directory. Dropping it kills its processes.
 pub(crate) struct Node {
+    /// The file `outrigger` that it runs.
+    pub(crate) executable: PathBuf,
     dir: PathBuf,
     port_base: u16,
     /// Lines of its configuration file.
@@ -40,27 +29,32 @@ pub(crate) struct Node {
 impl Node {
     /// Does not start the node.
     pub(crate) fn new(dir: PathBuf, port_base: u16) -> Self {
-        Self { dir, port_base, settings: Vec::new(), supervisor: None, control: None }
+        let executable = binaries().join("outrigger");
+        Self { executable, dir, port_base, settings: Vec::new(), supervisor: None, control: None }
     }
 
     /// Adds or replaces lines of the configuration file. Each process reads it at its next start.
-    pub(crate) fn set(&mut self, lines: &str) {
+    pub(crate) fn set(&mut self, lines: &str) -> &mut Self {
         for line in lines.lines().map(str::trim) {
             self.settings.retain(|old| old.split(' ').next() != line.split(' ').next());
             self.settings.push(line.to_owned());
         }
         fs::write(self.dir.with_extension("toml"), self.settings.join("\n")).expect("it is ours");
+        self
     }
 
     /// Starts the supervisor. Does not wait for its processes.
-    pub(crate) fn launch(&mut self, flags: &[&str], variables: &[(&str, PathBuf)]) {
-        let mut command = called("outrigger");
+    pub(crate) fn launch(&mut self, flags: &[&str]) {
+        self.launch_with(flags, &[]);
+    }
+
+    pub(crate) fn launch_with(&mut self, flags: &[&str], variables: &[(&str, PathBuf)]) {
+        let mut command = Command::new(&self.executable);
+        command.env_clear().stdin(Stdio::null());
         command.arg("node").arg(&self.dir).arg("--name").args(self.dir.file_name());
         command.arg(format!("--port-base={}", self.port_base)).args(flags);
-        if !self.settings.is_empty() {
-            command.env("OUTRIGGER_CONFIG", self.dir.with_extension("toml"));
-        }
-        command.envs(std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME"));
+        command.env("OUTRIGGER_CONFIG", self.dir.with_extension("toml"));
+        command.env("PATH", search_path()).envs(std::env::var_os("HOME").map(|it| ("HOME", it)));
         command.envs(variables.iter().cloned());
         let log = self.dir.with_extension("log");
         let supervisor = self.supervisor.insert(Process::spawn(&mut command, &log));
@@ -73,8 +67,15 @@ impl Node {
         });
     }
 
-    pub(crate) fn supervisor(&mut self) -> &mut Process {
-        self.supervisor.as_mut().expect("it was launched")
+    /// Waits until the supervisor has ended.
+    pub(crate) fn exit_code(&mut self) -> Option<i32> {
+        self.supervisor.as_mut().expect("it was launched").exit_code()
+    }
+
+    /// Ends the supervisor with SIGTERM.
+    pub(crate) fn shut_down(&mut self) {
+        self.supervisor.as_ref().expect("it was launched").signal(Signal::TERM);
+        self.exit_code();
     }
 
     /// Starts one process and waits until it is ready.
@@ -91,7 +92,7 @@ impl Node {
     /// Starts all processes that the node needs, and waits until they are ready.
     pub(crate) async fn start_all(&mut self) {
         if self.supervisor.is_none() {
-            self.launch(&[], &[]);
+            self.launch(&[]);
         }
         self.order("Start", None);
         let is_listed = self.settings.iter().any(|line| line.starts_with("peers "));
@@ -151,7 +152,7 @@ impl Node {
         eventually("end of a process", async || self.pid(program).is_none().then_some(())).await;
         match self.describe(program)["last_exit_code"].as_i64() {
             Some(code) => code.try_into().ok(),
-            None => self.supervisor().exit_code(),
+            None => self.exit_code(),
         }
     }
 
@@ -168,10 +169,6 @@ impl Node {
         self.dir.clone()
     }
 
-    pub(crate) fn address(&self, offset: u16) -> String {
-        format!("127.0.0.1:{}", self.port_base + offset)
-    }
-
     /// Needs the setting `log_files`.
     pub(crate) fn log_text(&self, program: Program) -> String {
         fs::read_to_string(self.dir.join(format!("log/{program}.log"))).unwrap_or_default()
@@ -180,6 +177,11 @@ impl Node {
     /// Standard error of the supervisor.
     pub(crate) fn output(&self) -> String {
         fs::read_to_string(self.dir.with_extension("log")).unwrap_or_default()
+    }
+
+    /// The logs of its processes, and the output of the supervisor.
+    pub(crate) fn logs(&self) -> Vec<String> {
+        Program::ALL.iter().map(|own| self.log_text(*own)).chain([self.output()]).collect()
     }
 
     fn pid(&self, program: Program) -> Option<Pid> {
@@ -209,8 +211,7 @@ impl Drop for Node {
     fn drop(&mut self) {
         const LINES: usize = 30;
         if std::thread::panicking() {
-            let logs = Program::ALL.map(|program| self.log_text(program));
-            for log in logs.iter().chain([&self.output()]).filter(|log| !log.is_empty()) {
+            for log in self.logs().iter().filter(|log| !log.is_empty()) {
                 let lines: Vec<_> = log.lines().collect();
                 let end = lines[lines.len().saturating_sub(LINES)..].join("\n");
                 eprintln!("--- {}\n{end}", self.dir.display());

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
-use super::command::Cluster;
+use super::cluster::Cluster;
+use super::ports::HTTP;
 use super::wait::PATIENCE;
 
 #[derive(Debug)]
@@ -17,9 +18,8 @@ pub(crate) struct Reply {
 pub(crate) struct Http(BufReader<TcpStream>);
 
 impl Http {
-    /// The first node has the number 1.
-    pub(crate) fn connect(cluster: &Cluster, node: u16) -> io::Result<Self> {
-        Self::at(cluster.port(node, 3))
+    pub(crate) fn connect(cluster: &Cluster, node: usize) -> io::Result<Self> {
+        Self::at(cluster.port(node, HTTP))
     }
 
     pub(crate) fn at(port: u16) -> io::Result<Self> {
@@ -62,6 +62,23 @@ impl Http {
 }
 
 /// Sends one request on a new connection.
-pub(crate) fn ask(cluster: &Cluster, node: u16, line: &str, headers: &[&str], body: &str) -> Reply {
+pub(crate) fn ask(
+    cluster: &Cluster,
+    node: usize,
+    line: &str,
+    headers: &[&str],
+    body: &str,
+) -> Reply {
     Http::connect(cluster, node).unwrap().ask(line, headers, body).unwrap()
+}
+
+/// Returns the body of the answer to a GET; nothing if the node does not answer.
+pub(crate) fn body(cluster: &Cluster, node: usize, path: &str) -> String {
+    let reply =
+        Http::connect(cluster, node).and_then(|mut it| it.ask(&format!("GET {path}"), &[], ""));
+    reply.map(|reply| reply.body).unwrap_or_default()
+}
+
+pub(crate) fn is_ready(cluster: &Cluster, node: usize) -> bool {
+    body(cluster, node, "/readyz") == "ok\n"
 }

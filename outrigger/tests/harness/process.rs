@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
 
 use protocol::keys::KeyFile;
 use protocol::settings::Program;
@@ -11,6 +12,9 @@ use protocol::wire::Credentials;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::wait::wait_until;
+
+/// Directory of the real `python3`, once a test has asked for it.
+static PYTHON: OnceLock<Option<String>> = OnceLock::new();
 
 /// A process. Dropping it kills the process with SIGKILL, and waits for its end.
 pub(crate) struct Process(pub(crate) Child);
@@ -87,6 +91,22 @@ pub(crate) fn key_file() -> KeyFile {
 /// Credentials of an operator.
 pub(crate) fn credentials() -> Credentials {
     Credentials::from_keys(&key_file().create().expect("it was created before"))
+}
+
+/// Looks for Python, and puts it first into [`search_path`]. A wrapper such as pyenv starts much
+/// more slowly.
+pub(crate) fn find_python() -> bool {
+    let find = || {
+        let ask = "import os, sys; print(os.path.dirname(sys.executable), end=':')";
+        let told = Command::new("python3").args(["-c", ask]).output().ok()?;
+        String::from_utf8(told.stdout).ok().filter(|_| told.status.success())
+    };
+    PYTHON.get_or_init(find).is_some()
+}
+
+/// `PATH` for processes that start a user's program.
+pub(crate) fn search_path() -> String {
+    PYTHON.get().cloned().flatten().unwrap_or_default() + &std::env::var("PATH").unwrap_or_default()
 }
 
 /// `target/<profile>`, derived from the path of this executable in `deps` or `examples`.
