@@ -51,7 +51,7 @@ async fn leadership_transfer_refuses_unsuitable_targets() {
     for (words, part) in [
         (&["transfer", "node4"][..], "is a learner"),
         (&["campaign"], "is a learner"),
-        (&["transfer", "node9"], "no node has a name"),
+        (&["transfer", "n9"], "no node has a name"),
         (&["transfer", "127."], "may be any of"),
         (&["campaign", &before.id], "is already the leader"),
     ] {
