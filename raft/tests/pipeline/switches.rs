@@ -181,6 +181,37 @@ fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
     }
 }
 
+/// Found by the simulator: one node applied the entry with the second version, and the others with
+/// the third.
+#[test]
+fn entry_is_not_taken_from_a_corrected_version_before_that_has_failed() {
+    let mut nodes = cluster((NEXT, NEXT));
+    let entry = nodes[0].machine.applied.index.next().next();
+    let mut offer = |version: u64, failed: Option<u64>| {
+        let (replaces, version) = (Version(version - 1), Version(version));
+        let offer = Offer { version, recompute: false, by_operator: false, number: 0 };
+        if failed.is_some() {
+            nodes[0].submit(Kind::Apply, "breaks it");
+        }
+        for node in &mut nodes {
+            if let Some(failed) = failed {
+                let running = Version(failed).added_to(&format!("9.0.0+level.{NEXT}"));
+                let (reason, poison) = ("it ended".to_owned(), Some(entry));
+                node.answers.push(attached(0, node.machine.applied, "kv", &running));
+                node.answers.push(MachineEvent::Detached { reason, poison });
+            }
+            let report = Report { offer: Some(offer), ..Report::default() };
+            let trial = Some(Trial { offer, replaces, outcome: Ok(()) });
+            node.inbox.push(EntriesEvent::OwnFiles(Some(Box::new(OwnFiles { report, trial }))));
+        }
+        run(&mut nodes, 100);
+        nodes[1].stage.commits().status().versions.current.unwrap().0
+    };
+    assert_eq!([offer(1, None), offer(2, Some(1))], [1, 2]);
+    assert_eq!(offer(3, None), 2, "version 2 may be applying the entry");
+    assert_eq!(offer(3, Some(2)), 3);
+}
+
 #[test]
 fn switch_is_no_failure_until_it_takes_long() {
     let mut world = World::new();

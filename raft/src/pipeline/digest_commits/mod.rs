@@ -95,6 +95,8 @@ pub struct DigestCommits {
     is_stuck: bool,
     /// The last entry that broke the state machine each time.
     poison: Option<Index>,
+    /// The version that it broke.
+    poisoned: Option<Version>,
     /// What `reason` was when that entry was reported.
     poison_reason: Arc<str>,
     /// The last error for which the program has blamed a command.
@@ -152,6 +154,7 @@ impl DigestCommits {
             switching: Switching::default(),
             is_stuck: false,
             poison: None,
+            poisoned: None,
             poison_reason: Arc::default(),
             exception: None,
             held: None,

@@ -42,7 +42,7 @@ pub(super) struct Exception {
 impl DigestCommits {
     /// Records that the state machine is disconnected, because `entry` breaks it each time.
     pub(super) fn detach_poisoned(&mut self, entry: Index, reason: &str) {
-        self.poison = Some(entry);
+        (self.poison, self.poisoned) = (Some(entry), self.switching.running);
         if self.sessions.skips(entry) {
             return self.detach(&skipped(entry, reason));
         }
@@ -69,6 +69,12 @@ impl DigestCommits {
     pub(in crate::pipeline) fn poison(&self) -> Option<Index> {
         let is_open = |entry: &Index| *entry > self.ever_applied() && !self.sessions.skips(*entry);
         self.poison.filter(is_open)
+    }
+
+    /// Whether a switch has given [that entry](Self::poison) to a version that has not failed at it.
+    pub(in crate::pipeline) fn is_poison_corrected(&self) -> bool {
+        let named = self.poison().and_then(|entry| self.sessions.version_at(entry));
+        named.zip(self.poisoned).is_some_and(|(named, failed)| named != failed)
     }
 
     pub(in crate::pipeline) fn note_exception(&mut self, raised: Raised, text: &str, is_own: bool) {

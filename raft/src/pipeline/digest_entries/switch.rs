@@ -53,6 +53,10 @@ impl DigestEntries {
         if replaces == Some(version) && (!recompute || needed == replaces) {
             return Err(Stage::Current);
         }
+        // The corrected version is about to apply the entry to which a switch would reach back.
+        if self.commits.is_poison_corrected() && !recompute && !self.is_out() {
+            return Err(Stage::Trying);
+        }
         if let Some(entry) =
             self.commits.poison().or(stuck).filter(|at| *at <= self.commits.inherited)
             && replaces.is_some()
