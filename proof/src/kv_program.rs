@@ -40,6 +40,7 @@ pub struct KvProgram<E> {
     /// For the next write of the store.
     changed_plans: Sender<Vec<u8>>,
     is_durable: bool,
+    is_compared: bool,
     rule: Option<u64>,
     plans_every: Option<u64>,
 }
@@ -49,13 +50,19 @@ impl<E: Engine> KvProgram<E> {
     pub fn new(engine: E, is_durable: bool) -> Self {
         let (changed_plans, received) = mpsc::channel();
         let kv = Kv::new(WithPlans(engine, received));
-        Self { kv, changed_plans, is_durable, rule: None, plans_every: None }
+        Self { kv, changed_plans, is_durable, is_compared: false, rule: None, plans_every: None }
     }
 
     /// Gives the program [timers and effects](Plans). One command in `every` can add some.
     #[must_use]
     pub fn with_plans(self, every: Option<u64>) -> Self {
         Self { plans_every: every, ..self }
+    }
+
+    /// Lets the copies be compared by the bytes of their snapshots.
+    #[must_use]
+    pub fn with_comparisons(self) -> Self {
+        Self { is_compared: true, ..self }
     }
 
     /// Gives the program a rule of its own, from 0 to 7. See [`refuses`].
@@ -121,6 +128,9 @@ impl<E: Engine> KvProgram<E> {
             }
             _ => json!({}),
         };
+        if self.is_compared && op == "hello" {
+            answer["compare"] = "bytes".into();
+        }
         if self.plans_every.is_some() && ["hello", "restore", "apply"].contains(&op) {
             self.plans()?.describe(&mut answer);
         }

@@ -3,7 +3,7 @@
 
 use proof::support::coverage::seed_count;
 use proof::world::coverage::Coverage;
-use proof::world::{Plan, PlantedBug, run};
+use proof::world::{Feature, Plan, PlantedBug, run};
 
 /// Simulated seconds with faults in each run. The program `simulate` runs longer ones.
 const CHAOS_SECONDS: u64 = 40;
@@ -35,7 +35,11 @@ fn slow_same_seed_gives_the_same_run() {
     let mut traces = Vec::new();
     for seed in 1..=3 {
         let plan = Plan::of(seed, CHAOS_SECONDS);
-        let plan = if seed == 3 { plan.with_agenda() } else { plan };
+        let plan = match seed {
+            1 => plan.with(Feature::Leases).with(Feature::Room).with(Feature::RecentReads),
+            2 => plan.with(Feature::Comparisons).with(Feature::Quarantine),
+            _ => plan.with_agenda(),
+        };
         let trace = || run(seed, &plan, false).unwrap().trace;
         let first = trace();
         assert_eq!(first, trace(), "seed {seed}");

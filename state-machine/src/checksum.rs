@@ -39,7 +39,8 @@ pub struct Comparable {
 
 impl Comparable {
     /// Reads the whole state. The error says why it has no checksum.
-    pub(crate) fn checksum(self) -> Result<u64, String> {
+    #[doc(hidden)]
+    pub fn checksum(self) -> Result<u64, String> {
         let sum = match self.equality {
             Equality::Bytes => of_bytes(self.saved),
             Equality::Json => of_json(self.saved, Json { is_ordered: true }),

@@ -6,9 +6,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use clap::Parser;
+use clap::{Parser, ValueEnum as _};
 use proof::world::coverage::Coverage;
-use proof::world::{MACHINE_REFUSAL, Plan, Report, SECOND, run};
+use proof::world::{Feature, MACHINE_REFUSAL, Plan, Report, SECOND, run};
 
 /// Simulates whole clusters with random faults, each from a seed.
 #[derive(Debug, Parser)]
@@ -37,6 +37,10 @@ struct Options {
     /// Give every cluster a program with timers and effects [default: one in six]
     #[arg(long)]
     effects: bool,
+    /// Give every cluster these features, and a state machine that has them. Of two that exclude
+    /// each other, the last one counts [default: some features in one of three]
+    #[arg(long, value_delimiter = ',')]
+    with: Vec<Feature>,
     /// Print all events
     #[arg(long)]
     trace: bool,
@@ -86,6 +90,7 @@ fn main() -> ExitCode {
                     let plan = Plan::of(seed, options.chaos);
                     let plan = if options.versions { plan.with_versions() } else { plan };
                     let plan = if options.effects { plan.with_agenda() } else { plan };
+                    let plan = options.with.iter().copied().fold(plan, Plan::with);
                     let end = run(seed, &plan, options.trace);
                     let mut tally = tally.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
                     match end {
@@ -109,8 +114,10 @@ fn main() -> ExitCode {
 fn repeat(seed: u64, options: &Options) -> String {
     let (chaos, versions) = (options.chaos, if options.versions { " --versions" } else { "" });
     let effects = if options.effects { " --effects" } else { "" };
+    let names = options.with.iter().filter_map(Feature::to_possible_value);
+    let with: String = names.flat_map(|it| [" --with ".to_owned(), it.get_name().into()]).collect();
     format!(
-        "cargo run --release -p proof --bin simulate -- --seed {seed} --chaos {chaos}{versions}{effects}"
+        "cargo run --release -p proof --bin simulate -- --seed {seed} --chaos {chaos}{versions}{effects}{with}"
     )
 }
 
@@ -160,15 +167,26 @@ impl Tally {
         );
     }
 
+    /// Returns what has never happened, although these options allow it.
+    fn missing(&self, options: &Options) -> Vec<&'static str> {
+        if !options.with.is_empty() {
+            return options.with.iter().flat_map(|it| self.coverage.missing_of(*it)).collect();
+        }
+        let mut missing = self.coverage.missing();
+        if options.versions || options.effects {
+            // The refusal almost never takes effect on a program, and only the store has leases.
+            missing.retain(|it| *it != MACHINE_REFUSAL && !Feature::Leases.counters().contains(it));
+        }
+        missing
+    }
+
     fn verdict(&self, options: &Options) -> ExitCode {
         if !self.failed.is_empty() {
             println!("FAILED: seeds {:?}", self.failed);
             return ExitCode::FAILURE;
         }
         let hours = self.counted_us / SECOND / 3_600;
-        let mut missing = self.coverage.missing();
-        // This almost never takes effect on a program.
-        missing.retain(|what| !(options.versions || options.effects) || *what != MACHINE_REFUSAL);
+        let missing = self.missing(options);
         let is_long = options.minutes.is_some() || self.seeds >= 100;
         if self.seeds < options.floor_seeds.max(1)
             || hours < options.floor_hours

@@ -3,10 +3,10 @@
 
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
-use raft::consensus::NodeId;
+use raft::consensus::{Index, NodeId};
 use raft::network::peer_contract::LeaveAnswer;
 use raft::pipeline::backlog::Backlog;
-use raft::pipeline::digest_entries::{EntriesEvent, Submission};
+use raft::pipeline::digest_entries::{EntriesEvent, Mark, Submission};
 use raft::pipeline::{QueryOutcome, StageError, SubmitOutcome};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -14,6 +14,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 use super::World;
 use super::event::{Body, Call, Event, Packet, Reply};
 use super::plan::PlantedBug;
+use super::queue::Time;
 
 /// Origin of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +24,15 @@ pub enum Origin {
         client: usize,
         /// Attempt number of the client.
         attempt: u64,
+    },
+    /// A client whose read of a known age has become linearizable.
+    RecentRead {
+        /// Index of the client.
+        client: usize,
+        /// Attempt number of the client.
+        attempt: u64,
+        /// Steady clock of this node when the read arrived.
+        steady_ms: u64,
     },
     /// A peer that forwarded the request.
     Peer {
@@ -35,6 +45,8 @@ pub enum Origin {
     },
     /// This node, to leave the cluster.
     LeaveTask,
+    /// Nobody waits for the answer.
+    Nobody,
 }
 
 /// A request that waits for the answer of a stage.
@@ -49,6 +61,8 @@ pub struct Caller {
 enum Pending {
     Submit(oneshot::Receiver<SubmitOutcome>),
     Query(oneshot::Receiver<QueryOutcome>),
+    /// A read from the copy of this node, which was current at this time or later.
+    Copy(Time, oneshot::Receiver<QueryOutcome>),
     Leave(oneshot::Receiver<Result<LeaveAnswer, Option<NodeId>>>),
 }
 
@@ -74,6 +88,9 @@ impl World {
                 let event = EntriesEvent::Query { query, timeout_ticks, backlog, reply };
                 (event, Pending::Query(answer))
             }
+            Call::Recent(query, max_stale_ms) => {
+                return self.serve_recent(slot, origin, query, max_stale_ms);
+            }
             Call::Leave(node) => {
                 let (reply, answer) = oneshot::channel();
                 (EntriesEvent::Leave { node, reply }, Pending::Leave(answer))
@@ -81,6 +98,18 @@ impl World {
         };
         let Some(raft) = &mut self.slots[slot].raft else { return };
         raft.callers.push(Caller { origin, call, pending });
+        self.send_to_entries(slot, event);
+    }
+
+    /// Lets the copy of this node answer, once it has applied `index`.
+    pub fn read_copy(&mut self, slot: usize, origin: Origin, query: Bytes, at: (Time, Index)) {
+        let ((since, index), (reply, answer)) = (at, oneshot::channel());
+        let Some(raft) = &mut self.slots[slot].raft else { return };
+        // If the copy does not answer, the leader gets a linearizable read.
+        let (call, pending) = (Call::Query(query.clone()), Pending::Copy(since, answer));
+        raft.callers.push(Caller { origin, call, pending });
+        let (timeout_ticks, backlog) = (self.plan.timeout_ticks, Backlog::default());
+        let event = EntriesEvent::QueryCopy { query, index, timeout_ticks, backlog, reply };
         self.send_to_entries(slot, event);
     }
 
@@ -139,10 +168,18 @@ impl World {
     fn answer(&mut self, slot: usize, origin: Origin, reply: Reply) {
         match origin {
             Origin::Client { client, attempt } => self.reply_to_client(client, attempt, reply),
+            Origin::RecentRead { client, attempt, steady_ms } => {
+                if let Reply::Read(index, _) = reply {
+                    let mark = Mark { steady_ms, index: Index(index) };
+                    self.send_to_entries(slot, EntriesEvent::Proven(mark));
+                }
+                self.reply_to_client(client, attempt, reply);
+            }
             Origin::Peer { slot: to, start, number } => {
                 self.send(slot, to, Body::Forwarded(start, number, reply));
             }
             Origin::LeaveTask => self.on_leave_reply(slot, &reply),
+            Origin::Nobody => {}
         }
     }
 
@@ -170,7 +207,7 @@ impl World {
         use state_machine::machine::Machine as _;
         let Some(machine) = &self.slots[slot].machine else { return };
         if let Ok(CommandResult::Done(bytes)) = machine.host.machine().query(query) {
-            self.reply_to_client(client, attempt, Reply::Read(Outcome::Done(bytes)));
+            self.reply_to_client(client, attempt, Reply::Read(0, Outcome::Done(bytes)));
         }
     }
 }
@@ -181,6 +218,10 @@ impl Pending {
         match self {
             Self::Submit(answer) => try_receive(answer, submitted),
             Self::Query(answer) => try_receive(answer, queried),
+            Self::Copy(since, answer) => try_receive(answer, |outcome| match outcome {
+                Ok(answer) => Reply::Recent(*since, answer.outcome),
+                Err(_) => queried(outcome),
+            }),
             Self::Leave(answer) => try_receive(answer, |answer| match answer {
                 Ok(answer) => Reply::Leave(answer),
                 Err(leader) => Reply::NotLeader(leader),
@@ -209,13 +250,14 @@ fn submitted(outcome: SubmitOutcome) -> Reply {
         Err(StageError::Final(
             SubmitError::SessionExpired { .. } | SubmitError::OutsideWindow { .. },
         )) => Reply::Expired,
+        Err(StageError::Final(error)) if error.is_no_room() => Reply::NoRoom,
         Err(StageError::Final(_)) => Reply::Unknown,
     }
 }
 
 fn queried(outcome: QueryOutcome) -> Reply {
     match outcome {
-        Ok(answer) => Reply::Read(answer.outcome),
+        Ok(answer) => Reply::Read(answer.read_index, answer.outcome),
         Err(StageError::NotLeader { leader }) => Reply::NotLeader(leader),
         Err(StageError::NotReady | StageError::Final(_)) => Reply::Busy,
     }

@@ -10,6 +10,7 @@ use rand::RngExt;
 
 use super::World;
 use super::event::{Body, Call as Request, ClientTimer, Event, Packet, Reply};
+use super::features::{COPY_READS, read_request};
 use super::plan::PlantedBug;
 use super::queue::{MS, SECOND, Time};
 use super::random::{Rng, stream};
@@ -161,12 +162,11 @@ impl World {
             (Task::Open, request)
         } else {
             let (key, call) = clients.next_operation();
-            let client = &mut clients.all[number];
             let body = encode(&key, &call);
             let request = if matches!(call, Call::Get) {
-                Request::Query(body)
+                read_request(body, &self.plan, &mut clients.rng)
             } else {
-                let kind = Kind::Apply;
+                let (client, kind) = (&mut clients.all[number], Kind::Apply);
                 let (session, sequence, acked_below) = if without {
                     (0, 0, 0)
                 } else {
@@ -246,7 +246,13 @@ impl World {
                 self.check_acknowledged(index);
                 self.finish(number, Some(index), &outcome);
             }
-            Reply::Read(outcome) => self.finish(number, None, &outcome),
+            Reply::Read(_, outcome) => self.finish(number, None, &outcome),
+            Reply::Recent(since, outcome) => {
+                // The check of the history then allows the promised age, and no more.
+                in_progress.invoked = since;
+                self.coverage.count(COPY_READS);
+                self.finish(number, None, &outcome);
+            }
             Reply::NotLeader(leader) => self.retry(number, leader),
             Reply::Busy => self.retry(number, None),
             Reply::Unknown => {
@@ -256,9 +262,11 @@ impl World {
             Reply::Expired => {
                 // It is unknown whether an earlier attempt was applied.
                 client.session = 0;
-                let in_doubt = in_progress.in_doubt;
-                let at = self.now;
-                self.end(number, if in_doubt { Outcome::Unknown } else { Outcome::Refused { at } });
+                self.end_without_result(number);
+            }
+            Reply::NoRoom => {
+                self.check_refusal_for_room();
+                self.end_without_result(number);
             }
             Reply::Leave(_) => {}
         }
@@ -275,7 +283,9 @@ impl World {
             }
             (Task::Open, None) => {}
             (Task::Operation { .. }, Some(index))
-                if self.plan.has_versions && self.invariants.committed.is_refused(index, said) =>
+                if self.features.exceptions.is_refused(index, said)
+                    || self.plan.has_versions
+                        && self.invariants.committed.is_refused(index, said) =>
             {
                 self.clients.answered += 1;
                 self.end(number, Outcome::Refused { at });
@@ -294,6 +304,10 @@ impl World {
 
     fn give_up(&mut self, number: usize) {
         self.coverage.count("operations that timed out");
+        self.end_without_result(number);
+    }
+
+    fn end_without_result(&mut self, number: usize) {
         let client = &self.clients.all[number];
         let in_doubt = client.in_progress.as_ref().is_some_and(|in_progress| in_progress.in_doubt);
         let at = self.now;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::World;
+use super::features::Feature;
 use super::machine::{EFFECT_FAULTS, PROGRAM_FAULTS};
 use super::nemesis::{CRASH, DAMAGE, REFUSAL, fault_names};
 use crate::support::simulated_disk::{Fault, Hit};
@@ -94,13 +95,19 @@ impl Coverage {
         unseen.chain(self.missing_faults()).collect()
     }
 
-    /// Returns the kinds of faults that never took effect.
+    /// Returns the counters of this feature that are still zero.
+    pub fn missing_of(&self, feature: Feature) -> impl Iterator<Item = &'static str> {
+        feature.counters().iter().copied().filter(|what| !self.seen.contains_key(what))
+    }
+
+    /// Returns the kinds of faults that never took effect, and what the features lack.
     pub fn missing_faults(&self) -> Vec<&'static str> {
         let all = fault_names()
             .chain(PROGRAM_FAULTS)
             .chain(EFFECT_FAULTS)
             .chain([SWITCHES, SWITCHES_BACK]);
-        all.filter(|what| !self.faults.contains_key(what)).collect()
+        let features = Feature::ALL.into_iter().flat_map(|feature| self.missing_of(feature));
+        all.filter(|what| !self.faults.contains_key(what)).chain(features).collect()
     }
 }
 

@@ -11,6 +11,9 @@ use raft::network::peer_contract::{
 use raft::pipeline::digest_commits::{MachineCall, MachineEvent};
 use raft::pipeline::digest_entries::{EntriesEvent, Greeting};
 
+use super::features::Feature;
+use super::queue::Time;
+
 /// One of a machine's three processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
@@ -105,6 +108,10 @@ pub enum Event {
     FollowVersions(Process),
     /// An operator continues to upgrade the program.
     Upgrade,
+    /// Raft records the type of its state machine, and looks whether it has room.
+    Poll(Process),
+    /// The next fault or request for this feature.
+    Feature(Feature),
 }
 
 impl Event {
@@ -127,6 +134,7 @@ impl Event {
             | Self::Gossip(process)
             | Self::Greet(process)
             | Self::FollowVersions(process)
+            | Self::Poll(process)
             | Self::End(process) => Some(*process),
             Self::Packet(_)
             | Self::Client(..)
@@ -134,6 +142,7 @@ impl Event {
             | Self::Replace(..)
             | Self::Nemesis
             | Self::Upgrade
+            | Self::Feature(_)
             | Self::FaultEnd(_) => None,
         }
     }
@@ -195,6 +204,8 @@ pub enum Call {
     },
     /// A linearizable read.
     Query(Bytes),
+    /// A read whose answer may be this many milliseconds old.
+    Recent(Bytes, u64),
     /// Asks the leader to remove this node.
     Leave(NodeId),
 }
@@ -204,12 +215,16 @@ pub enum Call {
 pub enum Reply {
     /// Applied at this index.
     Applied(u64, Outcome),
-    /// Result of a read.
-    Read(Outcome),
+    /// Result of a linearizable read, and its read index.
+    Read(u64, Outcome),
+    /// Result of a read from a copy, which the node says was current at this time or later.
+    Recent(Time, Outcome),
     /// Not applied. Contains the leader, if known.
     NotLeader(Option<NodeId>),
     /// Not applied: the node is busy or not ready.
     Busy,
+    /// Not applied: the cluster lacks room. An earlier attempt may have been applied.
+    NoRoom,
     /// The session is unknown. An earlier attempt may have been applied.
     Expired,
     /// The command is or was in the log. Its outcome is unknown.

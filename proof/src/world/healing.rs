@@ -11,6 +11,7 @@ use state_machine::machine::{Agenda, Machine as _, Position};
 
 use super::World;
 use super::event::Part;
+use super::features::Feature;
 use super::network::Conditions;
 use super::queue::{MS, SECOND, Time};
 use crate::history::kv::text;
@@ -48,6 +49,7 @@ impl World {
             let here = &mut self.slots[slot];
             here.paused_until = [0; 3];
             here.hangs_until = 0;
+            here.lacks_room_until = here.lacks_room_until.min(self.now);
             here.sync = MS;
             here.disk.fill(false);
             here.disk.lie(false);
@@ -81,16 +83,27 @@ impl World {
             world.leader().is_some_and(|slot| world.is_ready(slot))
         });
         self.require("switch to the installed version", PROGRESS, Self::is_upgraded);
-        let goal = self.clients.answered + OPERATIONS;
-        self.require("progress", PROGRESS, |world| world.clients.answered >= goal);
+        self.require_progress("progress");
+        if self.plan.has(Feature::Comparisons) {
+            self.check_wrong_copy_is_rebuilt();
+        }
         if self.plan.has_agenda {
             self.check_old_effects_end();
         }
         self.check_leader_change();
+        if self.plan.has(Feature::Quarantine) {
+            self.check_exception_is_skipped();
+        }
+        if self.plan.has(Feature::Room) {
+            self.check_lack_of_room();
+        }
         self.clients.stopped = true;
         self.require("end of all operations", PROGRESS, |world| world.clients.are_idle());
         if self.plan.has_agenda {
             self.check_agenda_ends();
+        }
+        if self.plan.has(Feature::Leases) {
+            self.check_leases_end();
         }
         self.require("agreement of all state machines", AGREEMENT, Self::machines_agree);
         self.check_snapshot_count();
@@ -166,7 +179,14 @@ impl World {
         }
     }
 
-    fn require(&mut self, what: &str, within: Time, holds: impl Fn(&Self) -> bool) {
+    /// Requires that clients get more answers.
+    pub fn require_progress(&mut self, what: &str) {
+        let goal = self.clients.answered + OPERATIONS;
+        self.require(what, PROGRESS, |world| world.clients.answered >= goal);
+    }
+
+    /// Runs the simulation until the condition holds. Panics if that takes too long.
+    pub fn require(&mut self, what: &str, within: Time, holds: impl Fn(&Self) -> bool) {
         let deadline = self.now + within;
         while !holds(self) {
             assert!(

@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::World;
 use super::event::{Event, LinkEvent, Part, Process};
+use super::features::{COMPARE_TICKS, Feature};
 use super::gossip_link::raft_address;
 use super::machine::{Attempts, LOST_ATTEMPTS, MachineProcess};
 use super::nemesis::{MACHINE_CRASH, MACHINE_REFUSAL};
@@ -156,7 +157,8 @@ impl World {
         let core = Raft::new(Config { id: here.node, seed, ..self.plan.core.clone() }, restored);
         let membership = Arc::new(core.status().membership);
         let commits = DigestCommits::new(first, session_table)
-            .with_machine_timeout(self.plan.machine_timeout_ticks);
+            .with_machine_timeout(self.plan.machine_timeout_ticks)
+            .with_compare_interval(self.plan.has(Feature::Comparisons).then_some(COMPARE_TICKS));
         let entries = DigestEntries::new(core, &tail, commits, Autopilot::new(self.plan.policy))
             .with_tick_ms(self.plan.tick / MS)
             .after_time(log_time_ms);
@@ -170,6 +172,8 @@ impl World {
         };
         here.raft = Some(RaftProcess {
             entries,
+            started: now,
+            lacks_room: false,
             inbox: Vec::new(),
             is_scheduled: false,
             commits_inbox: Vec::new(),
@@ -195,23 +199,31 @@ impl World {
             view_version: 0,
         });
         self.coverage.count("starts of raft");
+        self.start_tasks(slot);
+        if creates_cluster {
+            self.create_cluster(slot);
+        }
+    }
+
+    /// Schedules the first event of each task of raft.
+    fn start_tasks(&mut self, slot: usize) {
         let process = self.raft_of(slot);
         let tick = self.slots[slot].tick;
-        self.queue.push(now + self.rng.random_range(1..=tick), Event::Tick(process));
+        self.queue.push(self.now + self.rng.random_range(1..=tick), Event::Tick(process));
         self.at(MS, Event::Connect(process));
         self.at(300 * MS, Event::CheckSnapshot(process));
         self.at(MS, Event::GossipLink(process));
-        if self.plan.has_versions || self.plan.has_agenda {
+        if self.plan.has_versions || self.plan.has_agenda || self.plan.has_features() {
             self.at(MS, Event::Greet(process));
         }
         if self.plan.has_versions {
             self.at(MS, Event::FollowVersions(process));
         }
+        if self.plan.has_features() {
+            self.at(MS, Event::Poll(process));
+        }
         if let Some(raft) = &mut self.slots[slot].raft {
             raft.link.tries = true;
-        }
-        if creates_cluster {
-            self.create_cluster(slot);
         }
     }
 
@@ -234,7 +246,8 @@ impl World {
 
     fn start_machine(&mut self, slot: usize) {
         let here = &mut self.slots[slot];
-        let machine = match MachineProcess::start(&here.machine_disk, here.script.as_ref()) {
+        let (script, names_level) = (here.script.as_ref(), self.plan.has_features());
+        let machine = match MachineProcess::start(&here.machine_disk, script, names_level) {
             Ok(machine) => machine,
             Err(error) => return self.machine_exits(slot, &error),
         };

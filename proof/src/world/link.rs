@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 use protocol::machine::failure::SWITCHING;
 use protocol::machine::queries::{Answers, Queries};
 use protocol::machine::{
-    Applied, Apply, Attach, AttachError, BeginSnapshot, CONTRACT_VERSION, Info, Query, ReadSnapshot,
+    Applied, Apply, Attach, AttachError, BeginSnapshot, CONTRACT_VERSION, Discard, Info, Query,
+    ReadSnapshot,
 };
 use raft::consensus::{Index, LogId, Term};
 use raft::pipeline::digest_commits::{CommitsEvent, MachineCall, MachineEvent, MachineTask};
@@ -14,7 +15,7 @@ use raft::pipeline::machine_link::SnapshotPieces;
 use rand::RngExt;
 use state_machine::attachment::Attachment;
 use state_machine::host::ApplyAnswers;
-use state_machine::machine::MachineError;
+use state_machine::machine::{Comparable, MachineError};
 
 use super::World;
 use super::event::{Event, LinkEvent, MachineRequest, MachineWork, Part};
@@ -110,15 +111,19 @@ impl World {
                 let pause = self.rng.random_range(20 * MS..300 * MS);
                 self.link_down(slot, &reason, pause);
             }
+            MachineTask::Discard(_) if self.plan.has_features() => {
+                self.note_discard(slot);
+                self.send_to_machine(slot, MachineWork::Task(call));
+            }
             MachineTask::Refuse(reason) | MachineTask::Discard(reason) => {
                 self.coverage.count("state machines refused");
                 self.link_down(slot, &reason, 5 * SECOND);
             }
             MachineTask::Restore(meta) => self.begin_restore(slot, meta),
-            MachineTask::Checksum(_) => unreachable!("simulated nodes ask for no comparison"),
             MachineTask::Apply { .. }
             | MachineTask::Query { .. }
             | MachineTask::Queries { .. }
+            | MachineTask::Checksum(_)
             | MachineTask::Review(_) => {
                 self.send_to_machine(slot, MachineWork::Task(call));
             }
@@ -321,10 +326,22 @@ impl World {
                 };
                 self.reply_from_machine(slot, ticket, event);
             }
-            MachineTask::Restore(_)
-            | MachineTask::Refuse(_)
-            | MachineTask::Discard(_)
-            | MachineTask::Checksum(_) => {}
+            MachineTask::Checksum(index) => {
+                let Some(machine) = &self.slots[slot].machine else { return Ok(()) };
+                let checksum = machine.host.comparable(index.0)?.and_then(Comparable::checksum);
+                if checksum.is_ok() {
+                    self.note_checksum(slot, index);
+                }
+                let event = MachineEvent::Checksum { index, checksum };
+                self.reply_from_machine(slot, ticket, LinkEvent::Event(ticket.1, event));
+            }
+            MachineTask::Discard(reason) => {
+                let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
+                // After a refusal, raft repeats the call at the next attachment.
+                let _refused = machine.host.discard(&Discard { boot, reason: reason.clone() })?;
+                self.reply_from_machine(slot, ticket, LinkEvent::Down(ticket.1, reason));
+            }
+            MachineTask::Restore(_) | MachineTask::Refuse(_) => {}
         }
         Ok(())
     }
@@ -356,6 +373,9 @@ impl World {
             Ok(pinned) => pinned.read(request.offset)?.ok(),
             Err(_refused) => None,
         };
+        if piece.as_ref().is_some_and(|piece| piece.last) {
+            machine.pinned = None;
+        }
         self.reply_from_machine(slot, ticket, LinkEvent::Piece(piece));
         Ok(())
     }

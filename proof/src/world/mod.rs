@@ -21,6 +21,7 @@
 //! | `clients` | clients and their operations |
 //! | `nemesis`, `atlas`, `lifecycle`, `replacing` | fault injection; which faults a cluster must tolerate; process starts and ends; disk replacement |
 //! | `versions` | upgrades of the program; the tasks around a switch |
+//! | `features` | comparisons of copies, automatic quarantine, lack of room, leases, reads of a known age: faults and checks |
 //! | `invariants` | checks after each step |
 //! | `healing`, `coverage` | end of a run: the cluster must recover, and enough must have happened |
 //!
@@ -33,9 +34,12 @@
 //! - Queues have no bounds.
 //! - Only append requests are encoded and decoded.
 //! - The identity file never fails.
-//! - Nodes greet each other only in runs with versions or effects, and all starts of a node look alike.
+//! - Nodes greet each other only in runs with versions, effects or features, and all starts of a node
+//!   look alike. A restart forgets that a node was refused, or that its copy differs.
 //! - The copies of a program and the trial of a version are modelled. No operator uses `--recompute`.
 //! - The processes that perform effects are modelled. No operator retries or drops an effect.
+//! - Free space is not measured: a node is told that it lacks room.
+//! - No command raises an exception on most copies, while another copy applies it.
 //! - The store of a state machine never tears a write.
 //! - A snapshot for a program is received into a real file, which never fails.
 //! - Needless elections are not detected. The time without a leader is limited only after all
@@ -48,6 +52,7 @@ mod callers;
 mod clients;
 pub mod coverage;
 mod event;
+mod features;
 mod gossip_link;
 mod healing;
 mod invariants;
@@ -81,6 +86,7 @@ use std::time::Instant;
 
 use raft::consensus::NodeId;
 
+pub use self::features::Feature;
 pub use self::plan::{Plan, PlantedBug};
 pub use self::queue::{SECOND, Time};
 pub use self::run::{Report, run};
@@ -89,6 +95,7 @@ use self::atlas::Atlas;
 use self::clients::Clients;
 use self::coverage::Coverage;
 use self::event::{Event, Part, Process};
+use self::features::Features;
 use self::invariants::Invariants;
 pub use self::nemesis::MACHINE_REFUSAL;
 use self::nemesis::Nemesis;
@@ -118,6 +125,7 @@ struct World {
     clients: Clients,
     nemesis: Nemesis,
     upgrades: Upgrades,
+    features: Features,
     atlas: Atlas,
     invariants: Invariants,
     coverage: Coverage,
@@ -186,6 +194,8 @@ impl World {
             Event::Greet(process) => self.greet_peers(process.slot),
             Event::FollowVersions(process) => self.follow_versions(process.slot),
             Event::Upgrade => self.upgrade(),
+            Event::Poll(process) => self.poll(process.slot),
+            Event::Feature(feature) => self.exercise(feature),
         }
     }
 

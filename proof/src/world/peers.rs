@@ -12,6 +12,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 use super::World;
 use super::callers::Origin;
 use super::event::{Body, Event, Packet, SnapshotReply};
+use super::features::REBUILT_COPIES;
 use super::queue::MS;
 use super::raft_process::Asked;
 
@@ -136,15 +137,23 @@ impl World {
     ) -> Option<Greeted> {
         let heard = heard
             .map(|(greeting, turn)| Box::new(Heard { greeting, turn, connection: <_>::default() }));
-        self.ask_stage(slot, |reply| EntriesEvent::Greet { peer, heard, reply })
+        let ours = self.ask_stage(slot, |reply| EntriesEvent::Greet { peer, heard, reply })?;
+        if ours.greeting.findings.as_ref().is_some_and(|findings| findings.differs) {
+            self.check_difference(slot);
+        }
+        Some(ours)
     }
 
     /// Replaces a refused node by a new one, once the first stage allows it.
     fn start_over(&mut self, slot: usize) {
         let Some(condition) = self.ask_stage(slot, EntriesEvent::Condition) else { return };
-        assert_eq!(condition.refusal, Some(Proof::LeftBehind), "slot {slot} is refused");
+        let what = match condition.refusal {
+            Some(Proof::LeftBehind) => "nodes that started over for lack of a version",
+            Some(Proof::Differs) => REBUILT_COPIES,
+            other => panic!("slot {slot} is refused: {other:?}"),
+        };
         if condition.may_start_over {
-            self.coverage.count("nodes that started over for lack of a version");
+            self.coverage.count(what);
             self.replace(slot);
         }
     }

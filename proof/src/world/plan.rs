@@ -1,12 +1,18 @@
 //! Settings of a run: size, limits and length, drawn from the seed. Limits are small, so that runs
 //! reach all of them.
 
+use std::collections::BTreeSet;
+
 use raft::consensus::{Config, NodeId};
 use raft::membership::autopilot::Policy;
 use rand::RngExt;
 
+use super::features::Feature;
 use super::queue::{MS, SECOND, Time};
 use super::random::{pick, stream};
+
+/// Lower seeds have no features. The search for a known bug begins with them, and they run faster.
+const FIRST_SEED_WITH_FEATURES: u64 = 5;
 
 /// A violation that the simulation plants in its own code, never in the product. It shows that the
 /// checks detect it.
@@ -67,6 +73,8 @@ pub struct Plan {
     pub has_versions: bool,
     /// Whether the programs have timers and effects. Needs `has_programs`.
     pub has_agenda: bool,
+    /// The features to use, as far as the state machine has them. See [`Plan::has`].
+    pub features: BTreeSet<Feature>,
     /// The planted violation, if any.
     pub plant: Option<PlantedBug>,
 }
@@ -119,10 +127,45 @@ impl Plan {
             has_programs: rng.random_ratio(1, 4),
             has_versions: false,
             has_agenda: false,
+            features: BTreeSet::new(),
             plant: None,
         };
         let has_versions = plan.has_programs && rng.random_ratio(2, 3);
-        Self { has_versions, has_agenda: plan.has_programs && rng.random_ratio(2, 3), ..plan }
+        let has_agenda = plan.has_programs && rng.random_ratio(2, 3);
+        let has_features =
+            seed >= FIRST_SEED_WITH_FEATURES && rng.random_ratio(1 + u32::from(has_versions), 3);
+        let features = Feature::ALL.into_iter().filter(|_| has_features && rng.random_ratio(2, 3));
+        Self { has_versions, has_agenda, features: features.collect(), ..plan }
+    }
+
+    /// Returns whether the run uses this feature.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+            && match feature {
+                Feature::Comparisons => self.has_versions,
+                Feature::Quarantine => self.has_programs,
+                Feature::Leases => !self.has_programs,
+                Feature::Room | Feature::RecentReads => true,
+            }
+    }
+
+    /// Returns whether the run uses any feature.
+    pub fn has_features(&self) -> bool {
+        self.features.iter().any(|feature| self.has(*feature))
+    }
+
+    /// Returns this plan with a feature, and with a state machine that has it.
+    #[must_use]
+    pub fn with(mut self, feature: Feature) -> Self {
+        self.features.insert(feature);
+        match feature {
+            Feature::Comparisons => self.with_versions(),
+            Feature::Quarantine => Self { has_programs: true, ..self },
+            Feature::Leases => {
+                Self { has_programs: false, has_versions: false, has_agenda: false, ..self }
+            }
+            Feature::Room | Feature::RecentReads => self,
+        }
     }
 
     /// Returns this plan with programs that have versions.

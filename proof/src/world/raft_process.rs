@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::callers::{Caller, Origin};
 use super::link::Link;
+use super::queue::Time;
 use super::receiving::Reception;
 use super::sending::Sending;
 use super::shadow::Shadow;
@@ -53,6 +54,10 @@ pub struct Log {
 pub struct RaftProcess {
     /// First stage, which contains the second.
     pub entries: DigestEntries,
+    /// When the process began. Its steady clock counts from then.
+    pub started: Time,
+    /// Whether the first stage was told that the machine lacks room.
+    pub lacks_room: bool,
     /// Events for the first stage.
     pub inbox: Vec<EntriesEvent>,
     /// Whether the pipeline is scheduled to run.

@@ -13,6 +13,7 @@ use super::atlas::Atlas;
 use super::clients::Clients;
 use super::coverage::Coverage;
 use super::event::{ClientTimer, Event, Part};
+use super::features::{Feature, Features};
 use super::invariants::Invariants;
 use super::machine::{Attempts, FIRST_VERSION, MachineDisk, Script, Shelf};
 use super::nemesis::Nemesis;
@@ -87,6 +88,7 @@ impl World {
             clients: Clients::new(plan.clients, seed),
             nemesis: Nemesis::new(seed),
             upgrades: Upgrades::new(seed),
+            features: Features::new(seed),
             atlas: Atlas::default(),
             invariants: Invariants::default(),
             coverage: Coverage::default(),
@@ -130,6 +132,11 @@ impl World {
         if self.plan.has_versions {
             self.at(4 * SECOND, Event::Upgrade);
         }
+        for feature in Feature::ALL {
+            if self.plan.has(feature) {
+                self.at(4 * SECOND, Event::Feature(feature));
+            }
+        }
     }
 }
 
@@ -165,6 +172,7 @@ fn new_slot(seed: u64, slot: usize, plan: &Plan, epoch: Instant, rng: &mut super
         wall_offset_ms: 0,
         sync: 2 * MS,
         hangs_until: 0,
+        lacks_room_until: 0,
         restore_ends: 0,
         start_faults: 0,
         needs_new_disk: false,

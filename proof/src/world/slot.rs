@@ -49,6 +49,8 @@ pub struct Slot {
     pub sync: Time,
     /// No sync completes before this time.
     pub hangs_until: Time,
+    /// The machine reports that it has no room until this time.
+    pub lacks_room_until: Time,
     /// Number of restores that the nemesis still has to interrupt.
     pub restore_ends: u32,
     /// Number of raft starts that the nemesis still has to interrupt.

@@ -48,12 +48,11 @@ impl World {
 
     /// Runs both stages on their queued events.
     pub fn run_pipeline(&mut self, slot: usize) {
-        let wall_ms = self.slots[slot].wall_ms(self.now);
         let Some(raft) = &mut self.slots[slot].raft else { return };
         raft.is_scheduled = false;
         let mut events = std::mem::take(&mut raft.inbox);
         let mut commits_events = std::mem::take(&mut raft.commits_inbox);
-        self.run_stage(slot, |stage| stage.handle(&mut events, wall_ms));
+        self.run_first_stage(slot, &mut events);
         self.run_stage(slot, |stage| stage.digest_commits_in_bulk(&mut commits_events));
         while let Some(raft) = &mut self.slots[slot].raft
             && let Some(call) = raft.entries.next_call()
@@ -71,10 +70,21 @@ impl World {
         slot: usize,
         question: impl FnOnce(oneshot::Sender<T>) -> EntriesEvent,
     ) -> Option<T> {
-        let (wall_ms, (reply, mut answer)) =
-            (self.slots[slot].wall_ms(self.now), oneshot::channel());
-        self.run_stage(slot, |stage| stage.handle(&mut vec![question(reply)], wall_ms));
+        let (reply, mut answer) = oneshot::channel();
+        self.run_first_stage(slot, &mut vec![question(reply)]);
         answer.try_recv().ok()
+    }
+
+    /// In runs with features, the steady clock continues during a pause. In the others it counts
+    /// ticks, and so stops as on a suspended machine.
+    fn run_first_stage(&mut self, slot: usize, events: &mut Vec<EntriesEvent>) {
+        let wall_ms = self.slots[slot].wall_ms(self.now);
+        let raft = self.slots[slot].raft.as_ref().filter(|_| self.plan.has_features());
+        let steady_ms = raft.map(|raft| (self.now - raft.started) / MS);
+        self.run_stage(slot, |stage| match steady_ms {
+            Some(steady_ms) => stage.handle_at(events, wall_ms, steady_ms),
+            None => stage.handle(events, wall_ms),
+        });
     }
 
     fn run_stage(&mut self, slot: usize, run: impl FnOnce(&mut DigestEntries) -> EntriesActions) {

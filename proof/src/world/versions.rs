@@ -176,7 +176,8 @@ impl World {
         }
         let begins = if current == target { 0.4 } else { 0.03 };
         // A node that misses an upgrade starts over. With a damaged disk, two nodes would be lost.
-        if !self.nemesis.stopped && self.atlas.damaged().is_none() && rng.random_bool(begins) {
+        let may_begin = self.atlas.damaged().is_none() && !self.features.exceptions.is_skipping();
+        if !self.nemesis.stopped && may_begin && rng.random_bool(begins) {
             self.begin_upgrade(current);
         } else if target == UNFIT_VERSION && rng.random_bool(0.3) {
             self.coverage.count("upgrades to a version that cannot load the state");
@@ -250,7 +251,8 @@ impl World {
         });
     }
 
-    /// Returns whether no member is lost, or may have to start over because it lacks a version.
+    /// Returns whether no member is lost, or may have to start over because it lacks a version or
+    /// its copy differs.
     pub fn can_lose_a_node(&self) -> bool {
         let committed = &self.invariants.committed;
         let is_sound = |slot: &usize| {
@@ -259,7 +261,9 @@ impl World {
             self.shelf(*slot, has_all) == Some(true) && !self.upgrades.is_off(*slot)
         };
         let mut members = committed.newest_membership().into_iter().flat_map(|it| it.nodes.keys());
-        !self.plan.has_versions || members.all(|node| self.places.get(node).is_some_and(is_sound))
+        !self.plan.has_versions
+            || members.all(|node| self.places.get(node).is_some_and(is_sound))
+                && !(0..self.slots.len()).any(|slot| self.has_wrong_copy(slot))
     }
 
     /// Returns whether the cluster has switched to the version of the operator.

@@ -90,10 +90,8 @@ impl<M: Machine, T> Host<M, T> {
     }
 
     /// Saves the state after the entry `index` for a comparison. The inner error says why not.
-    pub(crate) fn comparable(
-        &self,
-        index: u64,
-    ) -> Result<Result<Comparable, String>, MachineError> {
+    #[doc(hidden)]
+    pub fn comparable(&self, index: u64) -> Result<Result<Comparable, String>, MachineError> {
         let applied = self.machine.applied().index;
         if applied != index {
             return Ok(Err(format!("the state machine is at entry {applied}")));

@@ -114,7 +114,7 @@ impl World {
     pub(super) fn check_committed(&mut self, slot: usize, before: &Before) {
         let Some(raft) = &self.slots[slot].raft else { return };
         let (core, mut events) = (raft.entries.raft(), Vec::new());
-        let commit = core.commit_index();
+        let (commit, first_new) = (core.commit_index(), self.invariants.committed.last().next());
         let before = &before.core;
         let led = before.role == RoleName::Leader;
         let committed_in = if led { before.hard_state.term } else { core.hard_state().term };
@@ -142,6 +142,9 @@ impl World {
         }
         for (term, event) in events {
             self.check_event(term, &event);
+        }
+        if self.plan.has_features() {
+            (first_new.0..=self.invariants.committed.last().0).for_each(|at| self.follow_entry(at));
         }
         if let Some(membership) = self.invariants.committed.newest_membership() {
             let places = &self.places;

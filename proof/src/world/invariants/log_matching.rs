@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::hash::Hasher;
 
+use bytes::Bytes;
 use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
@@ -21,6 +22,8 @@ pub struct Written {
     pub digest: u64,
     /// Digest of the state machine's part of a command.
     pub command: Option<u64>,
+    /// The command with its header, if the entry has one.
+    pub payload: Option<Bytes>,
     /// The configuration, if the entry has one.
     pub membership: Option<Box<Membership>>,
     /// The version of a switch, and its first entry if that is not the next one.
@@ -72,6 +75,7 @@ impl Written {
         Self {
             digest: digest_of(payload),
             command: World::command(payload),
+            payload: if let Payload::Command(bytes) = payload { Some(bytes.clone()) } else { None },
             membership,
             switch: decoded.filter(|it| it.kind == Kind::Switch).map(Command::switch),
             time_ms: decoded.map_or(0, |it| it.time_ms),

@@ -28,7 +28,7 @@ use super::World;
 use super::raft_process::RaftProcess;
 use crate::support::invariants;
 
-pub use committed_stays::Committed;
+pub use committed_stays::{Committed, One};
 
 /// Number of committed entries that a new leader is checked for. Earlier ones follow from these.
 const NEWEST: usize = 64;
@@ -120,6 +120,7 @@ impl World {
     /// Checks the state of a state machine.
     pub fn check_state(&mut self, slot: usize, place: (u64, u64)) {
         self.invariants.states.check(slot, place);
+        self.check_leased_keys(slot, place.0);
     }
 
     /// Returns whether durable data is missing on the disk. Panics if the disk is not allowed to

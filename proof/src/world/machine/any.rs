@@ -11,13 +11,19 @@ use protocol::machine::failure::SWITCHING;
 use protocol::machine::versions::Version;
 use state_machine::attachment::Attachment;
 use state_machine::machine::{
-    Agenda, Attempt, Effect, Listed, LogId, Machine, MachineError, Position, RestoreFailure,
+    Agenda, Attempt, Comparable, Effect, Listed, LogId, Machine, MachineError, Position,
+    RestoreFailure,
 };
 
 use super::{MachineDisk, Script, SharedState, Shelf, new_program};
 
 /// Passes all calls on. A program also has what is needed to start another version of it.
-pub struct AnyMachine(pub Box<dyn Machine>, pub Option<(Script, MachineDisk, SharedState)>);
+/// The last field is its version, which names the level of a store.
+pub struct AnyMachine(
+    pub Box<dyn Machine>,
+    pub Option<(Script, MachineDisk, SharedState)>,
+    pub &'static str,
+);
 
 impl AnyMachine {
     fn shelf<T>(&self, with: impl FnOnce(&mut Shelf) -> T) -> Option<T> {
@@ -37,6 +43,10 @@ impl AnyMachine {
 impl Machine for AnyMachine {
     fn name(&self) -> &'static str {
         self.0.name()
+    }
+
+    fn version(&self) -> &'static str {
+        self.2
     }
 
     fn program_version(&self) -> Option<Version> {
@@ -103,6 +113,10 @@ impl Machine for AnyMachine {
 
     fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
         self.0.snapshot()
+    }
+
+    fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
+        self.0.comparable()
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {

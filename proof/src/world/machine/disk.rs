@@ -7,6 +7,7 @@
 //! | crash | the node loses power during an operation, which may or may not take effect |
 //! | full | the next write fails and the process ends; a restore fails |
 //! | erased | an operator moved the data directory away; the disk is empty |
+//! | drift | each write adds a key that other copies lack, until the disk is replaced |
 
 use std::collections::BTreeMap;
 use std::io;
@@ -45,6 +46,8 @@ struct State {
     fault: Option<(u64, MachineFault)>,
     dead: bool,
     full: bool,
+    /// The value that each write adds to the state.
+    drift: Option<Bytes>,
     rng: Rng,
 }
 
@@ -66,6 +69,7 @@ impl MachineDisk {
             fault: None,
             dead: false,
             full: false,
+            drift: None,
             rng,
         })))
     }
@@ -92,6 +96,16 @@ impl MachineDisk {
     /// Sets whether the disk is full.
     pub fn fill(&self, full: bool) {
         self.state().full = full;
+    }
+
+    /// Makes this copy differ from all that have another value, or none.
+    pub fn begin_drift(&self, value: Bytes) {
+        self.state().drift = Some(value);
+    }
+
+    /// Returns the value that makes this copy differ.
+    pub fn drift(&self) -> Option<Bytes> {
+        self.state().drift.clone()
     }
 
     /// Returns whether the machine lost power during an operation.

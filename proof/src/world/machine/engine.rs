@@ -11,11 +11,18 @@ use state_machine::machine::{LogId, MachineError, RestoreFailure};
 use super::super::trace::digest;
 use super::disk::MachineDisk;
 
+/// Only a wrong copy has this key. No client reads it, and the digest leaves it out.
+const DRIFT_KEY: &[u8] = b"drift";
+/// The store expects the index of the last change before each value.
+const DRIFT_INDEX: [u8; 8] = 1_u64.to_le_bytes();
+
 /// Observable state of a state machine.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MachineState {
     /// Digest of the state.
     pub digest: u64,
+    /// Whether the state has a key that correct copies lack.
+    pub is_wrong: bool,
     /// Whether a restore is in progress.
     pub is_restoring: bool,
 }
@@ -65,7 +72,9 @@ impl WorldEngine {
     }
 
     fn show(&self) {
-        self.view.lock().digest = self.digest;
+        let mut view = self.view.lock();
+        view.digest = self.digest;
+        view.is_wrong = matches!(self.memory.get(DRIFT_KEY), Ok(Some(_)));
     }
 
     fn weigh_all(&mut self) {
@@ -91,6 +100,9 @@ impl WorldEngine {
 }
 
 fn weight(key: &[u8], value: &[u8]) -> u64 {
+    if key == DRIFT_KEY {
+        return 0;
+    }
     digest(key).rotate_left(17) ^ digest(value).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
@@ -107,7 +119,10 @@ impl Engine for WorldEngine {
         self.memory.get(key)
     }
 
-    fn write(&mut self, changes: Changes, applied: LogId) -> Result<(), MachineError> {
+    fn write(&mut self, mut changes: Changes, applied: LogId) -> Result<(), MachineError> {
+        if let Some(value) = self.disk.drift() {
+            changes.insert(DRIFT_KEY.into(), Some([&DRIFT_INDEX[..], &value].concat().into()));
+        }
         self.disk.write(changes.clone(), applied)?;
         for (key, change) in &changes {
             let after = change.as_ref().map_or(0, |value| weight(key, value));

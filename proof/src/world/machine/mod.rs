@@ -16,14 +16,14 @@ use protocol::machine::CommandResult;
 use state_machine::attachment::Attachment;
 use state_machine::host::{Host, PinnedSnapshot};
 use state_machine::kv::Kv;
-use state_machine::machine::{Machine as _, MachineError};
+use state_machine::machine::{Machine, MachineError};
 
 use self::any::AnyMachine;
 pub use self::disk::{MachineDisk, MachineFault};
 pub use self::engine::{MachineState, SharedState, WorldEngine};
 pub use self::performer::{Attempts, Begun, EFFECT_FAULTS, LOST_ATTEMPTS};
 use self::program::new_program;
-pub use self::program::{PROGRAM_FAULTS, Script};
+pub use self::program::{PROGRAM_FAULTS, Script, breaks_at};
 pub use self::shelf::{BREAKING_VERSION, FIRST_VERSION, Shelf, UNFIT_VERSION};
 
 /// Identifies the receiver of an answer: start number of raft, and attachment.
@@ -38,20 +38,24 @@ pub struct MachineProcess {
 }
 
 impl MachineProcess {
-    /// Starts with the data on the disk. With a script, the state machine is a program.
+    /// Starts with the data on the disk. With a script, the state machine is a program. A store
+    /// that names no level is one of a release before leases.
     ///
     /// # Errors
     /// The disk returns an error.
-    pub fn start(disk: &MachineDisk, script: Option<&Script>) -> Result<Self, MachineError> {
+    pub fn start(
+        disk: &MachineDisk,
+        script: Option<&Script>,
+        names_level: bool,
+    ) -> Result<Self, MachineError> {
         let view = SharedState::default();
         let setting = script.map(|script| (script.clone(), disk.clone(), view.clone()));
-        let machine = match script {
-            Some(script) => AnyMachine(Box::new(new_program(script, disk, &view)?), setting),
-            None => {
-                AnyMachine(Box::new(Kv::new(WorldEngine::open(disk.clone(), view.clone())?)), None)
-            }
+        let machine: Box<dyn Machine> = match script {
+            Some(script) => Box::new(new_program(script, disk, &view)?),
+            None => Box::new(Kv::new(WorldEngine::open(disk.clone(), view.clone())?)),
         };
-        let host = Host::new(machine, Box::new(disk.clone()))?;
+        let version = if names_level { machine.version() } else { "0.1.0" };
+        let host = Host::new(AnyMachine(machine, setting, version), Box::new(disk.clone()))?;
         Ok(Self { host, pinned: None, view, disk: disk.clone() })
     }
 

@@ -1,6 +1,7 @@
 //! A program as the state machine. The real `Program` talks to the key-value store in memory, which
 //! takes the place of a child process and fails at random.
 
+use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -54,6 +55,8 @@ struct State {
     faults_stopped: bool,
     /// Injected faults that were not counted yet.
     faults: Vec<&'static str>,
+    /// The entries whose commands raise an exception, and whether they have done so.
+    exceptions: BTreeMap<u64, bool>,
     shelf: Option<Shelf>,
     /// `None`: the program has no timers and effects.
     attempts: Option<Attempts>,
@@ -67,6 +70,7 @@ impl Script {
             risk: 0.0,
             faults_stopped: false,
             faults: Vec::new(),
+            exceptions: BTreeMap::new(),
             shelf,
             attempts,
         };
@@ -103,6 +107,21 @@ impl Script {
         std::mem::take(&mut self.state().faults)
     }
 
+    /// Makes the program raise an exception at this entry, if it is a command.
+    pub fn begin_raising(&self, entry: u64) {
+        self.state().exceptions.insert(entry, false);
+    }
+
+    /// Returns whether the program has raised an exception at this entry.
+    pub fn has_raised(&self, entry: u64) -> bool {
+        self.state().exceptions.get(&entry) == Some(&true)
+    }
+
+    /// Lets the program apply this entry again.
+    pub fn end_raising(&self, entry: u64) {
+        self.state().exceptions.remove(&entry);
+    }
+
     /// Injects no more faults.
     pub fn stop_faults(&self) {
         self.state().faults_stopped = true;
@@ -128,6 +147,17 @@ impl Performer for Script {
 }
 
 impl State {
+    /// Returns the first command of a request that raises an exception. It begins at `first`.
+    fn raise(&mut self, first: u64, message: &Message) -> Option<u64> {
+        self.exceptions.range(first..).next()?;
+        let request: Value = serde_json::from_slice(&message.head).ok()?;
+        let commands = request["entries"].as_array()?.iter().filter(|it| it["event"].is_null());
+        let mut indexes = commands.filter_map(|command| command["index"].as_u64());
+        let entry = indexes.find(|index| self.exceptions.contains_key(index))?;
+        self.exceptions.insert(entry, true);
+        Some(entry)
+    }
+
     /// Draws a fault for this request. One fault is often followed by another.
     fn draw(&mut self) -> Option<&'static str> {
         let risk = std::mem::replace(&mut self.risk, 0.001);
@@ -173,7 +203,7 @@ impl Launcher for ScriptedLauncher {
         let missing = || ProgramError::Version("this node has no copy of the version".to_owned());
         let rules = self.script.shelf(|shelf| shelf.launch().ok_or_else(missing)).transpose()?;
         let program = KvProgram::new(engine, self.disk.keeps()).with_rule(rules.map(|it| it.0));
-        let program = program.with_plans(self.script.attempts(|_| 1));
+        let program = program.with_plans(self.script.attempts(|_| 1)).with_comparisons();
         let (script, disk, view) = (self.script.clone(), self.disk.clone(), self.view.clone());
         Ok(RunningProgram { program, rules, script, disk, view })
     }
@@ -192,11 +222,16 @@ pub struct RunningProgram {
     view: SharedState,
 }
 
+/// Returns whether [`BREAKING_VERSION`] ends at this entry.
+pub fn breaks_at(index: u64) -> bool {
+    index.is_multiple_of(64)
+}
+
 /// Returns whether a request has an entry at which [`BREAKING_VERSION`] ends.
 fn breaks(message: &Message) -> bool {
     let request: Value = serde_json::from_slice(&message.head).unwrap_or_default();
     let mut entries = request["entries"].as_array().into_iter().flatten();
-    entries.any(|entry| entry["index"].as_u64().is_some_and(|index| index % 64 == 0))
+    entries.any(|entry| entry["index"].as_u64().is_some_and(breaks_at))
 }
 
 impl Conversation for RunningProgram {
@@ -213,7 +248,11 @@ impl Conversation for RunningProgram {
             return Err(ProgramError::Closed("output"));
         }
         let first = self.program.applied() + 1;
-        let mut answer = self.program.answer(&message.head).into_bytes();
+        let answer = match script.raise(first, message) {
+            Some(entry) => json!({"id": id, "error": "KeyError", "entry": entry}).to_string(),
+            None => self.program.answer(&message.head),
+        };
+        let mut answer = answer.into_bytes();
         if let (Some(shelf), Some(rules), "apply") = (&mut script.shelf, self.rules, op) {
             shelf.applied.push((rules, first..=self.program.applied()));
         }

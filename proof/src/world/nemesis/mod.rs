@@ -10,6 +10,7 @@ use rand::RngExt;
 
 use super::World;
 use super::event::{Event, FaultEnd, Part};
+use super::features::Feature;
 use super::machine::MachineFault;
 use super::network::Conditions;
 use super::queue::{MS, SECOND};
@@ -187,7 +188,8 @@ impl World {
         self.slots[slot].is_up(part)
     }
 
-    fn end_partition_later(&mut self) {
+    /// Restores all links after some time, unless a newer partition follows.
+    pub fn end_partition_later(&mut self) {
         self.nemesis.cuts += 1;
         let lasts = self.nemesis.rng.random_range(200 * MS..5 * SECOND);
         self.at(lasts, Event::FaultEnd(FaultEnd::Network(self.nemesis.cuts)));
@@ -256,8 +258,9 @@ impl World {
     }
 
     fn fault_clock_jump(&mut self) -> bool {
-        // Only a majority of the clocks moves the cluster's time, and so the timers.
-        if self.plan.has_agenda && self.nemesis.rng.random_bool(0.6) {
+        // Only a majority of the clocks moves the cluster's time, and so timers and leases.
+        let has_deadlines = self.plan.has_agenda || self.plan.has(Feature::Leases);
+        if has_deadlines && self.nemesis.rng.random_bool(0.6) {
             let jump = self.nemesis.rng.random_range(-60_000..30_000);
             self.slots.iter_mut().for_each(|slot| slot.wall_offset_ms = jump);
             return true;
