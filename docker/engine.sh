@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Docker engine and image of scripts/scenarios/e2e-docker.sh and scripts/scenarios/soak.sh. They define `work`, a
+# Docker engine and image of e2e-docker.sh and soak.sh in scripts/scenarios. They define `work`, a
 # temporary directory, and `skip`, which ends the script and prints a reason.
 
 work=${work:?} engine='' forwarding=''

@@ -1,5 +1,5 @@
 //! Runs the load of `raft-client bench` against etcd's API, the bare log or our HTTP port, with the
-//! same clients, clocks and histograms. `scripts/bench/bench.sh` and `scripts/bench/etcd-api-bench.sh` run it.
+//! same clients, clocks and histograms. The scripts in `scripts/bench` run it.
 
 mod bare_log;
 mod etcd;
