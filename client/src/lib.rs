@@ -36,9 +36,11 @@
 //! | [`command`] | the command `raft-client` |
 
 mod backoff;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod bench;
 mod changes;
 mod client;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod command;
 mod connections;
 mod endpoint_selector;
@@ -50,6 +52,9 @@ mod operation;
 mod options;
 mod quarantine;
 mod recent;
+#[cfg(test)]
+#[path = "../../proof/tests/messages/recorded.rs"]
+mod recorded;
 mod renewal;
 mod retry;
 mod retry_rules;

@@ -49,6 +49,7 @@ pub(crate) fn check(nodes: &[NodeStatus], index: u64) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     fn node(id: &str, role: &str, highest_applied_index: u64) -> NodeStatus {
         NodeStatus {
@@ -85,5 +86,19 @@ mod tests {
         assert!(is_good.contains("no node reports"), "{is_good}");
         let never_ran = refusal(|nodes| nodes[2].machine_type.clear());
         assert!(never_ran.contains("node3 may have applied it"), "{never_ran}");
+    }
+
+    #[test]
+    fn recorded_leader_decides_and_recorded_program_must_name_the_entry() {
+        let with_type = |name| {
+            refusal(|nodes| {
+                sentence("role/leader").clone_into(&mut nodes[0].role);
+                for node in nodes {
+                    (node.machine_type, node.poison_index) = (sentence(name).to_owned(), 0);
+                }
+            })
+        };
+        assert_eq!(with_type("type/store"), "");
+        assert!(with_type("type/program").starts_with("no node reports"));
     }
 }

@@ -94,10 +94,7 @@ impl Client {
                     return answer.map(|answer| answer.map(RecentAnswer::from));
                 }
                 let answer = client.recent_query(context, request).await;
-                let has_failed = matches!(
-                    &answer,
-                    Ok(Err(QueryError::Unavailable { reason })) if !reason.ends_with(NO_LEADER)
-                );
+                let has_failed = matches!(&answer, Ok(Err(error)) if may_be_from_copy(error));
                 is_suspect.store(has_failed, Ordering::Relaxed);
                 answer
             }
@@ -107,5 +104,24 @@ impl Client {
         let result = decode(&answer_of(answer.outcome)?.unwrap_or_default())?;
         let answer = Answer { read_index: answer.read_index, result };
         Ok(Recent { answer, stale: Duration::from_millis(stale_ms) })
+    }
+}
+
+/// Whether the query may have broken the copy that was asked.
+fn may_be_from_copy(error: &QueryError) -> bool {
+    matches!(error, QueryError::Unavailable { reason } if !reason.ends_with(NO_LEADER))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recorded::sentence;
+
+    #[test]
+    fn recorded_lack_of_a_leader_does_not_blame_the_query() {
+        for (name, expected) in [("refusal/no-leader", false), ("status/ended", true)] {
+            let error = QueryError::Unavailable { reason: sentence(name).to_owned() };
+            assert_eq!(may_be_from_copy(&error), expected, "{name}");
+        }
     }
 }

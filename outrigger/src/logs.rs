@@ -124,6 +124,7 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+    use crate::recorded::sentence;
 
     #[test]
     fn follower_returns_each_complete_line_once() {
@@ -168,5 +169,17 @@ mod tests {
         assert_eq!(message_of(line, "program"), Some("Traceback: a program: b"));
         assert_eq!(message_of(line, "raft"), None);
         assert_eq!(message_of("program: x", "program"), None);
+    }
+
+    #[test]
+    fn recorded_lines_of_a_state_machine_are_recognised() {
+        let mut output = ProgramOutput::default();
+        let shown = ["log/output", "log/failed", "log/output", "log/breaks"]
+            .map(|name| output.look_at(&format!("2026-12-22T16:00:00Z  WARN {}", sentence(name))));
+        let advice = sentence("log/breaks").split_once(": ").map(|(_target, text)| text);
+        assert_eq!(
+            shown.each_ref().map(Option::as_deref),
+            [Some("ValueError"), None, None, advice]
+        );
     }
 }

@@ -31,6 +31,9 @@ mod node;
 mod notify;
 mod ports;
 mod readiness;
+#[cfg(test)]
+#[path = "../../proof/tests/messages/recorded.rs"]
+mod recorded;
 mod save;
 mod signals;
 mod supervisor;

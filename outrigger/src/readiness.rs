@@ -147,10 +147,7 @@ pub(crate) async fn wait_for_starting(cluster: &Description) {
             .filter(|status| is_normal(&status.state_machine))
             .filter(|status| problem_of(status).is_some() || is_busy(status))
             .collect();
-        let program_starts =
-            starting.iter().any(|status| status.state_machine == failure::STARTING);
-        let limit = if program_starts { PROGRAM_START_LIMIT } else { START_LIMIT };
-        if starting.is_empty() || catch_up.stalled() >= limit {
+        if starting.is_empty() || catch_up.stalled() >= start_limit(&starting) {
             return;
         }
         for status in &starting {
@@ -158,6 +155,11 @@ pub(crate) async fn wait_for_starting(cluster: &Description) {
         }
         tokio::time::sleep(START_INTERVAL).await;
     }
+}
+
+fn start_limit(starting: &[NodeStatus]) -> Duration {
+    let program_starts = starting.iter().any(|status| status.state_machine == failure::STARTING);
+    if program_starts { PROGRAM_START_LIMIT } else { START_LIMIT }
 }
 
 /// A member that does not work.
@@ -260,8 +262,9 @@ fn failed_process(cluster: &Description) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     #[test]
     fn long_command_does_not_make_a_node_broken() {
@@ -293,5 +296,92 @@ mod tests {
     fn number_of_voters_is_odd() {
         let voters: Vec<_> = (1..=7).map(expected_voters).collect();
         assert_eq!(voters, [1, 1, 3, 3, 5, 5, 5]);
+    }
+
+    pub(crate) fn node(processes: Vec<crate::control::ProcessDescription>) -> NodeDescription {
+        NodeDescription {
+            name: "node1".to_owned(),
+            directory: "/no/such/node".into(),
+            address: [127, 0, 0, 1].into(),
+            port_base: 0,
+            raft_port: None,
+            key_file: "key".into(),
+            program: Vec::new(),
+            executable: None,
+            working_directory: None,
+            processes,
+        }
+    }
+
+    fn with_machine(name: &str) -> NodeStatus {
+        NodeStatus {
+            leader: Some(protocol::client::LeaderHint { node: 1, address: "h:1".to_owned() }),
+            state_machine: sentence(name).to_owned(),
+            ..NodeStatus::default()
+        }
+    }
+
+    #[test]
+    fn recorded_states_decide_when_a_program_has_failed() {
+        let long_ago = Instant::now().checked_sub(2 * PROGRAM_FAILS_AFTER).unwrap();
+        let waits = [
+            Readiness::new(),
+            Readiness { since: long_ago, ..Readiness::new() },
+            Readiness { since: long_ago, failing_since: Some(long_ago), ..Readiness::new() },
+        ];
+        let (at_once, after_the_start, if_it_lasts, never) = (Some(0), Some(1), Some(2), None);
+        for (name, expected) in [
+            ("failure/bad-snapshot", at_once),
+            ("failure/cannot-start", at_once),
+            ("failure/not-a-program", at_once),
+            ("status/wrong-machine", at_once),
+            ("failure/ended", after_the_start),
+            ("failure/no-copy", if_it_lasts),
+            ("failure/ended-at-entry", never),
+            ("failure/ended-at-entries", never),
+            ("status/ended", never),
+            ("status/starting", never),
+        ] {
+            let (status, node) = (with_machine(name), node(Vec::new()));
+            let fails = waits.iter().position(|it| it.program_failure(&status, &node).is_some());
+            assert_eq!(fails, expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn recorded_states_decide_whether_a_node_serves_and_how_long_it_may_start() {
+        for (name, serves, limit) in [
+            ("status/attached", true, START_LIMIT),
+            ("status/busy", true, START_LIMIT),
+            ("status/busy-with-snapshot", true, START_LIMIT),
+            ("status/attaching", false, START_LIMIT),
+            ("status/starting", false, PROGRAM_START_LIMIT),
+        ] {
+            let status = with_machine(name);
+            assert_eq!(
+                (problem_of(&status).is_none(), start_limit(&[status])),
+                (serves, limit),
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn recorded_exit_of_a_state_machine_is_recognised() {
+        let process = crate::control::ProcessDescription {
+            program: Program::StateMachine,
+            pid: None,
+            state: ProcessState::Waiting,
+            last_exit: sentence("exit/stopped").to_owned(),
+            last_exit_code: 0,
+        };
+        let cluster = Description {
+            supervisor: 0,
+            directory: "/no/such".into(),
+            is_whole_cluster: true,
+            stop_grace: Duration::ZERO,
+            nodes: vec![node(vec![process])],
+        };
+        assert!(failed_process(&cluster).unwrap().contains("ended by itself"));
     }
 }

@@ -159,6 +159,7 @@ mod tests {
         }
         let rows = activity.commands("n", true);
         assert_eq!((rows.len(), rows[0].index), (MAX_ROWS + 1, Some(999)));
+        assert_eq!(rows[0].outcome, crate::recorded::sentence("outcome/applied"));
         assert!(rows[0].command.starts_with("PUT a üü") && rows[0].command.ends_with("ü…"));
         let CommandRow { command, outcome, answer, .. } = &rows[MAX_ROWS];
         assert_eq!([command, outcome, answer], ["INCR a 1", "refused", "no"]);

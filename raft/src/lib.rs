@@ -33,6 +33,7 @@
 //! ```
 //!
 //! `examples/embedded_core.rs` runs three cores. The crate `replica` adds network and disk.
+//! Only [`consensus`] and [`settings`] are meant for users; see `docs/rust-api.md`.
 //!
 //! A module imports only from the modules below it:
 //!
@@ -55,23 +56,37 @@
 //! [`process::run`] connects all parts.
 
 mod activity;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod backoff;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod command;
 pub mod consensus;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod counters;
 mod decisions;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod fatal;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod network;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod offline;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod pipeline;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod process;
+#[cfg(test)]
+#[path = "../../proof/tests/messages/recorded.rs"]
+mod recorded;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod session;
 pub mod settings;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod wal;
 
 // These two are declared here, because released programs also use their paths for higher modules.
 
 /// Who this node is, and who belongs to the cluster. The configuration in the log decides that.
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod membership {
     pub mod autopilot;
     pub mod identity;
@@ -89,6 +104,7 @@ pub mod membership {
 }
 
 /// The files that replace the beginning of the log.
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod snapshots {
     pub mod continuity;
     pub mod rate_limiter;

@@ -23,26 +23,38 @@
 //! To write your own state machine in Rust, begin with [`state`]. If it has files of its own,
 //! implement [`machine::Machine`], as [`register`] does, and pass it to [`open_and_serve`].
 
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod attachment;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod bindings;
 mod checksum;
 mod crash_point;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod daemon;
 mod files;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod host;
 pub mod kv;
 pub mod machine;
 mod process;
+#[cfg(test)]
+#[path = "../../proof/tests/messages/recorded.rs"]
+mod recorded;
 pub mod register;
 mod repair;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod server;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod settings;
 pub mod state;
 #[cfg(test)]
 mod test_support;
 mod versions;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod worker;
 
 pub use process::{main, open_and_serve, serve};
+#[cfg_attr(not(clippy), doc(hidden))]
 pub use versions::executable::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, has_versions};
+#[cfg_attr(not(clippy), doc(hidden))]
 pub use versions::service::LOAD_VARIABLE;

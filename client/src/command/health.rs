@@ -115,6 +115,7 @@ fn failed_process(status: &NodeStatus) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     fn status(cluster: bool, state_machine: &str, member: &str) -> NodeStatus {
         NodeStatus {
@@ -141,6 +142,21 @@ mod tests {
             (false, "detached", "refused", Some("member: refused")),
         ] {
             assert_eq!(failed_process(&status(cluster, machine, member)).as_deref(), expected);
+        }
+    }
+
+    #[test]
+    fn recorded_states_decide_whether_a_restart_can_help() {
+        for (name, helps) in [
+            ("status/attached", false),
+            ("status/busy", false),
+            ("status/busy-with-snapshot", false),
+            ("status/switching", false),
+            ("status/absent", true),
+            ("status/stuck", true),
+        ] {
+            let status = status(true, sentence(name), sentence("member/connected"));
+            assert_eq!(failed_process(&status).is_some(), helps, "{name}");
         }
     }
 }

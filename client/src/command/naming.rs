@@ -131,6 +131,7 @@ fn list(members: &[&MemberStatus]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     fn member(name: &str, id: &str, port: u16, configured: &str, state: &str) -> MemberStatus {
         MemberStatus {
@@ -197,5 +198,12 @@ mod tests {
         let text = "(host:6004: node 00000000000000a1 is down; ghost:6004: no)".to_owned();
         let expected = "(m72 at host:6004: node m72 (00000000000000a1) is down; ghost:6004: no)";
         assert_eq!(with_names(text, &members), expected);
+    }
+
+    #[test]
+    fn name_means_the_node_with_the_recorded_state_of_the_living() {
+        let dead = member("node1", "00000000000000a1", 6004, "voter", "dead");
+        let living = member("node1", "00000000000000a2", 6004, "voter", sentence("state/alive"));
+        assert_eq!(find(&[dead, living], "node1").unwrap(), 0xa2);
     }
 }

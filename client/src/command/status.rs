@@ -289,6 +289,7 @@ fn applied(status: &NodeStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     #[test]
     fn sluggish_state_machine_is_not_shown_as_failing() {
@@ -297,5 +298,30 @@ mod tests {
         let told = ("h:1".parse().unwrap(), Ok(Told::new(status, Details::default())));
         let text = table_of_statuses(&[told], &[]);
         assert!(text.contains(busy) && !text.contains("fails"), "{text}");
+    }
+
+    #[test]
+    fn recorded_states_decide_what_the_table_shows() {
+        let status = |state_machine: &str| NodeStatus {
+            state_machine: state_machine.to_owned(),
+            ..NodeStatus::default()
+        };
+        assert!(!has_long_text(&status(sentence("status/busy-with-snapshot"))));
+        assert!(has_long_text(&status(sentence("status/stuck"))));
+        assert_eq!(applied(&status(sentence("status/attached"))), "0");
+        assert_eq!(applied(&status(sentence("status/ended"))), "-");
+    }
+
+    #[test]
+    fn summary_believes_the_recorded_leader_and_no_refused_node() {
+        let told = |name: &str, term| {
+            let leader = Some(protocol::client::LeaderHint { node: 1, address: "h:1".to_owned() });
+            let (role, name) = (sentence(name).to_owned(), name.to_owned());
+            let status = NodeStatus { name, role, term, leader, ..NodeStatus::default() };
+            Told::new(status, Details { health: Some(Health::default()), ..Details::default() })
+        };
+        let text =
+            summary(&[&told("role/leader", 1), &told("role/learner", 1), &told("role/refused", 2)]);
+        assert!(text.starts_with("role/leader leads"), "{text}");
     }
 }

@@ -172,6 +172,7 @@ mod tests {
     use protocol::client::overview::{LogLine, NodeRow};
 
     use super::*;
+    use crate::recorded::sentence;
 
     #[test]
     fn text_of_users_cannot_steer_the_terminal() {
@@ -187,5 +188,14 @@ mod tests {
         let screen = lines(&all, 0).concat();
         assert!(!screen.contains(char::is_control) && screen.contains("·▁█ 80"), "{screen}");
         assert_eq!(screen.matches(r"a\u{1b}[2J\nb").count(), 7, "{screen}");
+    }
+
+    #[test]
+    fn recorded_outcome_counts_as_applied() {
+        let (outcome, command, answer) =
+            (sentence("outcome/applied").to_owned(), "sell".to_owned(), "7".to_owned());
+        let commands = vec![CommandRow { outcome, command, answer, ..CommandRow::default() }];
+        let screen = lines(&Overview { commands, ..Overview::default() }, 0).concat();
+        assert!(screen.contains("sell → 7") && !screen.contains("NOT APPLIED"), "{screen}");
     }
 }

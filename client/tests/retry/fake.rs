@@ -51,6 +51,7 @@ pub(crate) struct State {
     pub(crate) failing_queries: VecDeque<QueryError>,
     pub(crate) failing_operations: VecDeque<OperationError>,
     members: Vec<MemberStatus>,
+    pub(crate) role: Option<&'static str>,
     leader: Option<LeaderHint>,
     pub(crate) sessions: u64,
     pub(crate) connections: u64,
@@ -215,12 +216,12 @@ impl ClientService for Connection {
     }
 
     async fn status(self, _: Context) -> NodeStatus {
-        let leader = self.state.lock().unwrap().leader.clone();
+        let state = self.state.lock().unwrap();
         NodeStatus {
             name: "fake".to_owned(),
             id: "0000000000000001".to_owned(),
-            role: "follower".to_owned(),
-            leader,
+            role: state.role.unwrap_or("follower").to_owned(),
+            leader: state.leader.clone(),
             machine_type: "kv".to_owned(),
             state_machine: "attached".to_owned(),
             member: "connected".to_owned(),

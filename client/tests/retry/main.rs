@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used, reason = "a failed helper must fail its test")]
 
 mod fake;
+#[path = "../../../proof/tests/messages/recorded.rs"]
+mod recorded;
 
 use std::iter::repeat_n;
 use std::sync::Arc;
@@ -571,4 +573,11 @@ async fn given_number_of_another_command_is_refused_not_unknown() {
     let repeating = client(&[&node]).repeating(CommandId { session: 42, sequence: 7 });
     let error = repeating.submit(command()).await.unwrap_err().to_string();
     assert!(error.starts_with("refused: sequence 7 was used for another command"), "{error}");
+}
+
+#[tokio::test]
+async fn client_finds_the_node_with_the_recorded_role_of_the_leader() {
+    let leader = Fake::with(|node| node.role = Some(recorded::sentence("role/leader"))).await;
+    let follower = Fake::start().await.knowing(&leader, false);
+    assert_eq!(client(&[&follower]).leader().await.unwrap().0, leader.endpoint);
 }

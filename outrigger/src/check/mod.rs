@@ -222,3 +222,16 @@ fn read_lines(path: &Path) -> Result<Vec<Bytes>, CommandError> {
     }
     Ok(lines().filter(|line| !line.is_empty()).map(Bytes::copy_from_slice).collect())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recorded::sentence;
+
+    #[test]
+    fn recorded_answers_of_helper_files_are_recognised() {
+        assert!(is_from_helper(sentence("helper/result")));
+        assert!(is_from_helper(&format!("{REFUSED}{}", sentence("helper/state"))));
+        assert!(!is_from_helper(&format!("{REFUSED}sold out")));
+    }
+}

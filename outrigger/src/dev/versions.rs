@@ -50,6 +50,17 @@ impl FirstSwitch {
         state: State,
     ) -> Result<State, CommandError> {
         let nodes = nodes::ask_all(cluster).await;
+        let is_ready = matches!(state, State::Ready { .. });
+        let is_any_missing = is_ready && nodes::is_any_missing(cluster, &nodes).await;
+        self.judge(&nodes, is_any_missing, state)
+    }
+
+    fn judge(
+        &mut self,
+        nodes: &[Node],
+        is_any_missing: bool,
+        state: State,
+    ) -> Result<State, CommandError> {
         let refusal = nodes.iter().find_map(|node| {
             let Stage::Refused(reason) = &node.program.stage else { return None };
             Some(reason.trim_end())
@@ -60,7 +71,7 @@ impl FirstSwitch {
                 invoked_as()
             )));
         }
-        let is_pending = refusal.is_none() && is_pending(&nodes);
+        let is_pending = refusal.is_none() && is_pending(nodes);
         let has_version = nodes.iter().any(|node| node.program.cluster.is_some());
         let changed = nodes.iter().find_map(|node| {
             let (old, new) = node.program.cluster.zip(node.program.offer)?;
@@ -71,7 +82,7 @@ impl FirstSwitch {
             print(&format!("The program has changed. Switching from version {old} to {new}…\n"));
         }
         let is_ready = matches!(state, State::Ready { .. });
-        if is_ready && (is_pending || nodes::is_any_missing(cluster, &nodes).await) {
+        if is_ready && (is_pending || is_any_missing) {
             return Ok(State::Starting(
                 "the nodes have not agreed on a version of the program".to_owned(),
             ));
@@ -82,7 +93,7 @@ impl FirstSwitch {
                 return Ok(State::Starting(failure.clone()));
             }
             // It has missed upgrades, and starts over by itself.
-            (State::Failed(failure), _) if failure.contains(NO_COPY) && all_have_newest(&nodes) => {
+            (State::Failed(failure), _) if failure.contains(NO_COPY) && all_have_newest(nodes) => {
                 return Ok(State::Starting(failure.clone()));
             }
             // `upgrade` needs a cluster that runs.
@@ -104,7 +115,7 @@ impl FirstSwitch {
                     "The files of the program are refused, so the cluster keeps its version:\n{reason}\n"
                 ));
             }
-            (State::Ready { .. }, None) => self.conclude(&nodes, changed.is_some()),
+            (State::Ready { .. }, None) => self.conclude(nodes, changed.is_some()),
             _ => {}
         }
         Ok(state)
@@ -143,4 +154,53 @@ fn is_pending(nodes: &[Node]) -> bool {
         Stage::Waits { .. } => agree,
         Stage::Current | Stage::Refused(_) | Stage::Unversioned => node.is_switching(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::machine::versions::{Offer, ProgramStatus, Version};
+
+    use super::*;
+    use crate::readiness;
+    use crate::recorded::sentence;
+
+    /// It runs the cluster's version 1, and its files have the version `files`.
+    fn node(files: u64, stage: Stage) -> Node {
+        let offer =
+            Offer { version: Version(files), recompute: false, by_operator: false, number: 0 };
+        let (cluster, running) = (Some(Version(1)), Some(Version(1)));
+        Node {
+            description: readiness::tests::node(Vec::new()),
+            status: raft_client::NodeStatus::default(),
+            program: ProgramStatus { cluster, running, offer: Some(offer), stage },
+            cannot_run: None,
+        }
+    }
+
+    /// Returns what `dev` does after a failure with this text.
+    fn after(name: &str, node: Node) -> &'static str {
+        match FirstSwitch::default().judge(&[node], false, State::Failed(sentence(name).to_owned()))
+        {
+            Ok(State::Starting(_)) => "waits",
+            Ok(_) => "fails",
+            Err(error) if error.to_string().contains("To end them") => "advises to stop",
+            Err(_) => "advises to upgrade",
+        }
+    }
+
+    #[test]
+    fn recorded_texts_decide_what_follows_a_failure_at_the_start() {
+        let refused = |name| node(2, Stage::Refused(sentence(name).to_owned()));
+        assert_eq!(after("failure/ended", refused("offer/other-program")), "advises to stop");
+        assert_eq!(after("failure/ended", refused("offer/no-snapshot")), "advises to upgrade");
+        assert_eq!(after("failure/ended", refused("failure/changed-file")), "advises to upgrade");
+        assert_eq!(after("failure/ended", refused("failure/ended")), "fails");
+        assert_eq!(after("failure/no-copy", node(1, Stage::Current)), "waits");
+        assert_eq!(after("failure/no-copy", node(2, Stage::Current)), "advises to upgrade");
+        assert_eq!(after("failure/ended", node(1, Stage::Current)), "fails");
+
+        let mut switching = node(1, Stage::Current);
+        sentence("status/switching").clone_into(&mut switching.status.state_machine);
+        assert_eq!(after("failure/ended", switching), "waits");
+    }
 }

@@ -25,7 +25,7 @@ pub(crate) struct Node {
     pub(crate) status: NodeStatus,
     pub(crate) program: ProgramStatus,
     /// The version that it must run, if that does not start.
-    pub(super) cannot_run: Option<Version>,
+    pub(crate) cannot_run: Option<Version>,
 }
 
 /// The cluster's version, and that of the files.

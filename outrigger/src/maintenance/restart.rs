@@ -1,7 +1,7 @@
 //! Restarts the nodes of this machine, one after the other.
 
 use std::fs;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use protocol::machine::KV_TYPE;
 use protocol::settings::Program;
@@ -158,12 +158,37 @@ fn wait_until_ready(
         if let Ok(status) = runtime.block_on(status) {
             catch_up.observe(&status, wanted);
         }
-        let has_failed = reason.contains("cannot start")
-            || reason.contains("each time")
-            || reason.contains(PROGRAM_ENDED) && started.elapsed() > PROGRAM_FAILS_AFTER;
-        if has_failed || catch_up.stalled() > STALL_LIMIT {
+        if has_failed(&reason, started.elapsed()) || catch_up.stalled() > STALL_LIMIT {
             return Ok(Some(catch_up.explain(&reason)));
         }
         pause(INTERVAL);
+    }
+}
+
+/// Whether it is useless to wait longer for a node that is not ready for this reason.
+fn has_failed(reason: &str, waited: Duration) -> bool {
+    reason.contains("cannot start")
+        || reason.contains("each time")
+        || reason.contains(PROGRAM_ENDED) && waited > PROGRAM_FAILS_AFTER
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recorded::sentence;
+
+    #[test]
+    fn recorded_states_decide_when_an_upgrade_gives_up() {
+        for (name, expected) in [
+            ("failure/cannot-start", [true, true]),
+            ("status/stuck", [true, true]),
+            ("failure/ended", [false, true]),
+            ("status/ended", [false, false]),
+            ("status/starting", [false, false]),
+        ] {
+            let gives_up =
+                [Duration::ZERO, Duration::MAX].map(|waited| has_failed(sentence(name), waited));
+            assert_eq!(gives_up, expected, "{name}");
+        }
     }
 }

@@ -127,6 +127,7 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     #[test]
     fn repeated_work_is_no_reason_to_wait() {
@@ -144,6 +145,33 @@ mod tests {
         ] {
             let work = progress.work(machine, applied, 9, now);
             assert_eq!(work.is_some(), waits, "{machine} {applied}");
+        }
+    }
+
+    #[test]
+    fn recorded_states_are_normal_or_work_or_a_failure() {
+        let catching_up = Some("catching up: entry 1 of 9");
+        for (name, expected, work) in [
+            ("status/attached", true, catching_up),
+            ("status/busy", true, catching_up),
+            ("status/restoring-snapshot", true, Some("restoring the snapshot at index 3")),
+            (
+                "status/restoring-cluster",
+                true,
+                Some("restoring the state of the old cluster, up to entry 7: at entry 1"),
+            ),
+            ("status/not-connected", true, None),
+            ("status/absent", true, None),
+            ("status/starting", true, None),
+            ("status/attaching", true, None),
+            ("status/behind", true, None),
+            ("status/switching", true, None),
+            ("status/ended", false, None),
+            ("status/stuck", false, None),
+        ] {
+            let (machine, now) = (sentence(name), Instant::now());
+            assert_eq!(is_normal(machine), expected, "{name}");
+            assert_eq!(Progress::new(9, now).work(machine, 1, 9, now).as_deref(), work, "{name}");
         }
     }
 }

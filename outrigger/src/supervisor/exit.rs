@@ -49,3 +49,14 @@ impl fmt::Display for Exit {
         write!(f, "exit code {}: {meaning}", self.code())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recorded::sentence;
+
+    #[test]
+    fn exit_code_0_is_said_as_recorded() {
+        assert_eq!(Exit(ExitStatus::default()).to_string(), sentence("exit/stopped"));
+    }
+}

@@ -232,6 +232,7 @@ pub fn gossip_members(view: &View, ours: Option<u128>) -> Vec<GossipMember> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     fn seen(
         id: u64,
@@ -298,5 +299,35 @@ mod tests {
         let gossip_view = watch::Sender::new(shared.gossip_view.borrow().clone());
         publish(&shared.node, &gossip_view, &shared.inbox, CONNECTED, &view).await;
         assert_eq!(shared.node.named(NodeId(10)), "m1/000000000000000a");
+    }
+
+    #[tokio::test]
+    async fn recorded_tags_are_said_and_recognised() {
+        let (_dir, shared, _events) = crate::network::server::Shared::for_tests();
+        for (name, is_refused) in [("tag/raft", false), ("tag/refused", true)] {
+            shared.node.is_refused.store(is_refused, Ordering::Relaxed);
+            assert_eq!(tags(&shared.node, None).role, sentence(name));
+            let mut member = seen(1, Some(10), None, State::Alive);
+            sentence(name).clone_into(&mut member.tags.role);
+            let view = View { members: vec![member], ..View::default() };
+            assert_eq!(gossip_members(&view, None)[0].alive, !is_refused, "{name}");
+        }
+    }
+
+    #[test]
+    fn recorded_states_of_gossip_are_said_and_recognised() {
+        let status = member_status(&seen(1, Some(10), None, State::Alive));
+        assert_eq!(
+            [status.state, status.configured],
+            ["state/alive", "configured/none"].map(sentence)
+        );
+        for (name, said) in [("member/connected", CONNECTED), ("member/not-used", MEMBER_NOT_USED)]
+        {
+            assert_eq!(said, sentence(name));
+            assert!(
+                GossipView { member: sentence(name).into(), ..GossipView::default() }
+                    .is_connected()
+            );
+        }
     }
 }

@@ -181,3 +181,27 @@ async fn show_as_not_ready(
         shown.send_replace(status);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recorded::sentence;
+
+    #[tokio::test]
+    async fn load_is_said_as_recorded() {
+        let machine = sentence("status/attached").into();
+        let (real, mut status) =
+            watch::channel(CommitsStatus { machine, ..CommitsStatus::default() });
+        let (inbox, mut events) = mpsc::channel(1);
+        let (snapshot_requests, stop) = (mpsc::channel(1).0, watch::Sender::new(false));
+        let mut tasks = JoinSet::new();
+        Replay { last: Index(7), snapshot_requests, stop, inbox }.spawn(
+            &mut tasks,
+            &mut events,
+            &mut status,
+        );
+        real.send_modify(|it| it.applied = Index(1));
+        status.changed().await.unwrap();
+        assert_eq!(&*status.borrow().machine, sentence("status/restoring-cluster"));
+    }
+}

@@ -130,6 +130,7 @@ impl Failures {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     #[test]
     fn pauses_grow_until_the_program_is_stable() {
@@ -209,5 +210,24 @@ mod tests {
         (0..POISON_FAILURES).for_each(|_| failures.blame(Some(7..=7)));
         failures.add(Instant::now(), None, "cannot start");
         assert_eq!(failures.poison(), None);
+    }
+
+    #[test]
+    fn failures_are_said_as_recorded() {
+        let (program, source) = ("/no/such/program".to_owned(), rustix::io::Errno::NOENT.into());
+        let cannot_start = ProgramError::CannotStart { program, source };
+        assert_eq!(cannot_start.to_string(), sentence("failure/cannot-start"));
+        let ended = || {
+            let status = std::os::unix::process::ExitStatusExt::from_raw(3 << 8);
+            ProgramError::Ended { status, last_error: "ValueError".to_owned() }
+        };
+        assert_eq!(ended().to_string(), sentence("failure/ended"));
+        let raised = ProgramError::Raised { entry: 1, text: "KeyError".to_owned() };
+        for (error, name) in [(ended(), "failure/ended-at-entries"), (raised, "failure/raised")] {
+            let (mut failures, now) = (Failures::default(), Instant::now());
+            let reason = failures.of_apply(error, Some(1..=2));
+            failures.add(now, Some(now), &reason);
+            assert_eq!(failures.waits(now).as_deref(), Some(sentence(name)));
+        }
     }
 }

@@ -361,6 +361,7 @@ fn copy(manifest: &Manifest, from: &[PathBuf], to: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     #[test]
     fn copy_has_the_old_files_and_finds_everything_else() {
@@ -403,5 +404,15 @@ mod tests {
         }
         assert_eq!(shelf.versions().len(), KEPT_VERSIONS + 1);
         assert!(shelf.is_intact(needed) && path("app/lib/prices").exists());
+    }
+
+    #[test]
+    fn version_that_cannot_run_is_said_as_recorded() {
+        let (version, file) = (Version(2), "rules.py".into());
+        assert_eq!(ShelfError::Missing(version).to_string(), sentence("failure/no-copy"));
+        assert_eq!(
+            ShelfError::Mixed { version, file }.to_string(),
+            sentence("failure/changed-file")
+        );
     }
 }

@@ -71,3 +71,23 @@ impl Panic {
         Some(first.parse().ok()?..=last.parse().ok()?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recorded::sentence;
+    use crate::register::Register;
+    use crate::test_support::attached;
+
+    #[test]
+    fn panics_are_said_as_recorded() {
+        for (name, blames_command) in
+            [("failure/panicked", false), ("failure/panicked-at-command", true)]
+        {
+            let mut host = attached(Register::new());
+            host.applying = Some(1..=1);
+            let panic = Panic { blames_command, ..Panic::new(&"no seat", &host) };
+            assert_eq!(panic.reason(), sentence(name));
+        }
+    }
+}

@@ -4,7 +4,10 @@
 mod contract;
 mod crash;
 mod program;
+#[path = "../../../proof/tests/messages/recorded.rs"]
+mod recorded;
 mod repair;
+mod sentences;
 mod shortage;
 mod start;
 mod support;

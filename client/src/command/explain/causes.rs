@@ -243,6 +243,7 @@ fn disrupted<'a>(others: &[History<'a>], at_ms: u64) -> Vec<Evidence<'a>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::recorded::sentence;
 
     /// Node a leads in term 1, and b in term 2. Between them are these events, a second apart.
     fn history(events: &str) -> Vec<Decision> {
@@ -306,6 +307,21 @@ mod tests {
             let [election] = &elections(&histories, 3)[..] else { panic!("one election") };
             let found = (election.before, election.leader, election.cause);
             assert_eq!(found, ("a", "b", expected), "{of_leader:?}, {of_others}");
+        }
+    }
+
+    #[test]
+    fn recorded_reasons_to_resign_have_their_causes() {
+        for (name, of_others, expected) in [
+            ("resigned/disk", "lost", Cause::Disk),
+            ("resigned/voter", "lost", Cause::Removed),
+            ("resigned/quorum", "asked lost", Cause::Network),
+            ("resigned/term", "asked lost", Cause::Operator),
+        ] {
+            let (mut own, other) = (history("-"), history(of_others));
+            own[2].what = What::Resigned { reason: sentence(name).to_owned() };
+            let histories = [("a", &own[..]), ("b", &other[..]), ("c", &other[..])];
+            assert_eq!(elections(&histories, 3)[0].cause, expected, "{name}");
         }
     }
 }

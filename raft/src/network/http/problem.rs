@@ -331,3 +331,23 @@ pub(super) fn query_problem(error: &QueryError, forward: bool) -> Problem {
     };
     Problem::new(kind, error.to_string())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recorded::sentence;
+
+    #[test]
+    fn recorded_refusals_have_problems_of_their_own() {
+        for (name, kind) in
+            [("refusal/no-room", Kind::NoRoom), ("refusal/sequence-reused", Kind::SequenceReused)]
+        {
+            let error = SubmitError::Refused { reason: sentence(name).to_owned() };
+            assert_eq!(submit_problem(&error, true).kind, kind);
+        }
+        let reason = sentence("refusal/no-leader");
+        let problem = query_problem(&QueryError::Unavailable { reason: reason.to_owned() }, true);
+        assert_eq!(problem.kind, Kind::NoLeader);
+        assert!(problem.with_cause(None).detail.ends_with(reason), "it keeps the age of the copy");
+    }
+}

@@ -159,3 +159,21 @@ fn process_warnings(status: &NodeStatus, failure: Option<&str>) -> Vec<String> {
     let fsync = (!status.fsync).then(|| "fsync is off: acknowledged writes can be lost".to_owned());
     [machine, member, fsync].into_iter().flatten().collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recorded::sentence;
+
+    #[test]
+    fn recorded_states_that_are_normal_cause_no_warning() {
+        for (name, warnings) in
+            [("status/attached", 0), ("status/switching", 0), ("status/absent", 1)]
+        {
+            let (state_machine, member) =
+                (sentence(name).to_owned(), sentence("member/connected").to_owned());
+            let status = NodeStatus { state_machine, member, fsync: true, ..NodeStatus::default() };
+            assert_eq!(process_warnings(&status, None).len(), warnings, "{name}");
+        }
+    }
+}

@@ -246,6 +246,7 @@ mod tests {
     use protocol::client::LeaderHint;
 
     use super::*;
+    use crate::recorded::sentence;
 
     fn healthy() -> NodeStatus {
         NodeStatus {
@@ -314,5 +315,24 @@ mod tests {
         let (wrong, report) = failed_checks(&healthy(), MAX_LOG_STALL + Duration::from_millis(1));
         assert_eq!(wrong, ["log"]);
         assert!(report.contains("[-]log no write has completed for 2001 ms"), "{report}");
+    }
+
+    #[test]
+    fn recorded_leader_needs_the_recorded_state_of_its_machine() {
+        for (name, fails) in [("status/attached", false), ("status/absent", true)] {
+            let (role, state_machine) =
+                (sentence("role/leader").to_owned(), sentence(name).to_owned());
+            let checks = checks(
+                &NodeStatus { role, state_machine, ..healthy() },
+                true,
+                false,
+                Duration::ZERO,
+            );
+            assert_eq!(
+                checks.iter().any(|it| it.is_needed && it.failure.is_some()),
+                fails,
+                "{name}"
+            );
+        }
     }
 }

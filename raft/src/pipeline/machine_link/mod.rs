@@ -78,6 +78,12 @@ enum Down {
     Closed,
 }
 
+impl Down {
+    fn is_switch(&self) -> bool {
+        matches!(self, Self::Refused(reason) if reason.starts_with(SWITCHING))
+    }
+}
+
 /// A call that was sent to the state machine.
 type Call = BoxFuture<'static, CallResult>;
 
@@ -116,7 +122,7 @@ pub async fn run(
         let had_ended = std::mem::replace(&mut has_ended, matches!(down, Down::Ended));
         link.was_refused = matches!(down, Down::Refused(_));
         let mut poison = None;
-        let is_switch = matches!(&down, Down::Refused(reason) if reason.starts_with(SWITCHING));
+        let is_switch = down.is_switch();
         let (reason, pause) = match down {
             Down::Unreachable(reason) => (reason, CONNECT_PAUSE),
             Down::Broken(reason) => (reason, link.backoff.next()),

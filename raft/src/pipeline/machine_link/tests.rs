@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
 use protocol::machine::snapshot::SnapshotReader;
+use protocol::machine::versions::{Offer, Report, Version};
 use protocol::wire::Listener;
 use state_machine::attachment::MemoryAttachment;
 use state_machine::host::Host;
@@ -13,8 +14,11 @@ use state_machine::server;
 use state_machine::worker::{self, MachineHandle, SyncPolicy};
 use tokio::task::JoinHandle;
 
+use super::versions::{OwnFiles, VersionLink};
 use super::*;
 use crate::consensus::{Membership, SnapshotMeta};
+use crate::pipeline::digest_commits::CommitsStatus;
+use crate::recorded::sentence;
 
 /// Timeout of each step.
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -283,4 +287,75 @@ async fn unreachable_machine_is_reported_with_its_socket() {
         panic!("{event:?}")
     };
     assert!(reason.starts_with("cannot connect to unix:"), "{reason}");
+}
+
+#[tokio::test]
+async fn absent_machine_is_said_as_recorded() {
+    let endpoint = Endpoint::Unix("/no/such/machine.sock".into());
+    let reason = absence::explain(&endpoint, &std::io::ErrorKind::NotFound.into()).await;
+    assert_eq!(reason, sentence("status/absent"));
+}
+
+#[test]
+fn link_says_the_recorded_start_and_end_of_a_program() {
+    assert_eq!([STARTING, ENDED], ["status/starting", "status/ended"].map(sentence));
+}
+
+#[test]
+fn recorded_switch_is_no_lasting_refusal() {
+    let refused = |name| Down::Refused(sentence(name).to_owned());
+    assert!(refused("status/switching").is_switch());
+    assert!(!refused("status/wrong-machine").is_switch());
+}
+
+#[test]
+fn recorded_panic_explains_the_lost_connection_after_it() {
+    for (name, explains) in [
+        ("failure/panicked", true),
+        ("failure/panicked-at-command", true),
+        ("failure/raised", false),
+    ] {
+        let mut link = Link {
+            endpoint: Endpoint::Unix("machine.sock".into()),
+            identity: RaftIdentity { cluster: 1, node: NodeId(2), boot: 3 },
+            snapshots: no_snapshots(),
+            known: watch::Sender::default(),
+            events: mpsc::channel(1).0,
+            calls: mpsc::channel(1).1,
+            backoff: Backoff::new(TIMEOUT, TIMEOUT),
+            was_refused: false,
+            failure: None,
+        };
+        link.with_panic(Down::NotRunning { reason: sentence(name).to_owned(), poison: None });
+        let down = link.with_panic(Down::Unreachable(String::new()));
+        assert_eq!(matches!(down, Down::NotRunning { .. }), explains, "{name}");
+    }
+}
+
+fn no_snapshots() -> Arc<dyn SnapshotSource> {
+    Arc::new(Memory { applied: LAST, disk: Disk::Gone, opened: mpsc::channel(1).0 })
+}
+
+#[tokio::test]
+async fn trial_without_a_snapshot_is_refused_as_recorded() {
+    let (old, new) = (Version(1), Version(2));
+    let offer = Offer { version: new, recompute: false, by_operator: false, number: 0 };
+    let report = Report { offer: Some(offer), problem: None, cannot_run: Some(old) };
+    let (own, mut told) = watch::channel(Some(OwnFiles { report, trial: None }));
+    let machine = sentence("status/ended").into();
+    let link = VersionLink {
+        machine: Endpoint::Unix("machine.sock".into()),
+        identity: RaftIdentity { cluster: 1, node: NodeId(2), boot: 3 },
+        snapshots: no_snapshots(),
+        newest_snapshot: Box::new(|| None),
+        snapshot_requests: mpsc::channel(1).0,
+        status: watch::channel(CommitsStatus { machine, ..CommitsStatus::default() }).1,
+        own,
+    };
+    tokio::select! {
+        () = link.try_offer(std::path::Path::new(""), offer, old, false) => panic!("it gave up"),
+        changed = timeout(TIMEOUT, told.changed()) => changed.unwrap().unwrap(),
+    }
+    let trial = told.borrow().clone().unwrap().trial.unwrap();
+    assert_eq!(trial.outcome, Err(sentence("offer/no-snapshot").to_owned()));
 }

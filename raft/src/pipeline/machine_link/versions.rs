@@ -169,7 +169,13 @@ impl VersionLink {
         });
     }
 
-    async fn try_offer(&self, socket: &Path, offer: Offer, replaces: Version, is_stuck: bool) {
+    pub(super) async fn try_offer(
+        &self,
+        socket: &Path,
+        offer: Offer,
+        replaces: Version,
+        is_stuck: bool,
+    ) {
         let report = |outcome| self.set_trial(Some(Trial { offer, replaces, outcome }));
         let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
         let snapshot = loop {

@@ -6,6 +6,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures_util::future::poll_immediate;
 use protocol::client::operation::Operation;
+use protocol::client::recent::RecentQuery;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -15,7 +16,10 @@ use crate::network::forward::ForwardItem;
 use crate::network::peer_contract::ForwardResponse;
 use crate::network::peers::Route;
 use crate::network::server::MAX_SESSION_OPENINGS;
+use crate::network::server::store::StoreError;
 use crate::pipeline::StageError;
+use crate::pipeline::digest_entries::CopyAge;
+use crate::recorded::sentence;
 
 const OLD: NodeId = NodeId(7);
 const NEW: NodeId = NodeId(8);
@@ -95,6 +99,8 @@ async fn refuse_all(
             drop(submission.reply.send(Err(StageError::NotLeader { leader })));
         } else if let EntriesEvent::Query { reply, .. } = event {
             drop(reply.send(Err(StageError::NotLeader { leader })));
+        } else if let EntriesEvent::CopyAge(reply) = event {
+            reply.send(CopyAge { steady_ms: 0, reached: None }).unwrap();
         } else {
             panic!("{event:?}");
         }
@@ -347,4 +353,32 @@ async fn leader_with_wrong_state_machine_takes_no_commands() {
     let outcome = poll_immediate(&mut outcome).await;
     assert!(matches!(outcome, Some(Err(StageError::NotReady))), "{outcome:?}");
     assert!(events.try_recv().is_err(), "nothing is proposed");
+}
+
+#[test]
+fn places_in_the_configuration_are_said_as_recorded() {
+    let membership =
+        Membership { voters: [OLD].into(), learners: [NEW].into(), ..Membership::default() };
+    assert_eq!(
+        [OLD, NEW, NodeId(9)].map(|id| configured(&membership, id)),
+        ["configured/voter", "configured/learner", "configured/none"].map(sentence)
+    );
+}
+
+#[tokio::test]
+async fn read_of_a_known_age_without_a_leader_fails_as_recorded() {
+    let follower = Follower::new(Duration::ZERO);
+    follower.leader.send_replace(None);
+    let request =
+        RecentQuery { query: Bytes::new(), max_stale_ms: 0, forward: true, for_kv: false };
+    let answer = follower.server.answer_recent(Instant::now() + TIMEOUT, request).await;
+    let reason = sentence("refusal/no-leader").to_owned();
+    assert_eq!(answer.unwrap_err(), QueryError::Unavailable { reason });
+}
+
+#[test]
+fn store_recognises_the_recorded_lack_of_room() {
+    let reason = || sentence("refusal/no-room").to_owned();
+    let error = StoreError::from(SubmitError::Refused { reason: reason() });
+    assert_eq!(error, StoreError::NoRoom(reason()));
 }
