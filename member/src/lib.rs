@@ -4,6 +4,8 @@
 //! partition, each side sees only itself as alive. Elections and commits never use the view; only
 //! the Raft log decides.
 //!
+//! No part of this crate is meant for users; see `docs/rust-api.md`.
+//!
 //! ```text
 //!   UDP ─▶ sockets ─┐                                  ┌─▶ sockets ─▶ UDP
 //!   time ───────────┼─▶ daemon (one loop) ─▶ Swim ─▶ ──┼─▶ report (log)
@@ -19,21 +21,30 @@
 //! - [`settings`], `process`: the settings, and the whole process.
 
 mod advertised;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod codec;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod daemon;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod encryption;
 mod peers;
 mod persistent_state;
 mod process;
 mod report;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod seeds;
 mod server;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod settings;
 mod sockets;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod store;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod swim;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod view;
 
 /// The name of [`encryption`] in earlier releases.
+#[cfg_attr(not(clippy), doc(hidden))]
 pub use encryption as key;
 pub use process::main;

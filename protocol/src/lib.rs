@@ -19,21 +19,31 @@
 //!
 //! The RPCs between `raft` processes are in the `raft` crate. They use the types of its consensus
 //! core.
+//!
+//! `docs/rust-api.md` says which modules are meant for users.
 
 pub mod client;
 pub mod etcd;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod hex;
 pub mod keys;
 pub mod kv;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod level;
 pub mod machine;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod member;
 pub mod settings;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod shortage;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod spelling;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod text_file;
 pub mod token;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod warning_throttle;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod wire;
 
 /// Returns the wall clock, in milliseconds since 1970.

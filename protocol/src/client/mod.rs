@@ -6,14 +6,22 @@
 //! [`SubmitError`], [`QueryError`] and [`OperationError`] share variants but stay three types,
 //! because released clients match on them and decode each variant by its position.
 
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod backups;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod batch;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod decisions;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod effects;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod health;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod introduction;
 pub mod operation;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod overview;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod recent;
 
 use std::fmt;

@@ -14,9 +14,13 @@
 
 pub mod agenda;
 pub mod entries;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod failure;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod queries;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod snapshot;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod versions;
 
 use std::time::Duration;

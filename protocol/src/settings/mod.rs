@@ -5,7 +5,9 @@
 //! the TOML file of `--config`, the file of the whole node, the preset of `--preset`, the default.
 //! It also records that source ([`Source`]).
 
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod environment;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod log;
 
 mod error;
