@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use crate::harness::caller::Caller;
 use crate::harness::cluster::Cluster;
 use crate::harness::load::{ENOUGH_COMMANDS, Load};
-use crate::harness::settings::{QUICK, STEADY};
+use crate::harness::settings::{QUICK, SMALL, STEADY};
 use crate::harness::wait::{PATIENCE, eventually};
 
 /// The directories of the processes of a node.
@@ -65,7 +65,7 @@ async fn node_with_a_new_address_is_found_again() {
 /// The first node has no seeds. It learns of the cluster only because the others call it.
 #[tokio::test]
 async fn slow_first_node_with_a_new_disk_replaces_its_old_id() {
-    let mut cluster = Cluster::form(3, QUICK).await;
+    let mut cluster = Cluster::form(3, &[SMALL, "dead_after_ms = 5000"]).await;
     let old = cluster.answer(1).await;
     let first = cluster.node(1);
     first.kill_all();

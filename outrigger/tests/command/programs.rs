@@ -138,7 +138,7 @@ fn slow_dev_reports_a_restore_that_hangs() {
     cluster.control(&["snapshot"]);
     cluster.control(&["stop"]);
     edit(&cluster, "before_restore() { cat >/dev/null; }");
-    let flags = ["--wait-s=10", "--state-machine-flags=--answer-timeout-ms=1000"];
+    let flags = ["--wait-s=10", "--state-machine-flags=--answer-timeout-ms=500"];
     cluster.fails_to_start(&flags, "no answer to restore");
 }
 

@@ -106,13 +106,18 @@ async fn position_beyond_the_log_gets_an_answer() {
     // A read that waits would outlast the patience of its client.
     let cluster = Cluster::started(&["--raft-flags", "--request-timeout-ms 600000"]);
     let beyond = index(&put(&cluster, None, "value")) + 1_000;
-    for node in [1, 2] {
+    let ask_at = |node| {
         let get = |route| ask(&cluster, node, &format!("GET {route}={beyond}"), &[], "");
         for refused in [get("/v1/watch?from"), get("/v1/log?from")] {
             assert!(refused.status == 404 && refused.body.contains("no-such-entry"), "{refused:?}");
         }
         assert_eq!(get("/v1/kv/owner?after_index").body, "value");
-    }
+    };
+    // Each answer waits for an election timeout.
+    std::thread::scope(|scope| {
+        scope.spawn(|| ask_at(1));
+        ask_at(2);
+    });
     let from = beyond.to_string();
     let (_, text) = cluster.run(&["log", "--follow", &from]);
     assert!(text.contains("there is no entry"), "{text}");
