@@ -93,7 +93,7 @@ fn run(
     let programs = build(layout, catalogue, &mutants, Pace::Search)?;
     let trial = Trial { layout, programs: &programs, seeds_limit };
     expect_sound(&trial, &mutants)?;
-    let reports = search(&trial, mutants)?;
+    let reports = search(&trial, &mutants)?;
     if names.is_empty() {
         write_table(&layout.table(), catalogue, &reports)?;
     }
@@ -101,17 +101,19 @@ fn run(
 }
 
 /// Runs the named tests and random seeds, and prints the results.
-fn search(trial: &Trial<'_>, mutants: Vec<&Mutant>) -> Result<BTreeMap<String, Report>> {
-    let reports = in_parallel(mutants, |mutant| {
+fn search(trial: &Trial<'_>, mutants: &[&Mutant]) -> Result<BTreeMap<String, Report>> {
+    let reports = in_parallel(mutants.to_vec(), |mutant| {
         let report = trial.of(mutant)?;
         println!("{}: {report}", mutant.name);
         Ok(report)
     })?;
-    let findings = reports.values().flat_map(|report| &report.seeds);
-    let seeds: BTreeSet<_> =
-        findings.filter_map(|finding| Some((finding.simulator, finding.seed?))).collect();
-    for (simulator, seed) in seeds {
-        trial.expect_sound_seed(simulator, seed)?;
+    let mut seeds = BTreeSet::new();
+    for Mutant { name, options, .. } in mutants {
+        let findings = reports[name].seeds.iter();
+        seeds.extend(findings.filter_map(|it| Some((it.simulator, it.seed?, options))));
+    }
+    for (simulator, seed, options) in seeds {
+        trial.expect_sound_seed(simulator, seed, options)?;
     }
     Ok(reports)
 }
@@ -142,7 +144,7 @@ fn ci(layout: &Layout, catalogue: &Catalogue, selection: u64) -> Result<Vec<Stri
     expect_sound(&trial, &mutants)?;
     mutants.shuffle(&mut Xoshiro256PlusPlus::seed_from_u64(selection));
     let others = mutants.split_off(SELECTED_BUGS.min(mutants.len()));
-    let reports = search(&trial, mutants)?;
+    let reports = search(&trial, &mutants)?;
     let named = in_parallel(others, |mutant| trial.named(mutant))?;
     let found = named.values().filter(|found| **found).count();
     println!("{found} of the {} other bugs are found by their tests", named.len());

@@ -35,6 +35,9 @@ pub struct Mutant {
     pub test: NamedTest,
     /// Simulators that can find the mutant.
     pub simulators: BTreeSet<Simulator>,
+    /// Options of the program `simulate`, for a bug that few of its first seeds can show.
+    #[serde(default)]
+    pub options: Vec<String>,
     /// Changes of the code.
     #[serde(rename = "edit")]
     pub edits: Vec<Edit>,
@@ -253,6 +256,7 @@ mod tests {
                 seen: String::new(),
                 test: NamedTest::try_from("raft lib name".to_owned()).unwrap(),
                 simulators: BTreeSet::new(),
+                options: Vec::new(),
                 edits: vec![Edit {
                     file: PathBuf::from("a.rs"),
                     function: "f".to_owned(),

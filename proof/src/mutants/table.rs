@@ -30,10 +30,13 @@ pub fn write_table(
          | name | bug | seen in | named test | random seeds |\n|---|---|---|---|---|\n",
         catalogue.mutants.len()
     );
-    for Mutant { name, bug, seen, test, .. } in &catalogue.mutants {
+    for Mutant { name, bug, seen, test, options, .. } in &catalogue.mutants {
         let Some(report) = reports.get(name) else { continue };
         let missed = if report.named { "" } else { "**not found by** " };
-        let seeds = report.seeds();
+        let mut seeds = report.seeds();
+        if !options.is_empty() {
+            write!(seeds, ", with `{}`", options.join(" "))?;
+        }
         writeln!(text, "| `{name}` | {bug} | {seen} | {missed}`{test}` | {seeds} |")?;
     }
     write_if_changed(path, text.as_bytes())

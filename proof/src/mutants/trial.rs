@@ -134,16 +134,22 @@ impl Trial<'_> {
         Ok(self.run_test(&mutant.test, Some(&mutant.name), &log)? == End::Failed)
     }
 
-    /// Checks that a seed passes without a mutant. Otherwise, its failure proves nothing.
+    /// Checks that a seed passes without a mutant. Otherwise, its failure proves nothing. `options`
+    /// are [`Mutant::options`].
     ///
     /// # Errors
     /// If it fails.
-    pub fn expect_sound_seed(&self, simulator: Simulator, seed: u64) -> Result<()> {
-        let name = format!("none-{simulator}-{seed}");
+    pub fn expect_sound_seed(
+        &self,
+        simulator: Simulator,
+        seed: u64,
+        options: &[String],
+    ) -> Result<()> {
+        let name = format!("none-{simulator}-{seed}{}", options.concat());
         let mut command = self.simulator(simulator)?;
         match simulator {
             Simulator::Core => command.env("SEED", seed.to_string()),
-            Simulator::World => command.args(["--seed", &seed.to_string()]),
+            Simulator::World => command.args(["--seed", &seed.to_string()]).args(options),
         };
         ensure!(
             self.end(command, None, &name)? == End::Passed,
@@ -159,6 +165,7 @@ impl Trial<'_> {
             Simulator::Core => command.env("SEEDS", u32::MAX.to_string()),
             Simulator::World => {
                 let minutes = self.seeds_limit.as_secs().div_ceil(60);
+                command.args(&mutant.options);
                 command.args(["--from", "0", "--jobs", "1", "--minutes", &minutes.to_string()])
             }
         };

@@ -88,7 +88,10 @@ impl World {
         {
             match self.features.rng.random_range(0..5) {
                 0 | 1 => drop(self.raise_everywhere()),
-                2 | 3 => self.raise_on_one_copy(),
+                2 | 3 => {
+                    let slot = self.draw_likely_leader();
+                    self.raise_on_one_copy(slot);
+                }
                 _ => self.raise_in_replay(),
             }
         }
@@ -111,17 +114,18 @@ impl World {
         entry
     }
 
-    fn raise_on_one_copy(&mut self) {
-        let (entry, slot) = (self.coming_entry(), self.draw_likely_leader());
+    fn raise_on_one_copy(&mut self, slot: usize) -> u64 {
+        let entry = self.coming_entry();
         self.print(|| format!("entry {entry} raises an exception in slot {slot}"));
         self.slots[slot].script.iter().for_each(|script| script.begin_raising(entry));
         // So the leader hears of the exception before any copy has applied the entry.
-        let until = self.now + self.features.rng.random_range(0..2 * SECOND);
+        let until = self.now + self.features.rng.random_range(SECOND / 2..2 * SECOND);
         for other in (0..self.slots.len()).filter(|other| *other != slot) {
             let paused_until = &mut self.slots[other].paused_until[Part::Machine as usize];
             *paused_until = until.max(*paused_until);
         }
         self.end_raising_later(entry);
+        entry
     }
 
     /// Restarts all programs, which then fail at a command that they have applied before.
@@ -182,18 +186,28 @@ impl World {
         }
     }
 
-    /// Requires that the cluster skips a command without an operator, and continues.
+    /// Requires that the cluster applies a command that breaks only the leader's copy, and skips
+    /// one that breaks all copies, without an operator.
     pub fn check_exception_is_skipped(&mut self) {
         self.features.exceptions.is_operator_away = true;
-        // Few entries are no commands.
+        self.pass_exception(|world| world.raise_on_one_copy(world.leader().unwrap_or_default()));
+        self.require_progress("progress after an exception on one copy");
+        let entry = self.pass_exception(Self::raise_everywhere);
+        let is_skipped = self.features.exceptions.lasting[&entry] == Fate::Skipped;
+        assert!(is_skipped, "a copy has passed entry {entry} without a quarantine");
+        self.require_progress("progress after the quarantine");
+    }
+
+    /// Plans exceptions until one is at a command. Returns its entry, once a copy has passed it.
+    fn pass_exception(&mut self, plan: fn(&mut Self) -> u64) -> u64 {
         for _ in 0..100 {
-            let entry = self.raise_everywhere();
-            self.require("automatic quarantine", SKIP, |world| {
+            let entry = plan(self);
+            self.require("end of an exception", SKIP, |world| {
                 let mut machines = world.slots.iter().filter_map(|slot| slot.machine.as_ref());
                 machines.any(|machine| machine.place().0 >= entry)
             });
-            if self.features.exceptions.lasting[&entry] == Fate::Skipped {
-                return self.require_progress("progress after the quarantine");
+            if self.scripts().any(|script| script.has_raised(entry)) {
+                return entry;
             }
         }
         panic!("no command raises an exception");
