@@ -27,6 +27,7 @@ mod cluster {
     mod refusals;
     mod security;
     mod settings;
+    mod slow_upgrade;
     mod snapshots;
     mod watch;
 }
