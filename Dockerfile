@@ -20,6 +20,8 @@ WORKDIR /src
 COPY --from=plan /plan ./
 RUN cargo build --release --locked -p outrigger
 COPY . .
+# For `outrigger --version`, because .git is not copied: --build-arg OUTRIGGER_COMMIT=$(git rev-parse HEAD)
+ARG OUTRIGGER_COMMIT=
 # COPY keeps the file times. Without touch, cargo would consider the empty roots as newer.
 RUN find . -name '*.rs' -not -path './target/*' -exec touch {} + \
  && cargo build --release --locked -p outrigger \

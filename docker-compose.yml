@@ -28,7 +28,10 @@ services:
   introducer:
     <<: *node
     # Only this service builds the image.
-    build: .
+    build:
+      context: .
+      args:
+        OUTRIGGER_COMMIT: ${OUTRIGGER_COMMIT:-}
     command: ["introducer"]
     environment:
       <<: *environment

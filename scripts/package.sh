@@ -14,7 +14,7 @@ target=${CARGO_TARGET_DIR:-target}
 out=${1:-$target/packages}
 [[ -n ${BIN:-} ]] || cargo build --release --locked -p outrigger
 program=${BIN:-$target/release}/outrigger
-read -r _ version < <("$program" --version)
+IFS=' +' read -r _ version _commit < <("$program" --version)
 machine=$(uname -m)
 archive=outrigger-$version-$machine-linux
 work=$(mktemp -d)

@@ -21,7 +21,7 @@ const USE_CLUSTER_KEY: &str = "the cluster key encrypts gossip; see --key-file";
 
 /// All settings that a flag, variable or file can set.
 #[derive(Debug, clap::Parser, Serialize)]
-#[command(name = "member", version, about = "Gossip membership daemon of Outrigger")]
+#[command(name = "member", version = protocol::release::version(), about = "Gossip membership daemon of Outrigger")]
 pub struct Flags {
     /// TOML file with these settings; write names with underscores (`port_base = 6000`)
     #[arg(long, env = "OUTRIGGER_MEMBER_CONFIG", value_name = "FILE")]

@@ -17,6 +17,7 @@ use crate::client::{data_at, with_cluster};
 use crate::cluster;
 use crate::commands::{self, ClusterArgs, CommandError, Logs, Selection, Target};
 use crate::dev::{self, Dev};
+use crate::level::{self, Level};
 use crate::maintenance::{self, Upgrade};
 use crate::node::{self, Node};
 use crate::save::{self, Save};
@@ -38,7 +39,7 @@ const INFORMATION: [&str; 4] = ["-h", "--help", "-V", "--version"];
 /// `outrigger dev -- python3 counter.py` runs three copies of counter.py on this machine, which all
 /// get the same commands in the same order.
 #[derive(Debug, Parser)]
-#[command(name = "outrigger", version, arg_required_else_help = true, after_help = AFTER_HELP)]
+#[command(name = "outrigger", version = protocol::release::version(), arg_required_else_help = true, after_help = AFTER_HELP)]
 struct Cli {
     #[command(subcommand)]
     verb: Verb,
@@ -73,6 +74,11 @@ enum Verb {
     /// If the files have not changed, or Outrigger keeps no versions of the state machine, the nodes
     /// on this machine are restarted. That brings in a new Outrigger, or a new package.
     Upgrade(Upgrade),
+    /// Hold the cluster's level during an upgrade of Outrigger, so that you can go back
+    ///
+    /// Install the new release, and run `outrigger level hold` on each machine before you restart its
+    /// node. When you trust the new release, run `outrigger level release` on each machine.
+    Level(Level),
     /// Write the state of a running cluster to a file, once or on a schedule
     Save(Box<Save>),
     /// Test whether all copies of your program compute the same
@@ -181,6 +187,7 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode, CommandError> {
         Verb::Logs(logs) => commands::show_logs(&logs),
         Verb::Ps(place) => commands::list(&place),
         Verb::Upgrade(upgrade) => maintenance::upgrade(&upgrade),
+        Verb::Level(level) => level::run(&level),
         Verb::Save(save) => save::run(&save),
         Verb::Check(check) => check::run(&check),
         Verb::Completions { shell } => {

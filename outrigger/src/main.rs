@@ -13,7 +13,7 @@
 //! | [`supervisor`] | starts, restarts and stops the processes of nodes |
 //! | [`control`] | requests from the other commands to a supervisor |
 //! | [`commands`] | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
-//! | [`save`], [`maintenance`] | `save`, `upgrade` |
+//! | [`save`], [`maintenance`], [`level`] | `save`, `upgrade`, `level` |
 //! | [`check`] | finds programs whose copies differ |
 //! | [`readiness`] | checks whether a cluster is ready, and why not |
 //! | [`ports`], [`logs`], [`signals`], [`notify`] | ports in use; log files; signals; messages to systemd |
@@ -25,6 +25,7 @@ mod cluster;
 mod commands;
 mod control;
 mod dev;
+mod level;
 mod logs;
 mod maintenance;
 mod node;
@@ -48,6 +49,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    protocol::release::set_commit(env!("BUILT_FROM_COMMIT"));
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let name = arguments.first().and_then(|path| Path::new(path).file_name());
     let name = name.and_then(|name| name.to_str());

@@ -27,7 +27,7 @@ pub struct LevelStatus {
     /// snapshot names.
     pub cluster: Level,
     /// Highest level that its `raft` and its state machine both know. `None` until the state
-    /// machine attaches for the first time.
+    /// machine attaches for the first time. In a greeting: 0 while an operator holds the level there.
     pub known: Option<Level>,
 }
 

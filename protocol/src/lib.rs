@@ -9,6 +9,7 @@
 //! | [`kv`] | commands and answers of the key-value store |
 //! | [`etcd`] | revisions, leases and history of that store, in the messages of etcd's API |
 //! | [`level`] | which entries, formats and rules a cluster uses |
+//! | `release` | the number of this release, and its commit |
 //! | [`keys`] | the key that all nodes of a cluster share |
 //! | [`token`] | rights of clients on other machines; how a new node gets the key |
 //! | [`settings`] | settings of a daemon, its log, and their reload by SIGHUP |
@@ -33,6 +34,8 @@ pub mod level;
 pub mod machine;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod member;
+#[doc(hidden)]
+pub mod release;
 pub mod settings;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod shortage;

@@ -60,7 +60,7 @@ pub enum Timings {
 
 /// Settings from flags, environment variables and the configuration file.
 #[derive(Clone, Debug, Parser, Serialize)]
-#[command(name = "raft", version, about = "Consensus sidecar: agrees with its peers on the order of commands", after_help = EXIT_CODES)]
+#[command(name = "raft", version = protocol::release::version(), about = "Consensus sidecar: agrees with its peers on the order of commands", after_help = EXIT_CODES)]
 // The offline tools take none of these settings. The module `offline` runs the tools before the
 // settings are read.
 #[command(subcommands = crate::offline::commands(), args_conflicts_with_subcommands = true, subcommand_help_heading = "Offline tools")]

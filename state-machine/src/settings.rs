@@ -63,7 +63,7 @@ pub struct ProcessFlags {
 /// Each setting can be a flag, the environment variable shown with it, or a key in the TOML file of
 /// --config. Flags override environment variables, and these override the file.
 #[derive(Debug, Parser, Serialize)]
-#[command(name = "state-machine", version)]
+#[command(name = "state-machine", version = protocol::release::version())]
 pub struct Flags {
     #[command(flatten)]
     #[serde(flatten)]

@@ -42,7 +42,7 @@ Exit codes:
 
 /// Command-line client for an Outrigger cluster
 #[derive(Debug, Parser)]
-#[command(name = "raft-client", version, after_help = AFTER_HELP)]
+#[command(name = "raft-client", version = protocol::release::version(), after_help = AFTER_HELP)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) common: Common,

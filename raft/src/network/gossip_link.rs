@@ -150,7 +150,7 @@ pub(super) fn tags(node: &Node, cluster: Option<u128>) -> Tags {
         raft_address: node.raft_address.clone(),
         http_address: node.http_address.clone(),
         role: if node.is_refused.load(Ordering::Relaxed) { REFUSED } else { ROLE }.to_owned(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: protocol::release::version().to_owned(),
     }
 }
 

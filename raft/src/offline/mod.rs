@@ -47,7 +47,7 @@ enum Format {
 }
 
 #[derive(Parser)]
-#[command(name = "raft", version)]
+#[command(name = "raft", version = protocol::release::version())]
 struct Tools {
     #[command(subcommand)]
     tool: Tool,

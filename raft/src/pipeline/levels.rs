@@ -3,8 +3,12 @@
 //! A node that skipped an entry which it cannot read would differ from the others for good. So it
 //! stops there. It still votes and stores entries, but installs no snapshot. It continues after its
 //! upgrade.
+//!
+//! An operator can hold the level on a node. That node then offers no level, so no leader raises it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use protocol::kv;
@@ -13,6 +17,10 @@ use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
 
 use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Index, Membership, NodeId, Payload};
+
+/// What a node that holds the level names as its highest one. Every release that greets knows level 1,
+/// so no other node says this. And a leader of a release without holds waits for such a node, too.
+pub(super) const HOLDS: Option<Level> = Some(0);
 
 /// The level of the cluster, and the highest level that each of its parts knows.
 #[derive(Debug, Default)]
@@ -29,6 +37,8 @@ pub(super) struct Levels {
     is_store: bool,
     peers: BTreeMap<NodeId, Option<Level>>,
     unreadable: Option<Index>,
+    /// Whether an operator holds the level on this node.
+    pub(super) holds: Arc<AtomicBool>,
 }
 
 /// The leader's view of the next level.
@@ -53,7 +63,19 @@ impl Levels {
 
     /// Passes on no level of a peer: a wrong one would stay until all nodes stop at once.
     pub(super) fn for_greeting(&self) -> LevelStatus {
-        LevelStatus { cluster: self.own, ..self.status() }
+        LevelStatus { cluster: self.own, known: self.offered() }
+    }
+
+    /// Returns the highest level to which this node lets the cluster rise.
+    fn offered(&self) -> Option<Level> {
+        if self.holds.load(Ordering::Relaxed) { HOLDS } else { self.status().known }
+    }
+
+    /// Returns the nodes that hold the level, or did when they last greeted. `own` is this node.
+    pub(super) fn holders(&self, own: NodeId, membership: &Membership) -> Vec<NodeId> {
+        let peers = self.peers.iter().filter(|(node, _)| membership.contains(**node));
+        let all = peers.map(|(node, known)| (*node, *known)).chain([(own, self.offered())]);
+        all.filter(|(_, known)| *known == HOLDS).map(|(node, _)| node).collect()
     }
 
     pub(super) fn note_committed(&mut self, level: Level) {
@@ -124,6 +146,7 @@ impl Levels {
 
     /// The next level is due when a majority of the voters and all members that are not dead know
     /// it. What a silent peer has said does not count: it may return with an older release.
+    /// But its hold counts, also when it is dead.
     pub(super) fn raise(
         &self,
         leader: NodeId,
@@ -132,7 +155,8 @@ impl Levels {
         is_dead: impl Fn(NodeId) -> bool,
     ) -> Raise {
         let known = |node| match self.peers.get(&node) {
-            _ if node == leader => self.status().known,
+            _ if node == leader => self.offered(),
+            Some(&HOLDS) => HOLDS,
             said => *said.filter(|_| answers(node))?,
         };
         let knows_next = |node| known(node) > Some(self.cluster);
@@ -141,7 +165,8 @@ impl Levels {
             return Raise::Unknown;
         }
         let has_majority = membership.is_quorum(knows_next);
-        let waits = members.filter(|node| !(knows_next(*node) || has_majority && is_dead(*node)));
+        let is_passed_over = |node| has_majority && is_dead(node) && known(node) != HOLDS;
+        let waits = members.filter(|node| !(knows_next(*node) || is_passed_over(*node)));
         let waits: Vec<_> = waits.map(|node| (node, known(node))).collect();
         if waits.is_empty() { Raise::Due(self.cluster + 1) } else { Raise::WaitsFor(waits) }
     }

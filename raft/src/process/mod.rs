@@ -6,6 +6,8 @@ mod drain;
 mod error;
 pub mod joining;
 mod jump;
+#[doc(hidden)]
+pub mod level_hold;
 mod load;
 mod log_events;
 mod main;

@@ -16,7 +16,8 @@ use tokio::task::JoinSet;
 use super::jump::{self, Jump};
 use super::replay::Replay;
 use super::{
-    RunError, RunMode, StorageOptions, Stored, Tasks, alarms, bootstrap, load, room, wait_for_stop,
+    RunError, RunMode, StorageOptions, Stored, Tasks, alarms, bootstrap, level_hold, load, room,
+    wait_for_stop,
 };
 use crate::consensus::{self, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
 use crate::counters::Metrics;
@@ -206,7 +207,9 @@ impl Opened {
             .with_loading(self.jump.is_some())
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick))
             .with_compare_interval(config.compare_interval.map(|time| in_ticks(time, config.tick)));
+        let (holds_level, watch_hold) = level_hold::watch(config.data_dir.clone());
         let stage = entries_stage(&config, &node, restored, second_stage)
+            .with_level_hold(holds_level)
             .with_starts(Starts::new(remembered))
             .with_differences(start_over::differences(&config.data_dir))
             .with_etcd_url(etcd_url(&config, self.ports))
@@ -336,6 +339,7 @@ impl Opened {
         let follow = key_file.follow(node.keys(), move |keys| key_user.set_keys(&keys));
         tasks.spawn(follow);
         tasks.spawn(watch_directory(config.data_dir.clone(), failed.clone()));
+        tasks.spawn(watch_hold);
         tasks.spawn(starts::file::keep(Arc::clone(&node), to_store));
         let observer = || ClientServer::new(shared.clone());
         tasks.spawn(alarms::run(observer(), failed.clone()));

@@ -109,7 +109,8 @@ impl Scrape {
         let labels = [
             ("node", self.status.id.to_string()),
             ("name", self.name.clone()),
-            ("version", env!("CARGO_PKG_VERSION").to_owned()),
+            ("version", protocol::release::NUMBER.to_owned()),
+            ("commit", protocol::release::commit().unwrap_or_default().to_owned()),
             ("cluster", self.cluster.map(|id| format!("{id:032x}")).unwrap_or_default()),
         ];
         page.family(
@@ -175,8 +176,11 @@ impl Scrape {
             "1 if this node is too old to apply the log",
             halts,
         )?;
+        let holders: BTreeSet<_> = condition.holders().map(|name| (name.to_owned(), 1)).collect();
+        let help = "1 for a node on which an operator holds the level";
+        page.gauges("outrigger_level_held", help, "name", holders)?;
         let names: BTreeSet<_> =
-            condition.level_waits_for.iter().map(|(name, _)| (name.clone(), 1)).collect();
+            condition.not_upgraded().map(|(name, _)| (name.clone(), 1)).collect();
         page.gauges(
             "outrigger_level_waits_for",
             "1 for a member that holds back the next level",

@@ -219,7 +219,7 @@ impl ClientService for ClientServer {
             machine_type: self.shared.machine.borrow().name.clone().unwrap_or_default(),
             member: self.shared.gossip_view.borrow().member.to_string(),
             fsync: self.shared.fsync,
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: protocol::release::version().to_owned(),
             http_address: node.http_address.clone(),
             first_index: status.first_index.0,
             snapshot_index: snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.last.index.0),

@@ -63,11 +63,11 @@ impl ClientServer {
     /// Runs the checks. `None` if the first stage has ended.
     pub(crate) async fn readiness(&self) -> Option<Readiness> {
         let condition = self.condition().await?;
-        let leader_serves = self.core_status().await?.leader_serves;
+        let core = self.core_status().await?;
         let (status, metrics) =
             (self.clone().status(context::current()).await, &self.shared.metrics);
         let mut checks =
-            checks(&status, leader_serves, condition.is_leader_behind, metrics.log_stalled());
+            checks(&status, core.leader_serves, condition.is_leader_behind, metrics.log_stalled());
         // Before the check of the leader, because it knows why there is none.
         checks.insert(
             1,
@@ -89,6 +89,7 @@ impl ClientServer {
             |text: &&String| condition.no_room.as_ref().is_none_or(|it| !it.contains(*text));
         warnings.extend(metrics.room.borrow().warnings.iter().filter(is_new).cloned());
         warnings.extend(metrics.backups.borrow().warning(wall_clock_ms()));
+        warnings.extend(condition.hold_warning(&core));
         warnings.extend(condition.level_warning());
         warnings.extend(condition.program_warning());
         let Verdicts { rebuilt, split, .. } = &condition.copies;

@@ -11,7 +11,7 @@ use super::{DigestEntries, Verdicts, role_name};
 use crate::consensus::{Index, NodeId, RoleName, Status};
 use crate::membership::starts::Proof;
 use crate::pipeline::clock::TOLERANCE_MS;
-use crate::pipeline::levels::Raise;
+use crate::pipeline::levels::{HOLDS, Raise};
 
 /// After this time without progress or answer, a node counts as failed.
 const STALL_MS: u64 = 1_000;
@@ -61,6 +61,7 @@ pub struct Condition {
     /// The cluster's level, and the highest one that this node knows.
     pub level: LevelStatus,
     /// On the leader: the members that hold back the next level, with the level that each reports.
+    /// On all nodes: those on which an operator holds the level. They report level 0.
     pub level_waits_for: Vec<(String, Option<Level>)>,
     /// Why this node applies nothing until it is upgraded.
     pub halt: Option<String>,
@@ -84,9 +85,46 @@ impl Condition {
         if self.refusal.is_some() { "refused" } else { role_name(status) }
     }
 
-    /// Returns a sentence with the members that hold back the next level.
+    /// Returns the names of the nodes on which an operator holds the level.
+    pub(crate) fn holders(&self) -> impl Iterator<Item = &str> {
+        self.level_waits_for.iter().filter(|(_, known)| *known == HOLDS).map(|(name, _)| &**name)
+    }
+
+    /// Returns the other members that hold back the next level.
+    pub(crate) fn not_upgraded(&self) -> impl Iterator<Item = &(String, Option<Level>)> {
+        self.level_waits_for.iter().filter(|(_, known)| *known != HOLDS)
+    }
+
+    /// Returns who holds the level and who does not, and how to let go.
+    #[doc(hidden)]
+    pub fn hold_warning(&self, status: &Status) -> Option<String> {
+        let mut holders: Vec<_> = self.holders().collect();
+        holders.first()?;
+        let mut others: Vec<_> =
+            status.membership.nodes.keys().map(|id| name(status, *id)).collect();
+        holders.sort_unstable();
+        others.sort();
+        // Two members can have the same name.
+        for holder in &holders {
+            others.iter().position(|other| other == holder).map(|at| others.remove(at));
+        }
+        let (level, holders) = (self.level.cluster, holders.join(", "));
+        let held = format!(
+            "level {level} is held by {holders}. To let go, run `outrigger level release` there"
+        );
+        if others.is_empty() {
+            return Some(held);
+        }
+        Some(format!(
+            "{held}. No hold is known of {}: the level can rise if the nodes that hold it are down or \
+             replaced",
+            others.join(", ")
+        ))
+    }
+
+    /// Returns a sentence with the members that do not know the next level.
     pub fn level_warning(&self) -> Option<String> {
-        let members = self.level_waits_for.iter().map(|(name, known)| match known {
+        let members = self.not_upgraded().map(|(name, known)| match known {
             Some(known) => format!("{name} (knows {known}: upgrade it)"),
             None => format!("{name} (reports no level: check that it runs)"),
         });
@@ -220,11 +258,14 @@ impl DigestEntries {
         let clocks = self.clock.offsets_ms().map(|(node, ms)| (node, name(&status, node), ms));
         let mut missing: Vec<_> = majority.missing.iter().map(|id| name(&status, *id)).collect();
         missing.sort();
-        let waits = if let Some(Raise::WaitsFor(waits)) = self.next_level(&status) {
+        let mut waits = if let Some(Raise::WaitsFor(waits)) = self.next_level(&status) {
             waits
         } else {
             Vec::new()
         };
+        waits.retain(|(_, known)| *known != HOLDS);
+        let holders = self.commits.levels.holders(status.id, &status.membership);
+        waits.extend(holders.into_iter().map(|node| (node, HOLDS)));
         Condition {
             level: self.commits.levels.status(),
             level_waits_for: waits.iter().map(|(id, known)| (name(&status, *id), *known)).collect(),

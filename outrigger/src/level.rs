@@ -1,0 +1,85 @@
+//! `level hold` and `level release`. They only change files, so they also work beside the processes
+//! of an earlier release, and for stopped nodes.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{Args, ValueEnum};
+use raft::process::level_hold;
+
+use crate::commands::{CommandError, print};
+use crate::control;
+
+/// Arguments of `outrigger level`.
+#[derive(Args, Debug)]
+pub(crate) struct Level {
+    #[arg(value_enum)]
+    action: Action,
+    /// Directory of a node, or of a cluster on this machine. It need not run [default: the one that
+    /// runs]
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Action {
+    /// Keep the cluster at its present level
+    Hold,
+    /// Let the level rise. After that, only a backup leads back to the old release
+    Release,
+}
+
+pub(crate) fn run(level: &Level) -> Result<ExitCode, CommandError> {
+    let directory = match &level.data {
+        Some(directory) => directory.clone(),
+        None => control::find(None)?.description.directory,
+    };
+    let failed = |verb: &str, path: &Path, error: io::Error| {
+        CommandError::Failed(format!("cannot {verb} {}: {error}", path.display()))
+    };
+    let nodes = nodes_in(&directory).map_err(|error| failed("read", &directory, error))?;
+    if nodes.is_empty() {
+        return Err(CommandError::Usage(format!(
+            "{} has no data of a node. Give --data the directory of `outrigger node` or `outrigger dev`",
+            directory.display()
+        )));
+    }
+    let holds = level.action == Action::Hold;
+    for node in nodes {
+        level_hold::set(&node, holds).map_err(|error| failed("change", &node, error))?;
+        let state = if holds { "holds" } else { "does not hold" };
+        print(&format!("The node in {} {state} the level.\n", node.display()));
+    }
+    print(if holds {
+        "If the cluster has nodes on other machines, run this there, too.\n"
+    } else {
+        "The level can rise when no node holds it. `outrigger status` names those that do.\n"
+    });
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the directory itself if it is that of a node, and otherwise the nodes directly in it.
+fn nodes_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let is_node = |path: &Path| match fs::metadata(path.join("raft/identity")) {
+        // A node must not be left out silently. But the root of a volume has `lost+found`.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            if path.ends_with("lost+found") { Ok(false) } else { Err(error) }
+        }
+        found => Ok(found.is_ok()),
+    };
+    // A node that starts over has only its old data for a moment.
+    if is_node(directory)? || is_node(&directory.join("outdated"))? {
+        return Ok(vec![directory.to_owned()]);
+    }
+    let mut nodes = Vec::new();
+    for item in fs::read_dir(directory)? {
+        let path = item?.path();
+        if is_node(&path)? {
+            nodes.push(path);
+        }
+    }
+    nodes.sort();
+    Ok(nodes)
+}

@@ -1,0 +1,59 @@
+//! The file with which an operator holds the [level](protocol::level).
+//!
+//! It is a file, because the hold must begin while the old release still runs. That release knows no
+//! such command, refuses an unknown setting, and keeps its environment during `outrigger upgrade`.
+//! But it ignores a file. The file lies beside `raft/`, so it stays when the node starts over.
+//! *Cost:* each node has its own.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+/// Its content has no meaning.
+const FILE: &str = "hold-level";
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// Returns whether the node with this data directory holds the level. In doubt it does, because a
+/// raise cannot be undone.
+fn is_held(directory: &Path) -> bool {
+    !fs::symlink_metadata(directory.join(FILE)).is_err_and(|it| it.kind() == ErrorKind::NotFound)
+}
+
+/// Begins or ends the hold of the node with this data directory, durably. The node need not run.
+///
+/// # Errors
+/// The directory cannot be changed.
+pub fn set(directory: &Path, holds: bool) -> io::Result<()> {
+    let file = directory.join(FILE);
+    let changed = if holds { File::create_new(file).map(drop) } else { fs::remove_file(file) };
+    let needless = if holds { ErrorKind::AlreadyExists } else { ErrorKind::NotFound };
+    changed.or_else(|error| if error.kind() == needless { Ok(()) } else { Err(error) })?;
+    File::open(directory)?.sync_all()
+}
+
+/// Returns whether this node holds the level, and the task that keeps the answer current.
+pub(super) fn watch(directory: PathBuf) -> (Arc<AtomicBool>, impl Future<Output = ()>) {
+    let holds = Arc::new(AtomicBool::new(is_held(&directory)));
+    let current = Arc::clone(&holds);
+    let task = async move {
+        let mut logged = false;
+        loop {
+            let directory = directory.clone();
+            let holds = spawn_blocking(move || is_held(&directory)).await.unwrap_or(true);
+            current.store(holds, Ordering::Relaxed);
+            match (std::mem::replace(&mut logged, holds), holds) {
+                (false, true) => tracing::info!("this node holds the level"),
+                (true, false) => tracing::info!("this node no longer holds the level"),
+                (false, false) | (true, true) => {}
+            }
+            sleep(INTERVAL).await;
+        }
+    };
+    (holds, task)
+}
