@@ -43,6 +43,7 @@ mod pipeline {
     mod copies;
     mod entries;
     mod fixture;
+    mod level_hold;
     mod levels;
     mod machine;
     mod quarantine;
