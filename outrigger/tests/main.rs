@@ -61,5 +61,6 @@ mod command {
     mod signs;
     mod stopping;
     mod typing;
+    mod upgrades;
     mod versions;
 }

@@ -19,7 +19,7 @@ const ALL_FIELDS: &[&str] = &["key", "value", "index"];
 
 /// Returns this fixture of each release, as a path without an extension. The files end with the
 /// iterator.
-fn fixtures(name: &str) -> impl Iterator<Item = PathBuf> {
+pub(crate) fn fixtures(name: &str) -> impl Iterator<Item = PathBuf> {
     let unpacked = tempfile::tempdir().unwrap();
     let files = fs::read_dir(RELEASES).unwrap().map(|item| item.unwrap().path());
     let archives: Vec<_> =
@@ -44,7 +44,7 @@ fn last_pairs(fixture: &Path) -> PathBuf {
 }
 
 /// Unpacks a fixture, and gives it free ports. Its nodes learn the new addresses by gossip.
-fn unpack(fixture: &Path) -> Cluster {
+pub(crate) fn unpack(fixture: &Path) -> Cluster {
     eprintln!("{}", fixture.display());
     let cluster = Cluster::new();
     let data = PathBuf::from(cluster.data());

@@ -1,0 +1,70 @@
+//! What an operator needs for an upgrade: the release that each node runs, and a hold of the level.
+
+use protocol::release::NUMBER;
+use serde_json::Value;
+
+use super::levels::wait_for_level;
+use super::releases::{fixtures, unpack};
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{fail, succeed};
+use crate::harness::plain_http::ask;
+
+const STATUS: &[&str] = &["status", "--all"];
+
+#[test]
+fn programs_status_and_metrics_show_the_release_with_its_commit() {
+    let commit = env!("BUILT_FROM_COMMIT");
+    let version = if commit.is_empty() { NUMBER.to_owned() } else { format!("{NUMBER}+{commit}") };
+    assert_eq!(succeed(&["--version"]), format!("outrigger {version}\n"));
+    for program in ["raft", "member", "state-machine"] {
+        assert_eq!(succeed(&[program, "--version"]), format!("{program} {version}\n"));
+    }
+
+    let cluster = Cluster::started(&["--nodes", "1"]);
+    let table = cluster.control(STATUS);
+    assert!(table.split_whitespace().any(|cell| cell == version), "{table}");
+    let json = cluster.control(&["status", "--output", "json"]);
+    assert_eq!(serde_json::from_str::<Value>(&json).unwrap()["version"], version);
+    let metrics = ask(&cluster, 1, "GET /metrics", &[], "").body;
+    assert!(metrics.contains(&format!("version=\"{NUMBER}\",commit=\"{commit}\"")), "{metrics}");
+}
+
+#[test]
+fn data_of_an_earlier_release_keeps_its_level_until_the_last_node_lets_go() {
+    let of_level_2 = |path: &std::path::PathBuf| path.ends_with("54bdf03a/3-log");
+    let cluster = fixtures("3-log").filter(of_level_2).map(|it| unpack(&it)).next().unwrap();
+    let directory = |node| format!("{}/node{node}", cluster.data());
+    cluster.control(&["level", "hold"]);
+    cluster.start(&[]);
+    cluster.until_told(STATUS, "level 2 is held by node1, node2, node3. To let go, run");
+
+    for node in [1, 2] {
+        succeed(&["level", "release", "--data", &directory(node)]);
+    }
+    let by_the_third = "node1, node2, node3: level 2 is held by node3. To let go, run `outrigger \
+                        level release` there. No hold is known of node1, node2";
+    cluster.until_told(STATUS, by_the_third);
+    cluster.control(&["stop"]);
+    cluster.start(&[]);
+    cluster.make_leader(1);
+    cluster.client(&["put", "a", "1"]);
+    cluster.until_told(STATUS, by_the_third);
+    let metrics = ask(&cluster, 1, "GET /metrics", &[], "").body;
+    for line in ["outrigger_level 2", "outrigger_level_held{name=\"node3\"} 1"] {
+        assert!(metrics.lines().any(|it| it == line), "{line}: {metrics}");
+    }
+
+    cluster.control(&["level", "release"]);
+    wait_for_level(&cluster, 1);
+    assert!(!cluster.succeed(1, &["status"]).contains("is held"));
+}
+
+#[test]
+fn hold_in_the_wrong_place_is_refused() {
+    let empty = tempfile::tempdir().unwrap();
+    let directory = empty.path().to_str().unwrap();
+    fail(&["level", "hold", "--data", directory], "has no data of a node");
+    fail(&["level", "hold", "--data", &format!("{directory}/missing")], "No such file");
+    fail(&["level", "3", "--data", directory], "possible values: hold, release");
+    assert_eq!(empty.path().read_dir().unwrap().count(), 0);
+}
