@@ -5,11 +5,11 @@
 //! the same command id, so the cluster applies the command once.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Pending;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use protocol::wire::Endpoint;
@@ -75,8 +75,9 @@ impl Retrier {
         ask: impl Fn(NodeClient, Context) -> F,
     ) -> Result<T, FailedRequest>
     where
-        E: Into<AttemptError>,
-        F: Future<Output = Result<Result<T, E>, RpcError>>,
+        T: Send,
+        E: Into<AttemptError> + Send,
+        F: Future<Output = Result<Result<T, E>, RpcError>> + Send,
     {
         // Almost every request ends with its first attempt, on the connection of the one before.
         // That needs one timer, and none of the state of the loop.
@@ -100,7 +101,7 @@ impl Retrier {
                 };
                 (route.endpoint.clone(), self.judge(&route.endpoint, &route.connection, outcome))
             };
-            let begun = (route.endpoint.clone(), next, first);
+            let begun = (route.endpoint.clone(), next, first.boxed());
             self.continue_after(Some(begun), deadline, AttemptMode::Hedged, ask).await
         })
         .await
@@ -137,16 +138,17 @@ impl Retrier {
         E: Into<AttemptError>,
         F: Future<Output = Result<Result<T, E>, RpcError>>,
     {
-        self.continue_after(None::<(_, _, Pending<_>)>, deadline, mode, ask).await
+        self.continue_after(None, deadline, mode, &ask).await
     }
 
-    /// `begun` is an open attempt, with its endpoint and the start of the next one.
+    /// `begun` is an open attempt, with its endpoint and the start of the next one. It has a box, so
+    /// that this loop is compiled once for each request.
     async fn continue_after<T, E, F>(
         self: &Arc<Self>,
-        begun: Option<(Endpoint, Instant, impl Future<Output = Attempted<T>>)>,
+        begun: Option<(Endpoint, Instant, BoxFuture<'_, Attempted<T>>)>,
         deadline: Instant,
         mode: AttemptMode,
-        ask: impl Fn(NodeClient, Context) -> F,
+        ask: &impl Fn(NodeClient, Context) -> F,
     ) -> Result<T, FailedRequest>
     where
         E: Into<AttemptError>,
@@ -165,7 +167,7 @@ impl Retrier {
             // The first attempt starts without a timer, which could delay it by a millisecond.
             if start <= now && now < deadline {
                 let (until, next) = self.limits(mode, now, deadline);
-                attempts.push(self.attempt(retry.next_endpoint(), until, &ask).right_future());
+                attempts.push(self.attempt(retry.next_endpoint(), until, ask).right_future());
                 start = next;
             }
             if now >= deadline && attempts.is_empty() {

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info, warn};
 
+use crate::any_machine::AnyMachine;
 use crate::attachment::AttachmentFile;
 use crate::bindings::LOCK_FILE;
 use crate::bindings::performers::Performers;
@@ -274,7 +275,7 @@ pub async fn run_machine<M: Machine>(
     if machine.applied().index == 0 {
         repair::forget_damaged_owner(&directory)?;
     }
-    serve(&config, &directory, machine, stop).await
+    serve(&config, &directory, AnyMachine::new(machine), stop).await
 }
 
 /// Like [`run_machine`], for a state machine whose files are all in its directory. Damaged files
@@ -340,14 +341,15 @@ async fn open_and_serve<M: Machine>(
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     repair::prepare(directory)?;
-    serve(config, directory, repair::with_owner(open(directory)?, directory)?, stop).await
+    let machine = repair::with_owner(AnyMachine::new(open(directory)?), directory)?;
+    serve(config, directory, machine, stop).await
 }
 
 /// Serves an opened state machine until `stop` resolves, or the state machine fails.
 async fn serve(
     config: &ProcessConfig,
     directory: &Path,
-    machine: impl Machine,
+    machine: AnyMachine,
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     let (name, applied) = (machine.name(), machine.applied());
@@ -433,9 +435,9 @@ impl Listeners {
             .map_err(|source| DaemonError::ReadyFile { path: path.clone(), source })
     }
 
-    fn serve<M: Machine>(
+    fn serve(
         self,
-        machine: &MachineHandle<M>,
+        machine: &MachineHandle<AnyMachine>,
         stopping: &CancellationToken,
     ) -> TaskTracker {
         let tasks = TaskTracker::new();
@@ -459,14 +461,14 @@ impl Listeners {
 }
 
 /// Accepts the connections of one listener.
-struct Acceptor<M> {
-    machine: MachineHandle<M>,
+struct Acceptor {
+    machine: MachineHandle<AnyMachine>,
     slots: Arc<Semaphore>,
     tasks: TaskTracker,
     stopping: CancellationToken,
 }
 
-impl<M: Machine> Acceptor<M> {
+impl Acceptor {
     async fn accept_from(self, listener: Listener) {
         loop {
             match listener.accept().await {

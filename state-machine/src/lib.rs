@@ -16,13 +16,14 @@
 //! | [`kv`], [`register`] | two state machines |
 //! | [`bindings`] | programs in other languages |
 //! | `versions` | the copies of a program's versions, and their trials |
-//! | [`worker`], [`server`], [`daemon`], [`settings`], `process` | the process |
+//! | [`worker`], [`server`], [`daemon`], [`settings`], `process`, `any_machine` | the process |
 //!
 //! The contract with raft is in [`protocol::machine`].
 //!
 //! To write your own state machine in Rust, begin with [`state`]. If it has files of its own,
 //! implement [`machine::Machine`], as [`register`] does, and pass it to [`open_and_serve`].
 
+mod any_machine;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod attachment;
 #[cfg_attr(not(clippy), doc(hidden))]

@@ -23,6 +23,7 @@ pub mod tasks;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use protocol::client::decisions::What;
 use protocol::keys::ClusterKeys;
 use tokio::sync::{mpsc, watch};
@@ -81,6 +82,16 @@ enum Phase {
     /// The loaded entries need the state machine, which the caller may not have started yet.
     Replay(Box<(Config, ClusterKeys)>, watch::Receiver<RunMode>),
     Serving(Tasks),
+}
+
+/// Starts tasks in boxes. tokio's code for a task is large, and is compiled for each type.
+#[derive(Default)]
+struct Spawner(JoinSet<()>);
+
+impl Spawner {
+    fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) -> task::Id {
+        self.0.spawn(task.boxed()).id()
+    }
 }
 
 /// The tasks of a node.

@@ -14,11 +14,11 @@ use protocol::client::{QueryError, SubmitError};
 use protocol::keys::ClusterKeys;
 use protocol::machine::versions::{ProgramStatus, Stage};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::start::Opened;
-use super::{RunError, RunMode, panic_text};
+use super::{RunError, RunMode, Spawner, panic_text};
 use crate::backoff::Backoff;
 use crate::command::Kind;
 use crate::consensus::Index;
@@ -69,7 +69,7 @@ impl Replay {
     /// Puts filters before the first stage's `inbox`, and after the second stage's `status`.
     pub(super) fn spawn(
         self,
-        tasks: &mut JoinSet<()>,
+        tasks: &mut Spawner,
         inbox: &mut mpsc::Receiver<EntriesEvent>,
         status: &mut watch::Receiver<CommitsStatus>,
     ) {

@@ -11,13 +11,12 @@ use protocol::client::decisions::What;
 use protocol::keys::ClusterKeys;
 use protocol::wire::{Endpoint, Listener};
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::task::JoinSet;
 
 use super::jump::{self, Jump};
 use super::replay::Replay;
 use super::{
-    RunError, RunMode, StorageOptions, Stored, Tasks, alarms, bootstrap, level_hold, load, room,
-    wait_for_stop,
+    RunError, RunMode, Spawner, StorageOptions, Stored, Tasks, alarms, bootstrap, level_hold, load,
+    room, wait_for_stop,
 };
 use crate::consensus::{self, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
 use crate::counters::Metrics;
@@ -215,7 +214,7 @@ impl Opened {
             .with_etcd_url(etcd_url(&config, self.ports))
             .after_time(log_time_ms);
         let (status, mut commits_status) = watch::channel(stage.commits().status());
-        let (mut tasks, real_status) = (JoinSet::new(), commits_status.clone());
+        let (mut tasks, real_status) = (Spawner::default(), commits_status.clone());
         if let Some(Jump { after: last, .. }) = self.jump {
             let (snapshot_requests, stop) = (snapshot_requests.clone(), stop.clone());
             let replay = Replay { last, snapshot_requests, stop, inbox: inbox.clone() };
@@ -291,7 +290,7 @@ impl Opened {
             metrics: Arc::clone(&metrics),
         };
 
-        let draining = tasks.spawn(pipeline.run(stopping.clone())).id();
+        let draining = tasks.spawn(pipeline.run(stopping.clone()));
         tasks.spawn(wait_for_stop(mode, Arc::clone(&leaving), stop));
         tasks.spawn(
             Leaver {
@@ -371,7 +370,7 @@ impl Opened {
                 bootstrap::bootstrap(config, node, founding, gossip_view, synced, inbox, failed);
             tasks.spawn(creation);
         }
-        Ok(Tasks { all: tasks, draining, failures, connections, metrics })
+        Ok(Tasks { all: tasks.0, draining, failures, connections, metrics })
     }
 }
 
