@@ -18,14 +18,14 @@ RUN set -eu; \
 FROM ${RUST_IMAGE} AS build
 WORKDIR /src
 COPY --from=plan /plan ./
-RUN cargo build --release --locked -p outrigger
+RUN cargo build --profile dist --locked -p outrigger
 COPY . .
 # For `outrigger --version`, because .git is not copied: --build-arg OUTRIGGER_COMMIT=$(git rev-parse HEAD)
 ARG OUTRIGGER_COMMIT=
 # COPY keeps the file times. Without touch, cargo would consider the empty roots as newer.
 RUN find . -name '*.rs' -not -path './target/*' -exec touch {} + \
- && cargo build --release --locked -p outrigger \
- && mkdir /out && cp target/release/outrigger /out/ \
+ && cargo build --profile dist --locked -p outrigger \
+ && mkdir /out && cp target/dist/outrigger /out/ \
  && for name in member raft raft-client state-machine; do ln -s outrigger "/out/$name"; done
 
 FROM ${RUNTIME_IMAGE} AS runtime

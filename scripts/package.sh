@@ -12,8 +12,8 @@ cd "${BASH_SOURCE[0]%/*}/.."
 (($# <= 1)) && [[ ${1:-} != -* ]] || { sed -n '5s/^#   //p' "$0" >&2 && exit 2; }
 target=${CARGO_TARGET_DIR:-target}
 out=${1:-$target/packages}
-[[ -n ${BIN:-} ]] || cargo build --release --locked -p outrigger
-program=${BIN:-$target/release}/outrigger
+[[ -n ${BIN:-} ]] || cargo build --profile dist --locked -p outrigger
+program=${BIN:-$target/dist}/outrigger
 IFS=' +' read -r _ version _commit < <("$program" --version)
 machine=$(uname -m)
 archive=outrigger-$version-$machine-linux

@@ -9,7 +9,7 @@ data=$work/run
 children=()
 target=${CARGO_TARGET_DIR:-target}
 tools=${TOOLS:-$target/release}
-bin=${BIN:-$target/release}
+bin=${BIN:-$target/dist}
 ticks_per_s=$(getconf CLK_TCK)
 # The path of etcd, if it is measured. The duration of a measurement.
 etcd='' seconds=''
@@ -50,7 +50,7 @@ begin() {
 # --- Our cluster ----------------------------------------------------------------------------------
 
 build() {
-  [[ -n ${BIN:-} ]] || cargo build --release --locked -p outrigger
+  [[ -n ${BIN:-} ]] || cargo build --profile dist --locked -p outrigger
   [[ -x $bin/outrigger ]] || fail "$bin/outrigger not found"
   ln -s "$(realpath "$bin/outrigger")" "$data/raft-client"
   [[ -n ${TOOLS:-} ]] || cargo build --release --locked --manifest-path scripts/etcd-bench/Cargo.toml --target-dir "$target"

@@ -11,8 +11,8 @@ fail() {
 
 # Builds the programs and reserves a data directory below target/. It is deleted at the end.
 new_cluster() { # DIRECTORY FIRST_PORT
-  cargo build --release --locked -p outrigger
-  bin=${CARGO_TARGET_DIR:-target}/release
+  cargo build --profile dist --locked -p outrigger
+  bin=${CARGO_TARGET_DIR:-target}/dist
   ln -sf outrigger "$bin/raft-client"
   export BIN=$bin DATA_DIR=target/$1 PORT_BASE=${PORT_BASE:-$2}
   [[ ! -e $DATA_DIR ]] || fail "$DATA_DIR exists. Wait for the other run to end, or delete the directory if it was killed"

@@ -27,7 +27,7 @@ from harness.run import REPOSITORY, Run, fail, running, until
 from harness.web import Connection
 
 TARGET = REPOSITORY / os.environ.get("CARGO_TARGET_DIR", "target")
-BIN = Path(os.environ.get("BIN") or TARGET / "release").resolve()
+BIN = Path(os.environ.get("BIN") or TARGET / "dist").resolve()
 KIB, MIB = 1 << 10, 1 << 20
 MAX_VALUE_BYTES = 1016 * KIB
 # Large values get fewer than 1,000 keys, because the load keeps all values in memory.
@@ -312,7 +312,7 @@ def main() -> None:
         parser.error("--keys cannot be used with --plot or --only")
     if given.plot and not given.plot.parent.is_dir():
         parser.error(f"the directory {given.plot.parent} does not exist")
-    build = ["cargo", "build", "--release", "--locked", "-p", "outrigger"]
+    build = ["cargo", "build", "--profile", "dist", "--locked", "-p", "outrigger"]
     if not os.environ.get("BIN") and subprocess.call(build, cwd=REPOSITORY):
         fail("the build")
     if not shutil.which(BIN / "outrigger"):

@@ -126,7 +126,7 @@ fn packages(layout: &Layout) -> Result<Vec<String>> {
 }
 
 /// Runs cargo in the copied tree. Cargo tells packages of the copy from the originals only by their
-/// build settings. So the copy is built without debug information, and not incrementally.
+/// build settings. So the copy has a number of codegen units that no other build has.
 ///
 /// The command selects the whole workspace. Features are then the same as in normal tests, and
 /// cargo reuses the builds of the dependencies.
@@ -144,7 +144,7 @@ fn cargo(layout: &Layout, pace: Pace, arguments: &[&str]) -> Result<Vec<Artifact
         Pace::Search => 1,
     };
     for package in packages(layout)? {
-        for setting in ["debug=false", "incremental=false", &format!("opt-level={level}")] {
+        for setting in ["codegen-units=17", "incremental=false", &format!("opt-level={level}")] {
             command.args(["--config", &format!("profile.dev.package.{package}.{setting}")]);
         }
     }
