@@ -19,27 +19,15 @@ export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 if [[ -n $all ]]; then
   # The build takes twice as long, but simulations run eight times as fast.
   export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
-  slow=()
 else
-  # Clippy compiles the workspace, so that no second build is needed for the lints.
-  export SEEDS=${SEEDS:-50} RUSTC_WORKSPACE_WRAPPER=clippy-driver
-  # Parts of the names of tests that compute or wait for long.
-  slow=(
-    {backups,check,determinism,effects,members,middle,programs,restore,seeing,snapshots,versions}::slow_
-    simulation_detects_ same_seed_gives simulated_clusters_survive size:: safety::
-    kv::crash_tests damage::flips damage::images wal_crash::crash::power_cut_loses
-    simultaneous_joins_ releases::{dev_opens_three,node_opens,directory_of,snapshot_of}_
-    five_nodes_progress_ crashed_leader_is_replaced_ flipped_log_bit_ io_error_stops_log_ brute_force::
-    data_matches_applied_index_ catches_up_after_long_ first_node_with_a_new_disk_ suspended_cluster_
-    listed_nodes_keep_ half_of_nodes_leave_ stopped_learners_ copies_that_all_differ_
-    command_ends_when_its_client_ watcher_that_does_not_read_holds_
-  )
+  export SEEDS=${SEEDS:-50}
 fi
 
-work=$(mktemp -d) background=
+work=$(mktemp -d)
+declare -A background=()
 # Stages and tests add a line for what cannot run on this machine.
 export SKIPPED_TESTS=$work/skipped
-trap '[[ -z $background ]] || kill -- "-$background" 2>/dev/null; rm -rf "$work"' EXIT
+trap 'kill -- "${background[@]/#/-}" 2>/dev/null; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM HUP
 
 stage() { # NAME COMMAND…
@@ -53,24 +41,22 @@ stage() { # NAME COMMAND…
   printf -- '-- %s: %d s\n' "$name" $((SECONDS - began)) | tee -a "$work/times"
 }
 
-# Tests of real processes mostly wait. Other stages use that time. Those of --all only compute, and
-# get a low priority.
+# Tests of real processes mostly wait. Other stages use that time.
 meanwhile() { # FUNCTION
   set -m # A process group, so that one signal ends all of it.
   (
     set +m
-    [[ -z $all ]] || renice -n 19 -p "$BASHPID" >/dev/null
     "$1"
-  ) </dev/null >"$work/background" 2>&1 &
-  background=$!
+  ) </dev/null >"$work/$1.output" 2>&1 &
+  background[$1]=$!
   set +m
 }
 
-wait_for_background() {
+wait_for() { # FUNCTION
   local code=0
-  wait "$background" || code=1
-  background=
-  cat "$work/background"
+  wait "${background[$1]}" || code=1
+  unset "background[$1]"
+  cat "$work/$1.output"
   ((code == 0)) || exit 1
 }
 
@@ -89,36 +75,45 @@ format() {
 
 # examples.sh checks Go and JavaScript.
 scripts() {
-  local script files=(scripts/*.sh docker/*.sh .ci/run) mypy=(mypy --cache-dir "$work/mypy")
+  local script files mypy=(mypy --cache-dir "$work/mypy")
+  # Without the links.
+  mapfile -t files < <(find scripts docker .ci -type f \( -name '*.sh' -o -name run \))
   for script in "${files[@]}"; do bash -n "$script" || return 1; done
   lacks shellcheck "lints of scripts" || shellcheck "${files[@]}" || return 1
   lacks ruff "lints of Python" || ruff check --no-cache || return 1
   lacks mypy "types of Python" && return
-  "${mypy[@]}" --strict scripts/*.py &&
+  "${mypy[@]}" --strict scripts/etcd_copy.py scripts/{bench,checks,scenarios}/*.py &&
     # The helper file has no annotations. Those that it gets are checked.
     "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py
 }
 
-# Writes the directory and the file of each test program. A warning is a failure.
+# Clippy compiles the workspace, so that the lints need no second build.
+linted() { # CARGO_ARGUMENTS…
+  RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo "$@" --workspace --locked
+}
+
+# A warning is a failure.
 build() {
-  cargo test --workspace --locked --no-run --message-format=json-render-diagnostics 2>"$work/build" |
-    sed -nE 's|.*"manifest_path":"([^"]*)/Cargo.toml".*"profile":\{[^}]*"test":true.*"executable":"([^"]*)".*|\1\n\2|p' >"$work/programs" &&
-    [[ -s $work/programs ]] && ! grep -q '^warning' "$work/build" && return
+  { linted test --no-run && { [[ -z $all ]] || linted build --bench '*'; }; } >"$work/build" 2>&1 &&
+    ! grep -q '^warning' "$work/build" && return
   cat "$work/build" && false
 }
 
-documented_examples() {
-  cargo test --workspace --locked --doc --quiet 2>&1 | tee -a "$work/tests"
+# The test of upgrades says what it skips without the history.
+earlier_release() {
+  scripts/checks/build-release.sh cc7d8ecf || (($? == 77))
 }
 
-# Cargo would run one test program at a time, and needs the lock that the background has.
+# .config/nextest.toml has the profiles. Cargo alone is slower: it runs one test program at a time.
 tests() {
-  # shellcheck disable=SC2016 # for the inner shell
-  RUST_TEST_THREADS=${RUST_TEST_THREADS:-5} FILTER=${slow[*]/#/--skip } xargs -a "$work/programs" -d '\n' -n 2 -P 2 bash -c '
-    output=$(cd "$0" && "$1" $FILTER 2>&1)
-    code=$?
-    printf "\n%s%s\n" "$1" "$output"
-    ((code == 0)) || { echo "FAILED with code $code: $1" && false; }' | tee -a "$work/tests"
+  local profile=default filter=(--skip slow_)
+  [[ -z $all ]] || profile=all filter=()
+  if cargo nextest --version >/dev/null 2>&1; then
+    linted nextest run --profile "$profile" --cargo-quiet
+  else
+    RUST_TEST_THREADS=${RUST_TEST_THREADS:-8} RUSTC_WORKSPACE_WRAPPER=clippy-driver \
+      cargo test --workspace --locked --quiet --no-fail-fast -- "${filter[@]}"
+  fi
 }
 
 outside() {
@@ -131,7 +126,7 @@ outside() {
 
 dependencies() {
   if lacks cargo-deny "advisories of dependencies"; then
-    scripts/dependencies.sh
+    scripts/checks/dependencies.sh
     return
   fi
   cargo deny --locked check --hide-inclusion-graph licenses bans sources || return 1
@@ -142,78 +137,90 @@ dependencies() {
   fi
 }
 
+scenario() { # NAME ARGUMENTS…
+  "scripts/scenarios/$1.py" "${@:2}" --outrigger "$target/release/outrigger"
+}
+
 web_service() {
-  lacks nginx web-service || lacks gunicorn web-service || scripts/web_service.py --outrigger "$target/release/outrigger"
+  lacks nginx web-service || lacks gunicorn web-service || scenario web_service
 }
 
 alerts() {
-  lacks prometheus alerts || lacks promtool alerts || scripts/alerts.py --outrigger "$target/release/outrigger"
+  lacks prometheus alerts || lacks promtool alerts || scenario alerts
 }
 
 # Runs with the Python that has Playwright. The limit allows for a busy machine.
 page() {
   lacks chromium page || lacks playwright page ||
-    "$(dirname "$(command -v playwright)")/python3" scripts/page.py --late-ms 5000 --outrigger "$target/release/outrigger"
+    "$(dirname "$(command -v playwright)")/python3" scripts/scenarios/page.py --late-ms 5000 --outrigger "$target/release/outrigger"
 }
 
-# Uses the programs of the release build. The Dockerfile would need five minutes to build them.
+# Uses the programs of the release build. The Dockerfile would build them again.
 containers() {
   local code
-  BIN=$target/release scripts/e2e-docker.sh --quick | tee "$work/containers"
+  BIN=$target/release scripts/scenarios/e2e-docker.sh --quick | tee "$work/containers"
   code=${PIPESTATUS[0]}
   sed -n 's/^skipped: /containers: /p' "$work/containers" >>"$SKIPPED_TESTS"
   ((code == 77)) || return "$code"
 }
 
+# --- Stages that run beside others ----------------------------------------------------------------
+
 examples() {
-  stage examples env BIN="$bin" scripts/examples.sh
+  stage doc-tests linted test --doc --quiet
+  stage smoke env BIN="$bin" scripts/scenarios/smoke.sh
+  stage examples env BIN="$bin" scripts/scenarios/examples.sh
 }
 
-beside_tests() {
-  if [[ -n $all ]]; then
-    stage lints cargo clippy --workspace --all-targets --locked -- -D warnings
-    stage release-build cargo build --release --locked -p outrigger
-  else
-    examples
-  fi
+release_build() {
+  renice -n 19 -p "$BASHPID" >/dev/null
+  stage release-build cargo build --release --locked -p outrigger
 }
 
-beside_release() {
-  stage documentation env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --locked --no-deps
+computations() {
+  renice -n 19 -p "$BASHPID" >/dev/null
+  stage known-bugs "$bin/mutants" ci
+  stage worlds "$bin/simulate" --seeds 300 --chaos 120
+  # With the hidden modules.
+  stage documentation env RUSTDOCFLAGS="-D warnings --cfg clippy" cargo doc --workspace --locked --no-deps
   stage dependencies dependencies
   stage outside outside
-  stage worlds "$bin/simulate" --seeds 300 --chaos 120
 }
+
+scenarios_of_operators() {
+  stage mishaps scenario mishaps 0
+  stage explain scenario explain --seed 1
+  stage full-disk scenario full_disk
+  stage alerts alerts
+}
+
+# --- The order ------------------------------------------------------------------------------------
 
 stage format format
 stage scripts scripts
+[[ -z $all ]] || meanwhile release_build
 stage build build
-stage doc-tests documented_examples
-meanwhile beside_tests
+[[ -z $all ]] || stage earlier-release earlier_release
+meanwhile examples
 stage tests tests
-stage smoke env BIN="$bin" scripts/smoke.sh
-[[ -z $all ]] || examples
-[[ -z $all ]] || stage nemesis env BIN="$bin" scripts/nemesis.sh --ci
-wait_for_background
+wait_for examples
 if [[ -n $all ]]; then
-  stage known-bugs "$bin/mutants" ci
-  stage release scripts/smoke.sh
-  meanwhile beside_release
-  stage mishaps scripts/mishaps.py 0 --outrigger "$target/release/outrigger"
-  stage upgrades scripts/upgrades.py 4 --outrigger "$target/release/outrigger"
-  stage effects scripts/effects.py 600 --outrigger "$target/release/outrigger"
-  stage cinema scripts/cinema.py --seconds 5 --late-ms 1000 --outrigger "$target/release/outrigger"
+  meanwhile computations
+  stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci
+  wait_for release_build
+  meanwhile scenarios_of_operators
+  stage release scripts/scenarios/smoke.sh
+  stage upgrades scenario upgrades 4
+  stage effects scenario effects 600
+  stage cinema scenario cinema --seconds 5 --late-ms 1000
   stage web-service web_service
   stage containers containers
-  wait_for_background
   stage page page
-  stage alerts alerts
-  stage explain scripts/explain.py --seed 1 --outrigger "$target/release/outrigger"
-  stage full-disk scripts/full_disk.py --outrigger "$target/release/outrigger"
+  wait_for scenarios_of_operators
+  wait_for computations
 fi
 
 printf '\n'
 cat "$work/times"
 [[ ! -s $SKIPPED_TESTS ]] || sort -u "$SKIPPED_TESTS" | sed 's/^/SKIPPED /'
-awk -v seconds="$SECONDS" '/^test result:/ { passed += $4; ignored += $8; slow += $12 }
-  END { printf "scripts/test.sh: passed in %d s: %d tests passed, %d ignored, %d left to --all\n", seconds, passed, ignored, slow }' "$work/tests"
+echo "scripts/test.sh: passed in $SECONDS s"

@@ -1,6 +1,6 @@
 //! Measures how long writes stall after a failure on the leader's node.
 //!
-//! `scripts/failover.sh` builds and runs it.
+//! `scripts/bench/failover.sh` builds and runs it.
 //!
 //! Exits with 0 if every round ran and each acknowledged command was applied exactly once.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "printing is its purpose")]

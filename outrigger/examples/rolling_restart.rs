@@ -1,7 +1,7 @@
 //! Measures how long writes stall while the nodes of a cluster restart one by one.
 //!
 //! Each node stops its three processes with SIGTERM and starts them again, under load from 16
-//! clients. `scripts/rolling-restart.sh` builds and runs it.
+//! clients. `scripts/bench/rolling-restart.sh` builds and runs it.
 //!
 //! Exits with 0 if no write failed, and each was applied exactly once.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "printing is its purpose")]

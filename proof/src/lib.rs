@@ -3,10 +3,10 @@
 //! | module | contents | used by |
 //! |---|---|---|
 //! | [`history`] | checks whether the answers to clients were linearizable | all of the following |
-//! | [`world`] | simulates whole clusters, each from a seed | `tests/world.rs`, `scripts/simulate.sh` |
-//! | [`nemesis`] | injects faults into real processes and containers | `scripts/nemesis.sh`, `scripts/soak.sh` |
-//! | [`mutants`] | adds known bugs to a copy of the sources; the tests must fail | `scripts/mutants.sh` |
-//! | [`decoders`] | all decoders as targets for a fuzzer | `tests/decoders.rs`, `scripts/fuzz.sh` |
+//! | [`world`] | simulates whole clusters, each from a seed | `tests/world.rs`, `scripts/checks/simulate.sh` |
+//! | [`nemesis`] | injects faults into real processes and containers | `scripts/scenarios/nemesis.sh`, `scripts/scenarios/soak.sh` |
+//! | [`mutants`] | adds known bugs to a copy of the sources; the tests must fail | `scripts/checks/mutants.sh` |
+//! | [`decoders`] | all decoders as targets for a fuzzer | `tests/decoders.rs`, `scripts/checks/fuzz.sh` |
 //! | [`kv_program`] | the key-value store as a separate program, with timers and effects | `world`, `nemesis` |
 //!
 //! # Two simulators

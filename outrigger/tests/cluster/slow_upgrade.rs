@@ -66,7 +66,7 @@ impl Release {
         if let Some(program) = std::env::var_os("RELEASED_OUTRIGGER") {
             return Some(Self { program: program.into(), version: VERSION });
         }
-        let mut build = Command::new(format!("{ROOT}/scripts/build-release.sh"));
+        let mut build = Command::new(format!("{ROOT}/scripts/checks/build-release.sh"));
         build.env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap());
         let built = build.arg(COMMIT).output().unwrap();
         let [path, log] = [built.stdout, built.stderr].map(|it| String::from_utf8(it).unwrap());

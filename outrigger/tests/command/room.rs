@@ -1,4 +1,4 @@
-//! The quota. `scripts/full_disk.py` fills a disk.
+//! The quota. `scripts/scenarios/full_disk.py` fills a disk.
 
 use crate::harness::cluster::Cluster;
 use crate::harness::command::expect_outputs;

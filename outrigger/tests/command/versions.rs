@@ -128,7 +128,7 @@ fn slow_node_that_never_had_the_old_version_does_not_hold_up_the_switch() {
     set_rules(&cluster, 2, "");
     cluster.control(&["start", "3"]);
     cluster.until_told(&["status", "--all"], "1 of 3 voters have version");
-    // Found by `scripts/upgrades.py`: node 3 was asked to run the old version for the comparison.
+    // Found by `scripts/scenarios/upgrades.py`: node 3 was asked to run the old version for the comparison.
     let told = cluster.control(&["upgrade"]);
     assert!(told.contains("3 answers differ"), "{told}");
     assert_all(&cluster, 3, "", "5 of 2");
@@ -142,13 +142,13 @@ fn slow_upgrade_continues_after_a_disk_is_wiped() {
     set_rules(&cluster, 2, "");
     cluster.control(&["kill", "3"]);
     fs::remove_dir_all(cluster.path("data/node3")).unwrap();
-    // Found by `scripts/upgrades.py`: `dev` only said that the program does not start.
+    // Found by `scripts/scenarios/upgrades.py`: `dev` only said that the program does not start.
     cluster.fails_to_start(&[], "To switch all nodes to them");
     cluster.control(&["upgrade"]);
     assert_all(&cluster, 3, "", "5 of 2");
 }
 
-/// Found by `scripts/upgrades.py`: the node got no offer, and `upgrade` failed after two minutes.
+/// Found by `scripts/scenarios/upgrades.py`: the node got no offer, and `upgrade` failed after two minutes.
 #[test]
 fn slow_node_that_returns_during_an_upgrade_takes_part_in_it() {
     let Some(cluster) = cinema_that_sold_five(&[]) else { return };

@@ -1,4 +1,4 @@
-//! Fuzzes the decoder that the environment variable `TARGET` names. Started by `scripts/fuzz.sh`.
+//! Fuzzes the decoder that the environment variable `TARGET` names. Started by `scripts/checks/fuzz.sh`.
 
 #![no_main]
 

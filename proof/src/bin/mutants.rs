@@ -1,5 +1,5 @@
 //! Adds known bugs (mutants) to a copy of the source tree and checks that the tests fail. Started
-//! by `scripts/mutants.sh`.
+//! by `scripts/checks/mutants.sh`.
 
 #![allow(clippy::print_stdout, reason = "prints the results")]
 
@@ -137,7 +137,7 @@ fn expect_sound(trial: &Trial<'_>, mutants: &[&Mutant]) -> Result<()> {
 /// Runs all named tests, and random seeds for a few mutants. Returns the names of the mutants that
 /// were not found.
 fn ci(layout: &Layout, catalogue: &Catalogue, selection: u64) -> Result<Vec<String>> {
-    println!("to repeat this selection of bugs: scripts/mutants.sh --ci {selection}");
+    println!("to repeat this selection of bugs: scripts/checks/mutants.sh --ci {selection}");
     let mut mutants = catalogue.select(&[])?;
     let programs = build(layout, catalogue, &mutants, Pace::Build)?;
     let trial = Trial { layout, programs: &programs, seeds_limit: SEEDS_LIMIT };

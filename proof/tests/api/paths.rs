@@ -1,4 +1,4 @@
-// Written by scripts/record-api.py. Never change or remove a line.
+// Written by scripts/checks/record-api.py. Never change or remove a line.
 {
 use member::codec as _;
 use member::codec::Codec as _;

@@ -2,7 +2,7 @@
 //! image either opens to the acknowledged state, perhaps with the operation in progress, or is
 //! refused with the place of the damage.
 //!
-//! `DAMAGE_IMAGES` and `DAMAGE_FLIPS` set the number of images and flips (`scripts/damage.sh`). The
+//! `DAMAGE_IMAGES` and `DAMAGE_FLIPS` set the number of images and flips (`scripts/checks/damage.sh`). The
 //! tests print what they covered, and fail if that is too little.
 
 mod flips;

@@ -7,7 +7,7 @@
 # Exit code 77: the history does not have this commit.
 set -euo pipefail
 
-root=$(cd "${BASH_SOURCE[0]%/*}/.." && pwd)
+root=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 name=${1:?usage: build-release.sh COMMIT}
 if ! commit=$(git -C "$root" rev-parse --quiet --verify "$name^{commit}" 2>/dev/null); then
   echo "the git history does not have $name" >&2

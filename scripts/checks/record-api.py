@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Adds the public Rust API of a release to proof/tests/api/paths.rs, which must keep compiling.
 
-usage: scripts/record-api.py COMMIT
+usage: scripts/checks/record-api.py COMMIT
 
 Each path gets a `use`. Each function, method, constant, field and variant gets a line that uses it
 with its types. The script reads rustdoc's JSON, whose format can change with the toolchain.
@@ -19,9 +19,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 OUTPUT = ROOT / "proof/tests/api/paths.rs"
-HEAD = "// Written by scripts/record-api.py. Never change or remove a line.\n{\n"
+HEAD = "// Written by scripts/checks/record-api.py. Never change or remove a line.\n{\n"
 CRATES = ["protocol", "raft", "member", "raft_client", "state_machine", "replica"]
 # Public paths of other crates' items, by the place of their definition. A bound needs them. The
 # compiler infers the other types.
