@@ -194,7 +194,7 @@ mod tests {
             watch::channel(CommitsStatus { machine, ..CommitsStatus::default() });
         let (inbox, mut events) = mpsc::channel(1);
         let (snapshot_requests, stop) = (mpsc::channel(1).0, watch::Sender::new(false));
-        let mut tasks = JoinSet::new();
+        let mut tasks = Spawner::default();
         Replay { last: Index(7), snapshot_requests, stop, inbox }.spawn(
             &mut tasks,
             &mut events,
