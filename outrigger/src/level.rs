@@ -2,7 +2,7 @@
 //! of an earlier release, and for stopped nodes.
 
 use std::fs;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -62,15 +62,7 @@ pub(crate) fn run(level: &Level) -> Result<ExitCode, CommandError> {
 
 /// Returns the directory itself if it is that of a node, and otherwise the nodes directly in it.
 fn nodes_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let is_node = |path: &Path| match fs::metadata(path.join("raft/identity")) {
-        // A node must not be left out silently. But the root of a volume has `lost+found`.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            if path.ends_with("lost+found") { Ok(false) } else { Err(error) }
-        }
-        found => Ok(found.is_ok()),
-    };
-    // A node that starts over has only its old data for a moment.
-    if is_node(directory)? || is_node(&directory.join("outdated"))? {
+    if is_node(directory)? {
         return Ok(vec![directory.to_owned()]);
     }
     let mut nodes = Vec::new();
@@ -82,4 +74,35 @@ fn nodes_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     }
     nodes.sort();
     Ok(nodes)
+}
+
+/// In doubt, this fails: a node must not be left out silently.
+fn is_node(path: &Path) -> io::Result<bool> {
+    // A node that starts over has only its old data for a moment.
+    for identity in ["raft/identity", "outdated/raft/identity"] {
+        let Err(error) = fs::metadata(path.join(identity)) else { return Ok(true) };
+        let is_absent = matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory);
+        // The root of a volume has this directory, which only root can read.
+        if !is_absent && !path.ends_with("lost+found") {
+            return Err(error);
+        }
+    }
+    Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_that_starts_over_is_not_left_out() {
+        let cluster = tempfile::tempdir().unwrap();
+        for raft in ["node1/raft", "node2/outdated/raft"] {
+            fs::create_dir_all(cluster.path().join(raft)).unwrap();
+            fs::write(cluster.path().join(raft).join("identity"), "").unwrap();
+        }
+        fs::write(cluster.path().join("endpoints"), "").unwrap();
+        let nodes = ["node1", "node2"].map(|node| cluster.path().join(node));
+        assert_eq!(nodes_in(cluster.path()).unwrap(), nodes);
+    }
 }

@@ -116,8 +116,8 @@ impl Condition {
             return Some(held);
         }
         Some(format!(
-            "{held}. No hold is known of {}: the level can rise if the nodes that hold it are down or \
-             replaced",
+            "{held}. No hold is known of {}: the level can rise if the nodes that hold it are down, \
+             cut off or replaced",
             others.join(", ")
         ))
     }
