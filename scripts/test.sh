@@ -14,7 +14,7 @@ case ${1:-} in
 esac
 
 target=${CARGO_TARGET_DIR:-target}
-bin=$target/debug
+bin=$target/debug packaged=$target/dist
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 if [[ -n $all ]]; then
   # The build takes twice as long, but simulations run eight times as fast.
@@ -89,7 +89,7 @@ scripts() {
 
 # Clippy compiles the workspace, so that the lints need no second build.
 linted() { # CARGO_ARGUMENTS…
-  RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo "$@" --workspace --locked
+  CARGO_TERM_COLOR=never RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo "$@" --workspace --locked
 }
 
 # A warning is a failure.
@@ -138,7 +138,7 @@ dependencies() {
 }
 
 scenario() { # NAME ARGUMENTS…
-  "scripts/scenarios/$1.py" "${@:2}" --outrigger "$target/release/outrigger"
+  "scripts/scenarios/$1.py" "${@:2}" --outrigger "$packaged/outrigger"
 }
 
 web_service() {
@@ -152,13 +152,13 @@ alerts() {
 # Runs with the Python that has Playwright. The limit allows for a busy machine.
 page() {
   lacks chromium page || lacks playwright page ||
-    "$(dirname "$(command -v playwright)")/python3" scripts/scenarios/page.py --late-ms 5000 --outrigger "$target/release/outrigger"
+    "$(dirname "$(command -v playwright)")/python3" scripts/scenarios/page.py --late-ms 5000 --outrigger "$packaged/outrigger"
 }
 
-# Uses the programs of the release build. The Dockerfile would build them again.
+# The Dockerfile would build the same program again.
 containers() {
   local code
-  BIN=$target/release scripts/scenarios/e2e-docker.sh --quick | tee "$work/containers"
+  BIN=$packaged scripts/scenarios/e2e-docker.sh --quick | tee "$work/containers"
   code=${PIPESTATUS[0]}
   sed -n 's/^skipped: /containers: /p' "$work/containers" >>"$SKIPPED_TESTS"
   ((code == 77)) || return "$code"
@@ -172,9 +172,10 @@ examples() {
   stage examples env BIN="$bin" scripts/scenarios/examples.sh
 }
 
+# The program of packages and images.
 release_build() {
-  renice -n 19 -p "$BASHPID" >/dev/null
-  stage release-build cargo build --release --locked -p outrigger
+  stage release-build cargo build --profile dist --locked -p outrigger
+  ln -sf outrigger "$packaged/raft-client"
 }
 
 computations() {
@@ -189,8 +190,11 @@ computations() {
 
 scenarios_of_operators() {
   stage mishaps scenario mishaps 0
-  stage explain scenario explain --seed 1
   stage full-disk scenario full_disk
+  stage web-service web_service
+}
+
+scenario_of_alerts() {
   stage alerts alerts
 }
 
@@ -209,14 +213,17 @@ if [[ -n $all ]]; then
   stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci
   wait_for release_build
   meanwhile scenarios_of_operators
-  stage release scripts/scenarios/smoke.sh
+  stage release env BIN="$packaged" scripts/scenarios/smoke.sh
   stage upgrades scenario upgrades 4
   stage effects scenario effects 600
-  stage cinema scenario cinema --seconds 5 --late-ms 1000
-  stage web-service web_service
   stage containers containers
-  stage page page
   wait_for scenarios_of_operators
+  # These judge by the clock, and make little load.
+  meanwhile scenario_of_alerts
+  stage page page
+  stage explain scenario explain --seed 1
+  wait_for scenario_of_alerts
+  stage cinema scenario cinema --seconds 5 --late-ms 1000
   wait_for computations
 fi
 

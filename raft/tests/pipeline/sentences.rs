@@ -52,7 +52,7 @@ fn wrong_state_machine_is_said_as_recorded() {
 }
 
 #[test]
-fn slow_command_is_said_as_recorded() {
+fn sluggish_command_is_said_as_recorded() {
     let mut world = World::new();
     world.stage = world.stage.with_machine_timeout(10);
     world.accept(0);
