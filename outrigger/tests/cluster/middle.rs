@@ -180,8 +180,11 @@ async fn slow_crashes_during_install_or_restore_lose_nothing() {
     }
     scene.cluster.until(receiver, "has a snapshot", |status| status.snapshot_index > 0).await;
     scene.cluster.all_catch_up().await;
-    restore_is_cut(&mut scene, receiver).await;
-    scene.cluster.all_catch_up().await;
+    let mut missed = 0;
+    while !restore_is_cut(&mut scene, receiver).await {
+        missed += 1;
+        assert!(missed < 10, "no restore was interrupted");
+    }
     let leader = scene.cluster.leader().await;
     if leader != receiver {
         succeed(&[scene.cluster.endpoint(receiver)], &["campaign"]);
@@ -189,22 +192,32 @@ async fn slow_crashes_during_install_or_restore_lose_nothing() {
     scene.end().await;
 }
 
-/// Makes a node restore its state machine, and kills the state machine meanwhile.
-async fn restore_is_cut(scene: &mut Scene, node: usize) {
+/// Makes a node restore its state machine, and kills the state machine meanwhile. Returns false if
+/// the restore was complete by then.
+async fn restore_is_cut(scene: &mut Scene, node: usize) -> bool {
     let machine = scene.cluster.node(node).data_dir().join("machine");
     scene.cluster.node(node).kill(Program::StateMachine);
     fs::remove_dir_all(&machine).unwrap();
+    let before = scene.cluster.node(node).log_text(Program::Raft).len();
+    // Which error the kill causes depends on its moment. So this counts the attempts.
+    let attempts_until_restored = |cluster: &mut Cluster| {
+        let log = cluster.node(node).log_text(Program::Raft);
+        let (attempts, _) = log[before..].split_once("state machine restored")?;
+        Some(attempts.matches("restoring the state machine").count())
+    };
     scene.cluster.node(node).start(Program::StateMachine).await;
     let stores = || {
         let names = fs::read_dir(&machine).unwrap().map(|item| item.unwrap().file_name());
         names.filter(|name| name.to_str().is_some_and(|name| name.starts_with("store-"))).count()
     };
-    eventually("a store that is being restored", async || (stores() > 1).then_some(())).await;
+    eventually("a store that is being restored", async || {
+        (stores() > 1 || attempts_until_restored(&mut scene.cluster).is_some()).then_some(())
+    })
+    .await;
     scene.crash(Victim::Machine(node)).await;
     scene.load.proceeds(ENOUGH_COMMANDS).await;
-    let restored = scene.cluster.node(node).log_text(Program::Raft);
-    assert!(
-        restored.contains("no answer while it restores a snapshot"),
-        "the restore was interrupted"
-    );
+    let attempts =
+        eventually("a restore", async || attempts_until_restored(&mut scene.cluster)).await;
+    scene.cluster.all_catch_up().await;
+    attempts > 1
 }
