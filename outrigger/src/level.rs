@@ -27,7 +27,7 @@ pub(crate) struct Level {
 enum Action {
     /// Keep the cluster at its present level
     Hold,
-    /// Let the level rise. After that, only a backup leads back to the old release
+    /// Let the level rise. Once it has risen, only a backup leads back to the old release
     Release,
 }
 
@@ -53,9 +53,11 @@ pub(crate) fn run(level: &Level) -> Result<ExitCode, CommandError> {
         print(&format!("The node in {} {state} the level.\n", node.display()));
     }
     print(if holds {
-        "If the cluster has nodes on other machines, run this there, too.\n"
+        "A hold counts when its node runs release 0.1.1 or later; `outrigger status` then shows it. Run this \
+         on the other machines, too, and for each node that you add.\n"
     } else {
-        "The level can rise when no node holds it. `outrigger status` names those that do.\n"
+        "The level can rise when no node holds it. `outrigger status` names those that do. A stopped \
+         node lets go when it starts again.\n"
     });
     Ok(ExitCode::SUCCESS)
 }

@@ -72,9 +72,24 @@ pub(super) fn one_by_one(
                  program, and run `upgrade` again.\n{reason}\n{output}"
             )));
         }
-        print(&format!("{name} was restarted, and works.\n"));
+        let cluster = &found.description;
+        let status = async { client_of(cluster, &cluster.nodes[node - 1]).status().await };
+        let release = runtime.block_on(status).map(|it| about_release(&it.version));
+        print(&format!("{name} was restarted, and works.{}\n", release.unwrap_or_default()));
     }
     Ok(())
+}
+
+/// A node restarts from its own file, which need not be the file of this command.
+fn about_release(running: &str) -> String {
+    let own = protocol::release::version();
+    if running == own {
+        return format!(" It runs release {running}.");
+    }
+    format!(
+        " It runs release {running}, not {own} as this command. To change that, replace the file from \
+         which the node was started, and run `upgrade` again."
+    )
 }
 
 /// Lets the old program take a snapshot, so that the new one does not run the old commands.
@@ -190,5 +205,11 @@ mod tests {
                 [Duration::ZERO, Duration::MAX].map(|waited| has_failed(sentence(name), waited));
             assert_eq!(gives_up, expected, "{name}");
         }
+    }
+
+    #[test]
+    fn node_that_runs_another_release_than_the_command_is_pointed_out() {
+        assert!(about_release("0.1.0").starts_with(" It runs release 0.1.0, not "));
+        assert!(!about_release(protocol::release::version()).contains("replace"));
     }
 }

@@ -27,6 +27,8 @@ fn programs_status_and_metrics_show_the_release_with_its_commit() {
     assert_eq!(serde_json::from_str::<Value>(&json).unwrap()["version"], version);
     let metrics = ask(&cluster, 1, "GET /metrics", &[], "").body;
     assert!(metrics.contains(&format!("version=\"{NUMBER}\",commit=\"{commit}\"")), "{metrics}");
+    let upgraded = cluster.control(&["upgrade"]);
+    assert!(upgraded.contains(&format!("It runs release {version}.")), "{upgraded}");
 }
 
 #[test]
