@@ -202,7 +202,8 @@ struct EtcdClients {
     /// Returns the keys that were acknowledged.
     writer: JoinHandle<Vec<String>>,
     events: String,
-    _watch: Process,
+    watch: Process,
+    log: PathBuf,
     _keep_alive: Process,
 }
 
@@ -210,13 +211,8 @@ impl EtcdClients {
     fn start(cluster: &Cluster) -> Self {
         let endpoints = [1, 2, 3].map(|node| cluster.address(node, ETCD)).join(",");
         let ask = |line: &str| ends_with(&mut etcdctl(&endpoints, line), 0, &[]);
-        let spawn = |line: &str, output: &str| {
-            let mut command = etcdctl(&endpoints, line);
-            Process::spawn(
-                command.stdout(File::create(output).unwrap()),
-                &cluster.root().join("etcdctl.log"),
-            )
-        };
+        let log = cluster.root().join("etcdctl.log");
+        let spawn = |line: &str, output: &str| spawn_etcdctl(&endpoints, line, output, &log);
         let put_with_lease = |key: &str| {
             let lease = ask("lease grant 10").split(' ').nth(1).unwrap().to_owned();
             ask(&format!("put lease/{key} v --lease {lease}"));
@@ -238,10 +234,10 @@ impl EtcdClients {
             keys.filter(|key| outcome(&mut etcdctl(&to, &format!("put {key} v"))).0 == Some(0))
                 .collect()
         });
-        Self { endpoints, must_end, writer, events, _watch: watch, _keep_alive: keep_alive }
+        Self { endpoints, must_end, writer, events, watch, log, _keep_alive: keep_alive }
     }
 
-    fn check(self) {
+    fn check(mut self) {
         let ask = |line: &str| ends_with(&mut etcdctl(&self.endpoints, line), 0, &[]);
         let keys = |text: &str| -> Vec<String> {
             // A put that was not acknowledged may still come after the last one.
@@ -255,13 +251,32 @@ impl EtcdClients {
         assert!(!acknowledged.is_empty(), "etcdctl has written nothing");
         assert!(acknowledged.iter().all(|key| stored.contains(key)), "{acknowledged:?} {stored:?}");
         let events = || fs::read_to_string(&self.events).unwrap();
-        wait_until("the watch has the last key", || events().contains("keys/last"));
+        wait_until("the watch has the last key", || {
+            // Release 0.1.0 refuses a watch that comes back during an election. etcdctl then ends.
+            if !self.watch.runs() {
+                let log = fs::read_to_string(&self.log).unwrap();
+                assert!(log.contains("watch was canceled (etcdserver: no leader)"), "{log}");
+                let seen = keys(&events()).pop().expect("it has begun at a key");
+                let seen: Value =
+                    serde_json::from_str(&ask(&format!("get {seen} -w json"))).unwrap();
+                let next = seen["kvs"][0]["mod_revision"].as_u64().unwrap() + 1;
+                let line = format!("watch --prefix keys/ --rev {next}");
+                self.watch = spawn_etcdctl(&self.endpoints, &line, &self.events, &self.log);
+            }
+            events().contains("keys/last")
+        });
         assert_eq!(keys(&events()), stored, "the watch has each key once, in order");
 
         // The kept lease is older. Without its keep-alives, it would have ended first.
         wait_until("a lease ends", || ask("get lease/forgotten").is_empty());
         assert_eq!(ask("get lease/kept"), "lease/kept\nv\n");
     }
+}
+
+/// Appends to both files.
+fn spawn_etcdctl(endpoints: &str, line: &str, output: &str, log: &Path) -> Process {
+    let output = File::options().create(true).append(true).open(output).unwrap();
+    Process::spawn(etcdctl(endpoints, line).stdout(output), log)
 }
 
 fn etcdctl(endpoints: &str, line: &str) -> Command {

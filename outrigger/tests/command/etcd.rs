@@ -1,5 +1,7 @@
 //! The etcd port, with JSON as Patroni uses it.
 
+use std::time::{Duration, Instant};
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
@@ -215,4 +217,22 @@ fn invalid_calls_get_the_errors_of_etcd_and_the_connection_stays() {
     let refused = http.ask("POST /etcdserverpb.KV/Range", &as_grpc, "").unwrap();
     assert_eq!(refused.headers["grpc-status"], "7", "a web page can send this type, too");
     fail(&["dev", "--etcd", "--", "python3", "counter.py"], "--etcd needs the key-value store");
+}
+
+/// Found in rolling upgrades: etcdctl came back during a change of the leader, and gave up its watch.
+#[test]
+fn new_watch_that_needs_a_leader_waits_for_an_election() {
+    let cluster = Cluster::started(&["--etcd"]);
+    put(&cluster, 1, "a", "1");
+    for node in ["2", "3"] {
+        cluster.control(&["stop", node]);
+    }
+    wait_until("node 1 has no leader", || {
+        let status = ask(&cluster, 1, "GET /v1/status", &[], "").body;
+        serde_json::from_str::<Value>(&status).unwrap().get("leader") == Some(&Value::Null)
+    });
+    let (began, create) = (Instant::now(), json!({"create_request": {"key": base64("a")}}));
+    let (_, answer) = post(&mut connect(&cluster, 1), "watch", &["hasleader: true"], &create);
+    assert!(answer.to_string().contains("etcdserver: no leader"), "{answer}");
+    assert!(began.elapsed() > Duration::from_secs(1), "it was refused at once");
 }

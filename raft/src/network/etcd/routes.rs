@@ -17,7 +17,6 @@ use tonic::Status;
 
 use super::caller::{Caller, Encoding, Handler, MAX_OPEN_REQUEST_BYTES, Messages, Peer};
 use super::{access, cluster, grpc, json, kv, locks, snapshot, watch};
-use crate::network::server::StoreError;
 
 /// Older clients use the last two.
 const JSON_PREFIXES: [&str; 3] = ["/v3/", "/v3beta/", "/v3alpha/"];
@@ -157,9 +156,14 @@ fn missing(path: &str, encoding: Encoding) -> Status {
 
 /// Ends a stream at its first error, or when the node can no longer serve it.
 fn until_interrupted(caller: Caller, answers: Messages<Bytes>) -> Messages<Bytes> {
-    if caller.needs_leader && !caller.has_leader() {
-        return stream::once(ready(Err(StoreError::NoLeader.into()))).boxed();
-    }
+    // Clients give up a watch for good at "no leader". So a new stream also waits for an election,
+    // or for a restarted node to hear of the leader.
+    let (needs_leader, mut leader) = (caller.needs_leader, caller.shared().leader.clone());
+    let answers = async move {
+        drop(leader.wait_for(|leader| !needs_leader || leader.is_some()).await);
+        answers
+    };
+    let answers = answers.flatten_stream().boxed();
     let mut open = Some((caller.interruption().boxed(), answers));
     let messages = stream::poll_fn(move |context| {
         let Some((interruption, answers)) = &mut open else { return Poll::Ready(None) };
