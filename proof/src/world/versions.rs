@@ -158,11 +158,15 @@ impl World {
         let Some(current) = self.invariants.committed.newest_version() else { return };
         self.end_absence();
         let target = self.upgrades.target;
+        let has_poison = |slot: usize| {
+            let raft = self.slots[slot].raft.as_ref();
+            raft.is_some_and(|raft| raft.entries.commits().status().poison.is_some())
+        };
         let lacks = |slot: &usize| {
-            let raft = self.slots[*slot].raft.as_ref();
-            // After a restart, a stuck node waits for `outrigger upgrade`.
+            // After a restart, a stuck node waits for `outrigger upgrade`. So does a node without
+            // the old version, if the others are stuck. The operator gets to that one last.
             let is_stuck =
-                raft.is_some_and(|raft| raft.entries.commits().status().poison.is_some());
+                has_poison(*slot) || self.nemesis.stopped && (0..self.slots.len()).any(has_poison);
             let suffices =
                 |offer: Offer| offer.version == target && (offer.by_operator || !is_stuck);
             let offer = self.shelf(*slot, |shelf| shelf.offer).flatten();
