@@ -155,6 +155,8 @@ impl World {
         let creates_cluster =
             slot == 0 && here.generation == 0 && restored.last == LogId::default();
         let core = Raft::new(Config { id: here.node, seed, ..self.plan.core.clone() }, restored);
+        // A real node's tail is long enough to have the newest stamp. The short ones here are not.
+        let log_time_ms = self.invariants.newest_stamp_ms(&core).unwrap_or(log_time_ms);
         let membership = Arc::new(core.status().membership);
         let commits = DigestCommits::new(first, session_table)
             .with_machine_timeout(self.plan.machine_timeout_ticks)

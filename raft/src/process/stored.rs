@@ -14,8 +14,8 @@ use crate::snapshots::storage::{SnapshotError, Store, StoredSnapshot};
 use crate::wal::{Disk, OpenError, Options, Wal};
 
 /// Bytes of the newest payloads that are read at start. Followers that are a little behind need
-/// them.
-const TAIL_BYTES: usize = 4 * 1024 * 1024;
+/// them, and the cluster's time continues from the last command among them.
+const TAIL_BYTES: usize = 4 * protocol::client::MAX_COMMAND_BYTES;
 
 /// Where log and snapshots are, and how to open them.
 #[derive(Clone, Debug)]

@@ -23,8 +23,8 @@ use crate::history::kv::text;
 
 /// The client uses this many of its newest leases.
 const HELD: i64 = 3;
-/// An idle cluster ends all leases within this time. It allows for clocks that have jumped.
-const END: Time = 90 * SECOND;
+/// An idle cluster ends all leases within this time. It allows for a log that is ahead of the clocks.
+const END: Time = 20 * SECOND;
 
 const EXPIRED: &str = "keys that ended with their lease";
 const EXTENDED: &str = "leases that a new term kept alive";

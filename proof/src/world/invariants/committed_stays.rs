@@ -2,6 +2,7 @@
 
 use protocol::client::Outcome;
 use protocol::machine::versions::Version;
+use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, Membership, Payload, RoleName, Term};
 use raft::pipeline::digest_entries::EntriesActions;
 
@@ -19,6 +20,8 @@ pub struct Committed {
     newest_membership: Option<Membership>,
     /// The first entry and the version of each switch. Where two overlap, the later one counts.
     switches: Vec<(Index, Version)>,
+    /// The time of the last command.
+    time_ms: u64,
 }
 
 /// A committed entry.
@@ -94,6 +97,12 @@ impl Committed {
     }
 
     fn push(&mut self, one: One) {
+        if let Some(command) = one.written.payload.as_ref().and_then(Command::decode) {
+            let back_ms = self.time_ms.saturating_sub(command.time_ms);
+            let (index, may_go_back) = (self.last().next(), command.kind == Kind::SetTime);
+            assert!(back_ms == 0 || may_go_back, "the time goes back by {back_ms} ms at {index}");
+            self.time_ms = command.time_ms;
+        }
         if let Some(membership) = &one.written.membership {
             if let Some(before) = &self.newest_membership {
                 check_overlap(before, membership);

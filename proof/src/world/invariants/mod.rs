@@ -4,7 +4,7 @@
 //! | file | property |
 //! |---|---|
 //! | `support::invariants` | shared with the simulation of cores: one leader per term; one vote per node and term; term, vote and commit index never decrease; a leader has all committed entries; majorities of successive configurations overlap; a node answers only after its sync |
-//! | `committed_stays` | committed entries never change, on any node; acknowledged entries are committed |
+//! | `committed_stays` | committed entries never change, on any node; acknowledged entries are committed; time goes back only at an entry that says so |
 //! | `committed_entries_are_durable` | committed entries are on a majority of disks |
 //! | `effects_happen` | timers fire once, and not early; leaders perform committed effects, and repeat none without a reason |
 //! | `log_matching` | logs that share an entry are equal before it; no leader truncates its log |
@@ -21,7 +21,9 @@ mod nothing_goes_back;
 use std::sync::Arc;
 
 use protocol::machine::entries::EntryBlob;
-use raft::consensus::{Envelope, Event as CoreEvent, Index, Membership, Restored, SnapshotMeta};
+use raft::consensus::{
+    Envelope, Event as CoreEvent, Index, LogId, Membership, Raft, Restored, SnapshotMeta,
+};
 use raft::pipeline::digest_entries::EntriesActions;
 
 use super::World;
@@ -65,6 +67,13 @@ impl Invariants {
     /// Returns the number of terms with a leader.
     pub fn terms_led(&self) -> usize {
         self.leaders.terms()
+    }
+
+    /// Returns the time of the last command in the log of this core.
+    pub fn newest_stamp_ms(&self, core: &Raft) -> Option<u64> {
+        let indexes = (core.first_index().0..=core.last().index.0).rev().map(Index);
+        let entries = indexes.filter_map(|at| self.logs.get(LogId::new(core.term_at(at)?, at)));
+        entries.map(|written| written.time_ms).find(|time_ms| *time_ms != 0)
     }
 }
 
