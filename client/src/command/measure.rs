@@ -2,6 +2,7 @@
 
 use crate::Options;
 use crate::bench::{self, Cluster, Data, Workload};
+use futures_util::future::LocalBoxFuture;
 use serde_json::{Value, json};
 
 use super::cli::Bench;
@@ -20,7 +21,16 @@ pub(crate) struct Measured {
 }
 
 /// Runs the load. Fails if no request succeeded.
-pub(crate) async fn run(options: Options, bench: Bench) -> Result<Measured, CliError> {
+// Unlike the other commands, this one needs the optimisation of its own crate.
+#[inline(never)]
+pub(crate) fn run(
+    options: Options,
+    bench: Bench,
+) -> LocalBoxFuture<'static, Result<Measured, CliError>> {
+    Box::pin(measure(options, bench))
+}
+
+async fn measure(options: Options, bench: Bench) -> Result<Measured, CliError> {
     let Bench { workload, bare, watch_term, .. } = bench;
     workload.check().map_err(CliError::Usage)?;
     let cluster =

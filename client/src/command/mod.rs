@@ -34,9 +34,13 @@ use tracing_subscriber::EnvFilter;
 
 pub use arguments::matches;
 use error::CliError;
+pub use lock::keeper::LOCK_KEEPER;
 use output::{Format, Report};
 
 /// Runs the command with these arguments. The first one is the name of the program.
+// The calling crate compiles this, and every `async fn` of the commands with it. For `cargo install`,
+// that crate is not optimised, which is much quicker to build.
+#[inline]
 pub fn main(arguments: &[OsString]) -> ExitCode {
     let cli = match arguments::parse(arguments) {
         Ok(cli) => cli,
