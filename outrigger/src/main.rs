@@ -44,6 +44,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+use raft_client::command::LOCK_KEEPER;
+
 /// Each call allocates many small buffers, and the allocator of the C library is slower for those.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -63,7 +65,7 @@ fn main() -> ExitCode {
         Some("raft") => raft::main(),
         Some("member") => member::main(),
         Some("state-machine") => state_machine::main(),
-        Some("raft-client") => raft_client::command::main(&arguments),
+        Some("raft-client" | LOCK_KEEPER) => raft_client::command::main(&arguments),
         _ => cli::main(&arguments),
     }
 }

@@ -127,8 +127,8 @@ pub(crate) enum Verb {
     /// Run COMMAND while this client holds the lock NAME
     ///
     /// Clients get the lock in the order in which they ask. COMMAND finds a number in the variable
-    /// `OUTRIGGER_FENCE` that is higher for each holder. If the lock is lost, COMMAND gets SIGTERM, and
-    /// SIGKILL before another client can have the lock. The exit code is that of COMMAND; 75 if
+    /// `OUTRIGGER_FENCE` that is higher for each holder. If the lock is lost, COMMAND and all that it has
+    /// started get SIGTERM, and SIGKILL before the lease ends. The exit code is that of COMMAND; 75 if
     /// --wait has passed; 76 if the lock was lost.
     Lock(super::lock::Lock),
     /// Send TEXT as a command to the replicated program, and print its answer

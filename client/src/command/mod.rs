@@ -42,6 +42,9 @@ use output::{Format, Report};
 // that crate is not optimised, which is much quicker to build.
 #[inline]
 pub fn main(arguments: &[OsString]) -> ExitCode {
+    if arguments.first().is_some_and(|name| name == LOCK_KEEPER) {
+        return lock::keeper::main(&arguments[1..]);
+    }
     let cli = match arguments::parse(arguments) {
         Ok(cli) => cli,
         Err(error) if error.use_stderr() && arguments::asks_for_json(arguments) => {

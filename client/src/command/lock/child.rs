@@ -1,125 +1,93 @@
-//! The command that runs under a lock. It must not outlive this process.
+//! The command that runs under a lock, as the client sees it: through its [keeper](super::keeper).
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal, PipeWriter, Write};
-use std::os::unix::process::ExitStatusExt;
-use std::process::Stdio;
+use std::io;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener as PlainListener};
 use std::time::Duration;
 
-use bytes::Bytes;
-use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
-use tokio::process::{Child as Process, Command};
-use tokio::signal::unix::{self, SignalKind};
-use tokio::time::{Instant, sleep, timeout_at};
+use rustix::process::{Signal, WaitOptions, getpid, kill_process, set_child_subreaper, waitpid};
+use tokio::net::UnixListener;
+use tokio::process::{self, Command};
+use tokio::time::{Instant, sleep};
 
-use crate::command::error::LockError;
-
-const FENCE_VARIABLE: &str = "OUTRIGGER_FENCE";
-/// Reads whom to kill, and does so if the pipe ends without a second line: this process was killed.
-const GUARD: &str = r#"trap '' INT TERM HUP; read -r pid; read -r line || kill -s KILL "$pid""#;
-/// Time between two looks at the children that the command has left behind.
-const GROUP_INTERVAL: Duration = Duration::from_millis(10);
+use super::keeper::{Channel, End, KILL_INTERVAL, LOCK_KEEPER, Order};
+use super::system::{self, Process};
 
 pub(super) struct Child {
-    process: Process,
-    guard: Process,
-    to_guard: PipeWriter,
-    /// The group of the guard, the command and its children. On a terminal, the command stays in our
-    /// group, because no other one may read.
-    group: Option<Pid>,
-}
-
-fn pid_of(process: &Process) -> Option<Pid> {
-    Pid::from_raw(process.id()?.cast_signed())
+    keeper: process::Child,
+    channel: Channel,
+    /// Children that this process had before, such as the `tee` of `exec outrigger … > >(tee)`.
+    others: Vec<Process>,
 }
 
 impl Child {
-    pub(super) fn start(words: &[OsString], fence: i64) -> Result<Self, LockError> {
-        let failed = |source| LockError::NotStarted { program: words[0].clone(), source };
-        let (from_us, mut to_guard) = io::pipe().map_err(failed)?;
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", GUARD]).process_group(0);
-        let guard = shell.stdin(from_us).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        let guard =
-            guard.map_err(|source| LockError::NotStarted { program: "/bin/sh".into(), source })?;
-        let group = pid_of(&guard).filter(|_| !io::stdin().is_terminal());
-        let mut command = Command::new(&words[0]);
-        command.args(&words[1..]).env(FENCE_VARIABLE, fence.to_string()).kill_on_drop(true);
-        if let Some(group) = group {
-            command.process_group(group.as_raw_pid());
-            // The guard knows its own group before the command starts.
-            writeln!(to_guard, "0").map_err(failed)?;
-        }
-        let process = command.spawn().map_err(failed)?;
-        if let Some(pid) = process.id().filter(|_| group.is_none()) {
-            writeln!(to_guard, "{pid}").map_err(failed)?;
-        }
-        Ok(Self { process, guard, to_guard, group })
-    }
-
-    /// Returns the exit code, as a shell would.
-    pub(super) async fn wait(&mut self) -> u8 {
-        let status = self.process.wait().await.ok();
-        let code =
-            status.and_then(|status| status.code().or(status.signal().map(|signal| 128 + signal)));
-        code.and_then(|code| code.try_into().ok()).unwrap_or(1)
-    }
-
-    pub(super) fn signal(&self, signal: Signal) {
-        // It may have ended. A terminal has sent it SIGINT already.
-        if let Some(group) = self.group {
-            let _ = kill_process_group(group, signal);
-        } else if let Some(pid) = pid_of(&self.process).filter(|_| signal != Signal::INT) {
-            let _ = kill_process(pid, signal);
+    /// Starts the keeper. The command waits for [`Child::start`].
+    pub(super) async fn prepare(words: &[OsString]) -> io::Result<Self> {
+        system::uptime()?;
+        let others = system::descendants(&[]);
+        // If the keeper is killed, its children come to this process.
+        set_child_subreaper(Some(getpid()))?;
+        // The command needs all three standard files, and an abstract socket leaves nothing behind.
+        let name = format!("outrigger-lock-{:016x}", rand::random::<u64>());
+        let listener = PlainListener::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
+        listener.set_nonblocking(true)?;
+        let listener = UnixListener::from_std(listener)?;
+        let mut command = Command::new("/proc/self/exe");
+        let mut keeper = command.arg0(LOCK_KEEPER).arg(name).args(words).spawn()?;
+        let pid = keeper.id().map(u32::cast_signed);
+        loop {
+            let (stream, _) = tokio::select! {
+                accepted = listener.accept() => accepted?,
+                end = keeper.wait() => return Err(io::Error::other(format!("{LOCK_KEEPER}: {}", end?))),
+            };
+            if stream.peer_cred()?.pid() == pid {
+                return Ok(Self { keeper, channel: Channel::new(stream), others });
+            }
         }
     }
 
-    /// Asks the command and its children to end, and kills what is left of them at the deadline.
-    pub(super) async fn end(mut self, deadline: Instant) {
-        self.signal(Signal::TERM);
-        if timeout_at(deadline, self.wait_for_all()).await.is_err() {
-            self.signal(Signal::KILL);
-            self.wait().await;
-            drop(writeln!(self.to_guard));
+    /// Everything gets SIGTERM at `until`, and SIGKILL `grace` later.
+    pub(super) async fn start(&mut self, fence: i64, until: Instant, grace: Duration) {
+        self.channel.send(&Order::Start { fence, until: as_uptime(until), grace }).await;
+    }
+
+    pub(super) async fn allow(&mut self, until: Instant) {
+        self.channel.send(&Order::Until(as_uptime(until))).await;
+    }
+
+    pub(super) async fn signal(&mut self, signal: Signal) {
+        // A terminal has sent these to the command, too.
+        let is_typed = matches!(signal, Signal::INT | Signal::QUIT)
+            && Process::read("self").is_some_and(|it| it.is_in_foreground);
+        if !is_typed {
+            self.channel.send(&Order::Signal(signal.as_raw())).await;
         }
     }
 
-    async fn wait_for_all(&mut self) {
-        self.wait().await;
-        drop(writeln!(self.to_guard));
-        drop(self.guard.wait().await);
-        while self.group.is_some_and(|group| test_kill_process_group(group).is_ok()) {
-            sleep(GROUP_INTERVAL).await;
-        }
-    }
-}
-
-/// The signals that ask this process to end. The command gets them, and the lock is held until it ends.
-pub(super) struct Signals([unix::Signal; 3]);
-
-impl Signals {
-    pub(super) fn listen() -> io::Result<Self> {
-        let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
-        let [interrupt, terminate, hangup] = kinds.map(unix::signal);
-        Ok(Self([interrupt?, terminate?, hangup?]))
+    /// Waits until the command and all its descendants have ended. Returns `None` if the keeper was
+    /// killed. Can be cancelled.
+    pub(super) async fn wait(&mut self) -> Option<End> {
+        self.channel.receive().await
     }
 
-    pub(super) async fn next(&mut self) -> Signal {
-        let [interrupt, terminate, hangup] = &mut self.0;
-        tokio::select! {
-            _ = interrupt.recv() => Signal::INT,
-            _ = terminate.recv() => Signal::TERM,
-            _ = hangup.recv() => Signal::HUP,
+    /// Kills all that a dead keeper has left.
+    pub(super) async fn kill_orphans(&mut self) {
+        drop(self.keeper.wait().await);
+        while let left @ [_, ..] = &system::descendants(&self.others)[..] {
+            for process in left {
+                // It may have ended, or be no child yet.
+                let _ = kill_process(process.pid, Signal::KILL);
+                let _ = waitpid(Some(process.pid), WaitOptions::NOHANG);
+            }
+            sleep(KILL_INTERVAL).await;
         }
     }
 }
 
-pub(super) fn exit_code_of(signal: Signal) -> u8 {
-    (128 + signal.as_raw()).try_into().unwrap_or(1)
-}
-
-/// The value of the lock's key: who waits or holds.
-pub(super) fn description() -> Bytes {
-    let system = rustix::system::uname();
-    format!("{}, process {}", system.nodename().to_string_lossy(), std::process::id()).into()
+/// The shared clock is read first, so a pause of this process can only make the result earlier.
+fn as_uptime(time: Instant) -> Duration {
+    let now = system::uptime().unwrap_or_default();
+    let instant = Instant::now();
+    (now + time.saturating_duration_since(instant)).saturating_sub(instant.duration_since(time))
 }

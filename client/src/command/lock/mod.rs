@@ -1,32 +1,43 @@
 //! The command `lock`: runs a command while it holds a lock.
 //!
 //! The lock is a [`Place`] with a lease. The cluster ends a lease no earlier than its time to live
-//! after the last renewal was *sent*. So this client can end its command before that, by its own
-//! clock, even if it reaches no node.
+//! after the last renewal was *sent*. So the [`keeper`] can end the command before that, by the clock
+//! of this machine, even if this client reaches no node or does not run.
 
 mod child;
+pub(super) mod keeper;
+mod signals;
+mod system;
 
-use std::cell::Cell;
 use std::ffi::OsString;
+use std::io::{self, Write};
 use std::pin::pin;
 use std::time::Duration;
 
+use bytes::Bytes;
 use clap::Args;
 use protocol::etcd::messages::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest};
 use protocol::etcd::{KeyRange, Place};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use self::child::{Child, Signals};
+use self::child::Child;
+use self::keeper::End;
+use self::signals::{Signals, exit_code_of};
 use super::cli::{Common, duration};
 use super::error::{CliError, LockError};
 use super::input::key_of;
 use super::output::Report;
+use super::program_name;
+use super::quoting::quoted;
 use crate::{Client, Error};
 
 /// Pause before a request is repeated that has failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Longest wait for the release. The lease also ends by itself.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+const NOT_RENEWED: &str =
+    "its lease was not renewed in time, because no leader answers or this process was paused";
 
 #[derive(Args, Debug)]
 pub(crate) struct Lock {
@@ -57,13 +68,13 @@ struct Lease<'a> {
     id: i64,
     ttl: Duration,
     /// When the last successful renewal was sent.
-    renewed: Cell<Instant>,
+    renewed: watch::Sender<Instant>,
 }
 
 impl Lease<'_> {
     /// Returns when this many percent of the time to live have passed.
     fn at(&self, percent: u32) -> Instant {
-        self.renewed.get() + self.ttl * percent / 100
+        *self.renewed.borrow() + self.ttl * percent / 100
     }
 
     /// Returns when the cluster says that the lease is gone.
@@ -73,7 +84,7 @@ impl Lease<'_> {
             let sent = Instant::now();
             match self.client.write_store(LeaseKeepAliveRequest { id: self.id }).await {
                 Ok(Some(answer)) if answer.ttl == 0 => return lost("its lease has ended"),
-                Ok(Some(_)) => self.renewed.set(sent),
+                Ok(Some(_)) => self.renewed.send_modify(|renewed| *renewed = sent),
                 Ok(None) | Err(_) => sleep(RETRY_PAUSE).await,
             }
         }
@@ -82,15 +93,16 @@ impl Lease<'_> {
     fn is_doubtful(&self) -> bool {
         Instant::now() >= self.at(75)
     }
+}
 
-    async fn doubt(&self) -> LockError {
-        while !self.is_doubtful() {
-            sleep_until(self.at(75)).await;
-        }
-        lost(
-            "its lease was not renewed in time, because no leader answers or this process was paused",
-        )
-    }
+fn warn(text: &str) {
+    drop(writeln!(io::stderr(), "{}: warning: {text}", program_name()));
+}
+
+/// The value of the lock's key: who waits or holds.
+fn description() -> Bytes {
+    let system = rustix::system::uname();
+    format!("{}, process {}", system.nodename().to_string_lossy(), std::process::id()).into()
 }
 
 fn lost(reason: &str) -> LockError {
@@ -106,7 +118,7 @@ impl Lock {
             client.write_store(LeaseGrantRequest { ttl: ttl.as_secs().cast_signed(), id: 0 });
         let id =
             granted.await?.ok_or_else(|| lost("the answer of the cluster is no longer kept"))?.id;
-        let lease = Lease { client, id, ttl, renewed: Cell::new(sent) };
+        let lease = Lease { client, id, ttl, renewed: watch::Sender::new(sent) };
         let outcome = Box::pin(self.hold(&lease, Place::new(name, id))).await;
         drop(timeout(RELEASE_TIMEOUT, client.write_store(LeaseRevokeRequest { id })).await);
         outcome.map(Report::silent)
@@ -118,22 +130,38 @@ impl Lock {
         tokio::select! {
             acquired = self.acquire(lease, &mut place) => acquired?,
             error = &mut keep_alive => return Err(error.into()),
-            signal = signals.next() => return Ok(child::exit_code_of(signal)),
+            signal = signals.next() => return Ok(exit_code_of(signal.as_raw())),
         }
-        let mut child = Child::start(&self.command, place.revision)?;
+        let not_started =
+            |source| LockError::NotStarted { program: self.command[0].clone(), source };
+        let mut child = Child::prepare(&self.command).await.map_err(not_started)?;
+        let mut renewed = lease.renewed.subscribe();
+        child.start(place.revision, lease.at(75), lease.ttl * 15 / 100).await;
         let mut deleted = pin!(until_deleted(lease.client, &place));
-        let outcome = loop {
+        let error = loop {
             tokio::select! {
                 biased;
-                error = lease.doubt() => break Err(error),
-                code = child.wait() => break Ok(code),
-                signal = signals.next() => child.signal(signal),
-                error = &mut keep_alive => break Err(error),
-                error = &mut deleted => break Err(error),
+                end = child.wait() => match end {
+                    Some(End::Exited(code)) => return Ok(code),
+                    Some(End::Late) => return Err(lost(NOT_RENEWED).into()),
+                    Some(End::NotStarted(why)) => return Err(not_started(io::Error::other(why)).into()),
+                    None => break lost("the process that guards the command was killed"),
+                },
+                _ = renewed.changed() => child.allow(lease.at(75)).await,
+                signal = signals.next() => child.signal(signal).await,
+                error = &mut keep_alive => break error,
+                error = &mut deleted => break error,
             }
         };
-        child.end(lease.at(90).min(Instant::now() + lease.ttl * 15 / 100)).await;
-        Ok(outcome?)
+        child.allow(lease.at(75).min(Instant::now())).await;
+        // A process of another user cannot be killed.
+        let ended = timeout(lease.ttl, async {
+            if child.wait().await.is_none() {
+                child.kill_orphans().await;
+            }
+        });
+        ended.await.unwrap_or_else(|_late| warn("a process of the command does not end"));
+        Err(error.into())
     }
 
     async fn acquire(&self, lease: &Lease<'_>, place: &mut Place) -> Result<(), CliError> {
@@ -141,11 +169,12 @@ impl Lock {
             (lease.client, self.wait.and_then(|wait| Instant::now().checked_add(wait)));
         while place.revision == 0 {
             // Entering again keeps the place.
-            let entered = client.write_store(place.enter(child::description())).await?;
+            let entered = client.write_store(place.enter(description())).await?;
             place.entered(&entered.unwrap_or_default());
         }
+        let mut named = None;
         loop {
-            match turn(client, place, until).await {
+            match turn(client, place, until, &mut named).await {
                 // The lease may have ended since the last renewal.
                 Ok(true) if lease.is_doubtful() => sleep(RETRY_PAUSE).await,
                 Ok(true) => return Ok(()),
@@ -160,12 +189,28 @@ impl Lock {
 }
 
 /// Returns true if the place holds the lock. Otherwise waits until the one before it changes.
-async fn turn(client: &Client, place: &Place, until: Option<Instant>) -> Result<bool, CliError> {
+/// `named` is the key of the last warning.
+async fn turn(
+    client: &Client,
+    place: &Place,
+    until: Option<Instant>,
+    named: &mut Option<Bytes>,
+) -> Result<bool, CliError> {
     let (_, answer) = client.read_store(place.look_ahead(), 0).await?;
     if !answer.succeeded {
         return Err(lost("its key was deleted while this client waited").into());
     }
     let Some(before) = Place::found(&answer) else { return Ok(true) };
+    // Waiting for another client is normal, and cron would send a mail about each warning.
+    if before.key != Place::new(place.name.clone(), before.lease).key
+        && named.replace(before.key.clone()).as_ref() != Some(&before.key)
+    {
+        warn(&format!(
+            "the key {} belongs to no client of this lock, but counts as its holder. Delete it, or \
+             give the lock another name",
+            quoted(&before.key)
+        ));
+    }
     let seen = answer.header.as_ref().map_or(0, |header| header.revision);
     let changed = change_of(client, KeyRange::of_key(before.key.clone()), seen);
     tokio::select! {

@@ -1,0 +1,207 @@
+//! The keeper: a second process that starts the command, and ends all that descends from it.
+//!
+//! It adopts orphans, so no descendant can leave it. It has a deadline of its own, so the command
+//! also ends in time if the client is paused. It leaves the process group of the client, so that
+//! what stops or kills that group misses it.
+
+use std::ffi::{OsStr, OsString};
+use std::io::{self, Write};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixStream as PlainStream};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+use rustix::io::Errno;
+use rustix::process::{
+    Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, setpgid, wait,
+};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::net::UnixStream;
+use tokio::signal::unix::{self, SignalKind};
+use tokio::time::sleep;
+
+use super::signals::{Signals, exit_code_of};
+use super::system::{self, Process};
+
+/// The client starts its own program under this name. `pkill outrigger` misses it.
+pub const LOCK_KEEPER: &str = "lock-keeper";
+const FENCE_VARIABLE: &str = "OUTRIGGER_FENCE";
+/// Longest time between two looks at the clock. Timers stand still while the machine sleeps.
+const CLOCK_INTERVAL: Duration = Duration::from_millis(200);
+/// Time between two rounds of SIGKILL. A process can start another one just before it dies.
+pub(super) const KILL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// From the client. Times are [`system::uptime`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Order {
+    /// SIGTERM is due at `until`, and SIGKILL `grace` later.
+    Start { fence: i64, until: Duration, grace: Duration },
+    /// Changes that time, unless it has passed.
+    Until(Duration),
+    /// Passes a signal on to the process group of the command.
+    Signal(i32),
+}
+
+/// The only message to the client. No descendant is left then.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum End {
+    /// The command has ended in time, with this exit code.
+    Exited(u8),
+    /// The time has passed.
+    Late,
+    /// The command cannot be started, for this reason.
+    NotStarted(String),
+}
+
+/// Lines of JSON between client and keeper.
+pub(super) struct Channel(Lines<BufReader<UnixStream>>);
+
+impl Channel {
+    pub(super) fn new(stream: UnixStream) -> Self {
+        Self(BufReader::new(stream).lines())
+    }
+
+    /// If the other process has ended, the next [`Channel::receive`] says so.
+    pub(super) async fn send(&mut self, message: &impl Serialize) {
+        let line = serde_json::to_string(message).expect("a message is JSON") + "\n";
+        drop(self.0.get_mut().write_all(line.as_bytes()).await);
+    }
+
+    /// Returns `None` if the other process has ended. Can be cancelled.
+    pub(super) async fn receive<M: DeserializeOwned>(&mut self) -> Option<M> {
+        serde_json::from_str(&self.0.next_line().await.ok()??).ok()
+    }
+}
+
+/// The arguments are the name of the client's abstract socket, and the command.
+pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
+    let [socket, program, arguments @ ..] = arguments else { return ExitCode::FAILURE };
+    let mut command = Command::new(program);
+    command.args(arguments);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let Err(error) = runtime.and_then(|runtime| runtime.block_on(run(socket, command))) else {
+        return ExitCode::SUCCESS;
+    };
+    drop(writeln!(io::stderr(), "{LOCK_KEEPER}: {error}"));
+    ExitCode::FAILURE
+}
+
+async fn run(socket: &OsStr, mut command: Command) -> io::Result<()> {
+    let _survived = Signals::listen()?;
+    let children = unix::signal(SignalKind::child())?;
+    set_child_subreaper(Some(getpid()))?;
+    let address = SocketAddr::from_abstract_name(socket.as_encoded_bytes())?;
+    let stream = PlainStream::connect_addr(&address)?;
+    stream.set_nonblocking(true)?;
+    let mut client = Channel::new(UnixStream::from_std(stream)?);
+    let Some(Order::Start { fence, until, grace }) = client.receive().await else { return Ok(()) };
+    // Only the group in the foreground may use a terminal. Without one, a group of its own keeps
+    // the command from getting a signal twice: with the client's group, and from the client.
+    let shared = Process::read("self").filter(|it| it.has_terminal).map(|it| it.group);
+    if shared.is_none() {
+        command.process_group(0);
+    }
+    command.env(FENCE_VARIABLE, fence.to_string());
+    let end = match (system::uptime()? < until).then(|| command.spawn()) {
+        None => End::Late,
+        Some(Err(error)) => End::NotStarted(error.to_string()),
+        Some(Ok(child)) => {
+            // It fails only for the leader of a session, and this process has begun none.
+            let _ = setpgid(None, None);
+            let pid = Pid::from_child(&child);
+            let group = shared.unwrap_or(pid.as_raw_pid());
+            Job { pid, group, until, grace, end: None }.keep(&mut client, children).await
+        }
+    };
+    client.send(&end).await;
+    Ok(())
+}
+
+/// The command and its descendants.
+struct Job {
+    pid: Pid,
+    group: i32,
+    until: Duration,
+    grace: Duration,
+    /// Set when all get SIGTERM.
+    end: Option<End>,
+}
+
+impl Job {
+    async fn keep(mut self, client: &mut Channel, mut children: unix::Signal) -> End {
+        let mut has_client = true;
+        loop {
+            // Without a clock, the time counts as over.
+            let now = system::uptime().unwrap_or(Duration::MAX);
+            if now >= self.until {
+                self.ask_to_end(End::Late, now);
+            }
+            if !self.reap(now) {
+                return self.end.unwrap_or(End::Late);
+            }
+            let kill_at = self.until.saturating_add(self.grace);
+            let pause = if now >= kill_at || !has_client {
+                signal_all(|_| true, &[Signal::KILL]);
+                KILL_INTERVAL
+            } else {
+                if self.end.is_some() { kill_at } else { self.until }.saturating_sub(now)
+            };
+            tokio::select! {
+                biased;
+                order = client.receive(), if has_client => match order {
+                    Some(order) => self.obey(&order),
+                    None => has_client = false,
+                },
+                _ = children.recv() => {}
+                () = sleep(pause.min(CLOCK_INTERVAL)) => {}
+            }
+        }
+    }
+
+    fn obey(&mut self, order: &Order) {
+        match *order {
+            Order::Until(until) if self.end.is_none() => self.until = until,
+            Order::Signal(number) => {
+                let signal = Signal::from_named_raw(number);
+                signal_all(|process| process.group == self.group, signal.as_slice());
+            }
+            Order::Start { .. } | Order::Until(_) => {}
+        }
+    }
+
+    /// Returns whether a descendant is left.
+    fn reap(&mut self, now: Duration) -> bool {
+        loop {
+            match wait(WaitOptions::NOHANG) {
+                Ok(Some((pid, status))) if pid == self.pid => {
+                    let code = status.exit_status().and_then(|code| code.try_into().ok());
+                    let code = code.or(status.terminating_signal().map(exit_code_of));
+                    self.ask_to_end(End::Exited(code.unwrap_or(1)), now);
+                }
+                Ok(Some(_)) | Err(Errno::INTR) => {}
+                Ok(None) => return true,
+                Err(_no_child) => return false,
+            }
+        }
+    }
+
+    fn ask_to_end(&mut self, end: End, now: Duration) {
+        if self.end.is_none() {
+            (self.end, self.until) = (Some(end), self.until.min(now));
+            // A stopped process would not act on the first one.
+            signal_all(|_| true, &[Signal::TERM, Signal::CONT]);
+        }
+    }
+}
+
+fn signal_all(is_meant: impl Fn(&Process) -> bool, signals: &[Signal]) {
+    for process in system::descendants(&[]).into_iter().filter(is_meant) {
+        for signal in signals {
+            // It may have ended, or belong to another user.
+            let _ = kill_process(process.pid, *signal);
+        }
+    }
+}
