@@ -46,11 +46,11 @@ fn commands_work_after_directories_are_deleted() {
     cluster.client(&["put", "color", "blue"]);
     // The nodes can create files meanwhile.
     wait_until("the data is deleted", || fs::remove_dir_all(cluster.data()).is_ok());
-    wait_until("each raft has noticed it, and ended", || cluster.pids().len() == 7);
+    wait_until("rafts and stores have noticed it, and ended", || cluster.pids().len() == 4);
     cluster.control(&["kill", "1"]);
     cluster.control(&["start", "1"]);
     let pids = cluster.pids();
-    assert_eq!(pids.len(), 8);
+    assert_eq!(pids.len(), 6);
     cluster.control(&["stop"]);
     assert!(!pids.into_iter().any(is_alive));
 }

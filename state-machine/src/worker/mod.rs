@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender, TrySendError};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use protocol::machine::{AccessError, Applied, ApplyError};
 use tokio::sync::{Notify, oneshot};
@@ -34,6 +34,9 @@ pub const MAX_QUEUED_CALLS: usize = 1024;
 
 /// Maximum total size of queued requests (64 MiB).
 pub const MAX_QUEUED_BYTES: usize = 64 << 20;
+
+/// A state machine is checked after this time without work, even if it has not asked for that.
+const IDLE_CHECK: Duration = Duration::from_secs(1);
 
 /// Larger requests always go to the thread, so that the next one can be read meanwhile.
 const MAX_QUICK_BYTES: usize = 128 << 10;
@@ -271,10 +274,8 @@ fn run<M: Machine>(
 ) -> Result<(), MachineError> {
     let mut wakes_at: Option<Instant> = None;
     loop {
-        let message = match wakes_at {
-            Some(at) => messages.recv_timeout(at.saturating_duration_since(Instant::now())),
-            None => messages.recv().map_err(|_gone| RecvTimeoutError::Disconnected),
-        };
+        let pause = wakes_at.map_or(IDLE_CHECK, |at| at.saturating_duration_since(Instant::now()));
+        let message = messages.recv_timeout(pause);
         let mut locked = lock(slot);
         let Some(worker) = locked.as_mut() else { return Ok(()) };
         let goes_on = worker.handle(message);

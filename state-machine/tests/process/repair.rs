@@ -95,6 +95,27 @@ async fn damage_that_a_background_thread_finds_is_repaired() {
 }
 
 #[tokio::test]
+async fn idle_store_is_rebuilt_when_its_files_are_deleted() {
+    for part in ["store-2/keyspaces/1/tables", "store-2", ""] {
+        let data_dir = TempDir::new().unwrap();
+        let (daemon, raft) = start_with_table(&data_dir).await;
+        let machine = data_dir.path().join("machine");
+        fs::rename(machine.join(part), data_dir.path().join("gone")).unwrap();
+        let deadline = Instant::now() + PATIENCE;
+        while raft
+            .client
+            .attach(context::current(), attach_request(1))
+            .await
+            .is_ok_and(|it| it.is_ok())
+        {
+            assert!(Instant::now() < deadline, "the loss of {part:?} is not noticed");
+            tokio::time::sleep(PATIENCE / 3_000).await;
+        }
+        wait_until_empty(&daemon).await;
+    }
+}
+
+#[tokio::test]
 async fn repaired_directory_still_refuses_another_cluster() {
     let data_dir = TempDir::new().unwrap();
     start_with_table(&data_dir).await.0.kill();

@@ -4,9 +4,11 @@ use std::path::Path;
 
 use fjall::PersistMode;
 
+use super::flush::Flush;
+use super::overlay::Overlay;
 use super::store::Store;
 use crate::crash_point::crash_point;
-use crate::kv::engine::{Changes, Pair};
+use crate::kv::engine::Pair;
 use crate::machine::{LogId, MachineError};
 
 /// Pairs are collected up to this size (8 MiB) and written as one table. This limits the memory.
@@ -54,7 +56,7 @@ impl Loading {
     pub(super) fn complete(&mut self, applied: LogId) -> Result<(), MachineError> {
         self.write_pending()?;
         crash_point("wrote all");
-        self.store.write(&Changes::new(), applied)?;
+        self.store = Flush::begin(&self.store, Overlay::default(), applied, false).finish()?;
         crash_point("wrote the applied index");
         self.store.sync(PersistMode::SyncAll)?;
         crash_point("synced");

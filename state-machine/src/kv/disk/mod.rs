@@ -44,6 +44,7 @@ mod store;
 use std::mem::take;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use fjall::PersistMode;
@@ -60,6 +61,9 @@ use loading::Loading;
 use overlay::Overlay;
 use store::Store;
 
+/// Time between two looks at whether the files of the store still exist.
+const FILES_INTERVAL: Duration = Duration::from_secs(1);
+
 /// An engine with its own data directory.
 pub struct DiskEngine {
     directory: PathBuf,
@@ -75,6 +79,7 @@ pub struct DiskEngine {
     applied: LogId,
     durable_index: u64,
     restoring: Option<Loading>,
+    files_checked: Instant,
 }
 
 impl DiskEngine {
@@ -105,6 +110,7 @@ impl DiskEngine {
             applied,
             durable_index,
             restoring: None,
+            files_checked: Instant::now(),
         })
     }
 
@@ -131,6 +137,15 @@ impl DiskEngine {
             note_synced(&self.directory, self.store.position);
         }
         Ok(())
+    }
+
+    fn check_files(&mut self) -> Result<(), MachineError> {
+        self.files_checked = Instant::now();
+        // Other errors may pass, such as a lack of file descriptors.
+        if read_current(&self.directory).is_ok_and(|number| number != Some(self.store.number)) {
+            return Err(damaged(&self.directory, "was deleted, moved or replaced"));
+        }
+        self.store.check_files()
     }
 
     fn is_flushing(&self) -> bool {
@@ -215,8 +230,15 @@ impl Engine for DiskEngine {
     }
 
     fn poll(&mut self) -> Result<bool, MachineError> {
-        if !self.is_flushing() {
-            if self.owes_sync { self.begin_flush() } else { self.finish_flush() }?;
+        if self.files_checked.elapsed() >= FILES_INTERVAL {
+            self.check_files()?;
+        }
+        if self.is_flushing() {
+            self.store.check_progress()?;
+        } else if self.owes_sync {
+            self.begin_flush()?;
+        } else {
+            self.finish_flush()?;
         }
         Ok(self.flush.is_some())
     }

@@ -37,6 +37,9 @@ const CACHE_BYTES: u64 = 64 << 20;
 /// Limits of a small store. Deleted keys and old values count, until a merge drops them.
 const SMALL_ITEMS: usize = 20_000;
 const SMALL_BYTES: u64 = 16 << 20;
+/// From these numbers on, fjall halts a write until its workers have caught up.
+const HALTING_MEMTABLES: usize = 4;
+const HALTING_RUNS: usize = 30;
 /// Only damage leads beyond it. At twice this number, fjall panics at each write.
 const MAX_SEQUENCE_NUMBER: u64 = 1 << 62;
 
@@ -160,6 +163,43 @@ impl Store {
         self.database.persist(mode).map_err(|error| self.refused("syncing the store", error))?;
         self.pages.remove_unused_files();
         Ok(())
+    }
+
+    /// Fails if a write waits for a worker that has died. fjall would let it wait for ever.
+    pub(super) fn check_progress(&self) -> Result<(), MachineError> {
+        let tree = &self.keyspace.tree;
+        // The question needs the journal, which is free while writes are halted.
+        let is_halted = tree.sealed_memtable_count() >= HALTING_MEMTABLES
+            || tree.l0_run_count() >= HALTING_RUNS;
+        if !is_halted {
+            return Ok(());
+        }
+        self.database.persist(PersistMode::Buffer).map_err(|error| {
+            if self.has_no_space() {
+                return self.refused("writing a batch", error);
+            }
+            MachineError::Program(format!(
+                "a thread of the store has failed ({error}): the disk may have been full. Start \
+                 again. If this repeats, check the disk"
+            ))
+        })
+    }
+
+    /// Fails if a file is gone that the next start needs. The open store would not notice that.
+    pub(super) fn check_files(&self) -> Result<(), MachineError> {
+        // A version keeps the files of its tables, also after a merge.
+        let version = self.keyspace.tree.current_version();
+        let tables = version.iter_tables().map(|table| table.path.to_path_buf());
+        let mut needed = tables.chain([self.path.join("version")]);
+        if let Some(path) = needed.find(|path| matches!(path.try_exists(), Ok(false))) {
+            return Err(damaged(&path, "is missing"));
+        }
+        let Ok(files) = fs::read_dir(&self.path) else { return Ok(()) };
+        let is_journal = |file: fs::DirEntry| file.path().extension().is_some_and(|it| it == "jnl");
+        if files.into_iter().any(|file| file.map_or(true, is_journal)) {
+            return Ok(());
+        }
+        Err(damaged(&self.path, "has no journal"))
     }
 
     /// Adds the probable reason to an error. After a worker of the store failed, later calls fail
@@ -289,6 +329,7 @@ fn io_error_kind(error: &fjall::Error) -> Option<io::ErrorKind> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::{Flush, Overlay};
     use super::*;
 
     #[test]
@@ -325,6 +366,43 @@ mod tests {
             };
             let reads = (0..20_000_000).take_while(has_new_table).count();
             assert!((least..20_000_000).contains(&reads), "{index}: {reads}");
+        }
+    }
+
+    /// On a disk that was first slow and then full, the store neither ended nor recovered.
+    #[test]
+    fn write_that_waits_for_a_dead_worker_fails() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(directory.path(), 1).unwrap();
+        let tree = &store.keyspace.tree;
+        // No worker hears of these memtables.
+        for number in 0..HALTING_MEMTABLES {
+            tree.insert(number.to_string(), "", 0);
+            tree.rotate_memtable().unwrap();
+        }
+        let flush = Flush::begin(&store, Overlay::default(), LogId { term: 1, index: 1 }, false);
+        let tables = store.keyspace.path().join("tables");
+        fs::remove_dir(&tables).unwrap();
+        fs::write(tables, "").unwrap();
+        while !store.keyspace.rotate_memtable().unwrap() {
+            std::thread::yield_now();
+        }
+        let error = flush.finish().err().expect("no worker is left to end the halt");
+        assert!(error.to_string().contains("a thread of the store has failed"), "{error}");
+    }
+
+    #[test]
+    fn deleted_table_or_journal_of_an_open_store_is_noticed() {
+        for is_table in [true, false] {
+            let directory = tempfile::tempdir().unwrap();
+            let mut store = Store::open(directory.path(), 1).unwrap();
+            let changes = [("key".into(), Some("value".into()))].into();
+            store.write(&changes, LogId { term: 1, index: 1 }).unwrap();
+            store.keyspace.rotate_memtable_and_wait().unwrap();
+            store.check_files().unwrap();
+            let table = store.keyspace.path().join("tables/0");
+            fs::remove_file(if is_table { table } else { store.path.join("0.jnl") }).unwrap();
+            assert!(matches!(store.check_files(), Err(MachineError::Damaged { .. })));
         }
     }
 
