@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::membership::identity::IdentityError;
 use crate::membership::starts::Proof;
 use crate::snapshots::storage::SnapshotDamage;
-use crate::wal::{ReadError, WriteError};
+use crate::wal::{REPLACE_NODE, ReadError, WriteError};
 
 /// An error of this node's files that ends the running process.
 #[derive(Debug, thiserror::Error)]
@@ -22,10 +22,9 @@ pub enum FatalError {
     /// The identity of a new cluster cannot be written.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The data directory was moved or deleted, so no restart would find what this process writes.
+    /// A file was deleted, moved or replaced, so no restart would find what this process writes.
     #[error(
-        "{} is missing. If the directory was moved, move it back. If it was deleted, replace the node: \
-         start it with an empty directory and a join token", path.display()
+        "{} is missing, or was replaced. If it was moved, move it back. {REPLACE_NODE}", path.display()
     )]
     Missing {
         /// The missing file.

@@ -40,7 +40,7 @@ impl fmt::Display for Exit {
             4 => "data directory not writable, or locked by another process",
             11 => "damaged files, or files of another version",
             12 => "data directory of another node or cluster",
-            13 => "a write or sync failed",
+            13 => "a write or sync failed, or a file is gone",
             14 => "no space left on the disk",
             15 => "old or copied data directory",
             16 => "no free file descriptor, memory or thread",

@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use protocol::settings::Program;
+use raft_client::{Client, Options};
 
 use crate::harness::caller::Caller;
 use crate::harness::cluster::Cluster;
@@ -80,7 +82,50 @@ async fn node_ends_when_its_directory_is_deleted() {
     fs::remove_dir_all(cluster.node(victim).data_dir().join("raft")).unwrap();
     assert_eq!(cluster.node(victim).ended(Program::Raft).await, Some(13));
     let log = cluster.node(victim).log_text(Program::Raft);
-    assert!(log.contains("If it was deleted, replace the node"), "{log}");
+    assert!(log.contains("is missing, or was replaced"), "{log}");
+}
+
+/// A clean-up job deleted the logs of all nodes. They acknowledged further writes, and then advised
+/// to delete the rest.
+#[tokio::test]
+async fn no_write_is_acknowledged_after_the_logs_are_deleted() {
+    let (mut cluster, _victim, _caller) = cluster_and_victim().await;
+    let nodes: Vec<_> = cluster.numbers().collect();
+    let options = Options { timeout: Duration::from_secs(3), ..Options::new(cluster.endpoints()) };
+    let client = Client::new(options);
+    client.put("k", "before").await.unwrap();
+    for node in &nodes {
+        remove_files(&cluster.node(*node).data_dir().join("raft/wal"), "wal");
+    }
+    client.put("k", "after").await.expect_err("no restart would find it");
+    for node in nodes {
+        assert_eq!(cluster.node(node).ended(Program::Raft).await, Some(13));
+        let log = cluster.node(node).log_text(Program::Raft);
+        assert!(log.contains(".wal is missing") && !log.contains("data is safe"), "{log}");
+        let data_dir = cluster.node(node).data_dir();
+        ends_with(&mut alone(Program::Raft, &data_dir), 11, &["Delete nothing"]);
+    }
+}
+
+#[tokio::test]
+async fn idle_node_ends_when_its_snapshot_is_deleted_or_its_identity_replaced() {
+    let (mut cluster, victim, _caller) = cluster_and_victim().await;
+    let other = cluster.numbers().find(|node| *node != victim).unwrap();
+    let raft = [victim, other].map(|node| cluster.node(node).data_dir().join("raft"));
+    cluster.succeed(victim, &["snapshot"]);
+    remove_files(&raft[0].join("snapshots"), "snapshot");
+    fs::copy(raft[0].join("identity"), raft[1].join("identity")).unwrap();
+    for (node, file) in [(victim, ".snapshot is missing"), (other, "identity is missing")] {
+        assert_eq!(cluster.node(node).ended(Program::Raft).await, Some(13));
+        let log = cluster.node(node).log_text(Program::Raft);
+        assert!(log.contains(file), "{log}");
+    }
+}
+
+fn remove_files(directory: &Path, extension: &str) {
+    let files = fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
+    let files = files.filter(|path| path.extension().is_some_and(|it| it == extension));
+    assert_ne!(files.map(|path| fs::remove_file(path).unwrap()).count(), 0);
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::consensus::NodeId;
-use crate::wal::{Disk, RealDisk};
+use crate::wal::{Disk, REPLACE_NODE, RealDisk};
 
 const FORMAT: u32 = 1;
 /// Larger than any identity file.
@@ -46,9 +46,7 @@ pub enum IdentityError {
         path: PathBuf,
     },
     /// The identity file is damaged.
-    #[error(
-        "{path} is damaged: {what}. Delete the data directory: the node then joins as a new node"
-    )]
+    #[error("{path} is damaged: {what}. {REPLACE_NODE}")]
     Damaged {
         /// The identity file.
         path: PathBuf,
@@ -69,7 +67,7 @@ pub enum IdentityError {
     /// There is an identity but no log, so the votes of this node are lost.
     #[error(
         "{path} exists, but the log of node {node} is missing. Without its log the node could vote \
-         twice. Delete the whole data directory: the node then joins as a new node"
+         twice. {REPLACE_NODE}"
     )]
     LogMissing {
         /// The identity file.
@@ -78,10 +76,7 @@ pub enum IdentityError {
         node: NodeId,
     },
     /// There is a log, but its identity is missing or was replaced by an older copy.
-    #[error(
-        "{path} is missing or older than the log, which has entries or votes. Restore the whole \
-         data directory, or delete it: the node then joins as a new node"
-    )]
+    #[error("{path} is missing or older than the log, which has entries or votes. {REPLACE_NODE}")]
     LogOfAnother {
         /// The identity file.
         path: PathBuf,
@@ -483,7 +478,7 @@ mod tests {
         assert_eq!(again.identity().boot, 2);
     }
 
-    /// The advice for a missing log is to delete the directory.
+    /// The advice for a missing log is to replace the node.
     #[test]
     fn log_that_cannot_be_listed_is_not_missing() {
         let dir = tempfile::tempdir().unwrap();

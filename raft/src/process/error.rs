@@ -78,7 +78,7 @@ pub enum RunError {
     NothingToLoad,
     /// An earlier start with --load was interrupted.
     #[error(
-        "{} has an unfinished --load. Start again with the same --load, or delete the directory",
+        "{} has an unfinished --load. Start again with the same --load, or use an empty --data-dir",
         directory.display()
     )]
     UnfinishedLoad {
@@ -86,7 +86,7 @@ pub enum RunError {
         directory: PathBuf,
     },
     /// The node has waited for a cluster before, without --load.
-    #[error("the node in {} was started before without --load. Delete the directory, and start again", directory.display())]
+    #[error("the node in {} was started before without --load. Load into an empty --data-dir", directory.display())]
     StartedWithoutLoad {
         /// Data directory of the node.
         directory: PathBuf,
@@ -144,6 +144,11 @@ impl From<FatalError> for RunError {
             FatalError::Identity(error) => Self::Identity(error),
             FatalError::Refused(proof) => Self::Refused(proof),
             FatalError::OtherCluster(error) => Self::OtherCluster(error),
+            FatalError::Write(WriteError::Disk(DiskError { path, source, .. }))
+                if source.kind() == io::ErrorKind::NotFound =>
+            {
+                Self::LogFailed(FatalError::Missing { path })
+            }
             FatalError::Write(_)
             | FatalError::Read(_)
             | FatalError::Missing { .. }

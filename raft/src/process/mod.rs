@@ -13,6 +13,7 @@ mod log_events;
 mod main;
 mod next_batch;
 pub mod other_cluster;
+mod own_files;
 mod replay;
 mod report;
 mod room;

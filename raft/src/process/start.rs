@@ -13,6 +13,7 @@ use protocol::wire::{Endpoint, Listener};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::jump::{self, Jump};
+use super::own_files::OwnFiles;
 use super::replay::Replay;
 use super::{
     RunError, RunMode, Spawner, StorageOptions, Stored, Tasks, alarms, bootstrap, level_hold, load,
@@ -41,11 +42,11 @@ use crate::pipeline::machine_link::versions::VersionLink;
 use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices, record};
 use crate::pipeline::snapshot_capture::{MAX_SNAPSHOT_REQUESTS, Snapshotter};
 use crate::process::other_cluster;
-use crate::process::tasks::{PipelineTask, QUEUE_EVENTS, Synced, log_events, watch_directory};
+use crate::process::tasks::{PipelineTask, QUEUE_EVENTS, Synced, log_events};
 use crate::session::SessionTable;
 use crate::settings::{Config, Discovery};
 use crate::snapshots::storage::Store;
-use crate::wal::{Disk, RealDisk, Wal, Writer};
+use crate::wal::{Disk, Wal, Writer};
 
 /// Calls that wait for the connection to the state machine.
 const QUEUE_CALLS: usize = 64;
@@ -65,6 +66,7 @@ pub(super) struct Opened {
     /// Whether a crash interrupted the creation of a cluster.
     founding: bool,
     remembered: Remembered,
+    files: Arc<OwnFiles>,
     wal: Wal,
     restored: Restored,
     store: Store,
@@ -85,8 +87,10 @@ impl Opened {
         if start_over::has_happened(&config.data_dir) {
             (config.bootstrap, config.load) = (None, None);
         }
-        let mut data_dir = DataDir::open(&config.data_dir.join("raft"))?;
-        let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+        let directory = config.data_dir.join("raft");
+        let files = Arc::new(OwnFiles::new(directory.clone()));
+        let disk: Arc<dyn Disk> = Arc::<OwnFiles>::clone(&files);
+        let mut data_dir = DataDir::open_on(Arc::clone(&disk), &directory)?;
         if let Some(file) = &config.load {
             let ports = Ports { raft: config.raft_port, http: config.http_port, etcd: None };
             let (raft_address, http_address) = advertised(&config, ports);
@@ -138,6 +142,7 @@ impl Opened {
             node,
             founding,
             remembered,
+            files,
             wal,
             restored,
             store,
@@ -337,7 +342,7 @@ impl Opened {
         let (key_file, key_user) = (config.key_file.clone(), Arc::clone(&node));
         let follow = key_file.follow(node.keys(), move |keys| key_user.set_keys(&keys));
         tasks.spawn(follow);
-        tasks.spawn(watch_directory(config.data_dir.clone(), failed.clone()));
+        tasks.spawn(self.files.watch(failed.clone()));
         tasks.spawn(watch_hold);
         tasks.spawn(starts::file::keep(Arc::clone(&node), to_store));
         let observer = || ClientServer::new(shared.clone());

@@ -1,7 +1,6 @@
 //! The task that runs the pipeline. The task waits for events; the stages decide.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,23 +29,6 @@ use crate::wal::Writer;
 pub const QUEUE_EVENTS: usize = 4096;
 /// Maximum number of events that a stage handles at once.
 const BATCH_EVENTS: usize = 1024;
-
-/// Time between two looks at the data directory.
-const DIRECTORY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Ends the process when its data directory was moved or deleted. Until then, it can acknowledge
-/// commands that no restart would find.
-pub(super) async fn watch_directory(data_dir: PathBuf, failed: mpsc::Sender<FatalError>) {
-    let path = data_dir.join("raft/identity");
-    loop {
-        tokio::time::sleep(DIRECTORY_INTERVAL).await;
-        let file = path.clone();
-        if let Ok(Ok(false)) = spawn_blocking(move || file.try_exists()).await {
-            // If the queue is full, the process is already ending.
-            return drop(failed.try_send(FatalError::Missing { path }));
-        }
-    }
-}
 
 /// Runs both stages.
 pub struct PipelineTask {

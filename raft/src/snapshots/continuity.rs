@@ -6,6 +6,7 @@
 //! durable snapshot contains it.
 
 use crate::consensus::{Index, LogId, Restored, SnapshotMeta, Term};
+use crate::wal::REPLACE_NODE;
 
 /// Log and snapshot as the node starts with them.
 #[derive(Clone, Debug)]
@@ -24,8 +25,7 @@ pub enum LogSnapshotMismatch {
     /// Entries between snapshot and log are missing.
     #[error(
         "entries are missing: the log begins after entry {base}, and {}. Without them this node \
-         must not vote. Keep a copy of the data directory and check the disk. Then start the node \
-         with an empty data directory: it joins as a new node and gets the data from the others",
+         must not vote. Check the disk. {REPLACE_NODE}",
         .snapshot.map_or("there is no complete snapshot".to_owned(), |at| {
             format!("the newest complete snapshot ends at entry {at}")
         })
@@ -40,8 +40,7 @@ pub enum LogSnapshotMismatch {
     #[error(
         "entry {} has term {} in the newest snapshot, but term {} in the log, where it is \
          committed. They come from different nodes or clusters: perhaps a file was copied by \
-         mistake. This node must not vote. Keep a copy of the data directory. Then start the node \
-         with an empty data directory: it joins as a new node and gets the data from the others",
+         mistake. This node must not vote. {REPLACE_NODE}",
         .snapshot.index, .snapshot.term, .found
     )]
     Contradiction {

@@ -35,12 +35,16 @@ impl<T> During<T> for io::Result<T> {
     }
 }
 
+/// The advice for a node that has lost a part of its files. It cannot know what the others still have.
+pub(crate) const REPLACE_NODE: &str = "Delete nothing: what is left can be the last copy. If the \
+    other nodes still work, move the data directory aside, and start with an empty data directory and \
+    a join token. If not, see \"Most nodes are lost\" in docs/operations.md";
+
 /// Acknowledged data is damaged or missing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the log is damaged: {} at byte {offset}: {what}; affected: {affected}. This node must not \
-     vote with this log. Copy the data directory and check the disk. Then start the node with an \
-     empty data directory: it joins as a new node and gets its data from the others",
+     vote with this log. Check the disk. {REPLACE_NODE}",
     .file.display()
 )]
 pub struct Damage {
@@ -78,7 +82,7 @@ pub enum OpenError {
     /// A segment of another log is in the directory.
     #[error(
         "{} belongs to another log (id {found:016x}, expected {expected:016x}). Nothing was \
-         changed. Remove the file if it was copied here by mistake",
+         changed. Move the file away if it was copied here by mistake",
         .file.display()
     )]
     Foreign {

@@ -48,8 +48,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use self::disk::{Disk, DiskFile, RealDisk};
-pub(crate) use self::error::During;
 pub use self::error::{Damage, DiskError, InvalidRecord, OpenError, ReadError, WriteError};
+pub(crate) use self::error::{During, REPLACE_NODE};
 pub use self::inspection::{Inspection, Item, LogState, SegmentSummary, inspect};
 pub(crate) use self::opening::LOCK_FILE;
 pub(crate) use self::record::{decode_meta, encode_meta};

@@ -26,7 +26,7 @@ pub enum SnapshotError {
     /// The snapshot belongs to another cluster.
     #[error(
         "{} is a snapshot of cluster {found:032x}, but this node belongs to cluster \
-         {expected:032x}. Nothing was changed. Remove the file if it was copied by mistake",
+         {expected:032x}. Nothing was changed. Move the file away if it was copied by mistake",
         .file.display()
     )]
     Foreign {
