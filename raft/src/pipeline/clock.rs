@@ -7,7 +7,7 @@
 //!
 //! A wall clock is kept as its *epoch*: what it showed when the steady clock was 0.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::command::{Command, Kind};
 use crate::consensus::{Entry, Index, Membership, NodeId, Payload};
@@ -23,6 +23,8 @@ const STEP_MS: u64 = 20;
 /// A log that is ahead by at most this waits for the clocks. One that stays further ahead for this
 /// long is set back.
 const PATIENCE_MS: u64 = 5_000;
+/// Entries that set the time back are seconds apart. No more than these are uncommitted at a time.
+const MAX_SET_BACKS: usize = 16;
 
 /// Which clock the cluster's time follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,8 +49,8 @@ pub(crate) struct Clock {
     source: Source,
     /// The last stamp in the log, and the steady time at which it came.
     stamp: (u64, u64),
-    /// The last entry that set the time back, and `stamp` before it.
-    set_back: Option<(Index, (u64, u64))>,
+    /// The last entries that set the time back, each with `stamp` before it.
+    set_backs: VecDeque<(Index, (u64, u64))>,
     ahead_since_ms: Option<u64>,
 }
 
@@ -62,7 +64,7 @@ impl Clock {
             readings: BTreeMap::new(),
             source: Source::Steady(None),
             stamp: (0, 0),
-            set_back: None,
+            set_backs: VecDeque::new(),
             ahead_since_ms: None,
         }
     }
@@ -170,19 +172,20 @@ impl Clock {
 
     /// The last entry that has set the time back.
     pub(crate) fn set_back_at(&self) -> Option<Index> {
-        self.set_back.map(|(index, _)| index)
+        self.set_backs.back().map(|(index, _)| *index)
     }
 
     /// Follows a change of the log: first the truncation, then the new entries.
     pub(crate) fn follow_log(&mut self, truncate_from: Option<Index>, entries: &[Entry]) {
         let is_lost = |index| truncate_from.is_some_and(|from| from <= index);
-        if let Some((_, before)) = self.set_back.take_if(|(index, _)| is_lost(*index)) {
+        while let Some((_, before)) = self.set_backs.pop_back_if(|(index, _)| is_lost(*index)) {
             self.stamp = before;
         }
         for entry in entries {
             let Payload::Command(payload) = &entry.payload else { continue };
             if payload.first() == Some(&(Kind::SetTime as u8)) {
-                self.set_back = Some((entry.id.index, self.stamp));
+                self.set_backs.push_back((entry.id.index, self.stamp));
+                self.set_backs.drain(..self.set_backs.len().saturating_sub(MAX_SET_BACKS));
             }
             self.note_stamp(Command::time_ms_of(payload));
         }
@@ -190,6 +193,10 @@ impl Clock {
 
     /// Takes the time of a snapshot, unless the log has a stamp and continues after the snapshot.
     pub(crate) fn follow_snapshot(&mut self, time_ms: u64, log_continues: bool) {
+        // If the first command of the log sets the time back and is lost, this time holds again.
+        if let Some((_, before @ (0, _))) = self.set_backs.front_mut() {
+            *before = (time_ms, self.steady_ms);
+        }
         if self.stamp.0 == 0 || !log_continues {
             self.note_stamp(time_ms);
         }
@@ -299,5 +306,16 @@ mod tests {
         assert_eq!(clock.next_stamp_ms(), NOW + 30_000, "the log is newer than the snapshot");
         clock.follow_log(Some(Index(2)), &[]);
         assert_eq!([31, 36].map(|at| due(&mut clock, at, &[NOW; 2])), [None, Some(NOW + 36_000)]);
+    }
+
+    #[test]
+    fn time_of_the_snapshot_holds_again_if_all_entries_that_set_it_back_are_lost() {
+        for entries in [1, 2] {
+            let mut clock = of_voters(3);
+            (1..=entries).for_each(|at| append(&mut clock, 7 + at, Kind::SetTime, NOW - at * DAY));
+            clock.follow_snapshot(NOW + DAY, true);
+            clock.follow_log(Some(Index(8)), &[]);
+            assert_eq!(clock.next_stamp_ms(), NOW + DAY, "{entries} entries");
+        }
     }
 }
