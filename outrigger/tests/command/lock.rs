@@ -67,6 +67,8 @@ fn commands_run_one_at_a_time_with_rising_numbers() {
                 "key \"x/y\" is ahead",
             ),
             ("outrigger --data data lock x --wait 1s -- true", "\"x/y\" belongs to no client"),
+            // In the leader of a group, `setsid` would fork, and end at once.
+            ("setsid -w outrigger --data data lock job -- setsid sh -c 'exit 6'; echo $?", "6"),
             ("outrigger --data data lock job --wait 0s -- echo free", "free"),
         ],
     );
@@ -126,6 +128,7 @@ fn slow_command_ends_when_its_client_is_paused_or_killed_or_loses_its_key_or_the
     kill_process(Pid::from_raw(unguarded.keeper.cast_signed()).unwrap(), Signal::KILL).unwrap();
     unguarded.ends_with(Some(76));
     let cut_off = Holder::start(&cluster);
+    kill_process(Pid::from_raw(cut_off.keeper.cast_signed()).unwrap(), Signal::STOP).unwrap();
     cluster.control(&["kill", "node1"]);
     cut_off.ends_with(Some(76));
 }

@@ -1,7 +1,7 @@
 //! The command that runs under a lock, as the client sees it: through its [keeper](super::keeper).
 
 use std::ffi::OsString;
-use std::io;
+use std::io::{self, IsTerminal};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener as PlainListener};
 use std::time::Duration;
@@ -29,7 +29,7 @@ impl Child {
         // If the keeper is killed, its children come to this process.
         set_child_subreaper(Some(getpid()))?;
         // The command needs all three standard files, and an abstract socket leaves nothing behind.
-        let name = format!("outrigger-lock-{:016x}", rand::random::<u64>());
+        let name = format!("{:032x}", rand::random::<u128>());
         let listener = PlainListener::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
         listener.set_nonblocking(true)?;
         let listener = UnixListener::from_std(listener)?;
@@ -57,8 +57,9 @@ impl Child {
     }
 
     pub(super) async fn signal(&mut self, signal: Signal) {
-        // A terminal has sent these to the command, too.
+        // A terminal has sent these to the command, too. In doubt, twice is better than never.
         let is_typed = matches!(signal, Signal::INT | Signal::QUIT)
+            && io::stdin().is_terminal()
             && Process::read("self").is_some_and(|it| it.is_in_foreground);
         if !is_typed {
             self.channel.send(&Order::Signal(signal.as_raw())).await;
@@ -71,9 +72,9 @@ impl Child {
         self.channel.receive().await
     }
 
-    /// Kills all that a dead keeper has left.
-    pub(super) async fn kill_orphans(&mut self) {
-        drop(self.keeper.wait().await);
+    /// Kills the keeper, and all that it has left.
+    pub(super) async fn kill(&mut self) {
+        drop(self.keeper.kill().await);
         while let left @ [_, ..] = &system::descendants(&self.others)[..] {
             for process in left {
                 // It may have ended, or be no child yet.

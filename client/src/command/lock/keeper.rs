@@ -5,12 +5,12 @@
 //! what stops or kills that group misses it.
 
 use std::ffi::{OsStr, OsString};
+use std::fs;
 use std::io::{self, Write};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixStream as PlainStream};
-use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
 use rustix::process::{
@@ -33,6 +33,10 @@ const FENCE_VARIABLE: &str = "OUTRIGGER_FENCE";
 const CLOCK_INTERVAL: Duration = Duration::from_millis(200);
 /// Time between two rounds of SIGKILL. A process can start another one just before it dies.
 pub(super) const KILL_INTERVAL: Duration = Duration::from_millis(10);
+/// What has survived SIGKILL for this long is left behind.
+pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const UNKILLABLE: &str = "a process of the command cannot be killed, and goes on without \
+    the lock. It may belong to another user";
 
 /// From the client. Times are [`system::uptime`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -41,11 +45,11 @@ pub(super) enum Order {
     Start { fence: i64, until: Duration, grace: Duration },
     /// Changes that time, unless it has passed.
     Until(Duration),
-    /// Passes a signal on to the process group of the command.
+    /// Passes a signal on to the command, and the process group in which it began.
     Signal(i32),
 }
 
-/// The only message to the client. No descendant is left then.
+/// The only message to the client. No descendant that can be killed is left then.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum End {
     /// The command has ended in time, with this exit code.
@@ -79,6 +83,8 @@ impl Channel {
 /// The arguments are the name of the client's abstract socket, and the command.
 pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
     let [socket, program, arguments @ ..] = arguments else { return ExitCode::FAILURE };
+    // `top` would show "exe".
+    drop(fs::write("/proc/self/comm", LOCK_KEEPER));
     let mut command = Command::new(program);
     command.args(arguments);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -98,11 +104,11 @@ async fn run(socket: &OsStr, mut command: Command) -> io::Result<()> {
     stream.set_nonblocking(true)?;
     let mut client = Channel::new(UnixStream::from_std(stream)?);
     let Some(Order::Start { fence, until, grace }) = client.receive().await else { return Ok(()) };
-    // Only the group in the foreground may use a terminal. Without one, a group of its own keeps
-    // the command from getting a signal twice: with the client's group, and from the client.
+    // Only the group in the foreground may use a terminal. Without one, the command leaves with the
+    // keeper, so that it gets no signal twice: with the client's group, and from the client.
     let shared = Process::read("self").filter(|it| it.has_terminal).map(|it| it.group);
     if shared.is_none() {
-        command.process_group(0);
+        setpgid(None, None)?;
     }
     command.env(FENCE_VARIABLE, fence.to_string());
     let end = match (system::uptime()? < until).then(|| command.spawn()) {
@@ -112,7 +118,7 @@ async fn run(socket: &OsStr, mut command: Command) -> io::Result<()> {
             // It fails only for the leader of a session, and this process has begun none.
             let _ = setpgid(None, None);
             let pid = Pid::from_child(&child);
-            let group = shared.unwrap_or(pid.as_raw_pid());
+            let group = shared.unwrap_or(getpid().as_raw_pid());
             Job { pid, group, until, grace, end: None }.keep(&mut client, children).await
         }
     };
@@ -132,7 +138,7 @@ struct Job {
 
 impl Job {
     async fn keep(mut self, client: &mut Channel, mut children: unix::Signal) -> End {
-        let mut has_client = true;
+        let (mut has_client, mut kills_since) = (true, None);
         loop {
             // Without a clock, the time counts as over.
             let now = system::uptime().unwrap_or(Duration::MAX);
@@ -144,6 +150,10 @@ impl Job {
             }
             let kill_at = self.until.saturating_add(self.grace);
             let pause = if now >= kill_at || !has_client {
+                if kills_since.get_or_insert_with(Instant::now).elapsed() > KILL_TIMEOUT {
+                    drop(writeln!(io::stderr(), "{LOCK_KEEPER}: {UNKILLABLE}"));
+                    return self.end.unwrap_or(End::Late);
+                }
                 signal_all(|_| true, &[Signal::KILL]);
                 KILL_INTERVAL
             } else {
@@ -166,7 +176,7 @@ impl Job {
             Order::Until(until) if self.end.is_none() => self.until = until,
             Order::Signal(number) => {
                 let signal = Signal::from_named_raw(number);
-                signal_all(|process| process.group == self.group, signal.as_slice());
+                signal_all(|it| it.group == self.group || it.pid == self.pid, signal.as_slice());
             }
             Order::Start { .. } | Order::Until(_) => {}
         }

@@ -19,10 +19,10 @@ use clap::Args;
 use protocol::etcd::messages::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest};
 use protocol::etcd::{KeyRange, Place};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use self::child::Child;
-use self::keeper::End;
+use self::keeper::{End, KILL_TIMEOUT, UNKILLABLE};
 use self::signals::{Signals, exit_code_of};
 use super::cli::{Common, duration};
 use super::error::{CliError, LockError};
@@ -148,19 +148,20 @@ impl Lock {
                     None => break lost("the process that guards the command was killed"),
                 },
                 _ = renewed.changed() => child.allow(lease.at(75)).await,
+                // The keeper has not acted. It may be paused, too.
+                () = sleep_until(lease.at(95)) => break lost(NOT_RENEWED),
                 signal = signals.next() => child.signal(signal).await,
                 error = &mut keep_alive => break error,
                 error = &mut deleted => break error,
             }
         };
         child.allow(lease.at(75).min(Instant::now())).await;
-        // A process of another user cannot be killed.
-        let ended = timeout(lease.ttl, async {
-            if child.wait().await.is_none() {
-                child.kill_orphans().await;
-            }
-        });
-        ended.await.unwrap_or_else(|_late| warn("a process of the command does not end"));
+        let deadline = lease.at(95).min(Instant::now() + lease.ttl * 20 / 100);
+        if !matches!(timeout_at(deadline, child.wait()).await, Ok(Some(_)))
+            && timeout(KILL_TIMEOUT, child.kill()).await.is_err()
+        {
+            warn(UNKILLABLE);
+        }
         Err(error.into())
     }
 
