@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::membership::identity::IdentityError;
 use crate::membership::starts::Proof;
 use crate::snapshots::storage::SnapshotDamage;
-use crate::wal::{REPLACE_NODE, ReadError, WriteError};
+use crate::wal::{ReadError, WriteError};
 
 /// An error of this node's files that ends the running process.
 #[derive(Debug, thiserror::Error)]
@@ -24,7 +24,8 @@ pub enum FatalError {
     Identity(#[from] IdentityError),
     /// A file was deleted, moved or replaced, so no restart would find what this process writes.
     #[error(
-        "{} is missing, or was replaced. If it was moved, move it back. {REPLACE_NODE}", path.display()
+        "{} is missing, or was replaced. If it was moved, move it back. Then start the node again: \
+         it says if it cannot do without the file. Delete nothing more", path.display()
     )]
     Missing {
         /// The missing file.

@@ -102,7 +102,10 @@ fn upgrade_stops_at_the_first_node_that_does_not_come_back() {
     edit(&cluster, "");
     assert_eq!(cluster.control(&["upgrade"]).matches("was restarted, and works").count(), 3);
     for node in 1..=3 {
-        fs::write(format!("{}/node{node}/raft/identity", cluster.data()), "damaged").unwrap();
+        // Only a start reads beyond the end that it has written.
+        let identity = format!("{}/node{node}/raft/identity", cluster.data());
+        let mut file = fs::File::options().append(true).open(identity).unwrap();
+        std::io::Write::write_all(&mut file, b"damaged").unwrap();
     }
     fails_with("raft: exit code 11", "4");
 }

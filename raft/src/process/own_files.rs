@@ -148,6 +148,9 @@ impl Disk for OwnFiles {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        if !to.starts_with(&self.directory) {
+            return RealDisk.rename(from, to);
+        }
         let mut files = lock(&self.files);
         let file = files.get(from).cloned().unwrap_or_else(|| Arc::new(Known::at(from).into()));
         let (mut moved, replaced) = (lock(&file), files.get(to).filter(|_| from != to).cloned());
@@ -296,8 +299,12 @@ mod tests {
         disk.rename(&snapshot, &damaged).unwrap();
         fs::remove_file(damaged).unwrap();
         disk.remove(&segment).unwrap();
-        let foreign = tempfile::Builder::new().suffix(".snapshot").tempfile().unwrap();
-        disk.open(foreign.path()).unwrap();
+        // `--load` opens the log of another node.
+        let foreign = tempfile::tempdir().unwrap();
+        let (new, segment) = (foreign.path().join("new.tmp"), foreign.path().join("1.wal"));
+        disk.create(&new).unwrap();
+        disk.rename(&new, &segment).unwrap();
+        disk.open(&segment).unwrap();
         drop(foreign);
         assert_eq!(disk.missing(), None);
     }
