@@ -11,6 +11,7 @@ use crate::harness::caller::Caller;
 use crate::harness::cluster::Cluster;
 use crate::harness::process::{alone, called, ends_with};
 use crate::harness::settings::QUICK;
+use crate::harness::wait::wait_until;
 
 /// Block size of the log's checksums, in bytes.
 const BLOCK_BYTES: usize = 512;
@@ -79,7 +80,9 @@ async fn node_with_damaged_log_rejoins_as_new_node() {
 #[tokio::test]
 async fn node_ends_when_its_directory_is_deleted() {
     let (mut cluster, victim, _caller) = cluster_and_victim().await;
-    fs::remove_dir_all(cluster.node(victim).data_dir().join("raft")).unwrap();
+    let directory = cluster.node(victim).data_dir().join("raft");
+    // The node can create files meanwhile.
+    wait_until("the directory is deleted", || fs::remove_dir_all(&directory).is_ok());
     assert_eq!(cluster.node(victim).ended(Program::Raft).await, Some(13));
     let log = cluster.node(victim).log_text(Program::Raft);
     assert!(log.contains("is missing, or was replaced"), "{log}");

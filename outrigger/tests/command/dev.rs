@@ -46,11 +46,17 @@ fn commands_work_after_directories_are_deleted() {
     cluster.client(&["put", "color", "blue"]);
     // The nodes can create files meanwhile.
     wait_until("the data is deleted", || fs::remove_dir_all(cluster.data()).is_ok());
-    wait_until("rafts and stores have noticed it, and ended", || cluster.pids().len() == 4);
+    // A store ends too, or begins again: that depends on the moment at which it looks.
+    let rafts = || {
+        let table = cluster.control(&["ps"]);
+        let rows = table.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
+        rows.filter(|row| matches!(row[..], [_, "raft", _, "running" | "starting", ..])).count()
+    };
+    wait_until("each raft has noticed it, and ended", || rafts() == 0);
     cluster.control(&["kill", "1"]);
     cluster.control(&["start", "1"]);
     let pids = cluster.pids();
-    assert_eq!(pids.len(), 6);
+    assert_eq!(rafts(), 1);
     cluster.control(&["stop"]);
     assert!(!pids.into_iter().any(is_alive));
 }
