@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 const PARTS: [(char, usize); 9] = [
     ('G', 13),
     ('C', 21),
-    ('S', 26),
+    ('S', 28),
     ('N', 11),
     ('P', 13),
     ('M', 29),
