@@ -88,6 +88,11 @@ tests:
       - {series: 'outrigger_backup_failed{job="outrigger", instance="a1"}', values: 1x30}
       - {series: 'outrigger_backup_good_timestamp_seconds{job="outrigger", instance="a1"}', values: 0x30}
       - {series: 'outrigger_backup_interval_seconds{job="outrigger", instance="a1"}', values: 300x30}
+      - {series: 'outrigger_backup_good_timestamp_seconds{job="outrigger", instance="a1", schedule="works"}', values: 0+60x30}
+      - {series: 'outrigger_backup_interval_seconds{job="outrigger", instance="a1", schedule="works"}', values: 60x30}
+      - {series: 'outrigger_starts_total{job="outrigger", instance="a1"}', values: 0+1x30}
+      - {series: 'outrigger_leader_losses_total{job="outrigger", instance="a1"}', values: 0+1x30}
+      - {series: 'outrigger_certificate_expiry_timestamp_seconds{job="outrigger", instance="a1"}', values: 86400x30}
     promql_expr_test:
       - expr: count by (alertname, cluster, name) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -101,5 +106,8 @@ tests:
           - {labels: '{alertname="OutriggerSnapshotsFail", cluster="a", name="n1"}', value: 1}
           - {labels: '{alertname="OutriggerEffectsWarning", cluster="a", name="n1"}', value: 1}
           - {labels: '{alertname="OutriggerEffectsHeld", cluster="a", name="n1"}', value: 1}
+          - {labels: '{alertname="OutriggerNodeRestarts", cluster="a", name="n1"}', value: 1}
+          - {labels: '{alertname="OutriggerLeaderChanges", cluster="a", name="n1"}', value: 1}
+          - {labels: '{alertname="OutriggerCertificateExpires", cluster="a", name="n1"}', value: 1}
           - {labels: '{alertname="OutriggerBackupFailed", cluster="a", name="n1"}', value: 1}
           - {labels: '{alertname="OutriggerBackupOverdue", cluster="a", name="n1"}', value: 1}

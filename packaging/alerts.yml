@@ -102,6 +102,32 @@ groups:
           summary: "The state machine on {{ $labels.name }} of cluster {{ $labels.cluster }} fails or hangs"
           description: Read the log of `state-machine`. If all nodes fail, see "Skip a command that breaks the program".
 
+      - alert: OutriggerNodeRestarts
+        expr: (increase(outrigger_starts_total[10m]) > 4) * on (job, instance) group_left (cluster, name) outrigger:node
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.name }} of cluster {{ $labels.cluster }} starts again and again"
+          description: Read the log of the node, and look for kills by the kernel for lack of memory.
+
+      - alert: OutriggerLeaderChanges
+        expr: (increase(outrigger_leader_losses_total[10m]) > 4) * on (job, instance) group_left (cluster, name) outrigger:node
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.name }} of cluster {{ $labels.cluster }} loses its leader again and again"
+          description: Run `outrigger explain`. It names the cause of each change.
+
+      - alert: OutriggerCertificateExpires
+        expr: |
+          (outrigger_certificate_expiry_timestamp_seconds - time() < 14 * 86400)
+            * on (job, instance) group_left (cluster, name) outrigger:node
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.name }} of cluster {{ $labels.cluster }} expires within 14 days, or has expired"
+          description: Renew the certificate, and restart the node.
+
       - alert: OutriggerDiskNearlyFull
         expr: |
           (1 - outrigger_disk_free_bytes / outrigger_disk_size_bytes > 0.8)
@@ -171,18 +197,18 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The last backup on {{ $labels.name }} of cluster {{ $labels.cluster }} failed"
+          summary: "The last backup {{ $labels.schedule }} on {{ $labels.name }} of cluster {{ $labels.cluster }} failed"
           description: Check the log of the backup, and the space and permissions of its destination. Then repeat it.
 
-      # The newest backup of a cluster counts, on whichever node it was made.
+      # The newest backup of each schedule counts, on whichever node it was made.
       - alert: OutriggerBackupOverdue
         expr: |
-          time() - topk by (cluster) (1,
+          time() - topk by (cluster, schedule) (1,
             outrigger_backup_good_timestamp_seconds * on (job, instance) group_left (cluster, name) outrigger:node)
-            > on (cluster) group_left ()
-          2 * min by (cluster) (outrigger_backup_interval_seconds * on (job, instance) group_left (cluster) outrigger:node)
+            > on (cluster, schedule) group_left ()
+          2 * min by (cluster, schedule) (outrigger_backup_interval_seconds * on (job, instance) group_left (cluster) outrigger:node)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The newest backup of cluster {{ $labels.cluster }}, on {{ $labels.name }}, is {{ $value | humanizeDuration }} old"
-          description: Check that the scheduled backup still runs. Make one now with `outrigger save`.
+          summary: "The newest backup {{ $labels.schedule }} of cluster {{ $labels.cluster }}, on {{ $labels.name }}, is {{ $value | humanizeDuration }} old"
+          description: Check that the scheduled backup still runs. If it has ended, run `outrigger save --forget NAME`.

@@ -38,7 +38,7 @@ gzip -9n "$usr"/share/man/man1/*
 "$program" completions zsh >"$usr/share/zsh/vendor-completions/_outrigger"
 "$program" completions fish >"$usr/share/fish/vendor_completions.d/outrigger.fish"
 mkdir -p "$usr/share/outrigger"
-cp -r examples packaging/alerts.yml "$usr/share/outrigger/"
+cp -r examples packaging/alerts.yml scripts/etcd_copy.py "$usr/share/outrigger/"
 rm -rf "$usr"/share/outrigger/examples/{rust,*/__pycache__}
 install -Dm644 -t "$usr/share/doc/outrigger" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT
 install -Dm644 -t "$usr/share/doc/outrigger/docs" docs/*.md

@@ -14,7 +14,7 @@ import smtplib
 import sys
 import threading
 
-from outrigger import Client, Committed, Machine, Refused, Unknown, run
+from outrigger import Client, Committed, Machine, Refused, Unavailable, Unknown, run
 
 COMMAND = r"(hold|buy) ([1-9][0-9]{0,8}) ([\w.+-]{1,64}@[\w-]{1,63}(?:\.[\w-]{1,63}){1,3})"
 
@@ -101,6 +101,8 @@ class Web(http.server.BaseHTTPRequestHandler):
         command = self.rfile.read(int(length)) if re.fullmatch("[0-9]{1,3}", length) else b""
         try:
             self.answer(200, body=self.server.client.submit(command))
+        except Unavailable:
+            self.answer(503, body=b"Nothing was done. Try again soon.")
         except Refused as reason:
             self.answer(409, body=str(reason).encode())
         except (Committed, Unknown):

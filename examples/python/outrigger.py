@@ -40,6 +40,7 @@ import marshal
 import math
 import os
 import random
+import re
 import selectors
 import signal
 import sys
@@ -59,6 +60,10 @@ class Refused(Exception):
     Raise it in `apply` to refuse a command. The state must then be unchanged: check first, then
     change.
     """
+
+
+class Unavailable(Refused):
+    """No node took the command in time. It was not applied, and may work later."""
 
 
 # ---- The replicated program ---------------------------------------------------------------------
@@ -335,6 +340,10 @@ class _Program:
     """Answers requests, with a machine and its timers and effects."""
 
     def __init__(self, machine: Any, is_test: bool = False) -> None:
+        kinds = (inspect.iscoroutinefunction, inspect.isgeneratorfunction,
+                 inspect.isasyncgenfunction)
+        if any(is_kind(machine.apply) for is_kind in kinds):
+            raise TypeError("apply must not be async, or use yield: it would never run")
         self.machine, self.is_test = machine, is_test  # A test gets all exceptions.
         self.is_durable = isinstance(machine, DurableMachine)
         self.guard, self.agenda = _Guard(machine), _Agenda(machine)
@@ -529,13 +538,21 @@ def _report(error):
     return f"{type(error).__name__}: {error}"
 
 
+# SQLite reports the mistakes of a statement in the same class as a full disk.
+_SQL_MISTAKE = re.compile(
+    r"no such (column|table|index):|has no column named|syntax error|ambiguous column name"
+    r"|incomplete input|unrecognized token|values for \d+ columns|values were supplied"
+    r"|integer overflow|malformed JSON|misuse of aggregate|already exists|duplicate column name")
+
+
 def _is_of_the_machine(error):
     """Whether the error, or one behind it, may come from the disk, the memory or the setup."""
     errors = [error]
     for cause in errors:  # The list grows meanwhile.
         # All drivers of databases use these names (PEP 249).
         names = {kind.__name__ for kind in type(cause).__mro__}
-        if (isinstance(cause, (OSError, MemoryError, ImportError)) or "OperationalError" in names
+        is_operational = "OperationalError" in names and not _SQL_MISTAKE.search(str(cause))
+        if (isinstance(cause, (OSError, MemoryError, ImportError)) or is_operational
                 or type(cause).__name__ in ("DatabaseError", "InternalError")):
             return True
         behind = [cause.__cause__, cause.__context__]
@@ -801,17 +818,23 @@ def _perform(machine: Any, effect: Effect) -> Any:
     if not hasattr(machine, "perform"):
         raise NotImplementedError(f"{kind.__name__} has no method perform")
     # This process has the first state, which would look like a valid one.
-    machine.__class__ = type(kind.__name__, (kind,), {"state": property(no_state, no_state)})
+    # The class itself is changed: `pickle` would not find another one by its name.
+    own = {name: value for name, value in vars(kind).items() if name == "state"}
+    kind.state = property(no_state, no_state)
     try:
         result = machine.perform(effect)
         if inspect.iscoroutine(result):
             import asyncio  # Slows down the start.
 
             result = asyncio.run(result)
+    except Unavailable:
+        raise  # It is tried again.
     except Refused as reason:
         return {"refused": str(reason)[:_MAX_ITEM_BYTES]}
     finally:
-        machine.__class__ = kind
+        del kind.state
+        if own:
+            kind.state = own["state"]
     if isinstance(result, bytes):
         result = result.decode(errors="replace")
     return "" if result is None else _encode(result, is_done=True)[:_MAX_ITEM_BYTES]
@@ -1472,6 +1495,7 @@ class _Places:
                 if len(self.queue) <= self.count:
                     turn.set()
             if not turn.wait(deadline - time.monotonic()):
+                error = Unavailable if error is Refused else error
                 raise error("not sent: earlier requests have no answer yet")
             yield
         finally:
@@ -1518,7 +1542,7 @@ class _Link:
                 body, _ = self.request("sessions?", b"", deadline, Refused, {})
                 self.session = _Session(json.loads(body)["session"])
             except (Unknown, Committed) as error:
-                raise Refused(f"not sent, because no session was opened: {error}") from error
+                raise Unavailable(f"not sent, because no session was opened: {error}") from error
             except (ValueError, LookupError, TypeError):
                 name = self.nodes[self.in_use].name
                 raise Refused(f"not sent: {name} is not an Outrigger node") from None
@@ -1563,7 +1587,7 @@ class _Link:
                 self.in_use = position
             time.sleep(min(pause, left))
             pause = min(2 * pause, 1)
-        raise known(reason)
+        raise (Unavailable if known is Refused else known)(reason)
 
 
 _TRY_AGAIN = (202, 408, 421, 429)  # And all statuses from 500.

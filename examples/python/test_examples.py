@@ -202,6 +202,31 @@ class Helper(ProgramTest):
                 probe.apply("")
             self.assertEqual(probe.end()[0], 1)
 
+    def test_mistake_in_a_statement_blames_its_command(self):
+        for statement in ("SELECT nothing_of_this_name", "SELEKT 1", "DELETE FROM missing"):
+            probe = self.probe(f"""
+                def apply(self, command, entry):
+                    import sqlite3
+                    sqlite3.connect(":memory:").execute("{statement}")
+            """)
+            entries = [{"index": 6, "time_ms": 1, "command": ""}]
+            answer = probe.ask("apply", entries=entries, upto={"index": 6, "term": 1})
+            self.assertEqual((answer["entry"], answer["error"][:16]), (6, "OperationalError"))
+            self.assertEqual(probe.end()[0], 1)
+
+    def test_apply_that_would_never_run_is_refused_at_the_start(self):
+        class Waits(outrigger.Machine):
+            async def apply(self, command, entry):
+                pass
+
+        class Yields(outrigger.Machine):
+            def apply(self, command, entry):
+                yield
+
+        for machine in (Waits(), Yields()):
+            with self.assertRaisesRegex(TypeError, "must not be async"):
+                outrigger.Simulation(machine)
+
     def test_unexpected_exception_in_a_query_only_refuses_the_query(self):
         probe = self.probe("""
             def query(self, query):

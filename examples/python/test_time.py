@@ -208,6 +208,9 @@ class Effects(TimeTest):
             ("r = 'x' * 20_000_000", {"result": "x" * 65536}),
             ("raise o.Refused('no such address')", {"result": {"refused": "no such address"}}),
             ("raise OSError('down')", {"error": "OSError: down"}),
+            ("o.Client(['127.0.0.1:1'], timeout=0).submit('')",
+             {"error": "Unavailable: no time left"}),
+            ("r = __import__('pickle').dumps(self.perform) and 'sent'", {"result": "sent"}),
             ("self.state", {"error": no_state}),
             ("self.state = 1", {"error": no_state}),
         ]:

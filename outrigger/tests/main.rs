@@ -46,6 +46,7 @@ mod command {
     mod keys;
     mod levels;
     mod lock;
+    mod lost_nodes;
     mod names;
     mod panics;
     mod processes;

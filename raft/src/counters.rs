@@ -1,15 +1,15 @@
 //! Counters of this process, updated a few times per request or batch, and never per entry. The
 //! pipeline stages report other values themselves.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
-use protocol::client::backups::Backups;
 use protocol::client::decisions::What;
 use protocol::client::overview::StoreSize;
+use protocol::client::schedules::Schedules;
 use protocol::client::{Answer, Outcome, QueryError, SubmitError, Submitted};
 use tokio::sync::{Notify, watch};
 
@@ -136,7 +136,15 @@ pub struct Metrics {
     pub snapshot_bytes_received: Counter,
     pub(crate) activity: Activity,
     pub(crate) decisions: Decisions,
-    pub(crate) backups: watch::Sender<Backups>,
+    /// How often a leader has gone without handing over.
+    pub(crate) leader_losses: Counter,
+    /// How often a state machine that worked has failed.
+    pub(crate) machine_failures: Counter,
+    /// When the certificate for HTTPS expires, in seconds since 1970.
+    pub(crate) certificate_expiry_s: OnceLock<u64>,
+    /// Highest revision that a client of the etcd port was told.
+    pub(crate) told_revision: AtomicU64,
+    pub(crate) backups: watch::Sender<Schedules>,
     pub(crate) room: watch::Sender<RoomReport>,
     /// The result of the last count, and the wish for another one.
     pub(crate) store_size: watch::Sender<Option<StoreSize>>,
@@ -179,6 +187,10 @@ impl Default for Metrics {
             snapshot_bytes_received: Counter::default(),
             activity: Activity::default(),
             decisions: Decisions::default(),
+            leader_losses: Counter::default(),
+            machine_failures: Counter::default(),
+            certificate_expiry_s: OnceLock::new(),
+            told_revision: AtomicU64::new(0),
             backups: watch::Sender::default(),
             room: watch::Sender::default(),
             store_size: watch::Sender::default(),
@@ -193,6 +205,8 @@ impl Default for Metrics {
 impl Metrics {
     /// Adds a line to the history of this node.
     pub(crate) fn decide(&self, what: What) {
+        self.leader_losses.inc_by(matches!(what, What::LeaderLost { .. }).into());
+        self.machine_failures.inc_by(matches!(what, What::MachineFails { .. }).into());
         self.decisions.note(self.leader_term.load(Ordering::Relaxed), what);
     }
 

@@ -21,6 +21,9 @@ const LINES: usize = 512;
 const LINE_BYTES: usize = 512;
 /// While the disk hangs, further decisions stay only in memory.
 const QUEUE_LINES: usize = 64;
+/// This many failures of a kind within [`RECENT_MINUTES`] cause a warning.
+const OFTEN: usize = 5;
+const RECENT_MINUTES: u64 = 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct Decisions(Mutex<Kept>);
@@ -86,6 +89,33 @@ impl Decisions {
         self.lock().newest.iter().cloned().collect()
     }
 
+    /// Returns a sentence for each failure that repeats. Each of them alone is soon over.
+    pub(crate) fn warnings(&self, now_ms: u64) -> Vec<String> {
+        let kept = self.lock();
+        let is_recent = |it: &&Decision| now_ms.abs_diff(it.at_ms) < RECENT_MINUTES * 60_000;
+        let (mut crashes, mut losses, mut failures, mut runs) = (0, 0, 0, false);
+        for decision in &kept.newest {
+            let counts = usize::from(is_recent(&decision));
+            if matches!(decision.what, What::Started | What::Stopping) {
+                let has_started = decision.what == What::Started;
+                crashes += counts * usize::from(runs && has_started);
+                runs = has_started;
+            }
+            losses += counts * usize::from(matches!(decision.what, What::LeaderLost { .. }));
+            failures += counts * usize::from(matches!(decision.what, What::MachineFails { .. }));
+        }
+        let kinds = [
+            (crashes, "raft was killed or has failed", "Read its log"),
+            (losses, "the leader was lost", "`outrigger explain` says why"),
+            (failures, "the state machine has failed", "Read its log"),
+        ];
+        let often = kinds.into_iter().filter(|(count, ..)| *count >= OFTEN);
+        let sentence = |(count, what, advice)| {
+            format!("{what} {count} times in the last {RECENT_MINUTES} minutes. {advice}")
+        };
+        often.map(sentence).collect()
+    }
+
     /// Waits until all decisions are written. Later ones are not.
     pub(crate) async fn close(&self) {
         let written = {
@@ -129,6 +159,24 @@ fn shorten(what: &mut What) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failures_that_repeat_cause_a_warning_and_planned_restarts_do_not() {
+        let lost = What::LeaderLost { leader: "a".to_owned(), has_closed: true };
+        for (round, expected) in [
+            (vec![What::Started, What::Stopping], None),
+            (vec![What::Started], Some("raft was killed or has failed 5 times")),
+            (vec![lost], Some("the leader was lost 6 times")),
+            (vec![What::MachineFails { reason: String::new() }], Some("has failed 6 times")),
+        ] {
+            let decisions = Decisions::default();
+            (0..6).flat_map(|_| round.clone()).for_each(|what| decisions.note(1, what));
+            let warnings = decisions.warnings(wall_clock_ms());
+            assert_eq!(warnings.len(), usize::from(expected.is_some()), "{round:?}");
+            assert!(warnings.concat().contains(expected.unwrap_or_default()), "{warnings:?}");
+            assert_eq!(decisions.warnings(wall_clock_ms() + RECENT_MINUTES * 60_000), [""; 0]);
+        }
+    }
 
     #[tokio::test]
     async fn newest_decisions_survive_restarts_and_damage_in_a_file_of_one_size() {

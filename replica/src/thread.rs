@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use raft::process::{RunError, RunMode, Running, STOP_TIMEOUT};
+use raft::process::{RunError, RunMode, Running, STOP_TIMEOUT, effects_grace};
 use raft::settings::Config;
 use state_machine::daemon::{self, DaemonError};
 use state_machine::machine::Machine;
@@ -89,14 +89,14 @@ async fn run(
     }
 }
 
-/// Waits until raft ends, but at most [`STOP_TIMEOUT`] after a stop was requested.
+/// Waits until raft ends, but only for a limited time after a stop was requested.
 async fn stopped_in_time(raft: Running, mut mode: watch::Receiver<RunMode>) -> Outcome {
     let mut raft = pin!(raft.wait());
     tokio::select! {
         outcome = &mut raft => return outcome.map_err(raft_error),
         _ = mode.wait_for(|mode| *mode == RunMode::Stop) => {}
     }
-    let outcome = timeout(STOP_TIMEOUT, raft).await;
+    let outcome = timeout(effects_grace() + STOP_TIMEOUT, raft).await;
     outcome.map_or(Err(ReplicaError::TooSlow), |end| end.map_err(raft_error))
 }
 

@@ -172,6 +172,26 @@ def each_node_ails(prometheus: Prometheus, cluster: Cluster) -> None:
         prometheus.await_firing("OutriggerNodeLags", slow)
 
 
+def leader_keeps_crashing(prometheus: Prometheus, cluster: Cluster) -> None:
+    victim = cluster.leader()
+    missing = {"OutriggerNodeRestarts", "OutriggerLeaderChanges"}
+
+    def crash() -> bool:
+        cluster.make_leader(victim)
+        term = cluster.term()
+        victim.command("kill", "1", "raft")
+        other = cluster.others(victim)[0]
+        until("an election", lambda: other.status().get("term", term) > term)
+        cluster.heal()
+        for alert in prometheus.alerts():
+            if alert["state"] == "firing" and (name := alert["labels"]["alertname"]) in missing:
+                print(f"  {name}: {alert['annotations']['summary']}")
+                missing.remove(name)
+        return not missing
+
+    until("restarts and lost leaders fire their alerts", crash)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     enter_namespace()
@@ -183,7 +203,7 @@ def main() -> None:
                 fail(f"promtool {verb} rules")
         cluster = start_cluster(run)
         prometheus = Prometheus(run, cluster.nodes)
-        for step in (healthy, two_nodes_hang, each_node_ails):
+        for step in (healthy, two_nodes_hang, each_node_ails, leader_keeps_crashing):
             cluster.heal()
             run.say(step.__name__)
             step(prometheus, cluster)

@@ -25,7 +25,11 @@ pub(crate) fn create_directory(directory: &Path) -> io::Result<()> {
     let directory = std::path::absolute(directory)?;
     let missing = directory.ancestors().take_while(|path| !path.exists()).count();
     fs::create_dir_all(&directory)?;
-    directory.ancestors().skip(1).take(missing).try_for_each(sync_directory)
+    // An earlier call may have crashed before its sync. The parent of an old one need not be readable.
+    match directory.ancestors().skip(1).take(missing.max(1)).try_for_each(sync_directory) {
+        Err(error) if missing == 0 && error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        synced => synced,
+    }
 }
 
 /// Makes created, renamed and removed files of a directory durable.

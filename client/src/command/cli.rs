@@ -204,6 +204,9 @@ pub(crate) enum Verb {
     Leave {
         /// Name, id or address of a node, or a prefix of it [default: the node that answers]
         node: Option<String>,
+        /// Remove a dead voter even if only two are left. Writes then need both of them
+        #[arg(long, requires = "node")]
+        force: bool,
     },
     /// Take a snapshot of NODE's state machine now, and compact its log
     Snapshot {
@@ -242,7 +245,11 @@ pub(crate) enum Verb {
     /// Replace the cluster key on all nodes
     ///
     /// All tokens and all copies of the old key become invalid.
-    RotateKey,
+    RotateKey {
+        /// Leave out this node, which is lost. It is locked out until you give it the new key
+        #[arg(long, value_name = "NODE")]
+        without: Vec<String>,
+    },
     /// Check that writes through one node work, and its three processes
     ///
     /// Exits with 0 if they do, otherwise with 1. Asks no other node, and takes 2 s at most.
@@ -308,7 +315,7 @@ impl Verb {
                 | Self::Leave { .. }
                 | Self::Snapshot { .. }
                 | Self::Quarantine { .. }
-                | Self::RotateKey
+                | Self::RotateKey { .. }
                 | Self::LogFilter { filter: Some(_) }
         )
     }

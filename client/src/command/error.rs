@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use protocol::client::operator::CallError;
 use protocol::keys::KeyFileError;
 use protocol::kv::command::MalformedAnswer;
 
@@ -27,6 +28,8 @@ pub(crate) enum CliError {
     NoKey { path: PathBuf },
     #[error(transparent)]
     Rotation(#[from] RotationError),
+    #[error(transparent)]
+    Call(#[from] CallError),
     #[error(transparent)]
     Name(#[from] NameError),
     #[error("there is no key {}", quoted(key))]
@@ -123,6 +126,7 @@ impl CliError {
             | Self::Name(_)
             | Self::Election { .. }
             | Self::Rotation(_)
+            | Self::Call(_)
             | Self::Request(Error::Refused(_)) => 1,
             Self::Bench(error) => match error.kind {
                 bench::Kind::Busy | bench::Kind::Refused => 1,
@@ -156,6 +160,7 @@ impl CliError {
         match self {
             Self::Usage(_) | Self::Endpoints(_) | Self::Key(_) | Self::NoKey { .. } => "usage",
             Self::Rotation(_) => "not-rotated",
+            Self::Call(_) => "failed",
             Self::NotFound { .. } => "not-found",
             Self::NoSuchEntry { .. } => "no-such-entry",
             Self::Mismatch { .. } => "mismatch",

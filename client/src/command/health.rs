@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use protocol::client::backups::Backups;
 use protocol::client::effects::EffectsStatus;
 use protocol::client::health::{self as contract, Health, Topic};
+use protocol::client::schedules::Schedules;
 use protocol::level::LevelStatus;
 use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::ProgramStatus;
@@ -29,7 +29,7 @@ pub(crate) struct Details {
     pub(crate) level: Option<LevelStatus>,
     pub(crate) program: Option<ProgramStatus>,
     pub(crate) effects: Option<EffectsStatus>,
-    pub(crate) backups: Option<Backups>,
+    pub(crate) backups: Option<Schedules>,
 }
 
 /// Returns options that connect to this node only.

@@ -1,6 +1,11 @@
 //! Prints committed entries of the log.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use protocol::client::operator::{Described, Operator, Request};
+use tokio::sync::OnceCell;
 
 use crate::{Client, Error, Refusal, WatchResponse};
 
@@ -28,6 +33,7 @@ pub(super) async fn print(
         return Err(CliError::NoSuchEntry { index, last: leader.commit_index });
     }
     let mut starts_anywhere = from.is_none() && !follow;
+    let describer = OnceCell::new();
     loop {
         let WatchResponse { mut entries, next } = match client.watch(index).await {
             // Starts at the first entry that is left. If none is left, returns the error.
@@ -38,19 +44,60 @@ pub(super) async fn print(
             watched => watched?,
         };
         starts_anywhere = false;
+        let mut words = BTreeMap::new();
+        if let Some(first) = entries.iter().find(|entry| !entry.is_command())
+            && let Some(node) = describer.get_or_init(|| connect(client)).await
+        {
+            words = describe(client, node, first.index, next).await;
+        }
+        let report = |entry: &_| Report::of_entry(entry, &words);
         // Each request can reach another node. If its log ends before `end`, the loop continues.
         let is_end = !follow && next >= end;
         let last = if is_end { entries.pop() } else { None };
-        let mut reports = entries.iter().map(Report::of_entry);
+        let mut reports = entries.iter().map(report);
         if let Some(unprinted) = reports.find(|report| !is_printed(report, format)) {
             return Ok(unprinted);
         }
         if is_end {
             let missing = CliError::NoSuchEntry { index, last: index.min(end).saturating_sub(1) };
-            return last.as_ref().map(Report::of_entry).ok_or(missing);
+            return last.as_ref().map(report).ok_or(missing);
         }
         index = next;
     }
+}
+
+/// `None` if no node can describe entries. They then show only their kind.
+async fn connect(client: &Client) -> Option<Operator> {
+    let options = &client.retrier.options;
+    let connect = |endpoint| {
+        Box::pin(Operator::connect(
+            endpoint,
+            options.credentials.as_ref(),
+            0,
+            options.connect_timeout,
+        ))
+    };
+    let attempts: FuturesUnordered<_> = options.endpoints.iter().map(connect).collect();
+    attempts.filter_map(|node| std::future::ready(node.ok())).next().await
+}
+
+/// Returns the words for the entries before `end` that are no commands, as far as the node has them.
+async fn describe(
+    client: &Client,
+    node: &Operator,
+    mut from: u64,
+    end: u64,
+) -> BTreeMap<u64, String> {
+    let (mut words, limit) = (BTreeMap::new(), client.retrier.options.connect_timeout);
+    while from < end
+        && let Ok(Described { entries, next, .. }) =
+            node.call(&Request::Describe { from }, limit).await
+        && next > from
+    {
+        words.extend(entries);
+        from = next;
+    }
+    words
 }
 
 fn is_printed(report: &Report, format: Format) -> bool {

@@ -1,5 +1,7 @@
 //! The commands for one node: `transfer`, `campaign`, `leave`, `snapshot`.
 
+use protocol::client::operation::OperationError;
+use protocol::client::operator::{Operator, Request};
 use serde_json::json;
 
 use super::cli::Common;
@@ -7,8 +9,8 @@ use super::error::CliError;
 use super::naming::{self, name_of};
 use super::output::Report;
 use crate::{
-    Client, DEFAULT_LEAVE_TIMEOUT, DEFAULT_SNAPSHOT_TIMEOUT, LeaderHint, MemberStatus, Options,
-    SnapshotTaken,
+    Client, DEFAULT_LEAVE_TIMEOUT, DEFAULT_SNAPSHOT_TIMEOUT, Error, LeaderHint, MemberStatus,
+    Options, Refusal, SnapshotTaken,
 };
 
 pub(super) async fn transfer(client: &Client, name: Option<String>) -> Result<Report, CliError> {
@@ -25,13 +27,29 @@ pub(super) async fn campaign(client: &Client, name: Option<String>) -> Result<Re
 pub(super) async fn leave(
     client: &Client,
     name: Option<String>,
+    force: bool,
     common: &Common,
 ) -> Result<Report, CliError> {
     let (node, members) = find_node(client, name).await?;
-    client.leave(node, common.timeout_or(DEFAULT_LEAVE_TIMEOUT)).await?;
+    let limit = common.timeout_or(DEFAULT_LEAVE_TIMEOUT);
+    let was_forced = match client.leave(node, limit).await {
+        Err(refusal @ Error::Refused(Refusal::Operation(OperationError::CannotLeave { .. })))
+            if force =>
+        {
+            let (leader, _) = client.leader().await.ok_or(refusal)?;
+            let Options { credentials, connect_timeout, .. } = &client.retrier.options;
+            let leader = Operator::connect(&leader, credentials.as_ref(), 0, *connect_timeout);
+            leader.await?.call::<()>(&Request::Remove { node }, limit).await?;
+            true
+        }
+        left => left.map(|()| false)?,
+    };
     let (id, name) = (format!("{node:016x}"), name_of(&members, node));
     let demoted = demoted(client, &members, &id).await;
     let mut lines = vec![format!("Success! {name} ({id}) has left")];
+    if was_forced {
+        lines.push("Until another node joins, writes fail if one more voter does".to_owned());
+    }
     lines.extend(demoted.iter().flatten().map(|other| {
         format!(
             "{other} stops voting, so that the number of voters stays odd. It keeps its data, and \

@@ -5,6 +5,7 @@
 //! name of its field ends in `_hex` and the value is in hexadecimal. A command in the log is
 //! `{"base64": "…"}` instead, as in the machine protocol.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -64,8 +65,13 @@ impl Report {
         Self::new(lines_of_list(list, key_hex), json)
     }
 
-    pub(crate) fn of_entry(entry: &CommittedEntry) -> Self {
-        Self::new(line_of_entry(entry), entry.to_json())
+    pub(crate) fn of_entry(entry: &CommittedEntry, words: &BTreeMap<u64, String>) -> Self {
+        let (mut line, mut json) = (line_of_entry(entry), entry.to_json());
+        if let Some(words) = words.get(&entry.index) {
+            line = format!("{line} {}", protocol::kv::purpose::text(words.as_bytes()));
+            json["text"] = json!(words);
+        }
+        Self::new(line, json)
     }
 
     pub(crate) fn of_members(members: &[MemberStatus]) -> Self {
@@ -313,12 +319,15 @@ mod tests {
             command: Bytes::from_static(b"PUT a\nb"),
         };
         let expected = "15  3  2026-01-02T03:04:05.678Z  000000000000002a  $'PUT a\\nb'\n";
-        assert_eq!(human(&Report::of_entry(&command)), expected);
+        assert_eq!(human(&Report::of_entry(&command, &BTreeMap::new())), expected);
         for time_ms in [0, u64::MAX] {
             let kind = EntryKind::Noop;
             let noop = CommittedEntry { kind, time_ms, session: 0, ..command.clone() };
             let words = ["15", "3", "-", "-", "(no-op)"];
-            assert!(human(&Report::of_entry(&noop)).split_whitespace().eq(words), "{time_ms}");
+            assert!(
+                human(&Report::of_entry(&noop, &BTreeMap::new())).split_whitespace().eq(words),
+                "{time_ms}"
+            );
         }
     }
 

@@ -6,7 +6,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::{Client, Error, MemberStatus, Options};
+use super::error::CliError;
+use super::naming;
+use crate::{Client, MemberStatus, Options};
 use protocol::client::connect;
 use protocol::keys::{ClusterKeys, KeyFile, KeyFileError};
 use protocol::wire::{Credentials, Endpoint};
@@ -17,11 +19,15 @@ const STEP_PAUSE: Duration = Duration::from_secs(3);
 /// The key was not replaced on all nodes. The cluster continues to work.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RotationError {
-    #[error(transparent)]
-    Members(#[from] Error),
+    #[error(
+        "without these nodes, only {left} of {voters} voters would have the new key, and writes \
+         would fail. Nothing was changed"
+    )]
+    NoMajority { left: usize, voters: usize },
     #[error(
         "cannot replace the key on {address}: {reason}. The cluster continues to work. Start this \
-         node, or remove it with `outrigger leave`. Then repeat the command"
+         node, or remove it with `outrigger leave`, and repeat the command. Or lock it out: \
+         --without {address}"
     )]
     Node { address: String, reason: String },
     /// The key file of this command cannot be written.
@@ -29,15 +35,35 @@ pub(crate) enum RotationError {
     File(#[from] KeyFileError),
 }
 
-/// Replaces the keys on all nodes, and in `file`. Returns the number of nodes.
+/// Returns the nodes that get the new key. They include a majority of the voters.
+pub(super) async fn members_without(
+    client: &Client,
+    names: &[String],
+) -> Result<Vec<MemberStatus>, CliError> {
+    let mut members = client.members().await?;
+    let count =
+        |members: &[MemberStatus]| members.iter().filter(|it| it.configured == "voter").count();
+    let (voters, mut lost) = (count(&members), Vec::new());
+    for name in names {
+        lost.push(format!("{:016x}", naming::find(&members, name)?));
+    }
+    // A node that is joining needs the new key, too.
+    members.retain(|member| member.is_current() && !lost.contains(&member.id));
+    let left = count(&members);
+    if !lost.is_empty() && left <= voters / 2 {
+        return Err(RotationError::NoMajority { left, voters }.into());
+    }
+    Ok(members)
+}
+
+/// Replaces the keys on the nodes, and in `file`. Returns the number of nodes.
 pub(crate) async fn rotate(
     options: &Options,
     file: &KeyFile,
     old: ClusterKeys,
+    members: Vec<MemberStatus>,
 ) -> Result<usize, RotationError> {
-    let members = Client::new(options.clone()).members().await?.into_iter();
-    // A node that is joining needs the new key, too.
-    let addresses = members.filter(MemberStatus::is_current).map(|member| member.raft_address);
+    let addresses = members.into_iter().map(|member| member.raft_address);
     let addresses: Vec<String> = addresses.filter(|address| !address.is_empty()).collect();
     let new = ClusterKeys::random();
     let mut current = old.clone();

@@ -195,9 +195,11 @@ async fn ask(
             let json = json!({ "token": token });
             Ok(Report::new(token, json))
         }
-        Verb::RotateKey => {
+        Verb::RotateKey { without } => {
             let file = key_file(common);
-            let nodes = rotation::rotate(&options, &file, existing_keys(&file)?).await?;
+            let keys = existing_keys(&file)?;
+            let members = rotation::members_without(client, &without).await?;
+            let nodes = rotation::rotate(&options, &file, keys, members).await?;
             let text =
                 format!("Success! {nodes} nodes use a new cluster key. Old tokens are invalid");
             Ok(Report::new(text, json!({ "nodes": nodes })))
@@ -208,7 +210,7 @@ async fn ask(
         },
         Verb::Transfer { node } => operations::transfer(client, node).await,
         Verb::Campaign { node } => operations::campaign(client, node).await,
-        Verb::Leave { node } => operations::leave(client, node, common).await,
+        Verb::Leave { node, force } => operations::leave(client, node, force, common).await,
         Verb::Snapshot { node } => operations::snapshot(client, node, common).await,
         Verb::Compare => program::compare(client, &options, common).await,
         Verb::Effects { action } => super::effects::run(client, &options, action).await,

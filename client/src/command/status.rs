@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use futures_util::future::join_all;
-use protocol::client::backups::Backups;
 use protocol::client::effects::EffectsStatus;
 use protocol::client::health::Health;
+use protocol::client::schedules::Schedules;
 use protocol::level::LevelStatus;
 use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::ProgramStatus;
@@ -25,7 +25,7 @@ struct Told {
     level: Option<LevelStatus>,
     program: Option<ProgramStatus>,
     effects: Option<EffectsStatus>,
-    backups: Option<Backups>,
+    backups: Option<Schedules>,
 }
 
 impl Told {
@@ -157,7 +157,13 @@ fn lines_of(told: &Told, members: &[MemberStatus]) -> String {
     let program = told.program.as_ref().and_then(|told| program::line(told, &status.machine_type));
     rows.extend(program.map(|program| row(["program", &program])));
     rows.extend(told.effects_line().map(|effects| row(["effects", &effects])));
-    rows.extend(told.backups.iter().map(|it| row(["backup", &it.line(wall_clock_ms())])));
+    if let Some(backups) = &told.backups {
+        let mut lines = backups.lines(wall_clock_ms());
+        if lines.is_empty() {
+            lines.push(backups.summary().line(wall_clock_ms()));
+        }
+        rows.extend(lines.iter().map(|line| row(["backup", line])));
+    }
     rows.push(row(["member", &status.member]));
     rows.push(row(["fsync", fsync]));
     rows.push(row(["version", &status.version]));
@@ -220,10 +226,11 @@ fn table_of_statuses(
     {
         let _ = write!(text, "\n\nEffects: {line}");
     }
-    let mut backups = Backups::default();
+    let mut backups = Schedules::default();
     answers.iter().filter_map(|told| told.backups.clone()).for_each(|known| backups.merge(known));
-    if backups.good.is_some() {
-        let _ = write!(text, "\n\nLast good backup: {}", backups.line(wall_clock_ms()));
+    if backups.summary().good.is_some() {
+        let lines = backups.lines(wall_clock_ms()).join("\nLast good backup: ");
+        let _ = write!(text, "\n\nLast good backup: {lines}");
     }
     text + "\n\n" + &summary
 }

@@ -17,6 +17,7 @@ use std::time::Duration;
 use clap::Args;
 use protocol::client::backups::BackupNote;
 use protocol::client::overview::size_text;
+use protocol::client::schedules::UNNAMED;
 
 use self::output::Output;
 use self::source::{Source, SourceArgs};
@@ -27,7 +28,7 @@ use crate::commands::{CommandError, invoked_as, print_line};
 pub(crate) struct Save {
     /// File to write. It must not exist. A single - writes to standard output. With --every: a
     /// directory
-    #[arg(required_unless_present = "pipe")]
+    #[arg(required_unless_present_any = ["pipe", "forget"])]
     file: Option<PathBuf>,
     /// Give the backup to this shell command as its standard input, in place of a file. It finds a
     /// name for it in the variable `BACKUP_NAME`
@@ -44,6 +45,16 @@ pub(crate) struct Save {
     /// With --every: number of backups to keep in the directory
     #[arg(long, value_name = "N", default_value_t = 24, requires = "every", conflicts_with = "pipe", value_parser = clap::value_parser!(u32).range(1..))]
     keep: u32,
+    /// With --every: what status and metrics call this schedule [default: this host, and the
+    /// directory or a checksum of the command]
+    #[arg(long, value_name = "NAME", requires = "every")]
+    name: Option<String>,
+    /// Save nothing, and tell the nodes that the schedule with this name has ended
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["file", "pipe", "every", "trial", "stale"])]
+    forget: Option<String>,
+    /// If no leader answers, save what the remaining node has. Acknowledged writes may be missing
+    #[arg(long, conflicts_with_all = ["every", "trial"])]
+    stale: bool,
     #[command(flatten)]
     source: SourceArgs,
     /// For the trial: your state machine in Rust [default: that of the node on this machine]
@@ -71,6 +82,10 @@ fn interval(text: &str) -> Result<Duration, String> {
 }
 
 pub(crate) fn run(save: &Save) -> Result<ExitCode, CommandError> {
+    if let Some(name) = &save.forget {
+        save.source.find()?.forget(name)?;
+        return print_line("The nodes have forgotten this schedule.");
+    }
     if let Some(every) = save.every {
         return schedule::run(save, every);
     }
@@ -114,7 +129,7 @@ impl Save {
         };
         let has_trial = self.trial || self.every.is_some();
         let outcome = output.map_err(failed).and_then(|mut output| {
-            let snapshot = source.take_snapshot()?;
+            let snapshot = source.take_snapshot(self.stale)?;
             let index = snapshot.index;
             if let (Output::Stream(stream), false) = (&mut output, has_trial) {
                 let bytes = snapshot.copy(source, stream).map_err(failed)?;
@@ -142,9 +157,31 @@ impl Save {
                 }
                 Err(error) => Err(error.to_string()),
             };
-            source.tell(&BackupNote { outcome: told, every_s: self.every.map(|it| it.as_secs()) });
+            let note = BackupNote { outcome: told, every_s: self.every.map(|it| it.as_secs()) };
+            source.tell(&self.schedule(), &note);
         }
         outcome
+    }
+
+    /// Returns the name of the schedule. It holds no command, because that can hold a password.
+    fn schedule(&self) -> String {
+        if self.every.is_none() {
+            return UNNAMED.to_owned();
+        }
+        self.name.clone().unwrap_or_else(|| {
+            let place = match (&self.file, &self.pipe) {
+                (Some(directory), _) => {
+                    directory.canonicalize().as_ref().unwrap_or(directory).display().to_string()
+                }
+                (None, command) => {
+                    format!(
+                        "pipe-{:08x}",
+                        crc32c::crc32c(command.as_deref().unwrap_or_default().as_bytes())
+                    )
+                }
+            };
+            format!("{}:{place}", rustix::system::uname().nodename().to_string_lossy())
+        })
     }
 
     fn try_out(&self, source: &Source, backup: &Path) -> Result<(), String> {

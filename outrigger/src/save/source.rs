@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use protocol::client::backups::BackupNote;
 use protocol::client::health::connect_monitor;
+use protocol::client::operator::{CallError, Operator, Request};
 use protocol::settings::environment;
 use protocol::token::{MalformedToken, Token};
 use protocol::wire::MAX_DEADLINE;
@@ -113,7 +114,7 @@ impl Source {
         self.local.as_ref().is_some_and(|local| local.is_whole_cluster)
     }
 
-    pub(super) fn take_snapshot(&self) -> Result<Snapshot, CommandError> {
+    pub(super) fn take_snapshot(&self, may_be_stale: bool) -> Result<Snapshot, CommandError> {
         runtime()?.block_on(async {
             let (mut nodes, mut reasons) = (Vec::new(), Vec::new());
             for (endpoint, status) in Client::new(self.options.clone()).status_of_all().await {
@@ -124,7 +125,20 @@ impl Source {
             }
             let leaders = nodes.iter().map(|(_, it)| it).filter(|it| it.role == "leader");
             let Some(wanted) = leaders.max_by_key(|it| it.term).map(|it| it.commit_index) else {
-                return Err(no_leader(reasons));
+                // A node that has committed more knows more.
+                let best = nodes.into_iter().max_by_key(|(_, status)| status.commit_index);
+                let Some((endpoint, status)) = best.filter(|_| may_be_stale) else {
+                    return Err(no_leader(reasons));
+                };
+                let failed = |error| CommandError::Failed(format!("{}: {error}", status.name));
+                let node = self.operator(&endpoint).await.map_err(failed)?;
+                let index = node.call(&Request::StaleSnapshot, MAX_DEADLINE).await.map_err(failed)?;
+                drop(writeln!(
+                    io::stderr(),
+                    "warning: this state is possibly old. {} has no leader, and may lack acknowledged writes.",
+                    status.name
+                ));
+                return Ok(Snapshot { index, endpoint });
             };
             nodes.retain(|(endpoint, _)| self.local.is_none() || self.node_at(endpoint).is_some());
             // A snapshot slows its node down, and the leader has the most to do.
@@ -154,9 +168,44 @@ impl Source {
         node.client.read_snapshot(within(CONNECT_LIMIT), u64::MAX, 0).await.is_ok()
     }
 
+    async fn operator(&self, endpoint: &Endpoint) -> Result<Operator, CallError> {
+        Operator::connect(endpoint, self.options.credentials.as_ref(), 0, CONNECT_LIMIT).await
+    }
+
+    /// Fails unless all nodes answer, and one has known the schedule.
+    pub(super) fn forget(&self, name: &str) -> Result<(), CommandError> {
+        let request = Request::ForgetBackups { schedule: name.to_owned() };
+        let forget = async |endpoint: &Endpoint| {
+            self.operator(endpoint).await?.call::<bool>(&request, CONNECT_LIMIT).await
+        };
+        runtime()?.block_on(async {
+            let (mut was_known, mut reasons) = (false, Vec::new());
+            for (endpoint, _) in Client::new(self.options.clone()).status_of_all().await {
+                match forget(&endpoint).await {
+                    Ok(known) => was_known |= known,
+                    Err(error) => reasons.push(format!("{endpoint} was not told: {error}")),
+                }
+            }
+            if !was_known {
+                reasons.push(format!(
+                    "no node knows a schedule '{name}'. `outrigger status` has the names"
+                ));
+            }
+            if reasons.is_empty() { Ok(()) } else { Err(CommandError::Failed(reasons.join("\n"))) }
+        })
+    }
+
     /// Tells every node that answers. The backup is as good without that.
-    pub(super) fn tell(&self, note: &BackupNote) {
+    pub(super) fn tell(&self, schedule: &str, note: &BackupNote) {
+        let request = Request::NoteBackup { schedule: schedule.to_owned(), note: note.clone() };
         let tell = async |endpoint: &Endpoint| {
+            match self.operator(endpoint).await {
+                Ok(node) => {
+                    return node.call(&request, CONNECT_LIMIT).await.map_err(|it| it.to_string());
+                }
+                Err(CallError::OlderRelease) => {}
+                Err(error) => return Err(error.to_string()),
+            }
             let node =
                 connect_monitor(endpoint, self.options.credentials.as_ref(), CONNECT_LIMIT).await;
             let node = node.map_err(|error| error.to_string())?;
@@ -184,8 +233,8 @@ impl Source {
 
 fn no_leader(reasons: Vec<String>) -> CommandError {
     let advice = "no leader answers, so the newest state is not known. Start the missing nodes; \
-        `outrigger status --all` shows them. If most nodes are lost for good, stop a remaining node, and \
-        begin a new cluster with its directory: outrigger node NEW_DIR --load OLD_DIR";
+        `outrigger status --all` shows them. If most nodes are lost for good, save what a running node has with --stale, \
+        or stop it and begin a new cluster with its directory: outrigger node NEW_DIR --load OLD_DIR";
     CommandError::Failed([vec![advice.to_owned()], reasons].concat().join("\n"))
 }
 

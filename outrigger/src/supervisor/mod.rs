@@ -19,6 +19,8 @@ use protocol::keys::KEY_FILE;
 use protocol::settings::Program;
 use protocol::shortage;
 use raft::membership::start_over;
+use raft::process::GRACE_VARIABLE;
+use raft::wal::{Disk, RealDisk};
 use rustix::process::Pid;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep_until;
@@ -49,6 +51,8 @@ pub(crate) fn lock(directory: &Path) -> Result<File, CommandError> {
     let path = directory.join("supervisor.lock");
     let open = || {
         create_directory(directory)?;
+        // A crash may have come before the sync of its name. The parent need not be readable.
+        drop(RealDisk.create_dir(directory));
         File::options().create(true).truncate(false).write(true).open(&path)
     };
     let file = open().map_err(|error| {
@@ -198,7 +202,7 @@ impl<P: NodeProvider> Supervisor<P> {
                 node.stop();
                 failure = Some(UNUSABLE_DIRECTORY);
             }
-            node.start_due(now);
+            node.start_due(now, self.grace);
             let ready_at = (!node.look_for_ready_files()).then_some(now + READY_INTERVAL);
             let wakes = node.processes.iter().filter_map(Process::wakes_at);
             wake_at = wakes.chain(ready_at).fold(wake_at, Instant::min);
@@ -410,10 +414,14 @@ impl Node {
         }
     }
 
-    fn start_due(&mut self, now: Instant) {
+    fn start_due(&mut self, now: Instant, grace: Duration) {
         for process in self.processes.iter_mut().filter(|process| process.is_due(now)) {
             let program = process.program;
-            let started = process.start(self.settings.command(program), now);
+            let mut command = self.settings.command(program);
+            if let (Ok(command), Program::Raft) = (&mut command, program) {
+                command.env(GRACE_VARIABLE, grace.as_millis().to_string());
+            }
+            let started = process.start(command, now);
             if let Some(Err(error)) = process.pid().map(|pid| self.settings.record(program, pid)) {
                 self.settings.remove_pid_file(program);
                 warn!("{}: {program} runs without its pid file: {error}", self.settings.name);

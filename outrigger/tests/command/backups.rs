@@ -21,7 +21,8 @@ fn slow_backups_with_a_token_are_tried_and_pruned_and_missed_when_they_stay_away
 
     fs::create_dir(&directory).unwrap();
     fs::write(format!("{directory}/mine.backup"), "").unwrap();
-    let words = ["save", &directory, "--every", "1s", "--keep", "2", "--endpoints", &endpoint];
+    let words =
+        ["save", &directory, "--every=1s", "--keep=2", "--name=far", "--endpoints", &endpoint];
     let mut schedule = outrigger();
     schedule.args(words).env("OUTRIGGER_TOKEN", token("admin"));
     let mut schedule = schedule.stdout(Stdio::piped()).spawn().unwrap();
@@ -44,6 +45,10 @@ fn slow_backups_with_a_token_are_tried_and_pruned_and_missed_when_they_stay_away
             ("outrigger --data data status", "the last backup failed: cannot save to a command"),
             ("outrigger save --data data --every 0 --pipe 'cat > $BACKUP_NAME'", "Saved and tried"),
             ("outrigger raft snapshot inspect outrigger-*.backup && echo whole", "whole"),
+            ("outrigger --data data status", "far: backups are overdue"),
+            ("outrigger save --data data --forget near", "no node knows a schedule 'near'"),
+            ("outrigger save --data data --forget far", "have forgotten"),
+            ("outrigger save --data data --trial --pipe 'cat > /dev/null'", "passed its trial"),
             ("outrigger --data data status | grep -c warning", "0"),
             ("outrigger save --data data --every 1h -", "use --pipe"),
             ("outrigger save --every 1h backups", "needs --data DIR or --endpoints"),

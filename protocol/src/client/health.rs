@@ -23,8 +23,8 @@ pub trait HealthService {
 }
 
 /// [`HealthService`] with more calls, on the same wire. A node of an earlier release answers the
-/// first two calls, and ends the connection at any other. Only `raft` implements it: later releases
-/// add calls.
+/// first two calls, and ends the connection at any other. Later calls are in
+/// [`operator`](super::operator).
 #[tarpc::service]
 pub trait MonitorService {
     /// See [`HealthService::health`].
@@ -60,6 +60,7 @@ pub enum Topic {
     Cluster,
     /// Its [`Decision`](super::decisions::Decision)s, the oldest first.
     Decisions,
+    /// [`Schedules`](super::schedules::Schedules), which can also be read as
     /// [`Backups`](super::backups::Backups).
     Backups,
 }

@@ -20,9 +20,13 @@ pub mod health;
 pub mod introduction;
 pub mod operation;
 #[cfg_attr(not(clippy), doc(hidden))]
+pub mod operator;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod overview;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod recent;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod schedules;
 
 use std::fmt;
 use std::io;

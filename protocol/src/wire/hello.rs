@@ -46,7 +46,9 @@ impl Service {
             // is 5, and the lowest version of a tarpc client stays 2.
             Self::Client => (2, 2),
             // A state machine's `attach` compares `machine::CONTRACT_VERSION` instead.
-            Self::StateMachine | Self::Health => (1, 1),
+            Self::StateMachine => (1, 1),
+            // Version 2 is `client::operator`, whose clients name only that.
+            Self::Health => (1, 2),
         }
     }
 }

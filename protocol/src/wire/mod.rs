@@ -21,6 +21,7 @@
 //! - **A new field** that the receiver may ignore goes at the very end of a message, with
 //!   [`or_default`]. Any other field needs a new call or variant. So do all fields for clients and
 //!   state machines: their released programs reject extra bytes.
+//! - **A new call of the command line** is a variant of [`Request`](crate::client::operator::Request).
 //! - The lowest version rises only when the previous release has a higher one, too.
 
 mod codec;

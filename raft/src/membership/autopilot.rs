@@ -88,6 +88,8 @@ struct LeaveTicks {
     latest: u64,
     /// The node was told that it must stay, so this request removes nobody until it is repeated.
     is_refused: bool,
+    /// The node goes even if fewer voters stay than the policy wants.
+    is_forced: bool,
 }
 
 /// Proposes changes of the configuration. Remembers learners to promote, leave requests, and
@@ -138,10 +140,41 @@ impl Autopilot {
 
     /// Handles the leave request of a node. `now` is in ticks.
     pub fn leave(&mut self, node: NodeId, status: &Status, now: u64) -> LeaveAnswer {
+        self.request(node, false, status, now)
+    }
+
+    /// Handles an operator's request to remove a node that cannot ask for itself.
+    pub(crate) fn remove(
+        &mut self,
+        node: NodeId,
+        is_forced: bool,
+        status: &Status,
+        now: u64,
+    ) -> LeaveAnswer {
+        if status.membership.contains(node) && self.situation(status, now).is_reachable(node) {
+            // It would not learn that it has left, and join again.
+            let reason = "it still answers the leader. Stop it, or let the node itself leave";
+            return LeaveAnswer::Refused { reason: reason.to_owned() };
+        }
+        match self.request(node, is_forced, status, now) {
+            LeaveAnswer::Refused { reason } => {
+                let stay = status.membership.voters.len() - 1;
+                let reason = format!(
+                    "it does not answer; {reason}: that takes its place. Or add --force, and only {stay} \
+                     voters stay. Then the removed node cannot help if another one fails"
+                );
+                LeaveAnswer::Refused { reason }
+            }
+            answer @ (LeaveAnswer::Out { .. } | LeaveAnswer::Pending) => answer,
+        }
+    }
+
+    fn request(&mut self, node: NodeId, is_forced: bool, status: &Status, now: u64) -> LeaveAnswer {
         if self.leave_requests.len() < MAX_LEAVE_REQUESTS || self.leave_requests.contains_key(&node)
         {
             let first = self.leave_requests.get(&node).map_or(now, |request| request.first);
-            self.leave_requests.insert(node, LeaveTicks { first, latest: now, is_refused: false });
+            let request = LeaveTicks { first, latest: now, is_refused: false, is_forced };
+            self.leave_requests.insert(node, request);
         }
         let is_settled = status.leader_ready && status.membership_committed;
         if is_settled && !status.membership.contains(node) {
@@ -215,8 +248,11 @@ impl Autopilot {
         let mut unreachable = long_enough(&self.unreachable_since, self.policy.dead_after_ticks);
         unreachable.extend(self.refused.iter().filter(|id| !voters.contains(id)));
         unreachable.extend(self.refused.intersection(voters).take(promotable.len()));
+        let forced =
+            self.leave_requests.iter().filter(|(id, it)| it.is_forced && voters.contains(id));
         Situation {
             gossip_members: &self.gossip_members,
+            forced_voters: forced.count(),
             status,
             promotable,
             leaving: self.leave_requests.keys().copied().collect(),
@@ -351,10 +387,37 @@ mod tests {
             status,
             promotable: ids(promotable),
             leaving: ids(&[]),
+            forced_voters: 0,
             settled: true,
             unreachable: ids(&[]),
             policy: POLICY,
         }
+    }
+
+    #[test]
+    fn silent_node_is_removed_on_request_and_below_the_minimum_only_by_force() {
+        for (voters, learners, node, is_forced, expected) in [
+            (&[1, 2, 3][..], &[][..], 3, false, Err("add --force, and only 2 voters stay")),
+            (&[1, 2, 3], &[], 2, true, Err("still answers")),
+            (&[1, 2, 3], &[], 1, true, Err("still answers")),
+            (&[1, 2, 3], &[], 3, true, Ok(membership(&[1, 2], &[]))),
+            (&[1, 2, 4], &[3], 3, false, Ok(membership(&[1, 2, 4], &[]))),
+            (&[1, 2, 3, 4, 5], &[], 3, false, Ok(membership(&[1, 4, 5], &[2]))),
+        ] {
+            let (mut autopilot, status) =
+                (Autopilot::new(POLICY), status(membership(voters, learners), &[3]));
+            let answer = autopilot.remove(NodeId(node), is_forced, &status, 0);
+            let change = autopilot.next_change(&status, POLICY.settle_ticks);
+            match (answer, expected) {
+                (LeaveAnswer::Pending, Ok(expected)) => assert_eq!(change, Some(expected)),
+                (LeaveAnswer::Refused { reason }, Err(text)) => {
+                    assert!(reason.contains(text) && change.is_none(), "{reason}");
+                }
+                other => panic!("{voters:?} without {node}: {other:?}"),
+            }
+        }
+        let third = decide(&[1, 2, 3], membership(&[1, 2], &[3]), &[3]);
+        assert_eq!(third, Some(membership(&[1, 2, 3], &[])));
     }
 
     #[test]

@@ -19,7 +19,7 @@ use crate::membership::node::Node;
 use crate::network::forward::{Failure, ForwardItem, LeaveResult};
 use crate::network::peer_contract::{Forward, ForwardResponse, LeaveAnswer};
 use crate::network::peers::Routes;
-use crate::pipeline::digest_entries::EntriesEvent;
+use crate::pipeline::digest_entries::{EntriesEvent, Order};
 
 /// Interval between two requests to the leader. The leader drops a request that is not repeated.
 pub const LEAVE_REQUEST_INTERVAL: Duration = Duration::from_millis(200);
@@ -36,6 +36,13 @@ const STOPPING: &str = "this node is stopping";
 #[derive(Debug, Default)]
 pub struct Leaving {
     state: watch::Sender<State>,
+    orders: Option<mpsc::Sender<Order>>,
+}
+
+/// The leader starts no effect until this is dropped.
+#[derive(Debug)]
+pub(crate) struct HeldEffects {
+    _are_finished: watch::Receiver<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -61,6 +68,38 @@ enum Stage {
 }
 
 impl Leaving {
+    pub(crate) fn new(orders: mpsc::Sender<Order>) -> Self {
+        Self { state: watch::Sender::default(), orders: Some(orders) }
+    }
+
+    /// Call it before a planned change of the leader, because the next one would repeat the effects that
+    /// run. Waits for them at most for `limit`.
+    pub(crate) async fn finish_effects(&self, limit: Duration) -> HeldEffects {
+        let (order, mut finished) = watch::channel(false);
+        let wait = async {
+            self.orders.as_ref()?.send(Order::FinishEffects(order)).await.ok()?;
+            finished.wait_for(|is_so| *is_so).await.ok().map(drop)
+        };
+        if timeout(limit, wait).await.is_err() {
+            tracing::warn!(
+                waited_ms = limit.as_millis(),
+                "effects still run; the next leader repeats them"
+            );
+        }
+        HeldEffects { _are_finished: finished }
+    }
+
+    /// Sends [`Order::Remove`]. `None` if this node is stopping.
+    pub(crate) async fn remove(
+        &self,
+        node: NodeId,
+        is_forced: bool,
+    ) -> Option<Result<LeaveAnswer, Option<NodeId>>> {
+        let (reply, answer) = oneshot::channel();
+        self.orders.as_ref()?.send(Order::Remove { node, is_forced, reply }).await.ok()?;
+        answer.await.ok()
+    }
+
     /// Asks this node to leave. After a refusal, a new request starts a new attempt.
     pub fn request(self: &Arc<Self>) -> LeaveRequest {
         self.state.send_modify(|state| {

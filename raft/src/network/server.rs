@@ -7,6 +7,7 @@ mod batches;
 mod census;
 mod client_service;
 mod operations;
+mod operator;
 mod overview;
 mod peer_service;
 mod readiness;
@@ -22,6 +23,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use protocol::client::operator::{self as operator_contract, OperatorService};
 use protocol::client::{batch, health};
 use protocol::token::Role;
 use protocol::warning_throttle::WarningThrottle;
@@ -169,9 +171,14 @@ impl Server {
             }
             None if theirs.service == Service::Health => {
                 close_if_unread(&io, WRITE_TIMEOUT_MS);
-                let server = ClientServer::new(self.shared.clone()).for_client(role, String::new());
-                let service = health::MonitorService::serve(server);
-                drop(wire::serve_connection(io, service).await);
+                let client = tcp_address(&io).unwrap_or_else(|| "this machine".to_owned());
+                let mut server = ClientServer::new(self.shared.clone()).for_client(role, client);
+                server.download = Some(Arc::default());
+                drop(if theirs.versions.0 >= operator_contract::VERSION {
+                    wire::serve_connection(io, OperatorService::serve(server)).await
+                } else {
+                    wire::serve_connection(io, health::MonitorService::serve(server)).await
+                });
             }
             None => self.serve_client(io, theirs, role, WRITE_TIMEOUT_MS).await,
         }

@@ -16,7 +16,7 @@ pub(crate) fn explain(mut error: SnapshotError) -> SnapshotError {
         "the file is compressed. Unpack it first".clone_into(&mut damage.what);
     } else if is_from_etcd(&damage.file) {
         "the file is a database of etcd, which cannot be loaded. Start etcd with it, and copy the keys \
-         with scripts/etcd_copy.py"
+         with etcd_copy.py: see docs/etcd.md"
             .clone_into(&mut damage.what);
     } else if let Ok(Some(sign)) = sign(&damage.file) {
         damage.what = format!(

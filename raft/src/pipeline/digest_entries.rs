@@ -16,6 +16,7 @@ mod greetings;
 mod leadership;
 mod level;
 mod log_reads;
+mod orders;
 mod quarantine;
 mod reads;
 mod room;
@@ -42,6 +43,8 @@ use self::freshness::Freshness;
 pub use self::freshness::{AgedMark, CopyAge, Mark};
 pub use self::greetings::{Greeted, Greeting, Heard, Turn};
 use self::log_reads::LogReads;
+pub(crate) use self::orders::Order;
+use self::orders::Orders;
 use self::quarantine::Exceptions;
 use self::reads::ReadGroups;
 use self::room::Room;
@@ -107,6 +110,7 @@ pub struct DigestEntries {
     copies: Copies,
     exceptions: Exceptions,
     duties: Duties,
+    orders: Orders,
     effects_of_leader: Option<(NodeId, EffectsStatus)>,
     etcd_ports: EtcdPorts,
     room: Room,
@@ -164,6 +168,7 @@ impl DigestEntries {
             copies: Copies::default(),
             exceptions: Exceptions::default(),
             duties: Duties::default(),
+            orders: Orders::default(),
             effects_of_leader: None,
             etcd_ports: EtcdPorts::default(),
             room: Room::default(),
@@ -234,6 +239,7 @@ impl DigestEntries {
             self.step(Input::Propose(proposals), &mut actions);
         }
         if self.now > tick_before {
+            self.obey_orders();
             self.follow_agenda(&mut actions);
             self.tell_commit_index(&mut actions);
             self.judge_room();

@@ -52,6 +52,11 @@ impl Effects {
         self.ended.remove(&position);
     }
 
+    /// Whether an attempt runs, or its outcome is not in the log yet.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.running.is_empty() || !self.ended.is_empty()
+    }
+
     pub(super) fn running(&self) -> Vec<Position> {
         self.running.keys().copied().collect()
     }

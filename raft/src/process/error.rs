@@ -73,7 +73,7 @@ pub enum RunError {
     /// The directory of --load is not the data directory of a node, or the node had no data yet.
     #[error(
         "there is no data of a node. Name the directory that contains raft/. Keys of etcd are copied \
-         with scripts/etcd_copy.py"
+         with etcd_copy.py: see docs/etcd.md"
     )]
     NothingToLoad,
     /// An earlier start with --load was interrupted.

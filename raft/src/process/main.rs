@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::tasks::FatalError;
-use super::{RunError, RunMode, STOP_TIMEOUT};
+use super::{RunError, RunMode, STOP_TIMEOUT, effects_grace};
 use crate::offline;
 use crate::settings::Settings;
 
@@ -36,6 +36,7 @@ fn start(loaded: Loaded<Settings>) -> Result<(), RunError> {
         tokio::spawn(loaded.reload_on_sighup()?);
         let running = super::run(loaded.config, modes);
         tokio::pin!(running);
+        let stop_limit = effects_grace() + STOP_TIMEOUT;
         let too_slow = || Err(FatalError::TooSlow.into());
         let leave = tokio::select! {
             outcome = &mut running => return outcome,
@@ -45,7 +46,7 @@ fn start(loaded: Loaded<Settings>) -> Result<(), RunError> {
         if leave {
             mode.send_replace(RunMode::Leave);
             tokio::select! {
-                outcome = timeout(leave_limit + STOP_TIMEOUT, &mut running) => {
+                outcome = timeout(leave_limit + stop_limit, &mut running) => {
                     return outcome.unwrap_or_else(|_elapsed| too_slow());
                 }
                 _ = interrupt.recv() => {}
@@ -54,7 +55,7 @@ fn start(loaded: Loaded<Settings>) -> Result<(), RunError> {
         }
         tracing::info!("stopping; syncing the log");
         mode.send_replace(RunMode::Stop);
-        timeout(STOP_TIMEOUT, running).await.unwrap_or_else(|_elapsed| too_slow())
+        timeout(stop_limit, running).await.unwrap_or_else(|_elapsed| too_slow())
     });
     // The remaining tasks have nothing to finish.
     runtime.shutdown_background();

@@ -44,8 +44,20 @@ use crate::network::http;
 use crate::network::leaving::Leaving;
 use crate::settings::Config;
 
-/// Longest time to stop after a signal.
+/// Longest time to stop after a signal, besides the wait for running effects.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A supervisor says in this variable how many milliseconds after its signal it kills the node.
+#[doc(hidden)]
+pub const GRACE_VARIABLE: &str = "SUPERVISOR_GRACE_MS";
+
+/// Returns the longest wait for running effects before a stop: what the grace time leaves.
+#[doc(hidden)]
+pub fn effects_grace() -> Duration {
+    let grace_ms = std::env::var(GRACE_VARIABLE).ok().and_then(|ms| ms.parse().ok());
+    let grace = grace_ms.map_or(2 * STOP_TIMEOUT, Duration::from_millis);
+    grace.saturating_sub(STOP_TIMEOUT).max(grace / 2)
+}
 
 /// Longest wait for the last line of the history. The disk may hang.
 const LAST_WORDS: Duration = Duration::from_millis(200);
@@ -183,6 +195,7 @@ async fn wait_for_stop(
 ) {
     let mode_changed = async {
         let first = mode.wait_for(|mode| *mode != RunMode::Run).await.map(|mode| *mode);
+        let held = leaving.finish_effects(effects_grace()).await;
         if first.is_ok_and(|mode| mode == RunMode::Leave) {
             let request = leaving.request();
             let leave = async {
@@ -196,11 +209,12 @@ async fn wait_for_stop(
                 _second = mode.wait_for(|mode| *mode == RunMode::Stop) => {}
             }
         }
+        held
     };
-    tokio::select! {
-        () = mode_changed => {}
-        () = leaving.left() => {}
-    }
+    let _holds_effects = tokio::select! {
+        held = mode_changed => Some(held),
+        () = leaving.left() => None,
+    };
     stop.send_replace(true);
 }
 

@@ -179,6 +179,9 @@ impl Opened {
             tracing::warn!(%error, "the history for `outrigger explain` will end with this process");
         }
         metrics.decide(What::Started);
+        if let Some(at_s) = config.access.https.as_deref().and_then(http::certificate::expiry_s) {
+            metrics.certificate_expiry_s.get_or_init(|| at_s);
+        }
         let (inbox, mut inbox_events) = mpsc::channel(QUEUE_EVENTS);
         let (commits, commits_events) = mpsc::channel(QUEUE_EVENTS);
         let (calls, calls_queue) = mpsc::channel(QUEUE_CALLS);
@@ -190,7 +193,6 @@ impl Opened {
         let (snapshot_requests, requests) = mpsc::channel(MAX_SNAPSHOT_REQUESTS);
         let (machine_info, known_machine) = watch::channel(KnownMachine::default());
         let local_snapshots = LocalSnapshots::new(store.clone(), failed.clone());
-        let leaving = Arc::<Leaving>::default();
         let (introductions, callers) = Introductions::new(config.peers());
         let connections =
             http::Connections::new(stopping.clone()).with_head_timeout(config.http_idle_timeout);
@@ -212,12 +214,13 @@ impl Opened {
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick))
             .with_compare_interval(config.compare_interval.map(|time| in_ticks(time, config.tick)));
         let (holds_level, watch_hold) = level_hold::watch(config.data_dir.clone());
-        let stage = entries_stage(&config, &node, restored, second_stage)
+        let mut stage = entries_stage(&config, &node, restored, second_stage)
             .with_level_hold(holds_level)
             .with_starts(Starts::new(remembered))
             .with_differences(start_over::differences(&config.data_dir))
             .with_etcd_url(etcd_url(&config, self.ports))
             .after_time(log_time_ms);
+        let leaving = Arc::new(Leaving::new(stage.take_orders()));
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let (mut tasks, real_status) = (Spawner::default(), commits_status.clone());
         if let Some(Jump { after: last, .. }) = self.jump {

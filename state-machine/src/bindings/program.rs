@@ -307,9 +307,12 @@ impl<L: Launcher> Program<L> {
     pub(super) fn attempt(&self, effect: &Effect, attempt: u32) -> Result<Attempt, MachineError> {
         let running = self.running.as_ref().ok_or_else(not_running)?;
         let mut attempt = running.perform(effect, attempt, EFFECT_FACTOR * self.answer_limit)?;
-        if let Attempt::Done(text) | Attempt::GivenUp(text) = &mut attempt {
-            // All copies must be able to read the outcome. The second envelope is for the id.
-            let most_bytes = (running.max_line_bytes - 2 * ENVELOPE_BYTES) / MAX_ESCAPE_BYTES;
+        // All copies must be able to read the outcome. The second envelope is for the id.
+        let most_bytes = (running.max_line_bytes - 2 * ENVELOPE_BYTES) / MAX_ESCAPE_BYTES;
+        if matches!(&attempt, Attempt::Done(result) if result.len() > most_bytes) {
+            attempt = Attempt::GivenUp(crate::host::RESULT_TOO_LONG.to_owned());
+        }
+        if let Attempt::GivenUp(text) = &mut attempt {
             text.truncate(text.floor_char_boundary(most_bytes));
         }
         Ok(attempt)

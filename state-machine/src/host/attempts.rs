@@ -152,11 +152,13 @@ fn summary(Effect { id, name, time_ms, data }: &Effect) -> Summary {
 /// Outcomes must fit into an entry, and errors into a line of `status`.
 fn bounded(mut attempt: Attempt) -> Attempt {
     match &mut attempt {
-        Attempt::Done(text) | Attempt::GivenUp(text) => {
-            text.truncate(text.floor_char_boundary(MAX_EFFECT_BYTES));
+        // A helper file has cut a result that has just this length.
+        Attempt::Done(result) if result.len() >= MAX_EFFECT_BYTES => {
+            return Attempt::GivenUp(super::RESULT_TOO_LONG.to_owned());
         }
+        Attempt::GivenUp(reason) => reason.truncate(reason.floor_char_boundary(MAX_EFFECT_BYTES)),
         Attempt::Failed(reason) => *reason = one_line(reason),
-        Attempt::Gone => {}
+        Attempt::Done(_) | Attempt::Gone => {}
     }
     attempt
 }

@@ -42,6 +42,9 @@ pub const MAX_ANSWER_BYTES: usize = 6 << 20;
 
 /// When the results of many reads have this size, the other reads wait for the next call.
 const FULL_ANSWERS_BYTES: usize = 256 << 10;
+/// The outcome of an effect whose result does not fit into an entry.
+pub(crate) const RESULT_TOO_LONG: &str =
+    "it was carried out, but its result is too long to be kept";
 
 /// Answers to batches, each with the ticket of its batch.
 pub type ApplyAnswers<T> = Vec<(T, Result<Applied, ApplyError>)>;

@@ -178,7 +178,7 @@ fn host_lists_effects_and_does_not_repeat_one_that_has_succeeded() {
         (Position(1, 1), 1, GivenUp("never".to_owned())),
         (Position(1, 2), 1, Gone),
         (Position(2, 0), 1, Failed("panic: no paper".to_owned())),
-        (Position(2, 1), 1, Done("ä".repeat(MAX_EFFECT_BYTES / 2))),
+        (Position(2, 1), 1, GivenUp(crate::host::RESULT_TOO_LONG.to_owned())),
     ] {
         assert_eq!(attempt(&mut host, position, number), expected);
     }

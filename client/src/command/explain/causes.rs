@@ -51,7 +51,9 @@ pub(super) enum Cause {
 impl Cause {
     pub(super) fn text(self, old_leader: &str) -> String {
         let what = match self {
-            Self::Killed => "was killed, crashed, or lost its power",
+            Self::Killed => {
+                "ended at once: it was killed, lost its power, or had an error. Its own log says which"
+            }
             Self::Stopped => "was stopped in order",
             Self::Error => "ended with an error",
             Self::Paused => "did not run for a while: it was paused, or its machine is overloaded",

@@ -1,7 +1,8 @@
 //! Computes the next change of the configuration, without clock or I/O.
 //!
 //! The number of voters stays odd: a fourth voter raises the quorum, but tolerates no further
-//! failure. So if one of five leaves and no node can replace it, another becomes a learner.
+//! failure. So if one of five leaves and no node can replace it, another becomes a learner. Only
+//! an operator can force one of three out. Then two stay, so that each write is still on two disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +20,8 @@ pub(super) struct Situation<'a> {
     pub(super) promotable: BTreeSet<NodeId>,
     /// Nodes that asked to leave.
     pub(super) leaving: BTreeSet<NodeId>,
+    /// Number of voters among them that go even if fewer than the minimum stay.
+    pub(super) forced_voters: usize,
     /// Whether to handle the leave requests now.
     pub(super) settled: bool,
     /// Members to remove, because neither gossip nor the leader could reach them for too long. A
@@ -107,7 +110,7 @@ impl Situation<'_> {
     fn min_voters(&self) -> usize {
         // Rounded up to an odd number.
         let wanted = (self.policy.min_voters | 1).min(largest_odd(self.policy.target_voters));
-        wanted.min(self.present().voters.len())
+        wanted.min(self.present().voters.len().saturating_sub(self.forced_voters).max(1))
     }
 
     /// Returns the voters after the removal, an odd number. If too few would remain, keeps some of
@@ -135,7 +138,7 @@ impl Situation<'_> {
         (id != self.status.id, !self.is_reachable(id), std::cmp::Reverse(matched))
     }
 
-    fn is_reachable(&self, id: NodeId) -> bool {
+    pub(super) fn is_reachable(&self, id: NodeId) -> bool {
         let mut peers = self.status.peers.iter();
         id == self.status.id
             || peers

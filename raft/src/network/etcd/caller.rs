@@ -134,8 +134,14 @@ impl Caller {
         Ok(self.read(source, HistoryRequest::default()).await?.revision)
     }
 
+    /// No later answer of this node has a lower revision.
+    pub(super) fn told_revision(&self) -> i64 {
+        self.shared().metrics.told_revision.load(Ordering::Relaxed).cast_signed()
+    }
+
     pub(super) fn header(&self, revision: i64) -> Option<ResponseHeader> {
         let Shared { node, metrics, .. } = self.shared();
+        metrics.told_revision.fetch_max(revision.try_into().unwrap_or(0), Ordering::Relaxed);
         // Some clients have no unsigned numbers.
         let cluster_id = u64::try_from(node.cluster().unwrap_or_default() >> 65).ok()?.max(1);
         let raft_term = metrics.leader_term.load(Ordering::Relaxed).max(1);

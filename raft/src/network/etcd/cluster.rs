@@ -49,7 +49,7 @@ pub(super) async fn status(caller: &Caller, _: Empty) -> Result<StatusResponse, 
     let revision = if is_attached { caller.revision(Source::ThisNode).await.ok() } else { None };
     let db_size = (status.snapshot_bytes + status.log_bytes).cast_signed();
     Ok(StatusResponse {
-        header: caller.header(revision.unwrap_or_default()),
+        header: caller.header(revision.unwrap_or_default().max(caller.told_revision())),
         version: VERSION.to_owned(),
         db_size,
         leader: status.leader.map_or(0, |leader| leader.node),

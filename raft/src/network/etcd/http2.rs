@@ -4,6 +4,7 @@
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -18,12 +19,22 @@ use hyper::body::Frame;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{sleep, timeout};
 
+use super::turns::{InTurns, TURN_BYTES};
+
 /// Most calls in progress. Clients wait with further ones.
 const MAX_STREAMS: u32 = 1024;
 /// Maximum size of a request's head, in bytes.
 pub(super) const MAX_HEAD_BYTES: u32 = 32 * 1024;
 /// A client may send this much before it is read.
 const WINDOW_BYTES: u32 = 1 << 20;
+/// h2 ends a connection whose unread frames cost more, at up to 256 each. A client may fill its window
+/// with the shortest messages of gRPC, which have 5 bytes.
+const FRAME_BUDGET: usize = WINDOW_BYTES as usize / 5 * 256;
+/// Most calls that are cancelled before they begin. That takes two frames of at least 22 bytes, and a
+/// turn can end with a whole buffer.
+const MAX_CANCELLED: usize = 2 * TURN_BYTES / 22;
+/// Most calls that h2 resets for a late frame or one call too many, in the whole life of a connection.
+const MAX_RESETS: usize = 100_000;
 
 /// Serves calls until the client is gone. After `stop`, it finishes those in progress. A client
 /// gets a ping after `ping_interval`, and must answer within as much.
@@ -36,18 +47,23 @@ pub(super) async fn serve<
     stop: impl Future<Output = ()>,
     ping_interval: Duration,
 ) -> Result<(), Error> {
+    let read_bytes = AtomicUsize::new(0);
     let handshake = Builder::new()
         .max_concurrent_streams(MAX_STREAMS)
         .max_header_list_size(MAX_HEAD_BYTES)
         .initial_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
-        .handshake(io);
+        .data_frame_budget(FRAME_BUDGET)
+        .max_pending_accept_reset_streams(MAX_CANCELLED)
+        .max_local_error_reset_streams(Some(MAX_RESETS))
+        .handshake(InTurns(io, &read_bytes));
     let Ok(connection) = timeout(ping_interval, handshake).await else { return Ok(()) };
     let mut connection = connection?;
     let pings = connection.ping_pong().expect("only taken here");
     let (mut silence, mut stop) = (pin!(until_silent(pings, ping_interval)), pin!(stop.fuse()));
     let mut calls = FuturesUnordered::new();
     poll_fn(|context| {
+        read_bytes.store(0, Ordering::Relaxed);
         if stop.poll_unpin(context).is_ready() {
             connection.graceful_shutdown();
         }
@@ -150,13 +166,12 @@ mod tests {
     use std::convert::Infallible;
     use std::future::{pending, ready};
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
 
     use axum::body::to_bytes;
     use futures_util::future::BoxFuture;
     use futures_util::stream;
     use h2::client::{ResponseFuture, SendRequest};
-    use tokio::io::duplex;
+    use tokio::io::{AsyncReadExt, duplex};
     use tokio::sync::{Notify, mpsc};
     use tokio::task::JoinHandle;
     use tokio::time::Instant;
@@ -199,6 +214,50 @@ mod tests {
         let bodies = [0, 1, 3 << 20, 5].map(|bytes| Bytes::from(vec![7; bytes]));
         let calls = bodies.clone().map(|body| whole(call(&mut client, body).0));
         assert!(futures_util::future::join_all(calls).await == bodies);
+    }
+
+    fn frame(kind: u8, flags: u8, stream: u32, body: &[u8]) -> Vec<u8> {
+        let length = u32::try_from(body.len()).unwrap().to_be_bytes();
+        [&length[1..], &[kind, flags], &stream.to_be_bytes(), body].concat()
+    }
+
+    /// `POST http /`, from the static table of HPACK.
+    fn head(stream: u32) -> Vec<u8> {
+        frame(1, 4, stream, &[0x83, 0x86, 0x84])
+    }
+
+    /// Found with etcd's Go client: 3,000 leases lost their connection.
+    #[tokio::test]
+    async fn client_that_renews_or_cancels_a_lot_keeps_its_connection() {
+        let renewals =
+            [head(1), frame(0, 0, 1, &[0; 5]).repeat(WINDOW_BYTES as usize / 5)].concat();
+        let cancel = |stream| [head(stream), frame(3, 0, stream, &[0, 0, 0, 8])].concat();
+        let cancellations = (0..20_000).flat_map(|call| cancel(2 * call + 1)).collect();
+        for (burst, calls) in [(renewals, 1), (cancellations, 20_000)] {
+            let start = [
+                &b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..],
+                &frame(4, 0, 0, &[]),
+                &frame(4, 1, 0, &[]),
+            ]
+            .concat();
+            let bytes = [start, burst, head(2 * calls + 1)].concat();
+            let (seen, all_seen) = (AtomicUsize::new(0), Notify::new());
+            let handler = |request: Request<Body>| {
+                if seen.fetch_add(1, Ordering::Relaxed) == calls as usize {
+                    all_seen.notify_one();
+                }
+                Box::pin(async move {
+                    let _unread = request;
+                    pending::<Response<Body>>().await
+                })
+            };
+            let (_near, far) = duplex(1);
+            let io = tokio::io::join(bytes.as_slice().chain(far), tokio::io::sink());
+            tokio::select! {
+                end = serve(io, handler, pending(), Duration::from_mins(1)) => panic!("{end:?}"),
+                () = all_seen.notified() => {}
+            }
+        }
     }
 
     #[tokio::test]

@@ -100,6 +100,7 @@ pub(super) async fn hash(
 ) -> Result<HashResponse, Status> {
     let mut request = RangeRequest { revision, ..KeyRange::of_prefix("".into()).into() };
     let (mut whole, mut hash) = (RangeResponse::default(), 0);
+    caller.server().reach_told_revision(caller.deadline()).await?;
     loop {
         let mut part = caller.read(Source::ThisNode, request.clone()).await?;
         for kv in part.found.kvs.drain(..) {

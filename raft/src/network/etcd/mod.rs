@@ -26,6 +26,7 @@ mod kv;
 mod locks;
 mod routes;
 mod snapshot;
+mod turns;
 mod watch;
 
 pub(crate) use self::connection::run;

@@ -32,7 +32,8 @@ struct Watches {
     next_id: i64,
     /// Watches that have sent only a part of a message.
     unfinished: BTreeSet<i64>,
-    owes_progress: bool,
+    /// The client waits to hear that its watches have reached this revision, or a later one.
+    owed_progress: Option<i64>,
 }
 
 pub(super) fn watch(
@@ -47,7 +48,7 @@ pub(super) fn watch(
         answers,
         next_id: 0,
         unfinished: BTreeSet::new(),
-        owes_progress: false,
+        owed_progress: None,
     };
     stream::unfold(watches, |mut watches| async {
         Some((watches.next().await.transpose()?, watches))
@@ -58,10 +59,10 @@ impl Watches {
     /// `None` when the client has no more requests, and no watch.
     async fn next(&mut self) -> Result<Option<WatchResponse>, Status> {
         loop {
-            if self.owes_progress
-                && let Some(revision) = Box::pin(self.progress()).await?
+            if let Some(owed) = self.owed_progress
+                && let Some(revision) = Box::pin(self.progress()).await?.filter(|it| *it >= owed)
             {
-                self.owes_progress = false;
+                self.owed_progress = None;
                 return Ok(Some(answer(&self.caller, NO_WATCH, revision)));
             }
             let tick = self.caller.shared().tick;
@@ -80,7 +81,7 @@ impl Watches {
                     }
                     return Ok(Some(answer));
                 }
-                () = async { sleep(tick).await }, if self.owes_progress => {}
+                () = async { sleep(tick).await }, if self.owed_progress.is_some() => {}
                 else => return Ok(None),
             }
         }
@@ -97,7 +98,9 @@ impl Watches {
                 ..answer(&self.caller, id, revision)
             }));
         }
-        self.owes_progress |= request.progress_request.is_some();
+        if request.progress_request.is_some() {
+            self.owed_progress = Some(self.caller.told_revision());
+        }
         Ok(None)
     }
 
@@ -194,13 +197,16 @@ impl Watch {
     /// Returns one answer, its fragments, or none.
     async fn next(&self) -> Result<Vec<WatchResponse>, Status> {
         let at = |revision| answer(&self.caller, self.id, revision);
+        let told = self.caller.told_revision();
         let history = if self.progress_notify {
             timeout(PROGRESS_INTERVAL, self.watcher.next()).await.ok()
         } else {
             Some(self.watcher.next().await)
         };
         Ok(match history.transpose()? {
-            None => self.watcher.progress().revision().map(at).into_iter().collect(),
+            None => {
+                Vec::from_iter(self.watcher.progress().revision().filter(|it| *it >= told).map(at))
+            }
             Some(History::Compacted { first }) => {
                 vec![WatchResponse { canceled: true, compact_revision: first, ..at(0) }]
             }

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::api::{Answered, Api, parameters};
 use super::kv::{encode, transact, wrong_machine};
 use super::problem::Problem;
-use super::{body, conditions};
+use super::{body, conditions, kv_edit};
 
 /// JavaScript rounds larger numbers.
 const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
@@ -70,9 +70,12 @@ pub(super) async fn apply(State(api): State<Api>, request: Request) -> Result<Re
     let options = api.options(&head)?;
     conditions::refuse(&head.headers)?;
     let body = options.body(body, body::MAX_JSON_BYTES).await?;
-    let document = body::parse_json(&body)
+    let document: Value = body::parse_json(&body)
         .map_err(|error| Problem::bad_request(format!("the body is not valid JSON: {error}")))?;
     drop(body);
+    if let Some(members) = document.as_object().filter(|_| document["op"] == "edit") {
+        return Box::pin(kv_edit::edit(&api, options, members.clone())).await;
+    }
     let (documents, is_one) = if let Value::Array(documents) = document {
         (documents, false)
     } else {

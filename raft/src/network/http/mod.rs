@@ -21,6 +21,7 @@
 mod access;
 mod api;
 mod body;
+pub(crate) mod certificate;
 mod conditions;
 mod connection;
 pub(crate) mod cors;
@@ -29,6 +30,7 @@ mod health;
 mod httpraft;
 pub mod https;
 mod kv;
+mod kv_edit;
 mod kv_json;
 mod kv_watch;
 mod log;

@@ -158,6 +158,10 @@ pub(super) struct Problem {
 }
 
 impl Problem {
+    pub(super) fn is(&self, kind: Kind) -> bool {
+        self.kind == kind
+    }
+
     pub(super) fn new(kind: Kind, detail: impl Into<String>) -> Self {
         let (.., outcome) = kind.describe();
         let (detail, members) = (detail.into(), json!({}));

@@ -13,9 +13,10 @@ use axum::response::{IntoResponse, Response};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, text};
 use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
+use protocol::client::backups::Backups;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -47,6 +48,7 @@ pub(super) async fn metrics(State(api): State<Api>) -> Result<Response, Problem>
         gossip_view: api.shared().gossip_view.borrow().clone(),
         metrics: Arc::clone(&api.shared().metrics),
         name: api.shared().node.name.clone(),
+        boot: api.shared().node.boot,
         fsync: api.shared().fsync,
         quota_bytes: api.shared().quota_bytes,
         snapshot: api.shared().receiver.local_snapshots().store().newest(),
@@ -80,6 +82,7 @@ struct Scrape {
     gossip_view: GossipView,
     metrics: Arc<Metrics>,
     name: String,
+    boot: u64,
     fsync: bool,
     quota_bytes: Option<u64>,
     snapshot: Option<StoredSnapshot>,
@@ -100,6 +103,7 @@ impl Collector for Scrape {
         self.encode_resources(&mut page)?;
         self.encode_store(&mut page)?;
         self.encode_backups(&mut page)?;
+        self.encode_failures(&mut page)?;
         encode_process(&mut page)
     }
 }
@@ -285,16 +289,32 @@ impl Scrape {
     }
 
     fn encode_backups(&self, page: &mut Page<'_>) -> fmt::Result {
-        let backups = self.metrics.backups.borrow().clone();
-        if let Some((at_ms, _)) = backups.good {
-            let help = "Time of the last backup that has passed its trial";
-            page.gauge("outrigger_backup_good_timestamp_seconds", help, at_ms / 1_000)?;
+        let schedules = self.metrics.backups.borrow().clone();
+        let values = |value: fn(&Backups) -> Option<u64>| -> Vec<_> {
+            schedules.each().filter_map(|(name, it)| Some((name.to_owned(), value(it)?))).collect()
+        };
+        let times = values(|it| Some(it.good.as_ref()?.0 / 1_000));
+        let help = "Time of the last backup that has passed its trial";
+        page.gauges("outrigger_backup_good_timestamp_seconds", help, "schedule", times)?;
+        let (help, intervals) = ("Time between two backups", values(|it| it.every_s));
+        page.gauges("outrigger_backup_interval_seconds", help, "schedule", intervals)?;
+        let (name, help) = ("outrigger_backup_failed", "1 if the last backup has failed");
+        match values(|it| Some(it.failed.is_some().into())) {
+            none if none.is_empty() => page.gauge(name, help, 0_u64),
+            failed => page.gauges(name, help, "schedule", failed),
         }
-        if let Some(seconds) = backups.every_s {
-            page.gauge("outrigger_backup_interval_seconds", "Time between two backups", seconds)?;
-        }
-        let failed = u64::from(backups.failed.is_some());
-        page.gauge("outrigger_backup_failed", "1 if the last backup has failed", failed)
+    }
+
+    fn encode_failures(&self, page: &mut Page<'_>) -> fmt::Result {
+        let (metrics, starts) = (&self.metrics, ConstCounter::new(self.boot));
+        page.metric("outrigger_starts", "How often raft has started with this directory", &starts)?;
+        let help = "How often this node has lost a leader that did not hand over";
+        page.metric("outrigger_leader_losses", help, &metrics.leader_losses)?;
+        let help = "How often the state machine has ended, or stopped answering";
+        page.metric("outrigger_machine_failures", help, &metrics.machine_failures)?;
+        let Some(at_s) = metrics.certificate_expiry_s.get() else { return Ok(()) };
+        let help = "When the certificate for HTTPS expires";
+        page.gauge("outrigger_certificate_expiry_timestamp_seconds", help, *at_s)
     }
 
     fn encode_requests(&self, page: &mut Page<'_>) -> fmt::Result {

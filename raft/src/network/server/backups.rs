@@ -3,22 +3,35 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
 use bytes::Bytes;
-use protocol::client::backups::{BackupNote, Backups};
+use protocol::client::backups::BackupNote;
+use protocol::client::schedules::Schedules;
 use protocol::kv::purpose;
 use protocol::wall_clock_ms;
 use tokio::task::spawn_blocking;
 
 use super::ClientServer;
-use crate::snapshots::storage::PIECE_BYTES;
+use crate::snapshots::storage::{PIECE_BYTES, SnapshotReader};
 
 const FILE: &str = "backups.json";
 const MAX_TEXT_BYTES: usize = 1_000;
 
+/// The snapshot that a connection reads, with its index. It stays open, so that newer ones cannot take
+/// it away.
+#[derive(Default)]
+pub(super) struct Download(Mutex<Option<(u64, SnapshotReader)>>);
+
+impl std::fmt::Debug for Download {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Download").finish_non_exhaustive()
+    }
+}
+
 /// `directory` is that of `raft`. A damaged file says that no backup is known.
-pub(crate) fn stored_backups(directory: &Path) -> Backups {
+pub(crate) fn stored_backups(directory: &Path) -> Schedules {
     let bytes = fs::read(directory.join(FILE)).unwrap_or_default();
     serde_json::from_slice(&bytes).unwrap_or_default()
 }
@@ -26,40 +39,80 @@ pub(crate) fn stored_backups(directory: &Path) -> Backups {
 impl ClientServer {
     pub(super) async fn read_piece(&self, index: u64, offset: u64) -> Result<Bytes, String> {
         let receiver = Arc::clone(&self.shared.receiver);
+        let download = self.download.clone().unwrap_or_default();
         let read = move || {
-            let snapshots = receiver.local_snapshots();
-            let found =
-                snapshots.store().all().into_iter().find(|it| it.meta.last.index.0 == index);
-            let found = found.ok_or("newer snapshots have replaced this one; try again")?;
-            if offset >= found.bytes {
-                return Ok(Bytes::new());
-            }
-            let checked = if offset == 0 { snapshots.verify(&found) } else { Ok(()) };
-            let file = checked.and_then(|()| snapshots.read(&found));
-            file.and_then(|file| file.read_at(offset, PIECE_BYTES))
-                .map_err(|error| error.to_string())
+            let mut open = download.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let file = if let Some((_, file)) = open.take().filter(|(of, _)| *of == index) {
+                file
+            } else {
+                let snapshots = receiver.local_snapshots();
+                let found =
+                    snapshots.store().all().into_iter().find(|it| it.meta.last.index.0 == index);
+                let found = found.ok_or("newer snapshots have replaced this one; try again")?;
+                let file = snapshots.read(&found).and_then(|file| {
+                    if offset == 0 { snapshots.verify(&found).map(|()| file) } else { Ok(file) }
+                });
+                file.map_err(|error| error.to_string())?
+            };
+            let (_, file) = open.insert((index, file));
+            file.read_at(offset, PIECE_BYTES).map_err(|error| error.to_string())
         };
         spawn_blocking(read).await.map_err(|panic| panic.to_string())?
     }
 
-    pub(super) async fn remember_backup(&self, mut note: BackupNote) -> Result<(), String> {
+    /// Returns the index of a snapshot of all that this node has applied and knows to be committed.
+    pub(super) async fn stale_snapshot(&self, due: Instant) -> Result<u64, String> {
+        let status = self.core_status().await.ok_or("this node is stopping")?;
+        let can_take = self.shared.commits.borrow().is_known_as_committed(status.commit_index);
+        let index = if can_take {
+            Some(self.snapshot_now(due).await.map_err(|error| error.to_string())?.meta.last.index)
+        } else {
+            self.shared.receiver.local_snapshots().store().newest().map(|it| it.meta.last.index)
+        };
+        let none = "it has no snapshot, and can take none: its state machine does not run, or no \
+                    leader has confirmed its entries since it has started";
+        index.map(|index| index.0).ok_or_else(|| none.to_owned())
+    }
+
+    pub(super) async fn remember_backup(
+        &self,
+        schedule: &str,
+        mut note: BackupNote,
+    ) -> Result<(), String> {
         let (Ok(text) | Err(text)) = &mut note.outcome;
         // It can quote a program, and is shown in terminals.
         *text = purpose::text(text.replace('\n', " ").as_bytes());
         text.truncate(text.floor_char_boundary(MAX_TEXT_BYTES));
         match &note.outcome {
-            Ok(backup) => tracing::info!(backup, "a backup has passed its trial"),
-            Err(reason) => tracing::warn!(reason, "a backup has failed"),
+            Ok(backup) => tracing::info!(schedule, backup, "a backup has passed its trial"),
+            Err(reason) => tracing::warn!(schedule, reason, "a backup has failed"),
         }
-        let backups = &self.shared.metrics.backups;
-        backups.send_modify(|backups| backups.note(note, wall_clock_ms()));
-        let json = serde_json::json!(*backups.borrow()).to_string();
+        self.change_backups(|all| all.note(schedule, note, wall_clock_ms())).await?
+    }
+
+    /// Returns whether the schedule was known.
+    pub(super) async fn forget_backups(&self, schedule: &str) -> Result<bool, String> {
+        tracing::info!(schedule, client = &*self.client, "a schedule of backups has ended");
+        self.change_backups(|all| all.forget(schedule)).await
+    }
+
+    async fn change_backups<T>(
+        &self,
+        change: impl FnOnce(&mut Schedules) -> T,
+    ) -> Result<T, String> {
+        /// Schedules can report at the same time, and share the file.
+        static WRITING: Mutex<()> = Mutex::new(());
+        let (metrics, mut answer) = (Arc::clone(&self.shared.metrics), None);
+        metrics.backups.send_modify(|all| answer = Some(change(all)));
         let path = self.shared.node.directory.join(FILE);
         let write = move || {
+            let _turn = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+            let json = serde_json::json!(*metrics.backups.borrow()).to_string();
             let new = path.with_extension("new");
             fs::write(&new, json).and_then(|()| fs::rename(new, path))
         };
         let written = spawn_blocking(write).await.map_err(|panic| panic.to_string())?;
-        written.map_err(|error| format!("cannot write {FILE}: {error}"))
+        written.map_err(|error| format!("cannot write {FILE}: {error}"))?;
+        Ok(answer.expect("it was just set"))
     }
 }

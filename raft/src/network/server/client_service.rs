@@ -23,6 +23,7 @@ use tokio::sync::{SemaphorePermit, oneshot};
 use tokio::time::timeout_at;
 
 use super::audit;
+use super::backups::Download;
 use super::shared::Shared;
 use crate::consensus::{Index, Membership, NodeId, Status};
 use crate::pipeline::backlog::Backlog;
@@ -44,7 +45,9 @@ pub(crate) struct ClientServer {
     pub(crate) backlog: Backlog,
     pub(super) role: Role,
     /// Address of the client, for the log.
-    client: Arc<str>,
+    pub(super) client: Arc<str>,
+    /// Only on connections that can download a snapshot.
+    pub(super) download: Option<Arc<Download>>,
 }
 
 impl ClientServer {
@@ -52,7 +55,8 @@ impl ClientServer {
     /// answers.
     pub(crate) fn new(shared: impl Into<Arc<Shared>>) -> Self {
         let shared = shared.into();
-        Self { shared, backlog: Backlog::default(), role: Role::Write, client: Arc::from("HTTP") }
+        let (backlog, client) = (Backlog::default(), Arc::from("HTTP"));
+        Self { shared, backlog, role: Role::Write, client, download: None }
     }
 
     /// Creates a server for a connection of a client or a peer, with a limited backlog.

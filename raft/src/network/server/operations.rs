@@ -16,10 +16,12 @@ use super::client_service::ClientServer;
 use crate::command::{Command, Kind};
 use crate::consensus::{Index, NodeId};
 use crate::network::forward::{Failure, ForwardItem, LeaveResult, OperateResult};
-use crate::network::peer_contract::{Forward, ForwardResponse};
+use crate::network::leaving::{HeldEffects, LEAVE_REQUEST_INTERVAL};
+use crate::network::peer_contract::{Forward, ForwardResponse, LeaveAnswer};
 use crate::pipeline::StageError;
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::leadership_transfer::TransferOutcome;
+use crate::snapshots::storage::StoredSnapshot;
 
 /// Longest wait for any operation.
 const MAX_OPERATION_TIME: Duration = Duration::from_mins(10);
@@ -27,6 +29,8 @@ const MAX_OPERATION_TIME: Duration = Duration::from_mins(10);
 const TRANSFER_TIMEOUTS: u32 = 3;
 /// Pause between two looks at a comparison of the copies.
 const COMPARISON_INTERVAL: Duration = Duration::from_millis(50);
+/// Pause between two attempts to reach a node.
+const RECONNECT_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ClientServer {
     pub(super) async fn operate_until(&self, due: Instant, request: Operate) -> OperateResult {
@@ -41,12 +45,76 @@ impl ClientServer {
             Operation::Snapshot { node } if is_ours(node) => self.take_snapshot(due).await,
             Operation::Campaign { node }
             | Operation::Leave { node }
-            | Operation::Snapshot { node } => {
-                if !forward || !self.shared.routes.borrow().contains_key(&NodeId(node)) {
-                    return Err(OperationError::UnknownNode { node });
-                }
-                self.forward_operation(NodeId(node), due, operation).await
+            | Operation::Snapshot { node }
+                if !self.shared.routes.borrow().contains_key(&NodeId(node)) =>
+            {
+                Err(OperationError::UnknownNode { node })
             }
+            Operation::Leave { node } => self.leave_other(due, node, forward).await,
+            Operation::Campaign { node } | Operation::Snapshot { node } if !forward => {
+                Err(OperationError::UnknownNode { node })
+            }
+            Operation::Campaign { node } => {
+                let answer = self.ask_node(NodeId(node), due, operation).await;
+                answer.unwrap_or(Err(OperationError::TransferTimedOut { node }))
+            }
+            Operation::Snapshot { node } => {
+                let reason = format!("node {node:016x} does not answer");
+                let answer = self.ask_node(NodeId(node), due, operation).await;
+                answer.unwrap_or(Err(OperationError::NoSnapshot { reason }))
+            }
+        }
+    }
+
+    /// Lets another node leave. If it does not answer, the leader removes it.
+    async fn leave_other(&self, due: Instant, node: u64, forward: bool) -> OperateResult {
+        let operation = Operation::Leave { node };
+        if forward && let Some(answer) = self.ask_node(NodeId(node), due, operation).await {
+            return answer;
+        }
+        match self.remove_silent(due, NodeId(node), false).await {
+            Err(OperationError::NotLeader { hint: Some(leader) }) => {
+                self.forward_to_leader(Some(NodeId(leader.node)), forward, due, operation).await
+            }
+            removed => removed.map(|()| OperationOutcome::Left { node }),
+        }
+    }
+
+    /// Removes a node that does not answer, if this node leads.
+    pub(super) async fn remove_silent(
+        &self,
+        due: Instant,
+        node: NodeId,
+        is_forced: bool,
+    ) -> Result<(), OperationError> {
+        while Instant::now() < due {
+            match self.shared.leaving.remove(node, is_forced).await.ok_or_else(stopping)? {
+                Ok(LeaveAnswer::Out { .. }) => return Ok(()),
+                Ok(LeaveAnswer::Pending) => sleep(LEAVE_REQUEST_INTERVAL).await,
+                Ok(LeaveAnswer::Refused { reason }) => {
+                    return Err(OperationError::CannotLeave { reason });
+                }
+                Err(leader) => return Err(self.not_leader(leader)),
+            }
+        }
+        Err(unknown("the node was not removed in time"))
+    }
+
+    /// Forwards an operation to the node that it concerns. `None` if that cannot be reached.
+    async fn ask_node(
+        &self,
+        node: NodeId,
+        due: Instant,
+        operation: Operation,
+    ) -> Option<OperateResult> {
+        // By then, a node that has just started is connected, and the leader misses one that has ended.
+        let until = due.min(Instant::now() + 2 * self.shared.election_timeout);
+        loop {
+            let answer = self.send_operation(node, due, operation).await;
+            if answer.is_some() || Instant::now() + RECONNECT_INTERVAL >= until {
+                return answer;
+            }
+            sleep(RECONNECT_INTERVAL).await;
         }
     }
 
@@ -80,6 +148,7 @@ impl ClientServer {
 
     async fn transfer(&self, due: Instant, node: u64, forward: bool) -> OperateResult {
         let target = Some(NodeId(node)).filter(|target| target.0 != 0);
+        let _holds_effects = self.finish_effects(due).await;
         let timeout_ticks = self.transfer_ticks(due);
         let event = |reply| EntriesEvent::TransferLeadership { target, timeout_ticks, reply };
         let moved = self.ask(event).await?;
@@ -187,6 +256,13 @@ impl ClientServer {
         self.transfer_result(moved)
     }
 
+    /// Waits for running effects, but leaves time for a transfer before `due`.
+    async fn finish_effects(&self, due: Instant) -> HeldEffects {
+        let left = due.saturating_duration_since(Instant::now());
+        let reserved = (self.shared.election_timeout * TRANSFER_TIMEOUTS).min(left / 2);
+        self.shared.leaving.finish_effects(left.saturating_sub(reserved)).await
+    }
+
     fn transfer_ticks(&self, due: Instant) -> u64 {
         let limit = Instant::now() + self.shared.election_timeout * TRANSFER_TIMEOUTS;
         self.timeout_ticks(due.min(limit))
@@ -194,6 +270,7 @@ impl ClientServer {
 
     async fn leave(&self, due: Instant) -> OperateResult {
         let node = self.shared.node.id.0;
+        let _holds_effects = self.finish_effects(due).await;
         let request = self.shared.leaving.request();
         match timeout_at(due.into(), request.outcome()).await {
             Ok(outcome) => outcome.map(|()| OperationOutcome::Left { node }),
@@ -211,14 +288,19 @@ impl ClientServer {
             let reason = "no leader is known, so this node may not know the newest entries";
             return Err(OperationError::NoSnapshot { reason: reason.to_owned() });
         }
+        let StoredSnapshot { meta, bytes, .. } = self.snapshot_now(due).await?;
+        let (node, index) = (self.shared.node.id.0, meta.last.index.0);
+        Ok(OperationOutcome::Snapshot { node, index, bytes })
+    }
+
+    pub(super) async fn snapshot_now(
+        &self,
+        due: Instant,
+    ) -> Result<StoredSnapshot, OperationError> {
         let (request, taken) = oneshot::channel();
         self.shared.snapshot_requests.try_send(request).map_err(|_full| OperationError::Busy)?;
         match timeout_at(due.into(), taken).await {
-            Ok(Ok(Ok(taken))) => Ok(OperationOutcome::Snapshot {
-                node: self.shared.node.id.0,
-                index: taken.meta.last.index.0,
-                bytes: taken.bytes,
-            }),
+            Ok(Ok(Ok(taken))) => Ok(taken),
             Ok(Ok(Err(reason))) => Err(OperationError::NoSnapshot { reason }),
             Ok(Err(_gone)) => Err(stopping()),
             Err(_elapsed) => {
@@ -248,15 +330,25 @@ impl ClientServer {
         due: Instant,
         operation: Operation,
     ) -> OperateResult {
+        let answer = self.send_operation(node, due, operation).await;
+        answer.unwrap_or_else(|| Err(self.not_leader(Some(node))))
+    }
+
+    /// `None` if nothing was sent.
+    async fn send_operation(
+        &self,
+        node: NodeId,
+        due: Instant,
+        operation: Operation,
+    ) -> Option<OperateResult> {
         let (item, answer) = ForwardItem::new(Forward::Operate(operation), due);
-        if !self.forward_to(Some(node), item) {
-            return Err(self.not_leader(Some(node)));
-        }
-        match timeout_at(due.into(), answer).await {
+        self.forward_to(Some(node), item).then_some(())?;
+        Some(match timeout_at(due.into(), answer).await {
             Ok(Ok(ForwardResponse::Operate(outcome))) => outcome,
+            Ok(Err(Failure::NotLeader(_))) => return None,
             Ok(other) => Err(other.err().unwrap_or_else(Failure::invalid_answer).into()),
             Err(_elapsed) => Err(unknown("the node did not answer in time")),
-        }
+        })
     }
 
     /// Sends an event to the first stage, and waits for its answer.

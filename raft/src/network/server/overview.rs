@@ -118,7 +118,7 @@ impl ClientServer {
                 .push(format!("no new entries are stored by {}", health.missing_voters.join(", ")));
         }
         let disk_free_bytes = metrics.room.borrow().disk_free_bytes;
-        let backups = metrics.backups.borrow().clone();
+        let backups = metrics.backups.borrow().summary();
         Some(Overview {
             asked: name.clone(),
             now_ms,

@@ -11,9 +11,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::client::backups::BackupNote;
+use protocol::client::backups::{BackupNote, age_text};
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
 use protocol::client::health::{Comparison, Health, HealthService, MonitorService, Topic};
+use protocol::client::schedules::UNNAMED;
 use protocol::client::{ClientService, NO_ROOM, NodeStatus};
 use protocol::level::LevelStatus;
 use protocol::machine::versions::ProgramStatus;
@@ -28,6 +29,8 @@ use crate::pipeline::digest_entries::{Condition, Verdicts};
 const MAX_LOG_STALL: Duration = Duration::from_secs(2);
 /// A snapshot that takes this long is shown.
 const SLOW_SNAPSHOT_S: u64 = 5;
+/// A certificate is shown this long before it expires (14 days).
+const CERTIFICATE_NOTICE_S: u64 = 14 * 86_400;
 
 /// The result of one check.
 #[derive(Debug, PartialEq, Eq)]
@@ -88,7 +91,15 @@ impl ClientServer {
         let is_new =
             |text: &&String| condition.no_room.as_ref().is_none_or(|it| !it.contains(*text));
         warnings.extend(metrics.room.borrow().warnings.iter().filter(is_new).cloned());
-        warnings.extend(metrics.backups.borrow().warning(wall_clock_ms()));
+        let now_ms = wall_clock_ms();
+        warnings.extend(metrics.backups.borrow().warnings(now_ms));
+        warnings.extend(metrics.decisions.warnings(now_ms));
+        let expiry_s = metrics.certificate_expiry_s.get();
+        warnings.extend(expiry_s.and_then(|at_s| certificate_warning(*at_s, now_ms / 1_000)));
+        if core.membership.voters.len() == 2 && !core.membership.is_joint() {
+            warnings
+                .push("only two nodes vote, so writes stop if one fails. Add a node".to_owned());
+        }
         warnings.extend(condition.hold_warning(&core));
         warnings.extend(condition.level_warning());
         warnings.extend(condition.program_warning());
@@ -180,7 +191,7 @@ impl MonitorService for ClientServer {
 
     async fn note_backup(self, _: Context, note: BackupNote) -> Result<(), String> {
         self.role.require(Role::Admin).map_err(|denied| denied.to_string())?;
-        self.remember_backup(note).await
+        self.remember_backup(UNNAMED, note).await
     }
 }
 
@@ -201,6 +212,16 @@ fn checks(
         check("applied-lag", lags.then(|| lag.to_owned()), true),
         check("member", (!status.finds_peers()).then(|| status.member.clone()), false),
     ]
+}
+
+fn certificate_warning(expiry_s: u64, now_s: u64) -> Option<String> {
+    let span = age_text(expiry_s.abs_diff(now_s).saturating_mul(1_000));
+    let when = match expiry_s.checked_sub(now_s) {
+        None => format!("has expired {span} ago"),
+        Some(..CERTIFICATE_NOTICE_S) => format!("expires in {span}"),
+        Some(_) => return None,
+    };
+    Some(format!("the certificate for HTTPS {when}. Replace its files, and restart raft"))
 }
 
 fn membership_failure(status: &NodeStatus) -> Option<String> {
@@ -272,6 +293,16 @@ mod tests {
         let checks = checks(status, true, false, stalled);
         let wrong = checks.iter().filter(|check| check.failure.is_some());
         (wrong.map(|check| check.name).collect(), report(&checks))
+    }
+
+    #[test]
+    fn certificate_is_shown_before_and_after_it_expires() {
+        let day_s = 86_400;
+        let [early, soon, late] =
+            [0, 17, 33].map(|day| certificate_warning(30 * day_s, day * day_s));
+        assert_eq!(early, None);
+        assert!(soon.unwrap().contains("expires in 13 days"));
+        assert!(late.unwrap().contains("has expired 3 days ago"));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use protocol::client::{NO_ROOM, Outcome, Query, QueryError, Submit, SubmitError};
 use protocol::etcd::{Call, Refusal, Request};
 use protocol::kv::command::Command;
+use tokio::time::{sleep, sleep_until};
 
 use super::client_service::ClientServer;
 use crate::consensus::Index;
@@ -20,8 +21,8 @@ pub(crate) enum Source {
     Leader,
     /// That of this node, however old it is.
     ThisNode,
-    /// That of this node, unless it lacks a write that this node has acknowledged, and a leader
-    /// answers. A client of etcd reads its own writes at one member.
+    /// That of this node, unless it lacks what this node has told its clients, and a leader answers.
+    /// At one member of etcd, a client reads its own writes, and the revision never goes back.
     Nearest,
 }
 
@@ -147,6 +148,11 @@ impl ClientServer {
                 return answer;
             }
         }
+        let after = if source == Source::Nearest {
+            after.max(self.reach_told_revision(deadline).await?)
+        } else {
+            after
+        };
         let due = self.due_from(Instant::now(), deadline);
         match Box::pin(self.read_own_copy(due, query, true, after)).await {
             Ok(answer) => answer_of(answer.outcome),
@@ -157,10 +163,34 @@ impl ClientServer {
         }
     }
 
+    /// Waits until the copy of this node has each revision that the node has told. Returns the highest.
+    pub(crate) async fn reach_told_revision(&self, deadline: Instant) -> Result<Index, StoreError> {
+        let told = Index(self.shared.metrics.told_revision.load(Ordering::Relaxed));
+        if self.shared.commits.borrow().applied < told {
+            let (mut commits, mut leader) =
+                (self.shared.commits.clone(), self.shared.leader.clone());
+            let cut_off = async {
+                drop(leader.wait_for(Option::is_none).await);
+                sleep(self.shared.election_timeout).await;
+            };
+            tokio::select! {
+                Ok(_) = commits.wait_for(|it| it.applied >= told) => {}
+                () = Box::pin(cut_off) => return Err(StoreError::NoLeader),
+                () = Box::pin(sleep_until(deadline.into())) => {
+                    return Err(StoreError::NoAnswer("the store of this node is behind".to_owned()));
+                }
+            }
+        }
+        Ok(told)
+    }
+
     fn is_copy_behind(&self) -> bool {
         let acknowledged = self.shared.metrics.acknowledged_index.load(Ordering::Relaxed);
+        let told = self.shared.metrics.told_revision.load(Ordering::Relaxed);
         let commits = self.shared.commits.borrow();
-        let is_behind = commits.applied.0 < acknowledged || !commits.is_attached();
+        // What this node has told before its start, it does not know.
+        let is_behind =
+            told == 0 || commits.applied.0 < acknowledged.max(told) || !commits.is_attached();
         is_behind && self.shared.leader.borrow().is_some()
     }
 }

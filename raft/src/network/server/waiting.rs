@@ -98,11 +98,22 @@ impl ClientServer {
         due: Instant,
         from: u64,
     ) -> Result<WatchResponse, WatchError> {
-        let mut committed = self.shared.committed.clone();
         if from == 0 {
-            let next = committed.borrow().next().0;
+            let next = self.shared.committed.borrow().next().0;
             return Ok(WatchResponse { entries: Vec::new(), next });
         }
+        let entries = self.committed_from(due, from).await?;
+        let next = entries.last().map_or(from, |entry| entry.id.index.next().0);
+        Ok(WatchResponse { entries: entries.iter().map(committed_entry).collect(), next })
+    }
+
+    /// Like [`Self::entries_until`], but returns the entries as the log has them.
+    pub(super) async fn committed_from(
+        &self,
+        due: Instant,
+        from: u64,
+    ) -> Result<Vec<Entry>, WatchError> {
+        let mut committed = self.shared.committed.clone();
         match timeout_at(due.into(), committed.wait_for(|committed| committed.0 >= from)).await {
             Ok(Ok(_committed)) => {}
             Ok(Err(_closed)) => return Err(unavailable("this node is stopping")),
@@ -110,7 +121,7 @@ impl ClientServer {
             Err(_elapsed) if self.shared.leader.borrow().is_none() => {
                 return Err(unavailable("no leader is known"));
             }
-            Err(_elapsed) => return Ok(WatchResponse { entries: Vec::new(), next: from }),
+            Err(_elapsed) => return Ok(Vec::new()),
         }
         let (reply, entries) = oneshot::channel();
         let event = EntriesEvent::ReadLog { from: Index(from), reply };
@@ -121,9 +132,7 @@ impl ClientServer {
             .map_err(|_closed| unavailable("this node is stopping"))?;
         let entries =
             entries.await.map_err(|_dropped| unavailable("the log cannot be read now"))?;
-        let entries = entries.map_err(|first| WatchError::Compacted { first: first.0 })?;
-        let next = entries.last().map_or(from, |entry| entry.id.index.next().0);
-        Ok(WatchResponse { entries: entries.iter().map(committed_entry).collect(), next })
+        entries.map_err(|first| WatchError::Compacted { first: first.0 })
     }
 }
 

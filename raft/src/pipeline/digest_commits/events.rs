@@ -183,6 +183,11 @@ pub struct CommitsStatus {
 pub(super) const ATTACHED: &str = "attached";
 
 impl CommitsStatus {
+    /// Whether the state machine runs, and has applied only entries up to `commit_index`, and some.
+    pub(crate) fn is_known_as_committed(&self, commit_index: Index) -> bool {
+        self.is_attached() && (Index(1)..=commit_index).contains(&self.applied)
+    }
+
     /// Whether the state machine is connected.
     pub fn is_attached(&self) -> bool {
         &*self.machine == ATTACHED

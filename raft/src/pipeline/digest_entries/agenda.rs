@@ -130,6 +130,11 @@ impl DigestEntries {
         }
     }
 
+    /// Whether an effect has begun in this term, and its end can still get into the log.
+    pub(super) fn has_running_effects(&self) -> bool {
+        self.duties.effects.is_busy() && self.commits.status().is_attached()
+    }
+
     pub(super) fn has_events(&self) -> bool {
         self.commits.sessions().level() >= LEVEL
     }
@@ -200,8 +205,10 @@ impl DigestEntries {
     /// Returns whether effects may start now. `None` while a round of heartbeats is under way.
     fn confirm_leadership(&mut self, actions: &mut EntriesActions) -> Option<bool> {
         let steady_ms = self.clock.steady_ms();
-        let may_act =
-            self.has_events() && !self.draining && !self.commits.sessions().holds_effects();
+        let may_act = self.has_events()
+            && !self.draining
+            && !self.commits.sessions().holds_effects()
+            && !self.orders.holds_effects();
         self.duties.round.take_if(|round| !may_act || steady_ms > round.began_steady_ms + ROUND_MS);
         if may_act
             && self.duties.round.is_none()

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
 use crate::backoff::Backoff;
-use crate::consensus::NodeId;
+use crate::consensus::{NodeId, Status};
 use crate::counters::Metrics;
 use crate::membership::node::Node;
 use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus};
@@ -100,8 +100,13 @@ impl Snapshotter {
             }
             requests.retain(|request: &SnapshotRequest| !request.is_closed());
             let is_due = Instant::now() >= not_before && self.is_due(is_owed);
-            // Without a leader, this node may not know which entries are committed.
-            if self.leader.borrow().is_none() || requests.is_empty() && !is_due {
+            let has_leader = self.leader.borrow().is_some();
+            let is_wanted = if requests.is_empty() {
+                is_due && has_leader
+            } else {
+                has_leader || self.knows_its_entries().await
+            };
+            if !is_wanted {
                 planned = None;
                 continue;
             }
@@ -137,6 +142,18 @@ impl Snapshotter {
         }
     }
 
+    async fn core_status(&self) -> Option<Status> {
+        let (reply, status) = oneshot::channel();
+        self.inbox.send(EntriesEvent::Status(reply)).await.ok()?;
+        status.await.ok()
+    }
+
+    /// After a restart without a leader, this node may not know that its applied entries are committed.
+    async fn knows_its_entries(&self) -> bool {
+        let status = self.core_status().await;
+        status.is_some_and(|core| self.status.borrow().is_known_as_committed(core.commit_index))
+    }
+
     fn is_due(&self, is_owed: bool) -> bool {
         let newest = self.store.newest();
         let status = self.status.borrow();
@@ -155,9 +172,7 @@ impl Snapshotter {
     /// Returns how long a due snapshot waits, if the last one `took` this long. A learner need not
     /// wait: no quorum depends on it.
     async fn offset(&self, took: Option<Duration>) -> Option<Duration> {
-        let (reply, status) = oneshot::channel();
-        self.inbox.send(EntriesEvent::Status(reply)).await.ok()?;
-        let voters = status.await.ok()?.membership.voters;
+        let voters = self.core_status().await?.membership.voters;
         let place = voters.iter().position(|voter| *voter == self.node.id)?;
         let bytes = self.store.newest().map_or(0, |snapshot| snapshot.bytes);
         let bytes = bytes.max(self.metrics.log_grown_bytes.load(Ordering::Relaxed));

@@ -63,12 +63,8 @@ export function startKeys({ $, make, ask, onSubmit }) {
     tell("", "");
   }
 
-  async function write(operation) {
-    const key = opened?.key_hex ? { key_hex: opened.key_hex } : { key: opened?.key ?? $("key").value };
-    const body = JSON.stringify([{ op: "check", ...key, index: opened?.index ?? 0 }, { ...operation, ...key }]);
-    const [{ index }] = await (await ask("v1/kv", { method: "POST", body })).json();
-    return { ...key, index };
-  }
+  const keyShown = () => (opened?.key_hex ? { key_hex: opened.key_hex } : { key: opened?.key ?? $("key").value });
+  const write = async (request) => (await ask("v1/kv", { method: "POST", body: JSON.stringify(request) })).json();
 
   onSubmit("browse", () => attempt(list));
   $("more-keys").addEventListener("click", () => attempt(() => list(last)));
@@ -78,13 +74,15 @@ export function startKeys({ $, make, ask, onSubmit }) {
   });
   onSubmit("editor", () => attempt(async () => {
     const value = isHex ? { value_hex: $("value").value.replace(/\s/g, "") } : { value: $("value").value };
-    edit({ ...(await write({ op: "put", ...value })), ...value });
-    tell("well", `Saved at entry ${opened.index}.`);
+    const key = keyShown();
+    const { index, expires } = await write({ op: "edit", ...key, ...value, index: opened?.index ?? 0 });
+    edit({ ...key, ...value, index });
+    tell("well", `Saved at entry ${index}.${expires ? " The key keeps its time to live or lease." : ""}`);
     await attempt(list);
   }, true));
   $("delete").addEventListener("click", () => attempt(async () => {
     if (!confirm(`Delete ${$("key").value}?`)) return;
-    const { index } = await write({ op: "delete" });
+    const [{ index }] = await write([{ op: "check", ...keyShown(), index: opened.index }, { op: "delete", ...keyShown() }]);
     $("editor").hidden = true;
     tell("well", `Deleted at entry ${index}.`);
     $("prefix").focus();

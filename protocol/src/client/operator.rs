@@ -1,0 +1,118 @@
+//! Version 2 of [`Service::Health`]: calls for the command line, in JSON.
+//!
+//! Released programs match on the calls of the older services, so those cannot grow. Here a new call
+//! is a new variant of [`Request`], and a new field has a default. A node refuses a call that it does
+//! not know, and keeps the connection.
+
+use std::time::{Duration, Instant};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::backups::BackupNote;
+use crate::wire::{
+    self, ConnectError, Credentials, Endpoint, Hello, HelloError, HelloRefusal, Service,
+};
+
+/// A client whose lowest version is at least this speaks [`OperatorService`].
+pub const VERSION: u8 = 2;
+
+/// Only `raft` implements it.
+#[tarpc::service]
+pub trait OperatorService {
+    /// Takes a [`Request`] and returns its answer, both in JSON. The error is text for operators.
+    async fn call(request: String) -> Result<String, String>;
+}
+
+/// A call. All except `Describe` need the rights of an operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "call", rename_all = "kebab-case")]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "each variant explains its fields")]
+pub enum Request {
+    /// Says in words what the committed entries from `from` on are, except commands of clients.
+    /// Returns [`Described`].
+    Describe { from: u64 },
+    /// Lets the leader remove a node that does not answer, also below the minimum of voters.
+    Remove { node: u64 },
+    /// Tells how a backup of this schedule has ended.
+    NoteBackup { schedule: String, note: BackupNote },
+    /// The schedule has ended.
+    ForgetBackups { schedule: String },
+    /// Takes a snapshot even without a leader. Returns its last index.
+    StaleSnapshot,
+}
+
+/// The answer to [`Request::Describe`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Described {
+    /// Index and description of each entry.
+    pub entries: Vec<(u64, String)>,
+    /// The first entry that the node has not looked at.
+    pub next: u64,
+}
+
+/// Why a call has no answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CallError {
+    /// Nothing was sent.
+    #[error("the node has an older release, which cannot do that. Upgrade it")]
+    OlderRelease,
+    /// The call may have been executed.
+    #[error("{0}")]
+    NoAnswer(String),
+    /// The node says why it has failed.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// A connection to a node.
+#[derive(Clone, Debug)]
+pub struct Operator(OperatorServiceClient);
+
+impl Operator {
+    /// Connects within `limit`. `cluster` 0 accepts any cluster.
+    ///
+    /// # Errors
+    /// The node cannot be reached, or rejects the connection.
+    pub async fn connect(
+        endpoint: &Endpoint,
+        credentials: Option<&Credentials>,
+        cluster: u128,
+        limit: Duration,
+    ) -> Result<Self, CallError> {
+        let versions = (VERSION, VERSION);
+        let hello = Hello { versions, ..Hello::new(Service::Health, cluster, 0, 0) };
+        match wire::connect(endpoint, credentials, hello, limit, OperatorServiceClient::new).await {
+            Ok(connection) => Ok(Self(connection.client)),
+            Err(ConnectError::Hello {
+                source:
+                    HelloError::RefusedByPeer {
+                        refusal: HelloRefusal::Version | HelloRefusal::Service,
+                        ..
+                    },
+                ..
+            }) => Err(CallError::OlderRelease),
+            Err(error) => Err(CallError::NoAnswer(error.to_string())),
+        }
+    }
+
+    /// Waits for the answer at most for `limit`.
+    ///
+    /// # Errors
+    /// See [`CallError`].
+    pub async fn call<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+        limit: Duration,
+    ) -> Result<T, CallError> {
+        let mut context = tarpc::context::current();
+        context.deadline = Instant::now() + limit;
+        let answer = self.0.call(context, serde_json::json!(request).to_string()).await;
+        let answer = answer.map_err(|error| CallError::NoAnswer(error.to_string()))?;
+        serde_json::from_str(&answer.map_err(CallError::Failed)?)
+            .map_err(|error| CallError::NoAnswer(format!("invalid answer: {error}")))
+    }
+}

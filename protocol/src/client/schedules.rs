@@ -1,0 +1,164 @@
+//! The backups of each schedule, so that one that works cannot hide one that does not.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::backups::{BackupNote, Backups};
+use crate::kv::purpose;
+
+/// Most schedules that a node remembers.
+pub const MAX_SCHEDULES: usize = 64;
+/// The schedule of single backups, and of releases that name none.
+pub const UNNAMED: &str = "";
+const MAX_NAME_BYTES: usize = 200;
+/// A warning has this much of a reason. `status` and the page show all of it in another place.
+const WARNING_BYTES: usize = 200;
+
+/// What a node knows about backups, by the name of the schedule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Stored", into = "Stored")]
+pub struct Schedules(BTreeMap<String, Backups>);
+
+/// Earlier releases read and write only `all`.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    #[serde(flatten)]
+    all: Backups,
+    schedules: Option<BTreeMap<String, Backups>>,
+}
+
+impl From<Stored> for Schedules {
+    fn from(Stored { all, schedules }: Stored) -> Self {
+        let unnamed = (all != Backups::default()).then(|| (UNNAMED.to_owned(), all));
+        Self(schedules.unwrap_or_else(|| unnamed.into_iter().collect()))
+    }
+}
+
+impl From<Schedules> for Stored {
+    fn from(schedules: Schedules) -> Self {
+        Self { all: schedules.summary(), schedules: Some(schedules.0) }
+    }
+}
+
+/// Returns a name that is the same in a terminal, between quotes and in the label of a metric.
+pub fn safe_name(text: &str) -> String {
+    let name = text.replace(|it: char| it.is_control() || "\"'\\".contains(it), "_");
+    name[name.ceil_char_boundary(name.len().saturating_sub(MAX_NAME_BYTES))..].to_owned()
+}
+
+impl Schedules {
+    /// Adds a backup that has ended now.
+    ///
+    /// # Errors
+    /// There are too many schedules.
+    pub fn note(&mut self, name: &str, note: BackupNote, now_ms: u64) -> Result<(), String> {
+        let name = safe_name(name);
+        if !self.0.contains_key(&name) {
+            if self.0.len() >= MAX_SCHEDULES {
+                return Err(format!(
+                    "it knows {MAX_SCHEDULES} schedules already. End one with `outrigger save --forget NAME`"
+                ));
+            }
+            // It is the schedule of an earlier release, which has got a name by its upgrade.
+            if note.every_s.is_some()
+                && self.0.get(UNNAMED).is_some_and(|it| it.every_s == note.every_s)
+            {
+                self.0.remove(UNNAMED);
+            }
+        }
+        self.0.entry(name).or_default().note(note, now_ms);
+        Ok(())
+    }
+
+    /// Returns whether the schedule was known.
+    pub fn forget(&mut self, name: &str) -> bool {
+        self.0.remove(&safe_name(name)).is_some()
+    }
+
+    /// Takes what another node knows, if that is newer.
+    pub fn merge(&mut self, other: Self) {
+        for (name, backups) in other.0 {
+            self.0.entry(name).or_default().merge(backups);
+        }
+    }
+
+    /// Returns each name with its backups.
+    pub fn each(&self) -> impl Iterator<Item = (&str, &Backups)> {
+        self.0.iter().map(|(name, backups)| (&**name, backups))
+    }
+
+    /// Returns the newest good backup, the newest failure that lasts, and the shortest interval.
+    pub fn summary(&self) -> Backups {
+        let all = || self.0.values();
+        Backups {
+            good: all().filter_map(|it| it.good.clone()).max(),
+            failed: all().filter_map(|it| it.failed.clone()).max(),
+            every_s: all().filter_map(|it| it.every_s).min(),
+        }
+    }
+
+    /// Returns a sentence about the last good backup of each schedule, and about its failure.
+    pub fn lines(&self, now_ms: u64) -> Vec<String> {
+        let line = |(name, backups): (&str, &Backups)| {
+            let failed =
+                backups.failed.iter().map(|(_, why)| format!("; the last one failed: {why}"));
+            format!("{}{}{}", prefix(name), backups.line(now_ms), failed.collect::<String>())
+        };
+        self.each().map(line).collect()
+    }
+
+    /// Returns a sentence for each schedule that fails, or is long overdue.
+    pub fn warnings(&self, now_ms: u64) -> impl Iterator<Item = String> {
+        self.each().filter_map(move |(name, backups)| {
+            let mut warning = purpose::text(backups.warning(now_ms)?.as_bytes());
+            if warning.len() > WARNING_BYTES {
+                warning.truncate(warning.floor_char_boundary(WARNING_BYTES));
+                warning.push('…');
+            }
+            let end = format!(". If it has ended: outrigger save --forget '{name}'");
+            Some(prefix(name) + &warning + if backups.every_s.is_some() { &end } else { "" })
+        })
+    }
+}
+
+fn prefix(name: &str) -> String {
+    if name == UNNAMED { String::new() } else { format!("{name}: ") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn good(every_s: u64) -> BackupNote {
+        BackupNote { outcome: Ok("entry 7".to_owned()), every_s: Some(every_s) }
+    }
+
+    #[test]
+    fn working_schedule_hides_no_other_that_fails_or_stays_away() {
+        let mut schedules = Schedules::default();
+        let failure = BackupNote { outcome: Err("x".repeat(1_000)), every_s: Some(60) };
+        schedules.note("away", good(60), 0).unwrap();
+        schedules.note("fails", failure, 0).unwrap();
+        schedules.note("works", good(60), 200_000).unwrap();
+        let warnings: Vec<_> = schedules.warnings(200_000).collect();
+        let [away, fails] = &warnings[..] else { panic!("{warnings:?}") };
+        assert!(away.starts_with("away: backups are overdue") && away.ends_with("--forget 'away'"));
+        assert!(fails.starts_with("fails: the last backup failed") && fails.len() < 300);
+        assert!(schedules.forget("away") && schedules.forget("fails") && !schedules.forget("no"));
+        assert_eq!(schedules.warnings(200_000).count(), 0);
+    }
+
+    #[test]
+    fn record_of_an_earlier_release_is_read_written_and_taken_over() {
+        let mut old = Backups::default();
+        old.note(good(60), 1_000);
+        let mut schedules: Schedules = serde_json::from_value(serde_json::json!(old)).unwrap();
+        assert_eq!(schedules.warnings(900_000).count(), 1);
+        schedules.note("a\"\n", good(60), 900_000).unwrap();
+        assert_eq!(schedules.lines(900_000), ["a__: 0 s ago, entry 7"]);
+        let json = serde_json::json!(schedules);
+        assert_eq!(serde_json::from_value::<Backups>(json.clone()).unwrap(), schedules.summary());
+        assert_eq!(serde_json::from_value::<Schedules>(json).unwrap(), schedules);
+    }
+}
