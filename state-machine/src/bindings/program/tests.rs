@@ -408,7 +408,8 @@ fn event_is_never_blamed_like_a_command() {
 fn outcome_of_an_effect_fits_into_a_line_of_the_program() {
     let Fixture { program, .. } = started(json!({"max_line_bytes": 2048}));
     let effect = serde_json::from_str(r#"{"id":"1-0","name":"n","time_ms":0,"data":0}"#).unwrap();
-    let Attempt::Done(result) = program.attempt(&effect, 1).unwrap() else { panic!("not done") };
-    let bytes = Event::outcome(&"1".repeat(100), Ok(result)).encode().len();
-    assert!((1024..2048 - ENVELOPE_BYTES).contains(&bytes), "{bytes}");
+    let Attempt::GivenUp(reason) = program.attempt(&effect, 1).unwrap() else { panic!("cut") };
+    assert_eq!(reason, crate::host::RESULT_TOO_LONG);
+    let bytes = Event::outcome(&"1".repeat(100), Err(reason)).encode().len();
+    assert!(bytes < 2048 - ENVELOPE_BYTES, "{bytes}");
 }
