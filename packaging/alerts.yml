@@ -94,7 +94,8 @@ groups:
       - alert: OutriggerProgramFails
         expr: |
           (avg_over_time(outrigger_machine_attached[2m]) < 0.5
-            or (changes(outrigger_applied_index[1m]) == 0 and outrigger_applied_index < outrigger_commit_index offset 1m))
+            or (changes(outrigger_applied_index[1m]) == 0 and outrigger_applied_index < outrigger_commit_index offset 1m)
+            or increase(outrigger_machine_failures_total[10m]) > 4)
             * on (job, instance) group_left (cluster, name) outrigger:node
         for: 2m
         labels: {severity: warning}

@@ -309,7 +309,7 @@ func TestOutcomeDecidesTheError(t *testing.T) {
 		expected error
 	}{
 		{problem(422, "refused"), outrigger.Refused("why")},
-		{problem(503, "unknown"), outrigger.Refused("why")}, // No earlier attempt was applied.
+		{problem(503, "unknown"), outrigger.Refused("why (the cluster is unavailable)")}, // No earlier attempt was applied.
 		{problem(202, "committed"), outrigger.Committed("why")},
 		{answer{204, ""}, outrigger.Committed("it is no longer kept")},
 		{problem(410, "unknown"), outrigger.Unknown("why")},
@@ -332,12 +332,20 @@ func TestCommandWithoutASessionIsNotSent(t *testing.T) {
 	_, address := serve(t, drop)
 	client := outrigger.Client{Nodes: []string{address}, Timeout: 100 * time.Millisecond}
 	var refused outrigger.Refused
-	if _, err := client.Submit([]byte("x")); !errors.As(err, &refused) {
+	if _, err := client.Submit([]byte("x")); !errors.As(err, &refused) || !errors.Is(err, outrigger.ErrUnavailable) {
 		t.Errorf("%T: %v", err, err)
 	}
 	var unknown outrigger.Unknown
 	if _, err := client.Query([]byte("x")); !errors.As(err, &unknown) {
 		t.Errorf("%T: %v", err, err)
+	}
+}
+
+func TestRefusalOfTheProgramIsNoOutage(t *testing.T) {
+	_, address := serve(t, opened, answer{422, `{"outcome":"refused","detail":"no seat (the cluster is unavailable)"}`})
+	client := outrigger.Client{Nodes: []string{address}}
+	if _, err := client.Submit([]byte("x")); err == nil || errors.Is(err, outrigger.ErrUnavailable) {
+		t.Error(err)
 	}
 }
 

@@ -179,6 +179,7 @@ func TestSnapshotOfALargeStateSaysWhatItCannotKeep(t *testing.T) {
 	}
 }
 
-func TestNaNInAResultDoesNotEndTheProgram(t *testing.T) {
-	start(t, "store").apply(`"NaN"`, `"{\"error\":\"done, but the result is not JSON: json: unsupported value: NaN\"}"`)
+func TestResultThatIsNotJSONNamesItsCommand(t *testing.T) {
+	const request = `{"op":"apply","entries":[{"index":7,"time_ms":1,"command":"NaN"}]}`
+	start(t, "store").ask(request, `{"entry":7,"error":"the result is not JSON: json: unsupported value: NaN"}`)
 }

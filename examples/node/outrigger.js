@@ -14,11 +14,15 @@ const { sep } = require('node:path');
 const { unescape } = require('node:querystring');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { fileURLToPath } = require('node:url');
+const { isGeneratorObject } = require('node:util').types;
 
 /** The command was not applied, and will not be. `apply` and `query` throw it for a bad request. */
 class Refused extends Error {
   get name() { return 'Refused'; }
 }
+
+/** No node took the command in time. It was not applied, and may work later. Its `name` is 'Refused'. */
+class Unavailable extends Refused {}
 
 /**
  * The command is in the log, but its result is not available. Do not send the command again. If it
@@ -177,9 +181,11 @@ async function perform(machine, { effect, attempt }) {
   Reflect.defineProperty(machine, 'state', { get: fail, set: fail });
   try {
     if (!machine.perform) throw new TypeError('this program has no method "perform"');
-    return { result: outcomeText(await machine.perform({ ...toEffect(effect), attempt })) };
+    const value = await machine.perform({ ...toEffect(effect), attempt });
+    checkNoGenerator(value);
+    return { result: toOutcome(value) };
   } catch (error) {
-    if (error instanceof Refused) return { result: { refused: wellFormed(error.message) } };
+    if (error instanceof Refused && !(error instanceof Unavailable)) return { result: { refused: wellFormed(error.message) } };
     if (attempt === 1) console.error(error);
     // `fetch` says only "fetch failed".
     const cause = error?.cause?.message || error?.cause?.code;
@@ -187,14 +193,17 @@ async function perform(machine, { effect, attempt }) {
   }
 }
 
-/** The effect has happened. An error would repeat it for ever; an answer that is too long would give it up. */
-function outcomeText(value) {
+/** The effect has happened. An exception would repeat it for ever. */
+function toOutcome(value) {
   try {
-    return wellFormed(fromWire(result(() => value ?? '')).toString().slice(0, MAX_DATA_BYTES));
+    return outcomeText(value);
   } catch (error) {
-    return JSON.stringify({ error: `done, but the result is not JSON: ${report(error)}` });
+    return { refused: `done, but the result is not JSON: ${report(error)}` };
   }
 }
+
+/** The node reports an error for a text that reaches the limit. */
+const outcomeText = (value) => wellFormed(fromWire(result(() => value ?? '')).toString().slice(0, MAX_DATA_BYTES));
 
 const toEffect = ({ id, name, time_ms, data }) => ({ id, name, timeMs: time_ms, data });
 
@@ -450,11 +459,19 @@ function report(error) {
   return wellFormed(String(error));
 }
 
+// SQLite reports the mistakes of a statement in the same way as a full disk.
+const SQL_MISTAKE = RegExp('no such (column|table|index):|has no column named|syntax error|ambiguous column name' +
+  '|incomplete input|unrecognized token|values for \\d+ columns|values were supplied|constraint failed' +
+  '|datatype mismatch|integer overflow|malformed JSON|misuse of aggregate|already exists|duplicate column name' +
+  '|no such function:|wrong number of arguments|ON CONFLICT clause|term out of range|sub-select returns' +
+  '|same number of result columns');
+
 /** Whether the error, or one behind it, may come from the disk, the memory or the setup. */
 function isOfTheMachine(error) {
   const errors = new Set([error]);
   for (const cause of errors) { // The set grows meanwhile.
-    if (cause?.syscall || /^\w*(SQLITE|MODULE_NOT_FOUND|ALLOCATION_FAILED)/i.test(cause?.code)) return true;
+    if (cause?.syscall || /^\w*(MODULE_NOT_FOUND|ALLOCATION_FAILED)/i.test(cause?.code)) return true;
+    if (/^\w*SQLITE/i.test(cause?.code) && !SQL_MISTAKE.test(cause.message)) return true;
     // Other messages can contain the text of a client.
     if (cause instanceof RangeError && cause.message === 'Array buffer allocation failed') return true;
     if (cause?.cause) errors.add(cause.cause);
@@ -477,7 +494,12 @@ function toWire(body) {
 
 const fromWire = (value) => (typeof value === 'string' ? value : Buffer.from(value.base64, 'base64'));
 
+function checkNoGenerator(value) {
+  if (isGeneratorObject(value)) throw new TypeError('a method of the machine must not be a generator: it would never run');
+}
+
 function checkNotAsync(value) {
+  checkNoGenerator(value);
   if (!(value instanceof Promise)) return;
   value.catch(() => {}); // Otherwise its error would end the program later.
   throw new TypeError('apply, query and performed must not be async');
@@ -1015,7 +1037,7 @@ class Client {
       let reply;
       try {
         if (sequence > SESSION_WINDOW && performance.now() > deadline) {
-          throw new Refused('not sent: too many commands are in progress');
+          throw new Unavailable('not sent: too many commands are in progress');
         }
         reply = await this.#send('submit', body, deadline, {
           session: {
@@ -1098,7 +1120,7 @@ class Client {
       if (session) return session;
       // The request of an earlier command had an earlier deadline.
       if (isOwn || isFinal || performance.now() + this.timeoutMs / 4 > deadline) {
-        throw new Refused(`not sent, no session was opened: ${detail}`);
+        throw new (isFinal ? Refused : Unavailable)(`not sent, no session was opened: ${detail}`);
       }
     }
     return this.#session;
@@ -1307,7 +1329,8 @@ function parseObject(json) {
 
 function resultOf(reply, request) {
   if (reply.result) return typeof request === 'string' ? reply.result.toString() : reply.result;
+  if (reply.outcome === 'refused' && !reply.isFinal) throw new Unavailable(reply.detail);
   throw new (ERRORS[reply.outcome] ?? Unknown)(reply.detail);
 }
 
-module.exports = { run, Simulation, Client, Refused, Committed, Unknown };
+module.exports = { run, Simulation, Client, Refused, Unavailable, Committed, Unknown };

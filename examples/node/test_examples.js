@@ -9,7 +9,7 @@ const http = require('node:http');
 const path = require('node:path');
 const test = require('node:test');
 const { Program, program, temporaryFile } = require('./harness');
-const { Client, Simulation, Refused, Committed, Unknown } = require('./outrigger');
+const { Client, Simulation, Refused, Unavailable, Committed, Unknown } = require('./outrigger');
 
 // ---- The state machine ----
 
@@ -165,6 +165,7 @@ test('errors of the program end it', async (t) => {
   for (const [machine, message] of [
     [`{ state: 0, apply() { throw new Error('broken') } }`, /Error: broken\n +at /],
     [`{ state: 0, async apply() {} }`, /must not be async/],
+    [`{ state: 0, *apply() {} }`, /must not be a generator/],
     [`{ state: { words: new WeakMap() } }`, /WeakMap in the state at the key "words".*\n$/],
     [`{ count: 0 }`, /no field "state"/],
   ]) {
@@ -441,7 +442,7 @@ test('outcome decides the error', async (t) => {
 
 test('command without a session is not sent', async (t) => {
   const { client, requests } = await clientOf(t, [DROP], 100);
-  await assert.rejects(client.submit('x'), Refused);
+  await assert.rejects(client.submit('x'), (error) => error instanceof Unavailable && error instanceof Refused);
   assert.ok(requests.every((request) => request === 'sessions  '));
   await assert.rejects(client.query('x'), Unknown);
 });

@@ -151,6 +151,14 @@ test('timer that fails is undone and dropped, with a warning', async (t) => {
   assert.ok(machine.stderr.includes(warning));
 });
 
+test('mistake in a statement of SQLite is none of the machine', async (t) => {
+  const machine = await start(t);
+  const failing = (text) => `throw Object.assign(new Error('${text}'), { code: 'ERR_SQLITE_ERROR' })`;
+  const fire = (text) => machine.at(0, `e.after(${JSON.stringify(failing(text))}, 0)`, '1');
+  assert.match((await fire('no such column: prise')).warning, /was dropped: Error: no such column/);
+  assert.equal(await Promise.race([fire('database or disk is full'), machine.end()]), 1);
+});
+
 test('error of the machine in a timer ends the program and names no entry', async (t) => {
   const machine = await start(t);
   const answered = machine.at(0, `e.after("require('fs').writeFileSync('/dev/full', 'x')", 0)`, '1');
@@ -196,7 +204,8 @@ test('perform is done, gives up, or is repeated', async (t) => {
     ['new Promise((resolve) => setImmediate(resolve, "later"))', { result: 'later' }],
     ['undefined', { result: '' }],
     ['({ toJSON() { throw new TypeError("circular"); } })',
-      { result: '{"error":"done, but the result is not JSON: TypeError: circular"}' }],
+      { result: { refused: 'done, but the result is not JSON: TypeError: circular' } }],
+    ['(function* () {})()', { error: 'TypeError: a method of the machine must not be a generator: it would never run' }],
     ['"x".repeat(65535) + "😀".repeat(5e6)', { result: `${'x'.repeat(65535)}\ufffd` }],
     ['throw new Refused("no")', { result: { refused: 'no' } }],
     ['throw new Error("fetch failed", { cause: new Error("down") })', { error: 'Error: fetch failed: down' }],

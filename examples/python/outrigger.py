@@ -50,7 +50,7 @@ import time
 import traceback
 import urllib.parse
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator
 from typing import Any, NamedTuple
 
 
@@ -471,8 +471,9 @@ class _Program:
         """Runs a timer or `performed`. To skip the entry would not help if they fail."""
         entry._agenda, is_refused, problem = self.agenda, False, None
         try:
-            if inspect.iscoroutine(method(argument, entry)):
-                raise TypeError("apply and performed must not be async")
+            value = method(argument, entry)
+            if isinstance(value, (Coroutine, Generator, AsyncGenerator)):
+                raise TypeError("apply and performed must not be async, or use yield")
         except Refused:
             is_refused = True
         except Exception as error:
@@ -542,7 +543,9 @@ def _report(error):
 _SQL_MISTAKE = re.compile(
     r"no such (column|table|index):|has no column named|syntax error|ambiguous column name"
     r"|incomplete input|unrecognized token|values for \d+ columns|values were supplied"
-    r"|integer overflow|malformed JSON|misuse of aggregate|already exists|duplicate column name")
+    r"|integer overflow|malformed JSON|misuse of aggregate|already exists|duplicate column name"
+    r"|no such function:|wrong number of arguments|ON CONFLICT clause|term out of range"
+    r"|sub-select returns|same number of result columns")
 
 
 def _is_of_the_machine(error):
@@ -599,10 +602,10 @@ def _result(machine, function, argument, *entry):
         result = function(_argument(machine, argument), *entry)
     except Refused as reason:
         return {"refused": str(reason)}
-    return _encode(result, is_done=bool(entry))
+    return _encode(result)
 
 
-def _encode(result: Any, is_done: bool) -> Any:
+def _encode(result: Any) -> Any:
     if isinstance(result, bytes):
         return {"base64": base64.b64encode(result).decode()}
     if isinstance(result, str):
@@ -610,10 +613,7 @@ def _encode(result: Any, is_done: bool) -> Any:
     try:
         text = json.dumps(result)
     except (TypeError, ValueError) as error:
-        if not is_done:
-            raise
-        # The command has changed the state, so it cannot be refused.
-        return json.dumps({"error": f"done, but the result is not JSON: {_report(error)}"})
+        raise TypeError(f"the result is not JSON: {error}") from None
     if "NaN" in text or "Infinity" in text:  # JSON has neither. JavaScript writes null, too.
         text = json.dumps(json.loads(text, parse_constant=lambda _: None))
     return text
@@ -837,7 +837,12 @@ def _perform(machine: Any, effect: Effect) -> Any:
             kind.state = own["state"]
     if isinstance(result, bytes):
         result = result.decode(errors="replace")
-    return "" if result is None else _encode(result, is_done=True)[:_MAX_ITEM_BYTES]
+    if isinstance(result, (Generator, AsyncGenerator)):
+        raise TypeError("perform must not use yield: it would never run")
+    try:
+        return "" if result is None else _encode(result)[:_MAX_ITEM_BYTES]
+    except (TypeError, RecursionError) as error:  # An exception would repeat the effect for ever.
+        return {"refused": f"done, but {error}"}
 
 
 # ---- Tests of a program -------------------------------------------------------------------------

@@ -1,6 +1,7 @@
 """Runs the examples as Outrigger does, and the client against a small HTTP server."""
 
 import contextlib
+import decimal
 import http.server
 import json
 import os
@@ -214,6 +215,23 @@ class Helper(ProgramTest):
             self.assertEqual((answer["entry"], answer["error"][:16]), (6, "OperationalError"))
             self.assertEqual(probe.end()[0], 1)
 
+    def test_result_that_is_not_json_blames_its_command(self):
+        probe = self.probe("""
+            def apply(self, command, entry):
+                return {command}
+        """)
+        entries = [{"index": 6, "time_ms": 1, "command": ""}]
+        answer = probe.ask("apply", entries=entries, upto={"index": 6, "term": 1})
+        self.assertEqual(answer["entry"], 6)
+        self.assertRegex(answer["error"], "the result is not JSON: .* set ")
+
+        class Prices(outrigger.Machine):
+            def apply(self, command, entry):
+                return {"price": decimal.Decimal(command)}
+
+        with self.assertRaisesRegex(TypeError, "the result is not JSON: .* Decimal "):
+            outrigger.Simulation(Prices()).submit("1.10")
+
     def test_apply_that_would_never_run_is_refused_at_the_start(self):
         class Waits(outrigger.Machine):
             async def apply(self, command, entry):
@@ -376,11 +394,8 @@ class State(ProgramTest):
         self.assertEqual(self.restore(program), b'{"1": [2]}')
         self.assertIn("JSON changes the value of snapshot()", program.end()[1])
 
-    def test_result_that_is_not_json_does_not_end_the_program(self) -> None:
-        program = self.evaluator("def apply(self, command, entry): return {command}")
-        error = json.loads(program.apply("a")[0])["error"]
-        self.assertRegex(error, "^done, but the result is not JSON: .* set ")
-        self.assertIn("refused", program.query("{1}"))
+    def test_query_with_a_result_that_is_not_json_is_refused(self) -> None:
+        self.assertIn("the result is not JSON", self.evaluator().query("{1}")["refused"])
 
     def test_nan_in_a_result_is_null(self) -> None:
         result = self.evaluator().query("[float('nan'), -1e999, 'NaN']")

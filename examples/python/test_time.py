@@ -208,6 +208,10 @@ class Effects(TimeTest):
             ("r = 'x' * 20_000_000", {"result": "x" * 65536}),
             ("raise o.Refused('no such address')", {"result": {"refused": "no such address"}}),
             ("raise OSError('down')", {"error": "OSError: down"}),
+            ("r = {1}", {"result": {"refused": "done, but the result is not JSON: "
+                                               "Object of type set is not JSON serializable"}}),
+            ("r = (x for x in ())",
+             {"error": "TypeError: perform must not use yield: it would never run"}),
             ("o.Client(['127.0.0.1:1'], timeout=0).submit('')",
              {"error": "Unavailable: no time left"}),
             ("r = __import__('pickle').dumps(self.perform) and 'sent'", {"result": "sent"}),

@@ -81,13 +81,25 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
 
 /// Finds `--data DIR`, which `raft-client` does not know. Among the words of a value, it counts only
 /// at the beginning or the end, if DIR is the directory of a cluster, and no flag names other nodes.
+/// Directly after the name of a command, it always counts.
 fn find_data(arguments: &[OsString]) -> Option<(PathBuf, Vec<OsString>)> {
     let mut places = (1..arguments.len()).take_while(|at| arguments[*at] != "--");
     let (at, (data, rest)) = places.find_map(|at| Some((at, data_at(arguments, at)?)))?;
     let Ok(given) = matches(arguments) else { return Some((data, rest)) };
     let is_at_edge = at == rest.len() || words_of_value(&given) == Some(arguments.len() - at);
     let names_nodes = given.contains_id("endpoints") || given.contains_id("endpoints_file");
-    (is_at_edge && !names_nodes && data.join("supervisor.lock").exists()).then_some((data, rest))
+    if !is_at_edge || names_nodes {
+        return None;
+    }
+    let follows_name = given.subcommand().is_some_and(|(name, given)| {
+        arguments[at - 1] == name && given.try_get_raw("text").is_ok_and(|text| text.is_some())
+    });
+    if follows_name || data.join("supervisor.lock").exists() {
+        return Some((data, rest));
+    }
+    let warning = "is sent as a part of the value, because that directory has no cluster";
+    drop(writeln!(io::stderr(), "warning: --data {} {warning}", data.display()));
+    None
 }
 
 /// Counts the words of the value or text with which a command ends.

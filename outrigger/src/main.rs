@@ -16,6 +16,7 @@
 //! | [`save`], [`maintenance`], [`level`] | `save`, `upgrade`, `level` |
 //! | [`check`] | finds programs whose copies differ |
 //! | [`readiness`] | checks whether a cluster is ready, and why not |
+//! | [`sweeper`] | removes temporary files, also after a kill |
 //! | [`ports`], [`logs`], [`signals`], [`notify`] | ports in use; log files; signals; messages to systemd |
 
 mod check;
@@ -38,6 +39,7 @@ mod recorded;
 mod save;
 mod signals;
 mod supervisor;
+mod sweeper;
 mod variables;
 
 use std::ffi::OsString;
@@ -66,6 +68,7 @@ fn main() -> ExitCode {
         Some("member") => member::main(),
         Some("state-machine") => state_machine::main(),
         Some("raft-client" | LOCK_KEEPER) => raft_client::command::main(&arguments),
+        Some(sweeper::NAME) => sweeper::main(),
         _ => cli::main(&arguments),
     }
 }

@@ -192,6 +192,23 @@ def leader_keeps_crashing(prometheus: Prometheus, cluster: Cluster) -> None:
     until("restarts and lost leaders fire their alerts", crash)
 
 
+def certificate_expires(prometheus: Prometheus, cluster: Cluster) -> None:
+    if not shutil.which("openssl"):
+        skip("the alert for a certificate")
+        return
+    node = cluster.others(cluster.leader())[0]
+    key, certificate = node.run.root / "node.key", node.run.root / "node.pem"
+    command = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=node"]
+    command += ["-days", "2", "-keyout", str(key), "-out", str(certificate)]
+    subprocess.run(command, check=True, stderr=subprocess.DEVNULL)
+    flag = f"--raft-flags=--http-certificate {certificate} --http-certificate-key {key}"
+    node.stop()
+    node.start(flag, *cluster.flags)
+    prometheus.await_firing("OutriggerCertificateExpires", node)
+    node.stop()
+    node.start(*cluster.flags)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     enter_namespace()
@@ -203,7 +220,8 @@ def main() -> None:
                 fail(f"promtool {verb} rules")
         cluster = start_cluster(run)
         prometheus = Prometheus(run, cluster.nodes)
-        for step in (healthy, two_nodes_hang, each_node_ails, leader_keeps_crashing):
+        faults = (two_nodes_hang, certificate_expires, each_node_ails, leader_keeps_crashing)
+        for step in (healthy, *faults):
             cluster.heal()
             run.say(step.__name__)
             step(prometheus, cluster)

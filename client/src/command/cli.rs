@@ -163,6 +163,9 @@ pub(crate) enum Verb {
         /// Show every node, including nodes that do not answer
         #[arg(long)]
         all: bool,
+        /// Show every node, and end with code 1 if writes fail, a node does not answer, or one warns
+        #[arg(long)]
+        check: bool,
     },
     /// Show the nodes, the last commands and the log, live
     ///

@@ -5,9 +5,11 @@ use std::io::{self, Write};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use protocol::client::operator::{Described, Operator, Request};
+use protocol::kv::command::Command;
+use protocol::machine::KV_TYPE;
 use tokio::sync::OnceCell;
 
-use crate::{Client, Error, Refusal, WatchResponse};
+use crate::{Client, CommittedEntry, Error, Refusal, WatchResponse};
 
 use super::error::CliError;
 use super::output::{Format, Report};
@@ -33,7 +35,8 @@ pub(super) async fn print(
         return Err(CliError::NoSuchEntry { index, last: leader.commit_index });
     }
     let mut starts_anywhere = from.is_none() && !follow;
-    let describer = OnceCell::new();
+    let (mut describer, is_store) = (OnceCell::new(), OnceCell::new());
+    let ask_if_store = async || client.status().await.is_ok_and(|it| it.machine_type == KV_TYPE);
     loop {
         let WatchResponse { mut entries, next } = match client.watch(index).await {
             // Starts at the first entry that is left. If none is left, returns the error.
@@ -49,6 +52,17 @@ pub(super) async fn print(
             && let Some(node) = describer.get_or_init(|| connect(client)).await
         {
             words = describe(client, node, first.index, next).await;
+            // The node may have ended.
+            if words.is_empty() {
+                describer = OnceCell::new();
+                if let Some(node) = describer.get_or_init(|| connect(client)).await {
+                    words = describe(client, node, first.index, next).await;
+                }
+            }
+        }
+        let binary: Vec<_> = entries.iter().filter_map(store_words).collect();
+        if !binary.is_empty() && *is_store.get_or_init(ask_if_store).await {
+            words.extend(binary);
         }
         let report = |entry: &_| Report::of_entry(entry, &words);
         // Each request can reach another node. If its log ends before `end`, the loop continues.
@@ -64,6 +78,13 @@ pub(super) async fn print(
         }
         index = next;
     }
+}
+
+/// `None` unless the entry could be a command of the store in its binary form, as those of etcd's API are.
+fn store_words(entry: &CommittedEntry) -> Option<(u64, String)> {
+    let is_binary = entry.is_command() && entry.command.first().is_some_and(u8::is_ascii_control);
+    let command = is_binary.then(|| Command::decode(&entry.command))?.ok()?;
+    Some((entry.index, command.to_string()))
 }
 
 /// `None` if no node can describe entries. They then show only their kind.

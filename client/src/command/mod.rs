@@ -7,6 +7,7 @@ mod error;
 mod explain;
 mod health;
 mod input;
+mod keeper;
 mod kv;
 mod lock;
 mod log;
@@ -34,8 +35,9 @@ use tracing_subscriber::EnvFilter;
 
 pub use arguments::matches;
 use error::CliError;
-pub use lock::keeper::LOCK_KEEPER;
-use output::{Format, Report};
+pub use keeper::LOCK_KEEPER;
+pub use keeper::upload::upload;
+use output::Format;
 
 /// Runs the command with these arguments. The first one is the name of the program.
 // The calling crate compiles this, and every `async fn` of the commands with it. For `cargo install`,
@@ -43,7 +45,7 @@ use output::{Format, Report};
 #[inline]
 pub fn main(arguments: &[OsString]) -> ExitCode {
     if arguments.first().is_some_and(|name| name == LOCK_KEEPER) {
-        return lock::keeper::main(&arguments[1..]);
+        return keeper::main(&arguments[1..]);
     }
     let cli = match arguments::parse(arguments) {
         Ok(cli) => cli,
@@ -65,9 +67,9 @@ pub fn main(arguments: &[OsString]) -> ExitCode {
     }
     let format = cli.common.output;
     run::run(cli, |outcome| match outcome {
-        Ok(Report { exit_code: Some(code), .. }) => ExitCode::from(code),
+        Ok(report) if report.is_silent => ExitCode::from(report.exit_code),
         Ok(report) => match print(&report.text(format)) {
-            Ok(()) => ExitCode::SUCCESS,
+            Ok(()) => ExitCode::from(report.exit_code),
             Err(error) => fail(Format::Human, &CliError::Print(error)),
         },
         Err(failure) => fail(format, &failure),

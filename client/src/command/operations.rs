@@ -33,9 +33,10 @@ pub(super) async fn leave(
     let (node, members) = find_node(client, name).await?;
     let limit = common.timeout_or(DEFAULT_LEAVE_TIMEOUT);
     let was_forced = match client.leave(node, limit).await {
-        Err(refusal @ Error::Refused(Refusal::Operation(OperationError::CannotLeave { .. })))
-            if force =>
-        {
+        Err(
+            refusal @ (Error::Refused(Refusal::Operation(OperationError::CannotLeave { .. }))
+            | Error::Undecided { .. }),
+        ) if force => {
             let (leader, _) = client.leader().await.ok_or(refusal)?;
             let Options { credentials, connect_timeout, .. } = &client.retrier.options;
             let leader = Operator::connect(&leader, credentials.as_ref(), 0, *connect_timeout);

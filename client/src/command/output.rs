@@ -32,18 +32,23 @@ pub(crate) enum Format {
 pub(crate) struct Report {
     human: Vec<u8>,
     json: Value,
-    /// Set if there is nothing left to print.
-    pub(super) exit_code: Option<u8>,
+    /// There is nothing left to print.
+    pub(super) is_silent: bool,
+    pub(super) exit_code: u8,
 }
 
 impl Report {
     pub(crate) fn new(human: impl Into<Vec<u8>>, json: Value) -> Self {
-        Self { human: human.into(), json, exit_code: None }
+        Self { human: human.into(), json, is_silent: false, exit_code: 0 }
     }
 
     /// Prints nothing.
     pub(crate) fn silent(exit_code: u8) -> Self {
-        Self { exit_code: Some(exit_code), ..Self::new("", Value::Null) }
+        Self { is_silent: true, exit_code, ..Self::new("", Value::Null) }
+    }
+
+    pub(crate) fn with_exit_code(self, exit_code: u8) -> Self {
+        Self { exit_code, ..self }
     }
 
     /// Reports an applied command. Adds its index, session and sequence number to the JSON object.
@@ -66,12 +71,11 @@ impl Report {
     }
 
     pub(crate) fn of_entry(entry: &CommittedEntry, words: &BTreeMap<u64, String>) -> Self {
-        let (mut line, mut json) = (line_of_entry(entry), entry.to_json());
-        if let Some(words) = words.get(&entry.index) {
-            line = format!("{line} {}", protocol::kv::purpose::text(words.as_bytes()));
+        let (words, mut json) = (words.get(&entry.index), entry.to_json());
+        if let Some(words) = words {
             json["text"] = json!(words);
         }
-        Self::new(line, json)
+        Self::new(line_of_entry(entry, words.map(String::as_str)), json)
     }
 
     pub(crate) fn of_members(members: &[MemberStatus]) -> Self {
@@ -146,15 +150,16 @@ fn add_command_id(object: &mut Value, command_id: CommandId) {
 
 /// Returns index, term, time, session and command. `-` stands for a part that the entry does not
 /// have.
-fn line_of_entry(entry: &CommittedEntry) -> String {
+fn line_of_entry(entry: &CommittedEntry, words: Option<&str>) -> String {
     let mut session = "-".to_owned();
     if entry.session != 0 {
         session = format!("{:016x}", entry.session);
     }
-    let content = if entry.is_command() {
-        quoting::value(&entry.command)
-    } else {
-        format!("({})", entry.kind.name())
+    let content = match words.map(|words| protocol::kv::purpose::text(words.as_bytes())) {
+        Some(words) if entry.is_command() => format!("(binary) {words}"),
+        Some(words) => format!("({}) {words}", entry.kind.name()),
+        None if entry.is_command() => quoting::value(&entry.command),
+        None => format!("({})", entry.kind.name()),
     };
     let (index, term, time) = (entry.index, entry.term, utc(entry.time_ms));
     format!("{index}  {term}  {time:<24}  {session:<16}  {content}")

@@ -179,8 +179,8 @@ async fn ask(
             Ok(Report::new(&result[..], json))
         }
         Verb::Log { from, follow } => log::print(client, common.output, from, follow).await,
-        Verb::Status { all: false } => status::of_one(client, &options).await,
-        Verb::Status { all: true } => status::of_all(client, &options).await,
+        Verb::Status { all: false, check: false } => status::of_one(client, &options).await,
+        Verb::Status { check, .. } => status::of_all(client, &options, check).await,
         Verb::Top { once } => {
             Box::pin(super::top::run(client, &options, common.output, once)).await
         }

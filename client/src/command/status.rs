@@ -75,7 +75,11 @@ pub(super) async fn of_one(client: &Client, options: &Options) -> Result<Report,
     Ok(Report::new(lines_of(&told, &members(client).await), told.to_json()))
 }
 
-pub(super) async fn of_all(client: &Client, options: &Options) -> Result<Report, CliError> {
+pub(super) async fn of_all(
+    client: &Client,
+    options: &Options,
+    is_check: bool,
+) -> Result<Report, CliError> {
     let statuses = client.status_of_all().await;
     if statuses.iter().all(|(_, status)| status.is_err()) {
         return Err(CliError::no_node_answers(statuses));
@@ -91,7 +95,10 @@ pub(super) async fn of_all(client: &Client, options: &Options) -> Result<Report,
     let is_complete = all.iter().all(|(_, told)| told.is_ok());
     let members = if is_complete { Vec::new() } else { members(client).await };
     let json = all.iter().map(|one| json_of_one(one, &members)).collect();
-    Ok(Report::new(table_of_statuses(&all, &members), json))
+    let is_well = |told: &Told| told.is_ready() && told.warnings().next().is_none();
+    let is_faulty = !all.iter().all(|(_, told)| told.as_ref().is_ok_and(is_well));
+    let report = Report::new(table_of_statuses(&all, &members), json);
+    Ok(report.with_exit_code((is_check && is_faulty).into()))
 }
 
 /// Returns the members, for their names. A status without names is better than none.

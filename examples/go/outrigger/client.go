@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log"
 	"net/http"
@@ -67,12 +66,12 @@ func (c *Client) Submit(command []byte) ([]byte, error) {
 	for {
 		session, err := c.currentSession(deadline)
 		if err != nil {
-			return nil, Refused("not sent, no session was opened: " + err.Error())
+			return nil, err
 		}
 		sequence, ackedBelow := session.begin()
 		if sequence > sessionWindow && time.Now().After(deadline) {
 			session.end(sequence, false)
-			return nil, Refused("not sent: too many commands are in progress")
+			return nil, refusal("not sent: too many commands are in progress", false)
 		}
 		reply := c.send(context.Background(), deadline, call{route: "submit", body: command, session: http.Header{
 			"Outrigger-Session":     {session.ID},
@@ -141,7 +140,7 @@ func (c *Client) Watch(ctx context.Context, query []byte, changed func(result []
 
 func (c *Client) query(ctx context.Context, query call) reply {
 	if err := checkSize(query.body); err != nil {
-		return reply{outcome: "refused", detail: err.Error()}
+		return reply{outcome: "refused", detail: err.Error(), isFinal: true}
 	}
 	query.route = "query"
 	reply := c.send(ctx, time.Now().Add(c.timeout()), query)
@@ -202,7 +201,7 @@ func (c *Client) currentSession(deadline time.Time) (*session, error) {
 		}
 		// The request of an earlier command had an earlier deadline.
 		if isOwn || opening.failure.isFinal || time.Until(deadline) < c.timeout()/4 {
-			return nil, errors.New(opening.failure.detail)
+			return nil, refusal("not sent, no session was opened: "+opening.failure.detail, opening.failure.isFinal)
 		}
 	}
 }

@@ -88,7 +88,7 @@ func (r reply) unpack() ([]byte, error) {
 	case "":
 		return r.result, nil
 	case "refused":
-		return nil, Refused(r.detail)
+		return nil, refusal(r.detail, r.isFinal)
 	case "committed", "applied":
 		return nil, Committed(r.detail)
 	}

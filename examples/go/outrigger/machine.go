@@ -202,23 +202,26 @@ func perform(machine Machine, request *request, answer map[string]any) {
 	effect.Attempt = request.Attempt
 	switch result, err := performer.Perform(effect); {
 	case err == nil:
-		answer["result"] = outcomeText(result)
-	case isRefused(err):
+		answer["result"] = encode(toOutcome(result))
+	case isRefused(err) && !errors.Is(err, ErrUnavailable):
 		answer["result"] = encode(nil, err)
 	default:
 		answer["error"] = err.Error()
 	}
 }
 
-func outcomeText(result any) string {
+func toOutcome(result any) ([]byte, error) {
 	if result == nil {
-		return ""
+		return nil, nil
 	}
-	data := toBytes(result)
-	if len(data) > maxDataBytes { // An answer that is too long would count as giving up.
+	data, err := toBytes(result)
+	if err != nil {
+		return nil, fmt.Errorf("done, but %w", err)
+	}
+	if len(data) > maxDataBytes { // The node reports an error for a text that reaches the limit.
 		data = data[:maxDataBytes]
 	}
-	return string(data)
+	return []byte(string([]rune(string(data)))), nil // An outcome is text.
 }
 
 func isRefused(err error) bool { return errors.As(err, new(Refused)) }
@@ -258,21 +261,19 @@ func toResult(result any, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return toBytes(result), nil
+	return toBytes(result)
 }
 
-func toBytes(result any) []byte {
+func toBytes(result any) ([]byte, error) {
 	switch result := result.(type) {
 	case string:
-		return []byte(result)
+		return []byte(result), nil
 	case []byte:
-		return result
+		return result, nil
 	}
 	encoded, err := json.Marshal(result)
-	if err != nil {
-		// For example NaN. It is too late to refuse: the state has changed.
-		fmt.Fprintln(os.Stderr, "the result is not JSON:", err)
-		encoded, _ = json.Marshal(map[string]string{"error": "done, but the result is not JSON: " + err.Error()})
+	if err != nil { // For example NaN.
+		return nil, fmt.Errorf("the result is not JSON: %v", err)
 	}
-	return encoded
+	return encoded, nil
 }

@@ -6,8 +6,34 @@
 //   - [Client] sends commands and queries to the cluster; see docs/http.md.
 package outrigger
 
+import (
+	"errors"
+	"strings"
+)
+
 // Refused means that the command was not applied, and will not be. The text is the reason.
 type Refused string
+
+// ErrUnavailable is the kind of [Refused] for which no node took the command in time. The command may
+// work later. Ask with errors.Is.
+var ErrUnavailable = errors.New("the cluster is unavailable")
+
+// Programs test for the type Refused, and that has only its text.
+const unavailableMark = " (the cluster is unavailable)"
+
+// Is serves errors.Is.
+func (e Refused) Is(target error) bool {
+	return target == ErrUnavailable && strings.HasSuffix(string(e), unavailableMark)
+}
+
+func refusal(reason string, isFinal bool) Refused {
+	if !isFinal {
+		return Refused(reason + unavailableMark)
+	} else if strings.HasSuffix(reason, unavailableMark) { // A program can repeat the text of a client.
+		return Refused(reason + ".")
+	}
+	return Refused(reason)
+}
 
 // Committed means that the command is in the log, but its result is not available. Do not send the
 // command again. If it breaks the program, an operator can still skip it.

@@ -64,7 +64,11 @@ func (r *runner) applyCommand(logged *logEntry) (result []byte, err error) {
 	}
 	entry, changes := r.newEntry(step)
 	entry.Session, r.applying = logged.Session, logged.Index
-	result, err = toResult(r.machine.Apply(logged.Command, entry))
+	value, err := r.machine.Apply(logged.Command, entry)
+	if err == nil {
+		result, err = toBytes(value)
+		require(err == nil, "%v", err) // It is too late to refuse: the state has changed.
+	}
 	entry.changes, r.applying = nil, 0
 	if before != nil && err == nil {
 		if err = r.agenda.reachedLimit(changes); err != nil {

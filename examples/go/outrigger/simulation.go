@@ -80,11 +80,12 @@ func (s *Simulation) Effects() (effects []Effect) {
 func (s *Simulation) Finish(effect Effect, result any, err error) {
 	defer lockSimulations()()
 	outcome := &event{Effect: effect.ID}
+	if err == nil {
+		outcome.Result, err = toOutcome(result)
+	}
 	if err != nil {
 		reason := text(err.Error())
 		outcome.Error = &reason
-	} else {
-		outcome.Result = text(outcomeText(result))
 	}
 	s.runner.applyEvent(s.next(nil, outcome))
 }

@@ -22,6 +22,7 @@ use super::executable::Executable;
 use crate::commands::CommandError;
 use crate::control::pause;
 use crate::supervisor::Programs;
+use crate::sweeper;
 
 /// The last answer begins with this if the program failed.
 pub(super) const FAILURE: &str = "the program fails: ";
@@ -98,6 +99,7 @@ struct Copy<'a> {
 impl Subject {
     pub(super) fn new(programs: Programs, queries: Vec<Bytes>) -> Result<Self, CommandError> {
         let work = tempfile::Builder::new().prefix("outrigger-check-").tempdir()?;
+        sweeper::remove_at_exit(work.path());
         Ok(Self { programs, queries, since: Instant::now(), work })
     }
 

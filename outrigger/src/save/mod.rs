@@ -12,6 +12,7 @@ mod trial;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
@@ -19,7 +20,7 @@ use protocol::client::backups::BackupNote;
 use protocol::client::overview::size_text;
 use protocol::client::schedules::UNNAMED;
 
-use self::output::Output;
+use self::output::{Output, Pipe};
 use self::source::{Source, SourceArgs};
 use crate::commands::{CommandError, invoked_as, print_line};
 
@@ -34,6 +35,10 @@ pub(crate) struct Save {
     /// name for it in the variable `BACKUP_NAME`
     #[arg(long, value_name = "COMMAND", conflicts_with = "file")]
     pipe: Option<String>,
+    /// Stop the command of --pipe if it neither reads nor ends for this time [default: 1h; with
+    /// --every: the interval, and at least 1m]
+    #[arg(long, value_name = "TIME", value_parser = timeout, requires = "pipe", conflicts_with = "file")]
+    pipe_timeout: Option<Duration>,
     /// First load the backup into a new copy of the state machine, and tell the nodes the outcome.
     /// `status` then shows the last good backup
     #[arg(long)]
@@ -66,6 +71,9 @@ pub(crate) struct Save {
     /// For the trial: your program [default: that of the node on this machine]
     #[arg(last = true, value_name = "PROGRAM")]
     program: Vec<String>,
+    /// It must not change when the directory fails.
+    #[arg(skip)]
+    schedule: OnceLock<String>,
 }
 
 /// A backup that is complete.
@@ -79,6 +87,12 @@ fn interval(text: &str) -> Result<Duration, String> {
         humantime::parse_duration(text).map_err(|error| format!("{error}; write 1h or 30m"))?;
     let fits = time.subsec_nanos() == 0 && time <= Duration::from_hours(366 * 24);
     fits.then_some(time).ok_or_else(|| "write whole seconds, and a year at most".to_owned())
+}
+
+fn timeout(text: &str) -> Result<Duration, String> {
+    Some(interval(text)?)
+        .filter(|time| !time.is_zero())
+        .ok_or_else(|| "write 1s or more".to_owned())
 }
 
 pub(crate) fn run(save: &Save) -> Result<ExitCode, CommandError> {
@@ -123,9 +137,11 @@ impl Save {
         // A wrong name must fail before the snapshot, which can take minutes.
         let output = match (file, &self.pipe) {
             (Some(file), _) => Output::open(file),
-            (None, command) => {
-                Ok(Output::Command(command.clone().unwrap_or_default(), name.to_owned()))
-            }
+            (None, command) => Ok(Output::Command(Pipe {
+                line: command.clone().unwrap_or_default(),
+                name: name.to_owned(),
+                timeout: self.pipe_timeout(),
+            })),
         };
         let has_trial = self.trial || self.every.is_some();
         let outcome = output.map_err(failed).and_then(|mut output| {
@@ -158,13 +174,23 @@ impl Save {
                 Err(error) => Err(error.to_string()),
             };
             let note = BackupNote { outcome: told, every_s: self.every.map(|it| it.as_secs()) };
-            source.tell(&self.schedule(), &note);
+            source.tell(self.schedule(), &note);
         }
         outcome
     }
 
-    /// Returns the name of the schedule. It holds no command, because that can hold a password.
-    fn schedule(&self) -> String {
+    fn pipe_timeout(&self) -> Duration {
+        let every = self.every.filter(|every| !every.is_zero());
+        let default = every.map_or(Duration::from_hours(1), |it| it.max(Duration::from_mins(1)));
+        self.pipe_timeout.unwrap_or(default)
+    }
+
+    fn schedule(&self) -> &str {
+        self.schedule.get_or_init(|| self.name_of_schedule())
+    }
+
+    /// The name holds no command, because that can hold a password.
+    fn name_of_schedule(&self) -> String {
         if self.every.is_none() {
             return UNNAMED.to_owned();
         }

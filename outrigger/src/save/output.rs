@@ -1,13 +1,19 @@
 //! Where a backup goes.
 
+use std::env;
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::time::Duration;
 
+use raft_client::command::upload;
 use tempfile::NamedTempFile;
+use tokio::process::Command;
+
+use crate::commands::runtime;
+use crate::sweeper;
 
 const STANDARD_OUTPUT: [&str; 4] = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"];
 /// The name of a backup begins with this until it is complete.
@@ -20,8 +26,15 @@ pub(super) enum Output {
     Stream(File),
     /// It gets its name when it is complete. Only this user can read it.
     File(PathBuf),
-    /// A line for the shell, and a name for the backup.
-    Command(String, String),
+    Command(Pipe),
+}
+
+pub(super) struct Pipe {
+    /// For the shell.
+    pub(super) line: String,
+    /// Of the backup.
+    pub(super) name: String,
+    pub(super) timeout: Duration,
 }
 
 impl Output {
@@ -47,10 +60,12 @@ impl Output {
 
     /// Returns an empty file for [`Output::deliver`].
     pub(super) fn new_copy(&self) -> io::Result<NamedTempFile> {
-        match self {
+        let copy = match self {
             Self::File(path) => NamedTempFile::with_prefix_in(PARTIAL, directory_of(path)),
-            Self::Stream(_) | Self::Command(..) => NamedTempFile::with_prefix(PARTIAL),
-        }
+            Self::Stream(_) | Self::Command(_) => NamedTempFile::with_prefix(PARTIAL),
+        }?;
+        sweeper::remove_at_exit(copy.path());
+        Ok(copy)
     }
 
     /// Returns where the copy is kept, if it is.
@@ -71,24 +86,30 @@ impl Output {
                 // A directory for backups may not be readable.
                 File::open(directory_of(path)).map_or(Ok(()), |directory| directory.sync_all())
             }
-            Self::Command(line, name) => {
-                let start = |shell: &[&str]| {
-                    let mut command = Command::new(shell[0]);
-                    command.args(&shell[1..]).args(["-c", line]).env("BACKUP_NAME", &*name);
-                    command.env_remove("OUTRIGGER_TOKEN").stdin(Stdio::piped()).spawn()
-                };
-                let mut bytes = copy.reopen()?;
-                // Plain `sh` hides a failure before the last `|`.
-                let mut child = start(&["bash", "-o", "pipefail"]).or_else(|_| start(&["sh"]))?;
-                let sent = child.stdin.take().map(|mut input| io::copy(&mut bytes, &mut input));
-                match (child.wait()?, sent) {
-                    (end, _) if !end.success() => {
-                        Err(io::Error::other(format!("it ended with {end}")))
-                    }
-                    (_, Some(Ok(_))) => Ok(()),
-                    (_, _) => Err(io::Error::other("it has not read the whole backup")),
-                }
+            Self::Command(pipe) => pipe.send(copy.reopen()?),
+        }
+    }
+}
+
+impl Pipe {
+    fn send(&self, backup: File) -> io::Result<()> {
+        let paths = env::var_os("PATH").unwrap_or_default();
+        let has_bash = env::split_paths(&paths).any(|path| path.join("bash").is_file());
+        // Plain `sh` hides a failure before the last `|`.
+        let shell: &[_] = if has_bash { &["bash", "-o", "pipefail"] } else { &["sh"] };
+        let words: Vec<_> = [shell, &["-c", &self.line]].concat().iter().map(Into::into).collect();
+        let set_up = |command: &mut Command| {
+            command.env("BACKUP_NAME", &self.name).env_remove("OUTRIGGER_TOKEN");
+        };
+        match runtime()?.block_on(upload(backup, &words, set_up, self.timeout)) {
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                Err(io::Error::other(format!(
+                    "it was stopped, because it had neither read nor ended for {}. If it needs more \
+                 time, raise --pipe-timeout",
+                    humantime::format_duration(self.timeout)
+                )))
             }
+            sent => sent,
         }
     }
 }

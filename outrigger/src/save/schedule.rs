@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
+use protocol::client::schedules::safe_name;
 use raft::snapshots::storage::SnapshotReader;
 use raft::wal::RealDisk;
 
@@ -56,6 +57,13 @@ pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError
                     delete_oldest(directory, &file, save.keep as usize);
                 }
                 every.saturating_sub(began.elapsed())
+            }
+            Err(CommandError::Failed(reason)) if is_first => {
+                return Err(CommandError::Failed(format!(
+                    "{reason}\nIf you change the command or the place, end the warning of the nodes: \
+                     outrigger save --forget '{}'",
+                    safe_name(save.schedule())
+                )));
             }
             Err(error) if is_first => return Err(error),
             Err(error) => {

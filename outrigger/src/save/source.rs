@@ -15,7 +15,7 @@ use protocol::token::{MalformedToken, Token};
 use protocol::wire::MAX_DEADLINE;
 use raft::snapshots::storage;
 use raft::wal::RealDisk;
-use raft_client::{Client, Credentials, Endpoint, KeyFile, Options};
+use raft_client::{Client, Credentials, Endpoint, KeyFile, NodeStatus, Options};
 
 use crate::commands::{ClusterArgs, CommandError, runtime};
 use crate::control::{ControlError, Description, NodeDescription};
@@ -24,6 +24,12 @@ use crate::maintenance::{client_at, take_snapshot};
 
 const NO_NODE_HERE: &str = "no node of this user runs on this machine. From another machine, add \
     --endpoints HOST:6004, and set OUTRIGGER_TOKEN to a token of `outrigger token admin`";
+const NO_LEADER: &str = "no leader answers, so the newest state is not known. Start the missing \
+    nodes; `outrigger status --all` shows them. If most nodes are lost for good, save what a running \
+    node has with --stale, or stop it and begin a new cluster with its directory: outrigger node \
+    NEW_DIR --load OLD_DIR";
+const NO_ANSWER: &str = "no node answers. Check that the nodes run, and that the endpoints and the \
+    token are right";
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 #[derive(Args, Debug)]
@@ -127,17 +133,16 @@ impl Source {
             let Some(wanted) = leaders.max_by_key(|it| it.term).map(|it| it.commit_index) else {
                 // A node that has committed more knows more.
                 let best = nodes.into_iter().max_by_key(|(_, status)| status.commit_index);
-                let Some((endpoint, status)) = best.filter(|_| may_be_stale) else {
-                    return Err(no_leader(reasons));
+                let (endpoint, status) = match best {
+                    Some(node) if may_be_stale => node,
+                    Some(_) => return Err(advise(NO_LEADER, &reasons)),
+                    None => return Err(advise(NO_ANSWER, &reasons)),
                 };
                 let failed = |error| CommandError::Failed(format!("{}: {error}", status.name));
                 let node = self.operator(&endpoint).await.map_err(failed)?;
-                let index = node.call(&Request::StaleSnapshot, MAX_DEADLINE).await.map_err(failed)?;
-                drop(writeln!(
-                    io::stderr(),
-                    "warning: this state is possibly old. {} has no leader, and may lack acknowledged writes.",
-                    status.name
-                ));
+                let index =
+                    node.call(&Request::StaleSnapshot, MAX_DEADLINE).await.map_err(failed)?;
+                warn_of_age(&status, index);
                 return Ok(Snapshot { index, endpoint });
             };
             nodes.retain(|(endpoint, _)| self.local.is_none() || self.node_at(endpoint).is_some());
@@ -231,11 +236,21 @@ impl Source {
     }
 }
 
-fn no_leader(reasons: Vec<String>) -> CommandError {
-    let advice = "no leader answers, so the newest state is not known. Start the missing nodes; \
-        `outrigger status --all` shows them. If most nodes are lost for good, save what a running node has with --stale, \
-        or stop it and begin a new cluster with its directory: outrigger node NEW_DIR --load OLD_DIR";
-    CommandError::Failed([vec![advice.to_owned()], reasons].concat().join("\n"))
+fn warn_of_age(NodeStatus { name, last_index, .. }: &NodeStatus, index: u64) {
+    let mut text = format!(
+        "warning: this state is possibly old. {name} has no leader, and may lack acknowledged writes.\n"
+    );
+    if index < *last_index {
+        text = format!(
+            "{text}warning: it ends at entry {index}, but the log of {name} goes on to {last_index}. To keep \
+             those entries too, stop {name} and begin with its directory: outrigger node NEW_DIR --load OLD_DIR\n"
+        );
+    }
+    drop(io::stderr().write_all(text.as_bytes()));
+}
+
+fn advise(advice: &str, reasons: &[String]) -> CommandError {
+    CommandError::Failed(format!("{advice}\n{}", reasons.join("\n")).trim_end().to_owned())
 }
 
 impl Snapshot {

@@ -15,6 +15,7 @@ use crate::commands::runtime;
 use crate::control::pause;
 use crate::maintenance::trial::Trial;
 use crate::supervisor::this_executable;
+use crate::sweeper;
 
 const START_LIMIT: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -48,6 +49,7 @@ pub(super) fn load(
     command.extend((!program.is_empty()).then(|| "--versions=false".into()));
     let directory = tempfile::Builder::new().prefix("outrigger-trial-").tempdir();
     let directory = directory.map_err(|error| text(&error))?;
+    sweeper::remove_at_exit(directory.path());
     let mut process = Process::start(&command, directory.path(), program, working_directory)
         .map_err(|error| text(&error))?;
 

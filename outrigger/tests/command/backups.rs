@@ -4,8 +4,10 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{expect_outputs, fail, is_installed, outrigger, succeed};
+use crate::harness::command::{expect_outputs, fail, is_alive, is_installed, outrigger, succeed};
 use crate::harness::ports::RAFT;
 use crate::harness::wait::wait_until;
 
@@ -93,4 +95,50 @@ fn slow_backup_that_the_program_cannot_load_does_not_count() {
     assert!(!fs::exists(&bad).unwrap() && fs::exists(bad + ".untried").unwrap());
     let status = cluster.client(&["status"]);
     assert!(status.contains(&format!("saved to {good}")) && status.contains("fails its trial"));
+}
+
+#[test]
+fn upload_counts_only_if_it_has_read_everything_and_ended() {
+    let cluster = Cluster::started(&["--nodes", "1"]);
+    let hangs = "cat > /dev/null; setsid sleep 300 & echo $! > daemon; wait";
+    let late = "{ sleep 0.3; cat > late; } <&0 &";
+    expect_outputs(
+        cluster.root(),
+        &[
+            (&format!("outrigger save --data data --pipe-timeout 2s --pipe '{hangs}'"), "for 2s"),
+            ("kill -0 $(cat daemon) || echo gone", "gone"),
+            ("outrigger save --data data --pipe true", "has not read the whole backup"),
+            ("outrigger save --data data --pipe 'cat > /dev/null; setsid -f sleep 300'", "Saved"),
+            (&format!("outrigger save --data data --pipe '{late}'"), "Saved"),
+            ("outrigger raft snapshot inspect late && echo whole", "whole"),
+            ("outrigger save --data data --pipe-timeout 0s --pipe cat", "1s or more"),
+        ],
+    );
+}
+
+#[test]
+fn killed_command_leaves_no_process_and_no_temporary_file() {
+    let cluster = Cluster::started(&["--nodes", "1"]);
+    let (temporary, data, file) = (cluster.path("tmp"), cluster.data(), cluster.path("pid"));
+    fs::create_dir(&temporary).unwrap();
+    let upload = format!("setsid sleep 300 & echo $! > {file}; wait");
+    let program = format!("echo $$ > {file}; cat > /dev/null");
+    for (words, signal) in [
+        (&["save", "--data", &data, "--pipe", &upload][..], Signal::TERM),
+        (
+            &["save", "--data", &data, "--trial", "--pipe", "cat", "--", "sh", "-c", &program],
+            Signal::KILL,
+        ),
+        (&["check", "--commands", "Cargo.toml", "--", "sh", "-c", &program], Signal::TERM),
+    ] {
+        fs::write(&file, "").unwrap();
+        let started = || fs::read_to_string(&file).unwrap().trim().parse().ok();
+        let mut command = outrigger().args(words).env("TMPDIR", &temporary).spawn().unwrap();
+        wait_until("it has started a process", || started().is_some());
+        assert_ne!(fs::read_dir(&temporary).unwrap().count(), 0, "{words:?}");
+        kill_process(Pid::from_child(&command), signal).unwrap();
+        command.wait().unwrap();
+        wait_until("that process ends", || started().is_some_and(|pid| !is_alive(pid)));
+        wait_until("the files are gone", || fs::read_dir(&temporary).unwrap().count() == 0);
+    }
 }

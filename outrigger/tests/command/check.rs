@@ -169,13 +169,17 @@ fn type_that_the_helper_file_does_not_support_fails() {
     if !is_installed("python3") {
         return;
     }
-    for (body, expected) in [("self.state = {1}", "set in self.state"), ("return {1}", "not JSON")]
-    {
+    let released = r#"return {"error": "done, but the result is not JSON: set"}"#;
+    for (body, verdict, expected) in [
+        ("self.state = {1}", "unsupported type", "set in self.state"),
+        ("return {1}", "fails", "the result is not JSON"),
+        (released, "unsupported type", "not JSON"),
+    ] {
         let program = format!(
             "from outrigger import *\nclass M(Machine):\n def apply(self, *_): {body}\nrun(M())"
         );
         let (passed, text) =
             check("a\n", &["env", "PYTHONPATH=examples/python", "python3", "-c", &program]);
-        assert!(!passed && text.contains("unsupported type") && text.contains(expected), "{text}");
+        assert!(!passed && text.contains(verdict) && text.contains(expected), "{text}");
     }
 }

@@ -9,7 +9,7 @@ use crate::harness::wait::wait_until;
 
 const HELPER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/outrigger.py");
 /// An effect appends a line to the file `sent`. It fails while the file `down` exists.
-const PROGRAM: &str = r#"import os, sys, threading
+const PROGRAM: &str = r#"import os, subprocess, sys, threading, time
 from outrigger import Machine, Refused, run
 
 class Mailer(Machine):
@@ -28,8 +28,16 @@ class Mailer(Machine):
     def perform(self, effect):
         os.chdir(sys.argv[1])
         if effect.name == "hang":
+            daemon = subprocess.Popen(["sleep", "300"], start_new_session=True, stdin=subprocess.DEVNULL)
+            print(daemon.pid, file=open("daemons", "a"), flush=True)
             print(os.getpid(), file=open("hangs", "a"), flush=True)
             threading.Event().wait()
+        if effect.name == "leave":
+            print(subprocess.Popen(["sleep", "300"]).pid, file=open("left", "a"), flush=True)
+            raise TimeoutError("too slow")
+        if effect.name == "slow":
+            print(effect.id, file=open("begun", "a"), flush=True)
+            time.sleep(1.5)
         if effect.name == "exit":
             os._exit(3)
         if effect.name == "never":
@@ -131,8 +139,9 @@ fn effect_that_hangs_ends_or_gives_up_stops_no_other_and_leaves_no_process() {
     wait_until("a second effect hangs", || lines(&cluster, "hangs").len() == 2);
     cluster.control(&["kill", "1", "state-machine"]);
     wait_until("it is tried again", || lines(&cluster, "hangs").len() == 3);
+    assert!(!is_alive(lines(&cluster, "daemons")[1].parse().unwrap()));
     cluster.control(&["stop"]);
-    for pid in lines(&cluster, "hangs") {
+    for pid in [lines(&cluster, "hangs"), lines(&cluster, "daemons")].concat() {
         wait_until("its process ends", || !is_alive(pid.parse().unwrap()));
     }
 }
@@ -144,7 +153,31 @@ fn slow_effect_that_hangs_is_killed_after_its_time() {
     cluster.client(&["submit", "do hang 1"]);
     cluster.until_told(&["effects"], "no answer to perform within 15 s");
     wait_until("it is tried again", || lines(&cluster, "hangs").len() == 2);
-    assert!(!is_alive(lines(&cluster, "hangs")[0].parse().unwrap()));
+    for file in ["hangs", "daemons"] {
+        assert!(!is_alive(lines(&cluster, file)[0].parse().unwrap()), "{file}");
+    }
+}
+
+#[test]
+fn process_of_a_failed_attempt_does_not_run_beside_the_next() {
+    let Some(cluster) = start(&["--nodes", "1"]) else { return };
+    cluster.client(&["submit", "do leave 1"]);
+    wait_until("it is tried again", || lines(&cluster, "left").len() > 1);
+    assert!(!is_alive(lines(&cluster, "left")[0].parse().unwrap()));
+}
+
+#[test]
+fn slow_planned_change_of_the_leader_repeats_no_effect() {
+    let Some(cluster) = start(&[]) else { return };
+    cluster.make_leader(1);
+    let changes: [&[&str]; 2] = [&["transfer", "node2"], &["stop", "2"]];
+    for (done, change) in changes.into_iter().enumerate() {
+        cluster.client(&["submit", "do slow 1"]);
+        wait_until("the effect runs", || lines(&cluster, "begun").len() > done);
+        cluster.control(change);
+        cluster.until_told(&["effects"], "Effects: none waiting\n");
+        assert_eq!(lines(&cluster, "begun").len(), done + 1, "{change:?}");
+    }
 }
 
 #[test]

@@ -36,6 +36,7 @@ fn key_with_a_ttl_ends_and_a_watch_by_http_sees_it() {
         cluster.root(),
         &[
             ("outrigger --data data put --ttl 1h k v", "Success! Set \"k\" to: \"v\" (for 1h)"),
+            ("outrigger --data data log", "(binary) PUT k v; EXPIRE k 3600000 ms"),
             ("outrigger --data data put k v --ttl 1h", "--ttl is stored as a part of the value"),
             ("outrigger --data data get k", "v --ttl 1h"),
             ("outrigger --data data put --ttl 30 k v", "write a unit"),
@@ -43,6 +44,28 @@ fn key_with_a_ttl_ends_and_a_watch_by_http_sees_it() {
             ("outrigger --data data effects", "has no effects"),
         ],
     );
+}
+
+#[test]
+fn edit_keeps_the_time_to_live_and_refuses_a_key_that_has_changed() {
+    let cluster = Cluster::started(&["--nodes", "1"]);
+    let edit = |key: &str, index: &str| {
+        let body = format!(r#"{{"op":"edit","key":"{key}","value":"new","index":{index}}}"#);
+        ask(&cluster, 1, "POST /v1/kv", &["Content-Type: application/json"], &body)
+    };
+    for (key, parameters, expires) in [("plain", "", false), ("timed", "?ttl_ms=3600000", true)] {
+        let put = ask(&cluster, 1, &format!("PUT /v1/kv/{key}{parameters}"), &[], "old");
+        let index = &put.headers["outrigger-index"];
+        let expires = format!(r#""expires":{expires}"#);
+        assert!(edit(key, index).body.contains(&expires));
+        let again = edit(key, index);
+        assert!((400..500).contains(&again.status), "{}", again.body);
+        let now = ask(&cluster, 1, &format!("GET /v1/kv/{key}"), &[], "");
+        assert_eq!(now.body, "new");
+        assert!(edit(key, now.headers["etag"].trim_matches('"')).body.contains(&expires));
+    }
+    let log = cluster.client(&["log"]);
+    assert!(log.contains("(binary) etcd txn [put timed new"), "{log}");
 }
 
 #[test]

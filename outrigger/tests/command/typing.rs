@@ -14,6 +14,9 @@ fn commands_take_any_bytes_and_options_anywhere() {
         ("outrigger get --data=data k", "use --help"),
         ("outrigger --data data put k curl --data x", r#"to: "curl --data x""#),
         ("outrigger put k --data data v", r#"to: "v""#),
+        ("outrigger query --data /no/such/dir GET k", "/no/such/dir"),
+        ("outrigger query --data /no/such/dir GET k 2>/dev/null; echo $?", "4"),
+        ("OUTRIGGER_ENDPOINTS_FILE=data/endpoints outrigger put k v --data typo", "has no cluster"),
         ("outrigger --endpoints-file data/endpoints put k a --data data", r#"to: "a --data data""#),
         (
             "OUTRIGGER_ENDPOINTS_FILE=data/endpoints outrigger put k a --data data b",
@@ -71,7 +74,7 @@ fn state_is_saved_through_a_pipe_and_text_mode_is_named() {
         ("outrigger save f --data data", "cannot save to f: it exists"),
         ("outrigger save g --endpoints a:6004", "set OUTRIGGER_TOKEN"),
         ("outrigger --endpoints a:6004 save g", "write the command first"),
-        ("outrigger stop 1 --data data; outrigger save g --data data", "--load OLD_DIR"),
+        ("outrigger stop 1 --data data; outrigger save g --data data", "no node answers"),
     ];
     expect_outputs(root, &cases);
     copy.start(&["--nodes", "1", "--load", root.join("piped").to_str().unwrap()]);

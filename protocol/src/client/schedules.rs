@@ -60,9 +60,13 @@ impl Schedules {
                     "it knows {MAX_SCHEDULES} schedules already. End one with `outrigger save --forget NAME`"
                 ));
             }
-            // It is the schedule of an earlier release, which has got a name by its upgrade.
+            // It is the schedule of an earlier release, which has got a name by its upgrade. In doubt,
+            // a warning stays.
+            let is_same =
+                |old: &Backups| old.every_s == note.every_s && old.warning(now_ms).is_none();
             if note.every_s.is_some()
-                && self.0.get(UNNAMED).is_some_and(|it| it.every_s == note.every_s)
+                && note.outcome.is_ok()
+                && self.0.get(UNNAMED).is_some_and(is_same)
             {
                 self.0.remove(UNNAMED);
             }
@@ -155,8 +159,11 @@ mod tests {
         old.note(good(60), 1_000);
         let mut schedules: Schedules = serde_json::from_value(serde_json::json!(old)).unwrap();
         assert_eq!(schedules.warnings(900_000).count(), 1);
-        schedules.note("a\"\n", good(60), 900_000).unwrap();
-        assert_eq!(schedules.lines(900_000), ["a__: 0 s ago, entry 7"]);
+        let mut late = schedules.clone();
+        late.note("another", good(60), 900_000).unwrap();
+        assert_eq!(late.warnings(900_000).count(), 1);
+        schedules.note("a\"\n", good(60), 60_000).unwrap();
+        assert_eq!(schedules.lines(60_000), ["a__: 0 s ago, entry 7"]);
         let json = serde_json::json!(schedules);
         assert_eq!(serde_json::from_value::<Backups>(json.clone()).unwrap(), schedules.summary());
         assert_eq!(serde_json::from_value::<Schedules>(json).unwrap(), schedules);

@@ -51,8 +51,13 @@ impl fmt::Display for Command {
                 .write_str(&operations.iter().map(Self::to_string).collect::<Vec<_>>().join("; "));
         }
         let verb = self.verb().usage.split(' ').next().unwrap_or_default();
-        let last =
-            if let Self::Incr { by, .. } = self { by.to_string() } else { text(self.value()) };
+        let last = if let Self::Incr { by, .. } = self {
+            by.to_string()
+        } else if let Self::Expire { ttl_ms, .. } = self {
+            format!("{ttl_ms} ms")
+        } else {
+            text(self.value())
+        };
         f.write_str(format!("{verb} {} {last}", text(self.key())).trim_end())
     }
 }
@@ -120,7 +125,7 @@ mod tests {
         for (command, text, needs_room) in [
             (Command::Del { key: b"\xff"[..].into() }, r"DEL \xff", false),
             (Command::Incr { key: "a".into(), by: -2 }, "INCR a -2", true),
-            (Command::put_with_ttl("a".into(), "1".into(), 5), "PUT a 1; EXPIRE a", true),
+            (Command::put_with_ttl("a".into(), "1".into(), 5), "PUT a 1; EXPIRE a 5 ms", true),
             (etcd(txn(delete.into()).into()), "etcd txn [del a up to b]", false),
             (etcd(txn(nested).into()), r"etcd txn [txn [put a ü\u{1b}]]", true),
             (etcd(LeaseKeepAliveRequest { id: 26 }.into()), "etcd lease keep-alive 1a", false),

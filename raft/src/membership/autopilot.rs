@@ -152,7 +152,8 @@ impl Autopilot {
         now: u64,
     ) -> LeaveAnswer {
         if status.membership.contains(node) && self.situation(status, now).is_reachable(node) {
-            // It would not learn that it has left, and join again.
+            // It would not learn that it has left, and join again. An earlier request must not act.
+            self.leave_requests.remove(&node);
             let reason = "it still answers the leader. Stop it, or let the node itself leave";
             return LeaveAnswer::Refused { reason: reason.to_owned() };
         }
@@ -416,6 +417,11 @@ mod tests {
                 other => panic!("{voters:?} without {node}: {other:?}"),
             }
         }
+        let (mut autopilot, all) = (Autopilot::new(POLICY), membership(&[1, 2, 3], &[]));
+        autopilot.remove(NodeId(3), true, &status(all.clone(), &[3]), 0);
+        let answer = autopilot.remove(NodeId(3), true, &status(all.clone(), &[]), 1);
+        assert!(matches!(answer, LeaveAnswer::Refused { .. }), "it has come back");
+        assert_eq!(autopilot.next_change(&status(all, &[]), POLICY.settle_ticks), None);
         let third = decide(&[1, 2, 3], membership(&[1, 2], &[3]), &[3]);
         assert_eq!(third, Some(membership(&[1, 2, 3], &[])));
     }

@@ -25,7 +25,7 @@ use crate::pipeline::digest_entries::{EntriesEvent, Order};
 pub const LEAVE_REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A refusal is final after this time. Until then, other nodes that leave may change it.
-const REFUSAL_FINAL_AFTER: Duration = Duration::from_secs(2);
+pub(super) const REFUSAL_FINAL_AFTER: Duration = Duration::from_secs(2);
 const GOSSIP_LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// After leaving, the node waits at most this long for its callers and the member daemon.
 const CALLERS_TIMEOUT: Duration = Duration::from_secs(3);

@@ -44,7 +44,7 @@ impl CommandLine {
         static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
         let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
         let lock = lock::acquire(&self.lock)?;
-        let process = ChildProcess::start(&self.command, socket)?;
+        let process = ChildProcess::start(&self.command, socket, lock::mark(&self.lock))?;
         let pid = process.child.id().to_string();
         lock::record(lock, &process.child)?;
         let program = self.command.first().map(|program| program.display().to_string());
@@ -69,6 +69,7 @@ impl ChildProcess {
     pub(super) fn start(
         command: &[OsString],
         socket: Option<&Path>,
+        mark: Option<String>,
     ) -> Result<ChildProcess, ProgramError> {
         let (program, arguments) = command.split_first().expect("the settings require a program");
         let cannot_start = |source| ProgramError::CannotStart {
@@ -82,6 +83,7 @@ impl ChildProcess {
             .args(arguments)
             .envs(socket.map(|path| (SOCKET_VARIABLE, path)))
             .env(PROGRAM_VARIABLE, "1")
+            .envs(mark.map(|mark| (lock::MARK_VARIABLE, mark)))
             // Sets have the same order on all nodes. The helper file would start Python again for it.
             .env("PYTHONHASHSEED", std::env::var_os("PYTHONHASHSEED").unwrap_or_else(|| "0".into()))
             .env_remove(SUPERVISOR_VARIABLE)

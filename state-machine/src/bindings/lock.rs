@@ -7,6 +7,9 @@
 //! A daemon that the program has started can inherit the lock, too. It has its own session and
 //! its own standard input, and is no part of the program. It keeps the old file, and the next copy
 //! gets a new one.
+//!
+//! An effect may leave no daemon behind, because that could still act beside the next attempt. Its
+//! descendants are known by a variable that they inherit.
 
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Write};
@@ -14,7 +17,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Child;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::event::PollFlags;
 use rustix::io::{Errno, FdFlags};
@@ -26,12 +29,15 @@ use super::processes::{Seen, wait_for};
 
 /// Name of the locked file, in the directory of a state machine.
 pub(crate) const LOCK_FILE: &str = "program.lock";
+pub(super) const MARK_VARIABLE: &str = "STARTED_BY_OUTRIGGER_IN";
 
 const DOING: &str = "lock the program's directory";
 const HIDDEN: &str = "a process that this user cannot inspect holds program.lock. It may be an \
     earlier copy of the program: end it. If it is not, delete the file";
 /// Longest wait for the end of a killed process.
 const KILL_WAIT: Duration = Duration::from_secs(1);
+/// A process can start another one just before it dies.
+const KILL_ROUNDS: usize = 10;
 
 /// Returns the locked file. Each process that starts while it is open inherits it.
 pub(super) fn acquire(path: &Path) -> Result<File, ProgramError> {
@@ -64,6 +70,38 @@ pub(super) fn end_holder(path: &Path) {
     {
         // The next `acquire` tries again, and reports an error.
         let _ = holders.iter().try_for_each(kill);
+    }
+}
+
+/// Names the directory of a lock. Its path could be the same in another container, and its inode
+/// that of a deleted one.
+pub(super) fn mark(path: &Path) -> Option<String> {
+    let directory = path.parent()?.metadata().ok()?;
+    let birth = directory.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    Some(format!(
+        "{}:{}:{}",
+        directory.dev(),
+        directory.ino(),
+        birth.unwrap_or_default().as_nanos()
+    ))
+}
+
+/// Returns all that was started under this lock, also daemons, unless they have cleared their environment.
+pub(super) fn descendants(path: &Path) -> Vec<Seen> {
+    let Some(mark) = mark(path) else { return Vec::new() };
+    let mark = format!("{MARK_VARIABLE}={mark}");
+    let is_marked = |process: &Seen| {
+        let variables = fs::read(process.file("environ")).unwrap_or_default();
+        variables.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
+    };
+    Seen::all().filter(is_marked).collect()
+}
+
+pub(super) fn end_descendants(path: &Path) {
+    for _ in 0..KILL_ROUNDS {
+        if descendants(path).iter().filter(|it| kill_quietly(it) == Ok(true)).count() == 0 {
+            return;
+        }
     }
 }
 
@@ -120,17 +158,25 @@ fn holds(process: &Seen, lock: &Metadata) -> bool {
 }
 
 fn kill(process: &Seen) -> Result<(), Errno> {
+    if kill_quietly(process)? {
+        warn!(pid = process.id, "killed a process of an earlier copy of the program");
+    }
+    Ok(())
+}
+
+/// Returns whether the process was still there.
+fn kill_quietly(process: &Seen) -> Result<bool, Errno> {
     let id = Pid::from_raw(process.id.cast_signed()).ok_or(Errno::INVAL)?;
     let killed = pidfd_open(id, PidfdFlags::empty()).and_then(|handle| {
         // From here on, the handle names one process, even if its id is reused.
-        if Seen::with_id(process.id) == Some(*process) {
+        let is_there = Seen::with_id(process.id).is_some_and(|it| it.start == process.start);
+        if is_there {
             pidfd_send_signal(&handle, Signal::KILL)?;
-            warn!(pid = process.id, "killed a process of an earlier copy of the program");
             wait_for(handle.as_fd(), PollFlags::IN, KILL_WAIT);
         }
-        Ok(())
+        Ok(is_there)
     });
-    if killed == Err(Errno::SRCH) { Ok(()) } else { killed }
+    if killed == Err(Errno::SRCH) { Ok(false) } else { killed }
 }
 
 #[cfg(test)]

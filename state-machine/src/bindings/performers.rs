@@ -2,13 +2,14 @@
 //!
 //! Each process has one effect at a time. So a program needs no threads, and an effect that hangs
 //! can be killed alone. Processes are started when they are needed, and end when they are not.
+//! All that a process has started ends with it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use protocol::machine::agenda::{Attempt, Effect, MAX_RUNNING_EFFECTS};
 use protocol::machine::versions::Version;
@@ -21,6 +22,8 @@ use crate::machine::{Machine, MachineError, failed_attempt};
 
 /// A process ends after this time without an effect.
 const IDLE_LIMIT: Duration = Duration::from_mins(1);
+/// Time for idle processes to end by themselves at a stop.
+const STOP_LIMIT: Duration = Duration::from_secs(2);
 
 /// Prepares a version of the program in a directory.
 type Open<L> = dyn Fn(&Path, Option<Version>) -> Result<Program<L>, String> + Send + Sync;
@@ -36,6 +39,8 @@ pub(crate) struct Performers<L: Launcher> {
 struct Slot {
     jobs: SyncSender<Job>,
     is_busy: Arc<AtomicBool>,
+    /// Disconnected when the thread has ended.
+    thread: Receiver<()>,
 }
 
 struct Job {
@@ -58,7 +63,9 @@ impl<L: Launcher> Performers<L> {
     }
 
     fn kill(&self, number: usize) {
-        lock::end_holder(&self.directory.join(number.to_string()).join(LOCK_FILE));
+        let lock = self.directory.join(number.to_string()).join(LOCK_FILE);
+        lock::end_descendants(&lock);
+        lock::end_holder(&lock);
     }
 
     /// The first free slot, so that the processes of the later ones can end.
@@ -69,9 +76,13 @@ impl<L: Launcher> Performers<L> {
             let ((jobs, queue), is_busy) = (mpsc::sync_channel(1), Arc::default());
             let (open, flag) = (Arc::clone(&self.open), Arc::clone(&is_busy));
             let directory = self.directory.join(number.to_string());
-            spawn("effects", move || work(&queue, &flag, &directory, &*open))
-                .map_err(|error| error.to_string())?;
-            self.slots.push(Slot { jobs, is_busy });
+            let (runs, thread) = mpsc::sync_channel(0);
+            spawn("effects", move || {
+                work(&queue, &flag, &directory, &*open);
+                drop(runs);
+            })
+            .map_err(|error| error.to_string())?;
+            self.slots.push(Slot { jobs, is_busy, thread });
         }
         Ok(&self.slots[number])
     }
@@ -100,24 +111,41 @@ impl<L: Launcher> Performer for Performers<L> {
 /// An idle process ends with its input. A busy one would not notice.
 impl<L: Launcher> Drop for Performers<L> {
     fn drop(&mut self) {
-        for (number, slot) in self.slots.iter().enumerate() {
+        let (end, mut threads) = (Instant::now() + STOP_LIMIT, Vec::new());
+        for (number, slot) in std::mem::take(&mut self.slots).into_iter().enumerate() {
             if slot.is_busy.load(Ordering::Acquire) {
                 self.kill(number);
             }
+            threads.push(slot.thread);
+        }
+        for (number, thread) in threads.into_iter().enumerate() {
+            let _ = thread.recv_timeout(end.saturating_duration_since(Instant::now()));
+            self.kill(number);
         }
     }
 }
 
 fn work<L: Launcher>(jobs: &Receiver<Job>, is_busy: &AtomicBool, directory: &Path, open: &Open<L>) {
-    let mut process = None;
+    let (mut process, lock) = (None, directory.join(LOCK_FILE));
     loop {
         match jobs.recv_timeout(IDLE_LIMIT) {
             Ok(job) => {
                 let attempt = attempt(&mut process, &job, directory, open);
+                // What a failed attempt has left must not run beside the next one.
+                if matches!(attempt, Ok(Attempt::Failed(_))) && lock::descendants(&lock).len() > 1 {
+                    process = None;
+                }
+                if process.is_none() {
+                    lock::end_descendants(&lock);
+                }
                 is_busy.store(false, Ordering::Release);
                 drop(job.end.send(attempt.unwrap_or_else(Attempt::Failed)));
             }
-            Err(RecvTimeoutError::Timeout) => process = None,
+            Err(RecvTimeoutError::Timeout) => {
+                if process.take().map(drop).is_some() {
+                    lock::end_descendants(&lock);
+                }
+            }
             Err(RecvTimeoutError::Disconnected) => return,
         }
     }
@@ -134,6 +162,7 @@ fn attempt<L: Launcher>(
     let mut program = if let Some(program) = kept {
         program
     } else {
+        lock::end_descendants(&directory.join(LOCK_FILE));
         // A durable program has opened its files there.
         drop(fs::remove_dir_all(directory.join("program")));
         let mut program = open(directory, job.version)?;

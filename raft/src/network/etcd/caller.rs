@@ -134,7 +134,7 @@ impl Caller {
         Ok(self.read(source, HistoryRequest::default()).await?.revision)
     }
 
-    /// No later answer of this node has a lower revision.
+    /// No later answer of this node has a lower revision, except with the events of a watch.
     pub(super) fn told_revision(&self) -> i64 {
         self.shared().metrics.told_revision.load(Ordering::Relaxed).cast_signed()
     }

@@ -197,7 +197,6 @@ impl Watch {
     /// Returns one answer, its fragments, or none.
     async fn next(&self) -> Result<Vec<WatchResponse>, Status> {
         let at = |revision| answer(&self.caller, self.id, revision);
-        let told = self.caller.told_revision();
         let history = if self.progress_notify {
             timeout(PROGRESS_INTERVAL, self.watcher.next()).await.ok()
         } else {
@@ -205,6 +204,7 @@ impl Watch {
         };
         Ok(match history.transpose()? {
             None => {
+                let told = self.caller.told_revision();
                 Vec::from_iter(self.watcher.progress().revision().filter(|it| *it >= told).map(at))
             }
             Some(History::Compacted { first }) => {

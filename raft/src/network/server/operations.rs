@@ -16,7 +16,7 @@ use super::client_service::ClientServer;
 use crate::command::{Command, Kind};
 use crate::consensus::{Index, NodeId};
 use crate::network::forward::{Failure, ForwardItem, LeaveResult, OperateResult};
-use crate::network::leaving::{HeldEffects, LEAVE_REQUEST_INTERVAL};
+use crate::network::leaving::{HeldEffects, LEAVE_REQUEST_INTERVAL, REFUSAL_FINAL_AFTER};
 use crate::network::peer_contract::{Forward, ForwardResponse, LeaveAnswer};
 use crate::pipeline::StageError;
 use crate::pipeline::digest_entries::EntriesEvent;
@@ -69,12 +69,24 @@ impl ClientServer {
     /// Lets another node leave. If it does not answer, the leader removes it.
     async fn leave_other(&self, due: Instant, node: u64, forward: bool) -> OperateResult {
         let operation = Operation::Leave { node };
-        if forward && let Some(answer) = self.ask_node(NodeId(node), due, operation).await {
+        if forward
+            && let Some(answer) = self.ask_node(NodeId(node), due, operation).await
+            // The connection to a frozen node breaks only after the request was sent.
+            && (!matches!(answer, Err(OperationError::Unknown { .. })) || Instant::now() >= due)
+        {
             return answer;
         }
         match self.remove_silent(due, NodeId(node), false).await {
             Err(OperationError::NotLeader { hint: Some(leader) }) => {
-                self.forward_to_leader(Some(NodeId(leader.node)), forward, due, operation).await
+                let leader = Some(NodeId(leader.node));
+                match self.forward_to_leader(leader, forward, due, operation).await {
+                    Err(OperationError::UnknownNode { .. }) => {
+                        let reason = "it does not answer, and the leader cannot remove it. If the \
+                                      leader has an older release, upgrade it first";
+                        Err(OperationError::CannotLeave { reason: reason.to_owned() })
+                    }
+                    answer => answer,
+                }
             }
             removed => removed.map(|()| OperationOutcome::Left { node }),
         }
@@ -148,7 +160,9 @@ impl ClientServer {
 
     async fn transfer(&self, due: Instant, node: u64, forward: bool) -> OperateResult {
         let target = Some(NodeId(node)).filter(|target| target.0 != 0);
-        let _holds_effects = self.finish_effects(due).await;
+        let is_change = target != Some(self.shared.node.id);
+        let _holds_effects =
+            self.finish_effects(if is_change { due } else { Instant::now() }).await;
         let timeout_ticks = self.transfer_ticks(due);
         let event = |reply| EntriesEvent::TransferLeadership { target, timeout_ticks, reply };
         let moved = self.ask(event).await?;
@@ -270,7 +284,8 @@ impl ClientServer {
 
     async fn leave(&self, due: Instant) -> OperateResult {
         let node = self.shared.node.id.0;
-        let _holds_effects = self.finish_effects(due).await;
+        let _holds_effects =
+            self.finish_effects(due.checked_sub(REFUSAL_FINAL_AFTER).unwrap_or(due)).await;
         let request = self.shared.leaving.request();
         match timeout_at(due.into(), request.outcome()).await {
             Ok(outcome) => outcome.map(|()| OperationOutcome::Left { node }),

@@ -10,7 +10,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 const ANSWER: &str = r#"while read -r line; do id=${line#*:}; echo "{\"id\":${id%%,*}}"; done"#;
 
 fn start(script: &str) -> Process {
-    let child = ChildProcess::start(&["sh", "-c", script].map(Into::into), None);
+    let child = ChildProcess::start(&["sh", "-c", script].map(Into::into), None, None);
     Process::start(child.unwrap()).unwrap()
 }
 
@@ -41,7 +41,8 @@ fn program_answers_and_may_print_other_text() {
 
 #[test]
 fn missing_program_is_named() {
-    let error = ChildProcess::start(&["/no/such/program".into()], None).unwrap_err().to_string();
+    let error =
+        ChildProcess::start(&["/no/such/program".into()], None, None).unwrap_err().to_string();
     assert!(error.starts_with("cannot start \"/no/such/program\": No such file"), "{error}");
 }
 

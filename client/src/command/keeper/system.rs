@@ -27,6 +27,7 @@ pub(super) struct Process {
     pub(super) pid: Pid,
     parent: i32,
     pub(super) group: i32,
+    pub(super) session: i32,
     pub(super) has_terminal: bool,
     /// The keys of its terminal, such as Ctrl-C, reach its group.
     pub(super) is_in_foreground: bool,
@@ -48,6 +49,7 @@ impl Process {
             pid: Pid::from_raw(pid.parse().ok()?)?,
             parent,
             group,
+            session: number(3)?,
             has_terminal: terminal != 0,
             is_in_foreground: foreground == group,
         })

@@ -12,17 +12,17 @@ use super::system;
 const PASSED_ON: [Signal; 6] =
     [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
 
-pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
+pub(crate) struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
     /// An ignored signal stays so, because only then the command inherits that.
-    pub(super) fn listen() -> io::Result<Self> {
+    pub(crate) fn listen() -> io::Result<Self> {
         let heard = PASSED_ON.into_iter().filter(|signal| !system::is_ignored(*signal));
         let listen = |it: Signal| Ok((it, unix::signal(SignalKind::from_raw(it.as_raw()))?));
         heard.map(listen).collect::<io::Result<_>>().map(Self)
     }
 
-    pub(super) async fn next(&mut self) -> Signal {
+    pub(crate) async fn next(&mut self) -> Signal {
         poll_fn(|context| {
             let mut all = self.0.iter_mut();
             let came = all.find_map(|(it, from)| from.poll_recv(context).is_ready().then_some(*it));
@@ -33,6 +33,6 @@ impl Signals {
 }
 
 /// Returns the exit code that a shell gives for a signal.
-pub(super) fn exit_code_of(signal: i32) -> u8 {
+pub(crate) fn exit_code_of(signal: i32) -> u8 {
     (128 + signal).try_into().unwrap_or(1)
 }

@@ -1,13 +1,8 @@
 //! The command `lock`: runs a command while it holds a lock.
 //!
 //! The lock is a [`Place`] with a lease. The cluster ends a lease no earlier than its time to live
-//! after the last renewal was *sent*. So the [`keeper`] can end the command before that, by the clock
-//! of this machine, even if this client reaches no node or does not run.
-
-mod child;
-pub(super) mod keeper;
-mod signals;
-mod system;
+//! after the last renewal was *sent*. So the [keeper](super::keeper) can end the command before that,
+//! by the clock of this machine, even if this client reaches no node or does not run.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -21,12 +16,12 @@ use protocol::etcd::{KeyRange, Place};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use self::child::Child;
-use self::keeper::{End, KILL_TIMEOUT, UNKILLABLE};
-use self::signals::{Signals, exit_code_of};
 use super::cli::{Common, duration};
 use super::error::{CliError, LockError};
 use super::input::key_of;
+use super::keeper::child::Child;
+use super::keeper::signals::{Signals, exit_code_of};
+use super::keeper::{End, KILL_TIMEOUT, Purpose, UNKILLABLE};
 use super::output::Report;
 use super::program_name;
 use super::quoting::quoted;
@@ -134,9 +129,11 @@ impl Lock {
         }
         let not_started =
             |source| LockError::NotStarted { program: self.command[0].clone(), source };
-        let mut child = Child::prepare(&self.command).await.map_err(not_started)?;
+        let mut child = Child::prepare(&self.command, |_| ()).await.map_err(not_started)?;
         let mut renewed = lease.renewed.subscribe();
-        child.start(place.revision, lease.at(75), lease.ttl * 15 / 100).await;
+        child
+            .start(Purpose::Lock { fence: place.revision }, lease.at(75), lease.ttl * 15 / 100)
+            .await;
         let mut deleted = pin!(until_deleted(lease.client, &place));
         let error = loop {
             tokio::select! {
@@ -147,15 +144,15 @@ impl Lock {
                     Some(End::NotStarted(why)) => return Err(not_started(io::Error::other(why)).into()),
                     None => break lost("the process that guards the command was killed"),
                 },
-                _ = renewed.changed() => child.allow(lease.at(75)).await,
+                _ = renewed.changed() => child.allow(lease.at(75)),
                 // The keeper has not acted. It may be paused, too.
                 () = sleep_until(lease.at(95)) => break lost(NOT_RENEWED),
-                signal = signals.next() => child.signal(signal).await,
+                signal = signals.next() => child.signal(signal),
                 error = &mut keep_alive => break error,
                 error = &mut deleted => break error,
             }
         };
-        child.allow(lease.at(75).min(Instant::now())).await;
+        child.allow(lease.at(75).min(Instant::now()));
         let deadline = lease.at(95).min(Instant::now() + lease.ttl * 20 / 100);
         if !matches!(timeout_at(deadline, child.wait()).await, Ok(Some(_)))
             && timeout(KILL_TIMEOUT, child.kill()).await.is_err()
@@ -207,8 +204,8 @@ async fn turn(
         && named.replace(before.key.clone()).as_ref() != Some(&before.key)
     {
         warn(&format!(
-            "the key {} belongs to no client of this lock, but counts as its holder. Delete it, or \
-             give the lock another name",
+            "the key {} belongs to no client of this lock, but counts as its holder. Give the lock \
+             a name that no other key begins with",
             quoted(&before.key)
         ));
     }

@@ -1,4 +1,4 @@
-//! The command that runs under a lock, as the client sees it: through its [keeper](super::keeper).
+//! A command as the client sees it: through its [keeper](super).
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
@@ -11,10 +11,10 @@ use tokio::net::UnixListener;
 use tokio::process::{self, Command};
 use tokio::time::{Instant, sleep};
 
-use super::keeper::{Channel, End, KILL_INTERVAL, LOCK_KEEPER, Order};
 use super::system::{self, Process};
+use super::{Channel, End, KILL_INTERVAL, LOCK_KEEPER, Order, Purpose};
 
-pub(super) struct Child {
+pub(crate) struct Child {
     keeper: process::Child,
     channel: Channel,
     /// Children that this process had before, such as the `tee` of `exec outrigger … > >(tee)`.
@@ -22,8 +22,11 @@ pub(super) struct Child {
 }
 
 impl Child {
-    /// Starts the keeper. The command waits for [`Child::start`].
-    pub(super) async fn prepare(words: &[OsString]) -> io::Result<Self> {
+    /// Starts the keeper. The command waits for [`Child::start`], and inherits what `set_up` sets.
+    pub(crate) async fn prepare(
+        words: &[OsString],
+        set_up: impl FnOnce(&mut Command),
+    ) -> io::Result<Self> {
         system::uptime()?;
         let others = system::descendants(&[]);
         // If the keeper is killed, its children come to this process.
@@ -34,6 +37,7 @@ impl Child {
         listener.set_nonblocking(true)?;
         let listener = UnixListener::from_std(listener)?;
         let mut command = Command::new("/proc/self/exe");
+        set_up(&mut command);
         let mut keeper = command.arg0(LOCK_KEEPER).arg(name).args(words).spawn()?;
         let pid = keeper.id().map(u32::cast_signed);
         loop {
@@ -48,32 +52,44 @@ impl Child {
     }
 
     /// Everything gets SIGTERM at `until`, and SIGKILL `grace` later.
-    pub(super) async fn start(&mut self, fence: i64, until: Instant, grace: Duration) {
-        self.channel.send(&Order::Start { fence, until: as_uptime(until), grace }).await;
+    pub(crate) async fn start(&mut self, purpose: Purpose, until: Instant, grace: Duration) {
+        self.channel.send(&Order::Start { purpose, until: as_uptime(until), grace }).await;
     }
 
-    pub(super) async fn allow(&mut self, until: Instant) {
+    pub(crate) fn allow(&mut self, until: Instant) {
+        self.channel.offer(&Order::Until(as_uptime(until)));
+    }
+
+    /// Ends the input of an upload, and waits like [`Child::wait`].
+    pub(super) async fn finish(&mut self, until: Instant) -> Option<End> {
         self.channel.send(&Order::Until(as_uptime(until))).await;
+        self.channel.send(&Order::AllSent).await;
+        self.wait().await
     }
 
-    pub(super) async fn signal(&mut self, signal: Signal) {
+    /// Waits for a keeper that has told the end.
+    pub(super) async fn close(&mut self) {
+        drop(self.keeper.wait().await);
+    }
+
+    pub(crate) fn signal(&mut self, signal: Signal) {
         // A terminal has sent these to the command, too. In doubt, twice is better than never.
         let is_typed = matches!(signal, Signal::INT | Signal::QUIT)
             && io::stdin().is_terminal()
             && Process::read("self").is_some_and(|it| it.is_in_foreground);
         if !is_typed {
-            self.channel.send(&Order::Signal(signal.as_raw())).await;
+            self.channel.offer(&Order::Signal(signal.as_raw()));
         }
     }
 
     /// Waits until the command and all its descendants have ended. Returns `None` if the keeper was
     /// killed. Can be cancelled.
-    pub(super) async fn wait(&mut self) -> Option<End> {
+    pub(crate) async fn wait(&mut self) -> Option<End> {
         self.channel.receive().await
     }
 
     /// Kills the keeper, and all that it has left.
-    pub(super) async fn kill(&mut self) {
+    pub(crate) async fn kill(&mut self) {
         drop(self.keeper.kill().await);
         while let left @ [_, ..] = &system::descendants(&self.others)[..] {
             for process in left {
@@ -83,6 +99,13 @@ impl Child {
             }
             sleep(KILL_INTERVAL).await;
         }
+    }
+}
+
+/// Other orphans must not come to this process: nobody would wait for them.
+impl Drop for Child {
+    fn drop(&mut self) {
+        let _ = set_child_subreaper(None);
     }
 }
 
