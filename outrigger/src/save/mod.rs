@@ -4,6 +4,7 @@
 //! The schedule is a process of its own and no part of a node, so it can run on the machine that keeps
 //! the backups. It tells the nodes how each backup has ended, and they warn if that news stays away.
 
+mod interruption;
 mod output;
 mod schedule;
 mod source;
@@ -13,9 +14,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use protocol::client::backups::BackupNote;
 use protocol::client::overview::size_text;
 use protocol::client::schedules::UNNAMED;
@@ -26,6 +28,7 @@ use crate::commands::{CommandError, invoked_as, print_line};
 
 /// Arguments of `outrigger save`.
 #[derive(Args, Debug)]
+#[command(group = ArgGroup::new("tried").args(["trial", "every"]).multiple(true))]
 pub(crate) struct Save {
     /// File to write. It must not exist. A single - writes to standard output. With --every: a
     /// directory
@@ -50,9 +53,9 @@ pub(crate) struct Save {
     /// With --every: number of backups to keep in the directory
     #[arg(long, value_name = "N", default_value_t = 24, requires = "every", conflicts_with = "pipe", value_parser = clap::value_parser!(u32).range(1..))]
     keep: u32,
-    /// With --every: what status and metrics call this schedule [default: this host, and the
-    /// directory or a checksum of the command]
-    #[arg(long, value_name = "NAME", requires = "every")]
+    /// With --every or --trial: what status and metrics call this schedule [default with --every:
+    /// this host, and the directory or a checksum of the command]
+    #[arg(long, value_name = "NAME", requires = "tried")]
     name: Option<String>,
     /// Save nothing, and tell the nodes that the schedule with this name has ended
     #[arg(long, value_name = "NAME", conflicts_with_all = ["file", "pipe", "every", "trial", "stale"])]
@@ -74,6 +77,9 @@ pub(crate) struct Save {
     /// It must not change when the directory fails.
     #[arg(skip)]
     schedule: OnceLock<String>,
+    /// The nodes have not yet been told the end of a backup that has begun.
+    #[arg(skip)]
+    is_at_work: AtomicBool,
 }
 
 /// A backup that is complete.
@@ -100,9 +106,14 @@ pub(crate) fn run(save: &Save) -> Result<ExitCode, CommandError> {
         save.source.find()?.forget(name)?;
         return print_line("The nodes have forgotten this schedule.");
     }
-    if let Some(every) = save.every {
-        return schedule::run(save, every);
+    match save.every {
+        Some(every) => interruption::reported(save, || schedule::run(save, every)),
+        None if save.trial => interruption::reported(save, || run_once(save)),
+        None => run_once(save),
     }
+}
+
+fn run_once(save: &Save) -> Result<ExitCode, CommandError> {
     let (source, file) = (save.source.find()?, save.file.as_deref());
     let (Saved { index, bytes }, output) = save.once(&source, file, &schedule::name_of_now())?;
     let tried = if save.trial { " It has passed its trial." } else { "" };
@@ -144,6 +155,7 @@ impl Save {
             })),
         };
         let has_trial = self.trial || self.every.is_some();
+        self.is_at_work.store(true, Ordering::Relaxed);
         let outcome = output.map_err(failed).and_then(|mut output| {
             let snapshot = source.take_snapshot(self.stale)?;
             let index = snapshot.index;
@@ -173,10 +185,15 @@ impl Save {
                 }
                 Err(error) => Err(error.to_string()),
             };
-            let note = BackupNote { outcome: told, every_s: self.every.map(|it| it.as_secs()) };
-            source.tell(self.schedule(), &note);
+            self.tell(source, told);
         }
+        self.is_at_work.store(false, Ordering::Relaxed);
         outcome
+    }
+
+    fn tell(&self, source: &Source, outcome: Result<String, String>) {
+        let note = BackupNote { outcome, every_s: self.every.map(|it| it.as_secs()) };
+        source.tell(self.schedule(), &note);
     }
 
     fn pipe_timeout(&self) -> Duration {
@@ -191,7 +208,7 @@ impl Save {
 
     /// The name holds no command, because that can hold a password.
     fn name_of_schedule(&self) -> String {
-        if self.every.is_none() {
+        if self.every.is_none() && self.name.is_none() {
             return UNNAMED.to_owned();
         }
         self.name.clone().unwrap_or_else(|| {

@@ -2,6 +2,8 @@
 //! and carries out no effect.
 
 use std::ffi::OsString;
+use std::io;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -54,7 +56,10 @@ pub(super) fn load(
         .map_err(|error| text(&error))?;
 
     let (socket, since) = (directory.path().join("machine.sock"), Instant::now());
-    while !socket.exists() && !process.has_ended() && since.elapsed() < START_LIMIT {
+    // The file of a socket exists a moment before its process listens.
+    let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+    let listens = || socket.exists() && !UnixStream::connect(&socket).is_err_and(is_refused);
+    while !listens() && !process.has_ended() && since.elapsed() < START_LIMIT {
         pause(INTERVAL);
     }
     let state = SnapshotReader::open(&RealDisk, backup).map_err(|error| text(&error))?;

@@ -101,6 +101,8 @@ fn slow_backup_that_the_program_cannot_load_does_not_count() {
 fn upload_counts_only_if_it_has_read_everything_and_ended() {
     let cluster = Cluster::started(&["--nodes", "1"]);
     let hangs = "cat > /dev/null; setsid sleep 300 & echo $! > daemon; wait";
+    let slow =
+        "for n in $(seq 12); do dd bs=1 count=1 status=none; sleep 0.25; done > slow; cat >> slow";
     let late = "{ sleep 0.3; cat > late; } <&0 &";
     expect_outputs(
         cluster.root(),
@@ -111,6 +113,7 @@ fn upload_counts_only_if_it_has_read_everything_and_ended() {
             ("outrigger save --data data --pipe 'cat > /dev/null; setsid -f sleep 300'", "Saved"),
             (&format!("outrigger save --data data --pipe '{late}'"), "Saved"),
             ("outrigger raft snapshot inspect late && echo whole", "whole"),
+            (&format!("outrigger save --data data --pipe-timeout 2s --pipe '{slow}'"), "Saved"),
             ("outrigger save --data data --pipe-timeout 0s --pipe cat", "1s or more"),
         ],
     );
@@ -124,7 +127,7 @@ fn killed_command_leaves_no_process_and_no_temporary_file() {
     let upload = format!("setsid sleep 300 & echo $! > {file}; wait");
     let program = format!("echo $$ > {file}; cat > /dev/null");
     for (words, signal) in [
-        (&["save", "--data", &data, "--pipe", &upload][..], Signal::TERM),
+        (&["save", "--data", &data, "--trial", "--name=cron", "--pipe", &upload][..], Signal::TERM),
         (
             &["save", "--data", &data, "--trial", "--pipe", "cat", "--", "sh", "-c", &program],
             Signal::KILL,
@@ -141,4 +144,6 @@ fn killed_command_leaves_no_process_and_no_temporary_file() {
         wait_until("that process ends", || started().is_some_and(|pid| !is_alive(pid)));
         wait_until("the files are gone", || fs::read_dir(&temporary).unwrap().count() == 0);
     }
+    cluster.control(&["save", "--trial", &cluster.path("other")]);
+    cluster.refuses(&["status", "--check"], "cron: the last backup failed: `save` was stopped");
 }

@@ -28,7 +28,8 @@ class Mailer(Machine):
     def perform(self, effect):
         os.chdir(sys.argv[1])
         if effect.name == "hang":
-            daemon = subprocess.Popen(["sleep", "300"], start_new_session=True, stdin=subprocess.DEVNULL)
+            daemon = subprocess.Popen(["sleep", "300"], start_new_session=True, stdin=subprocess.DEVNULL,
+                                      env=None if effect.attempt % 2 == 0 else {})
             print(daemon.pid, file=open("daemons", "a"), flush=True)
             print(os.getpid(), file=open("hangs", "a"), flush=True)
             threading.Event().wait()

@@ -4128,4 +4128,81 @@ use state_machine::worker::spawn as _;
 {fn f<This:state_machine::state::State>(){let _:state_machine::state::Outcome=<This as state_machine::state::State>::query(v::<&This>(),v::<&[u8]>());}}
 {fn f<This:state_machine::state::State>(){let _:state_machine::state::Outcome=<This as state_machine::state::State>::query_at(v::<&This>(),v::<&[u8]>(),v::<u64>());}}
 {fn f<This:state_machine::state::State>(){let _:state_machine::state::Outcome=<This as state_machine::state::State>::save(v::<&This>());}}
+use protocol::client::operator as _;
+use protocol::client::operator::CallError as _;
+use protocol::client::operator::Described as _;
+use protocol::client::operator::Operator as _;
+use protocol::client::operator::OperatorService as _;
+use protocol::client::operator::OperatorServiceClient as _;
+use protocol::client::operator::OperatorServiceRequest as _;
+use protocol::client::operator::OperatorServiceResponse as _;
+use protocol::client::operator::OperatorServiceStub as _;
+use protocol::client::operator::Request as _;
+use protocol::client::operator::ServeOperatorService as _;
+use protocol::client::operator::VERSION as _;
+use protocol::client::schedules as _;
+use protocol::client::schedules::MAX_SCHEDULES as _;
+use protocol::client::schedules::Schedules as _;
+use protocol::client::schedules::UNNAMED as _;
+use protocol::client::schedules::safe_name as _;
+use protocol::release as _;
+use protocol::release::NUMBER as _;
+use protocol::release::commit as _;
+use protocol::release::set_commit as _;
+use protocol::release::version as _;
+use raft::process::GRACE_VARIABLE as _;
+use raft::process::effects_grace as _;
+use raft::process::level_hold as _;
+use raft::process::level_hold::set as _;
+use raft_client::command::LOCK_KEEPER as _;
+{async fn f(){let _:Result<protocol::client::operator::Operator,protocol::client::operator::CallError>=<protocol::client::operator::Operator>::connect(v::<&protocol::wire::Endpoint>(),v::<Option<&protocol::wire::Credentials>>(),v::<u128>(),v::<std::time::Duration>()).await;}}
+{async fn f<T>()where T:serde::de::DeserializeOwned{let _:Result<T,protocol::client::operator::CallError>=<protocol::client::operator::Operator>::call::<T>(v::<&protocol::client::operator::Operator>(),v::<&protocol::client::operator::Request>(),v::<std::time::Duration>()).await;}}
+{async fn f<This:protocol::client::operator::OperatorService>(){let _:Result<String,String>=<This as protocol::client::operator::OperatorService>::call(v::<This>(),v::<tarpc::context::Context>(),v::<String>()).await;}}
+{fn f()where protocol::client::operator::CallError:Clone+Eq+PartialEq+Send+Sync+std::error::Error+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where protocol::client::operator::Described:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::operator::Operator:Clone+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::client::operator::OperatorServiceRequest:Send+Sync+serde::Serialize+std::fmt::Debug+tarpc::RequestName{}}
+{fn f()where protocol::client::operator::OperatorServiceResponse:Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::operator::Request:Clone+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::schedules::Schedules:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f(){if let protocol::client::operator::Described{entries:it,..}=v::<&protocol::client::operator::Described>(){let _:&Vec<(u64,String,)>=it;}}}
+{fn f(){if let protocol::client::operator::Described{next:it,..}=v::<&protocol::client::operator::Described>(){let _:&u64=it;}}}
+{fn f(){let _:&&str=&protocol::client::schedules::UNNAMED;}}
+{fn f(){let _:&&str=&protocol::release::NUMBER;}}
+{fn f(){let _:&&str=&raft::process::GRACE_VARIABLE;}}
+{fn f(){let _:&&str=&raft_client::command::LOCK_KEEPER;}}
+{fn f(){let _:&'static str=protocol::release::version();}}
+{fn f(){let _:&u8=&protocol::client::operator::VERSION;}}
+{fn f(){let _:&usize=&protocol::client::schedules::MAX_SCHEDULES;}}
+{fn f(){let _:()=<protocol::client::schedules::Schedules>::merge(v::<&mut protocol::client::schedules::Schedules>(),v::<protocol::client::schedules::Schedules>());}}
+{fn f(){let _:()=protocol::release::set_commit(v::<&str>());}}
+{fn f(){let _:Option<&'static str>=protocol::release::commit();}}
+{fn f(){let _:Option<String>=<raft::pipeline::digest_entries::Condition>::hold_warning(v::<&raft::pipeline::digest_entries::Condition>(),v::<&raft::consensus::Status>());}}
+{fn f(){let _:Result<(),String>=<protocol::client::schedules::Schedules>::note(v::<&mut protocol::client::schedules::Schedules>(),v::<&str>(),v::<protocol::client::backups::BackupNote>(),v::<u64>());}}
+{fn f(){let _:Result<u64,String>=<state_machine::machine::Comparable>::checksum(v::<state_machine::machine::Comparable>());}}
+{fn f(){let _:String=protocol::client::schedules::safe_name(v::<&str>());}}
+{fn f(){let _:Vec<String>=<protocol::client::schedules::Schedules>::lines(v::<&protocol::client::schedules::Schedules>(),v::<u64>());}}
+{fn f(){let _:_=<protocol::client::schedules::Schedules>::each(v::<&protocol::client::schedules::Schedules>());}}
+{fn f(){let _:_=<protocol::client::schedules::Schedules>::warnings(v::<&protocol::client::schedules::Schedules>(),v::<u64>());}}
+{fn f(){let _:bool=<protocol::client::schedules::Schedules>::forget(v::<&mut protocol::client::schedules::Schedules>(),v::<&str>());}}
+{fn f(){let _:protocol::client::backups::Backups=<protocol::client::schedules::Schedules>::summary(v::<&protocol::client::schedules::Schedules>());}}
+{fn f(){let _:raft::pipeline::digest_entries::DigestEntries=<raft::pipeline::digest_entries::DigestEntries>::with_level_hold(v::<raft::pipeline::digest_entries::DigestEntries>(),v::<std::sync::Arc<std::sync::atomic::AtomicBool>>());}}
+{fn f(){let _:std::io::Result<()>=raft::process::level_hold::set(v::<&std::path::Path>(),v::<bool>());}}
+{fn f(){let _:std::time::Duration=raft::process::effects_grace();}}
+{fn f(){let _=protocol::client::operator::CallError::Failed(v::<String>());}}
+{fn f(){let _=protocol::client::operator::CallError::NoAnswer(v::<String>());}}
+{fn f(){let _=protocol::client::operator::CallError::OlderRelease;}}
+{fn f(){let _=protocol::client::operator::OperatorServiceRequest::Call{request:v::<String>()};}}
+{fn f(){let _=protocol::client::operator::OperatorServiceResponse::Call(v::<Result<String,String>>());}}
+{fn f(){let _=protocol::client::operator::Request::Describe{from:v::<u64>()};}}
+{fn f(){let _=protocol::client::operator::Request::ForgetBackups{schedule:v::<String>()};}}
+{fn f(){let _=protocol::client::operator::Request::NoteBackup{schedule:v::<String>(),note:v::<protocol::client::backups::BackupNote>()};}}
+{fn f(){let _=protocol::client::operator::Request::Remove{node:v::<u64>()};}}
+{fn f(){let _=protocol::client::operator::Request::StaleSnapshot;}}
+{fn f(){use protocol::client::operator::OperatorServiceRequest as It;match v::<protocol::client::operator::OperatorServiceRequest>(){It::Call{..}=>(),}}}
+{fn f(){use protocol::client::operator::OperatorServiceResponse as It;match v::<protocol::client::operator::OperatorServiceResponse>(){It::Call{..}=>(),}}}
+{fn f<M,T>()where M:state_machine::machine::Machine{let _:Result<Result<state_machine::machine::Comparable,String>,state_machine::machine::MachineError>=<state_machine::host::Host<M,T>>::comparable(v::<&state_machine::host::Host<M,T>>(),v::<u64>());}}
+{fn f<Stub>()where Stub:tarpc::client::stub::Stub<Req=protocol::client::operator::OperatorServiceRequest,Resp=protocol::client::operator::OperatorServiceResponse>{let _:_=<protocol::client::operator::OperatorServiceClient<Stub>>::call(v::<&protocol::client::operator::OperatorServiceClient<Stub>>(),v::<tarpc::context::Context>(),v::<String>());}}
+{fn f<T>()where T:tarpc::Transport<tarpc::ClientMessage<protocol::client::operator::OperatorServiceRequest>,tarpc::Response<protocol::client::operator::OperatorServiceResponse>>{let _:tarpc::client::NewClient<protocol::client::operator::OperatorServiceClient,tarpc::client::RequestDispatch<protocol::client::operator::OperatorServiceRequest,protocol::client::operator::OperatorServiceResponse,T>>=<protocol::client::operator::OperatorServiceClient>::new::<T>(v::<tarpc::client::Config>(),v::<T>());}}
+{fn f<This:protocol::client::operator::OperatorService>(){let _:protocol::client::operator::ServeOperatorService<This>=<This as protocol::client::operator::OperatorService>::serve(v::<This>());}}
 }

@@ -121,7 +121,11 @@ impl Schedules {
                 warning.push('…');
             }
             let end = format!(". If it has ended: outrigger save --forget '{name}'");
-            Some(prefix(name) + &warning + if backups.every_s.is_some() { &end } else { "" })
+            Some(
+                prefix(name)
+                    + &warning
+                    + if backups.every_s.is_some() || name != UNNAMED { &end } else { "" },
+            )
         })
     }
 }

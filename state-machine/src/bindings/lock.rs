@@ -9,7 +9,7 @@
 //! gets a new one.
 //!
 //! An effect may leave no daemon behind, because that could still act beside the next attempt. Its
-//! descendants are known by a variable that they inherit.
+//! descendants are known by their parent, or by a variable that they inherit.
 
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Write};
@@ -86,7 +86,8 @@ pub(super) fn mark(path: &Path) -> Option<String> {
     ))
 }
 
-/// Returns all that was started under this lock, also daemons, unless they have cleared their environment.
+/// Returns all that was started under this lock, also daemons, unless they have lost both their
+/// parent and their environment.
 pub(super) fn descendants(path: &Path) -> Vec<Seen> {
     let Some(mark) = mark(path) else { return Vec::new() };
     let mark = format!("{MARK_VARIABLE}={mark}");
@@ -94,10 +95,23 @@ pub(super) fn descendants(path: &Path) -> Vec<Seen> {
         let variables = fs::read(process.file("environ")).unwrap_or_default();
         variables.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
     };
-    Seen::all().filter(is_marked).collect()
+    let (mut found, mut others): (Vec<_>, Vec<_>) = Seen::all().partition(is_marked);
+    let mut next = 0;
+    while let Some(&Seen { id, .. }) = found.get(next) {
+        found.extend(others.extract_if(.., |process| process.parent == id));
+        next += 1;
+    }
+    found
 }
 
-pub(super) fn end_descendants(path: &Path) {
+/// Calls `end_program`, and kills the [`descendants`] that are left.
+pub(super) fn end_descendants(path: &Path, end_program: impl FnOnce()) {
+    let before = descendants(path);
+    end_program();
+    for process in &before {
+        // It may belong to another user.
+        let _ = kill_quietly(process);
+    }
     for _ in 0..KILL_ROUNDS {
         if descendants(path).iter().filter(|it| kill_quietly(it) == Ok(true)).count() == 0 {
             return;

@@ -64,8 +64,7 @@ impl<L: Launcher> Performers<L> {
 
     fn kill(&self, number: usize) {
         let lock = self.directory.join(number.to_string()).join(LOCK_FILE);
-        lock::end_descendants(&lock);
-        lock::end_holder(&lock);
+        lock::end_descendants(&lock, || lock::end_holder(&lock));
     }
 
     /// The first free slot, so that the processes of the later ones can end.
@@ -133,21 +132,20 @@ fn work<L: Launcher>(jobs: &Receiver<Job>, is_busy: &AtomicBool, directory: &Pat
                 let attempt = attempt(&mut process, &job, directory, open);
                 // What a failed attempt has left must not run beside the next one.
                 if matches!(attempt, Ok(Attempt::Failed(_))) && lock::descendants(&lock).len() > 1 {
-                    process = None;
-                }
-                if process.is_none() {
-                    lock::end_descendants(&lock);
+                    end(process.take(), &lock);
                 }
                 is_busy.store(false, Ordering::Release);
                 drop(job.end.send(attempt.unwrap_or_else(Attempt::Failed)));
             }
-            Err(RecvTimeoutError::Timeout) => {
-                if process.take().map(drop).is_some() {
-                    lock::end_descendants(&lock);
-                }
-            }
-            Err(RecvTimeoutError::Disconnected) => return,
+            Err(RecvTimeoutError::Timeout) => end(process.take(), &lock),
+            Err(RecvTimeoutError::Disconnected) => return end(process, &lock),
         }
+    }
+}
+
+fn end<L: Launcher>(process: Option<Program<L>>, lock: &Path) {
+    if process.is_some() {
+        lock::end_descendants(lock, || drop(process));
     }
 }
 
@@ -158,11 +156,11 @@ fn attempt<L: Launcher>(
     open: &Open<L>,
 ) -> Result<Attempt, String> {
     let fits = |it: &mut Program<L>| it.program_version() == job.version && it.check().is_ok();
-    let kept = process.take().and_then(|mut program| fits(&mut program).then_some(program));
-    let mut program = if let Some(program) = kept {
+    let lock = directory.join(LOCK_FILE);
+    let mut program = if let Some(program) = process.take_if(fits) {
         program
     } else {
-        lock::end_descendants(&directory.join(LOCK_FILE));
+        lock::end_descendants(&lock, || *process = None);
         // A durable program has opened its files there.
         drop(fs::remove_dir_all(directory.join("program")));
         let mut program = open(directory, job.version)?;
@@ -179,7 +177,8 @@ fn attempt<L: Launcher>(
         Err(error) => {
             let reason = error.to_string();
             // Kills the process.
-            drop(program.recover(MachineError::Program(format!("in an effect: {reason}"))));
+            let error = MachineError::Program(format!("in an effect: {reason}"));
+            lock::end_descendants(&lock, || drop(program.recover(error)));
             Err(reason)
         }
     }

@@ -14,6 +14,7 @@ use super::error::ProgramError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) id: u32,
+    pub(super) parent: u32,
     pub(super) group: u32,
     pub(super) session: u32,
     /// In clock ticks since the boot. Distinguishes processes that had the same id.
@@ -33,7 +34,13 @@ impl Seen {
         let fields: Vec<_> = stat.rsplit_once(") ")?.1.split(' ').collect();
         let start = fields.get(19)?.parse().ok()?;
         let (group, session) = (fields[2].parse().ok()?, fields[3].parse().ok()?);
-        (fields[0] != "Z").then_some(Seen { id, group, session, start })
+        (fields[0] != "Z").then_some(Seen {
+            id,
+            parent: fields[1].parse().ok()?,
+            group,
+            session,
+            start,
+        })
     }
 
     pub(super) fn file(&self, name: &str) -> PathBuf {

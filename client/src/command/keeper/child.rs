@@ -60,11 +60,8 @@ impl Child {
         self.channel.offer(&Order::Until(as_uptime(until)));
     }
 
-    /// Ends the input of an upload, and waits like [`Child::wait`].
-    pub(super) async fn finish(&mut self, until: Instant) -> Option<End> {
-        self.channel.send(&Order::Until(as_uptime(until))).await;
+    pub(super) async fn end_input(&mut self) {
         self.channel.send(&Order::AllSent).await;
-        self.wait().await
     }
 
     /// Waits for a keeper that has told the end.

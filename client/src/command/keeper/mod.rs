@@ -42,8 +42,8 @@ const KILL_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const UNKILLABLE: &str = "a process of the command cannot be killed, and goes on. \
     It may belong to another user";
-const DAEMON_ENDED: &str = "the command has left a process in another session, which is now ended. \
-    If that was to upload the backup, let the command wait for it";
+const LEFT_BEHIND: &str = "the command has left a process behind, which is now ended. If its work \
+    counts, let the command wait for it";
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) enum Purpose {
@@ -237,12 +237,8 @@ impl Job {
             }
         };
         if let Some(code) = self.code.filter(|code| *code != 0 || !self.has_work_left()) {
-            if has_children
-                && code == 0
-                && self.end.is_none()
-                && matches!(self.purpose, Purpose::Upload)
-            {
-                drop(writeln!(io::stderr(), "warning: {DAEMON_ENDED}"));
+            if has_children && code == 0 && self.end.is_none() {
+                drop(writeln!(io::stderr(), "warning: {LEFT_BEHIND}"));
             }
             self.ask_to_end(End::Exited(code), now);
         }
