@@ -2,7 +2,7 @@
 #
 # Scrape /metrics of every node at least every 30 s, in a job with the name "outrigger".
 # Do not give the targets a label `name`. A label `cluster` on the targets replaces the cluster's id.
-# critical: writes fail. warning: act before they do. "See" means docs/operations.md.
+# critical: writes fail. warning: act before they do. "See" means docs/repairs.md.
 groups:
   - name: outrigger
     rules:
@@ -159,7 +159,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.name }} of cluster {{ $labels.cluster }} is off by {{ $value | humanizeDuration }}"
-          description: Check the time service (NTP) of the machine. See "Clocks".
+          description: Check the time service (NTP) of the machine. See "A clock is wrong".
 
       - alert: OutriggerSnapshotsFail
         expr: |
