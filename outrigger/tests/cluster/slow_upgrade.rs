@@ -123,10 +123,12 @@ impl Machines {
         let mut command = Command::new(self.file(node));
         command.env_clear().args(["--data", &self.cluster.directory(node)]).args(words);
         let mut end = (None, String::new());
-        // `upgrade` does nothing while another node answers late, as it can on a busy machine.
+        // These commands do nothing while a node answers late, as it can on a busy machine.
         wait_until("the other nodes answer", || {
             end = outcome(&mut command);
-            !end.1.contains("the upgrade was not started")
+            let is_late =
+                matches!(words[0], "status" | "save") && end.1.contains("no answer in time");
+            end.0 == Some(0) || !is_late && !end.1.contains("the upgrade was not started")
         });
         assert!(end.0 == Some(0) && end.1.contains(expected), "{command:?}: {end:?}");
     }
