@@ -213,7 +213,7 @@ impl Client {
     pub async fn leader(&self) -> Option<(Endpoint, NodeStatus)> {
         let statuses = self.status_of_all().await.into_iter();
         let answers = statuses.filter_map(|(endpoint, status)| Some((endpoint, status.ok()?)));
-        answers.filter(|(_, status)| status.role == "leader").max_by_key(|(_, status)| status.term)
+        answers.filter(|(_, status)| status.is_leader()).max_by_key(|(_, status)| status.term)
     }
 
     /// Returns the members with their state in gossip and their role in Raft, as seen by the first

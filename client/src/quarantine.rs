@@ -9,7 +9,7 @@ use protocol::client::NodeStatus;
 /// # Errors
 /// Why the entry at `index` must not be skipped.
 pub(crate) fn check(nodes: &[NodeStatus], index: u64) -> Result<(), String> {
-    let leaders = nodes.iter().filter(|node| node.role == "leader");
+    let leaders = nodes.iter().filter(|node| node.is_leader());
     let leader = leaders.max_by_key(|node| node.term).ok_or("no leader answers")?;
     let members: BTreeSet<&String> =
         [&leader.voters, &leader.outgoing, &leader.learners].into_iter().flatten().collect();

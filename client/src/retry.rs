@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use protocol::compat::Seat;
 use protocol::wire::Endpoint;
 use tarpc::client::RpcError;
 use tarpc::context::Context;
@@ -257,7 +258,7 @@ impl Retrier {
         let asking = async { tokio::join!(client.status(context), client.members(context)) };
         let Ok((status, members)) = timeout_at(until, asking).await else { return };
         let mut selector = self.selector();
-        for member in members.iter().flatten().filter(|member| member.configured != "none") {
+        for member in members.iter().flatten().filter(|member| member.seat() != Seat::None) {
             if let Ok(endpoint) = member.raft_address.parse() {
                 selector.add(&endpoint);
             }

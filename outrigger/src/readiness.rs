@@ -4,11 +4,12 @@ mod catch_up;
 
 use std::time::{Duration, Instant};
 
+use protocol::compat::{Fault, MachineState, Seat};
 use protocol::machine::failure::{self, NOT_A_PROGRAM};
 use protocol::settings::Program;
 use raft_client::{Client, Endpoint, NodeStatus, Options};
 
-pub(crate) use self::catch_up::{CatchUp, is_normal};
+pub(crate) use self::catch_up::CatchUp;
 use crate::control::{Description, NodeDescription, ProcessState};
 use crate::logs;
 
@@ -23,8 +24,6 @@ const PROGRAM_START_LIMIT: Duration = Duration::from_mins(1);
 const START_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which a failing program is reported, unless it cannot be started at all.
 pub(crate) const PROGRAM_FAILS_AFTER: Duration = Duration::from_secs(3);
-/// Begins the status of a program that has ended by itself. Its exit status follows.
-pub(crate) const PROGRAM_ENDED: &str = "the program ended (";
 
 /// Number of lines of a program's output that are shown if it does not start.
 pub(crate) const SHOWN_LINES: usize = 10;
@@ -67,7 +66,7 @@ impl Readiness {
             self.catch_up.observe(status, self.wanted.unwrap_or_default());
         }
         let works = |(_, status): &(_, Result<NodeStatus, String>)| {
-            status.as_ref().map_or(true, |status| is_normal(&status.state_machine))
+            status.as_ref().map_or(true, |status| status.machine_state().is_normal())
         };
         if statuses.iter().all(works) {
             self.failing_since = None;
@@ -87,7 +86,7 @@ impl Readiness {
             if let Some(reason) = missing(status, cluster.nodes.len()) {
                 return State::Starting(format!("{}: {reason}", node.name));
             }
-            if status.role == "leader" {
+            if status.is_leader() {
                 leader.clone_from(&node.name);
             }
             applied_index = applied_index.min(status.applied_index);
@@ -103,12 +102,12 @@ impl Readiness {
     }
 
     fn program_failure(&self, status: &NodeStatus, node: &NodeDescription) -> Option<State> {
-        let machine = &status.state_machine;
+        let (machine, state) = (&status.state_machine, status.machine_state());
         // Only if there is a leader, because `quarantine` needs one.
         if status.poison_index != 0 && status.leader.is_some() {
             return Some(State::Stuck(machine.clone()));
         }
-        if machine.contains("invalid snapshot") || machine.contains("but this node runs") {
+        if Fault::BadSnapshot.is_in(machine) || Fault::WrongMachine.is_in(machine) {
             return Some(State::Failed(format!("{}: {machine}", node.name)));
         }
         if let Some((_, rest)) = machine.split_once(NOT_A_PROGRAM) {
@@ -116,13 +115,13 @@ impl Readiness {
             return Some(State::Failed(format!("{NOT_A_PROGRAM}{file}")));
         }
         // The program does start. Its node is finding out which entry breaks it.
-        if failure::is_at_entries(machine) || machine == failure::ENDED {
+        if failure::is_at_entries(machine) || state == MachineState::Ended {
             return None;
         }
         let is_long = |since: Instant| since.elapsed() > PROGRAM_FAILS_AFTER;
-        let fails = machine.starts_with("cannot start")
-            || machine.starts_with(PROGRAM_ENDED) && is_long(self.since)
-            || !is_normal(machine) && self.failing_since.is_some_and(is_long);
+        let fails = state == MachineState::CannotStart
+            || state == MachineState::Exited && is_long(self.since)
+            || !state.is_normal() && self.failing_since.is_some_and(is_long);
         fails.then(|| {
             let output = logs::last_output(&node.log_file(Program::StateMachine), SHOWN_LINES);
             let (name, output) = (&node.name, output.trim_end());
@@ -144,7 +143,7 @@ pub(crate) async fn wait_for_starting(cluster: &Description) {
     loop {
         let answers = statuses(cluster).await.into_iter().filter_map(|(_, status)| status.ok());
         let starting: Vec<_> = answers
-            .filter(|status| is_normal(&status.state_machine))
+            .filter(|status| status.machine_state().is_normal())
             .filter(|status| problem_of(status).is_some() || is_busy(status))
             .collect();
         if starting.is_empty() || catch_up.stalled() >= start_limit(&starting) {
@@ -158,7 +157,8 @@ pub(crate) async fn wait_for_starting(cluster: &Description) {
 }
 
 fn start_limit(starting: &[NodeStatus]) -> Duration {
-    let program_starts = starting.iter().any(|status| status.state_machine == failure::STARTING);
+    let program_starts =
+        starting.iter().any(|status| status.machine_state() == MachineState::Starting);
     if program_starts { PROGRAM_START_LIMIT } else { START_LIMIT }
 }
 
@@ -175,14 +175,13 @@ pub(crate) struct Problem {
 pub(crate) async fn problems(cluster: &Description, wanted: u64) -> Vec<Problem> {
     let options = Options { timeout: ANSWER_LIMIT, ..cluster.client_options() };
     let members = Client::new(options).members().await.unwrap_or_default();
-    let is_only = |endpoint: &Endpoint, roles: &[&str]| {
+    let is_only = |endpoint: &Endpoint, seats: &[Seat]| {
         let address = endpoint.to_string();
         let mut entries = members.iter().filter(|member| member.raft_address == address).peekable();
-        entries.peek().is_some()
-            && entries.all(|member| roles.contains(&member.configured.as_str()))
+        entries.peek().is_some() && entries.all(|member| seats.contains(&member.seat()))
     };
     // Gossip remembers nodes that were replaced.
-    let is_gone = |endpoint: &Endpoint| is_only(endpoint, &["none"]);
+    let is_gone = |endpoint: &Endpoint| is_only(endpoint, &[Seat::None]);
     let statuses = statuses(cluster).await.into_iter();
     let statuses = statuses.filter(|(endpoint, status)| status.is_ok() || !is_gone(endpoint));
     let problems = statuses.filter_map(|(endpoint, status)| {
@@ -198,7 +197,7 @@ pub(crate) async fn problems(cluster: &Description, wanted: u64) -> Vec<Problem>
             node.map_or_else(|| endpoint.to_string(), |index| cluster.nodes[index].name.clone());
         Some(Problem {
             node: node.map(|index| index + 1),
-            votes: !is_only(&endpoint, &["none", "learner"]),
+            votes: !is_only(&endpoint, &[Seat::None, Seat::Learner]),
             reason: format!("{name}: {problem}"),
         })
     });
@@ -218,7 +217,7 @@ fn missing(status: &NodeStatus, nodes: usize) -> Option<String> {
 fn problem_of(status: &NodeStatus) -> Option<String> {
     if status.leader.is_none() {
         Some("no leader is known".to_owned())
-    } else if status.state_machine != "attached" && !is_busy(status) {
+    } else if !status.machine_state().runs() {
         Some(format!("the state machine does not run: {}", status.state_machine))
     } else {
         None
@@ -226,7 +225,7 @@ fn problem_of(status: &NodeStatus) -> Option<String> {
 }
 
 fn is_busy(status: &NodeStatus) -> bool {
-    status.state_machine.starts_with(failure::BUSY)
+    status.machine_state() == MachineState::Busy
 }
 
 /// A cluster has an odd number of voters.

@@ -9,6 +9,7 @@
 //! | [`kv`] | commands and answers of the key-value store |
 //! | [`etcd`] | revisions, leases and history of that store, in the messages of etcd's API |
 //! | [`level`] | which entries, formats and rules a cluster uses |
+//! | `compat` | what the texts in released messages mean |
 //! | `release` | the number of this release, and its commit |
 //! | [`keys`] | the key that all nodes of a cluster share |
 //! | [`token`] | rights of clients on other machines; how a new node gets the key |
@@ -24,6 +25,8 @@
 //! `docs/rust-api.md` says which modules are meant for users.
 
 pub mod client;
+#[doc(hidden)]
+pub mod compat;
 pub mod etcd;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod hex;

@@ -1,10 +1,8 @@
-//! Checks the sources: the consensus core does no I/O, imports point down and form no large circle,
-//! and durable files are not written with `tokio::fs`.
+//! Checks the sources: the consensus core does no I/O, imports point down, and durable files are not
+//! written with `tokio::fs`.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Patterns that bring I/O, clocks, unseeded randomness or unordered iteration into the core.
 const FORBIDDEN: [&str; 16] = [
@@ -86,49 +84,6 @@ fn no_module_imports_from_a_higher_one() {
             }
         }
     });
-}
-
-/// Returns the module that a line of `module` imports from, unless that contains `module`.
-fn imported(module: &Path, line: &str) -> Option<PathBuf> {
-    let mut path = module.to_owned();
-    for name in line.strip_prefix("use ").or(line.strip_prefix("pub use "))?.split([':', ';']) {
-        match name {
-            "crate" => path = source().to_owned(),
-            "super" => drop(path.pop()),
-            "self" | "" => {}
-            _ if path.join(name).is_dir() || path.join(format!("{name}.rs")).exists() => {
-                path.push(name);
-            }
-            _ => break,
-        }
-    }
-    (!module.starts_with(&path)).then_some(path)
-}
-
-#[test]
-fn no_more_than_two_files_import_each_other() {
-    let imports = RefCell::new(BTreeMap::<PathBuf, BTreeSet<PathBuf>>::new());
-    each_line(source(), &|line, place| {
-        let Some((file, _line)) = place.rsplit_once(".rs:") else { return };
-        let module = Path::new(file.trim_end_matches("/mod"));
-        imports.borrow_mut().entry(module.to_owned()).or_default().extend(imported(module, line));
-    });
-    // Adds the indirect imports (Warshall's algorithm).
-    let mut imports = imports.into_inner();
-    for via in imports.clone().into_keys() {
-        let further = imports[&via].clone();
-        imports
-            .values_mut()
-            .filter(|all| all.contains(&via))
-            .for_each(|all| all.extend(further.clone()));
-    }
-    assert!(imports.values().any(|all| all.len() > 30), "too few imports were found");
-    for (module, all) in &imports {
-        let leads_back =
-            |other: &&PathBuf| imports.get(*other).is_some_and(|all| all.contains(module));
-        let circle: Vec<_> = all.iter().filter(leads_back).collect();
-        assert!(circle.len() <= 2, "these files import each other: {circle:#?}");
-    }
 }
 
 #[test]

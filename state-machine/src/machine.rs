@@ -3,6 +3,7 @@
 //! unless it [is quick](Machine::is_quick).
 
 use std::io::{self, Read};
+use std::sync::OnceLock;
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
@@ -14,6 +15,9 @@ pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
 use thiserror::Error;
 
 pub use crate::attachment::Attachment;
+
+/// Set if this process is one version of an executable.
+pub(crate) static OWN_VERSION: OnceLock<Version> = OnceLock::new();
 pub use crate::checksum::{Comparable, Equality};
 
 /// A deterministic state machine with a copy on every node. For a state in memory,
@@ -48,7 +52,7 @@ pub trait Machine: Send + 'static {
 
     /// Checksum of the running program, if its node keeps versions of it.
     fn program_version(&self) -> Option<Version> {
-        crate::versions::executable::own_version()
+        OWN_VERSION.get().copied()
     }
 
     /// Prepares the state machine when `raft` attaches. A state machine without a separate program

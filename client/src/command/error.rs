@@ -9,7 +9,6 @@ use protocol::keys::KeyFileError;
 use protocol::kv::command::MalformedAnswer;
 
 use super::quoting::quoted;
-use super::rotation::RotationError;
 use crate::endpoints::EndpointsError;
 use crate::{CommandId, Endpoint, Error, NodeStatus, Refusal, bench};
 
@@ -89,6 +88,25 @@ pub(crate) enum CliError {
     /// The request succeeded, but the output failed.
     #[error("the request succeeded, but its result cannot be printed: {0}")]
     Print(io::Error),
+}
+
+/// The key was not replaced on all nodes. The cluster continues to work.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RotationError {
+    #[error(
+        "without these nodes, only {left} of {voters} voters would have the new key, and writes \
+         would fail. Nothing was changed"
+    )]
+    NoMajority { left: usize, voters: usize },
+    #[error(
+        "cannot replace the key on {address}: {reason}. The cluster continues to work. Start this \
+         node, or remove it with `outrigger leave`, and repeat the command. Or lock it out: \
+         --without {address}"
+    )]
+    Node { address: String, reason: String },
+    /// The key file of this command cannot be written.
+    #[error(transparent)]
+    File(#[from] KeyFileError),
 }
 
 impl From<Refusal> for CliError {

@@ -7,8 +7,8 @@ use futures_util::stream::FuturesUnordered;
 use protocol::client::effects::EffectsStatus;
 use protocol::client::health::{self as contract, Health, Topic};
 use protocol::client::schedules::Schedules;
+use protocol::compat::MachineState;
 use protocol::level::LevelStatus;
-use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::ProgramStatus;
 use tokio::time::timeout;
 
@@ -100,8 +100,8 @@ pub(crate) async fn ask(options: &Options, endpoints: &[Endpoint], status: &Node
 /// Returns which process of the node does not work, and its state.
 fn failed_process(status: &NodeStatus) -> Option<String> {
     // A restart does not help a slow command, one that waits for a snapshot, or a switch.
-    let machine = &status.state_machine;
-    let runs = machine == "attached" || machine.starts_with(BUSY) || machine.starts_with(SWITCHING);
+    let machine = status.machine_state();
+    let runs = machine.runs() || machine == MachineState::Switching;
     // Raft attaches the state machine only after the node belongs to a cluster.
     if status.cluster.is_some() && !runs {
         Some(format!("state-machine: {}", status.state_machine))

@@ -13,7 +13,7 @@ use protocol::kv::list::decode_list;
 use protocol::kv::table::{Reply, Slot, VERBS, Verb};
 use serde_json::json;
 
-use super::cli::{Common, duration};
+use super::common::{Common, duration};
 use super::error::CliError;
 use super::input::{joined, key_of, read_input};
 use super::output::{Report, result_text};

@@ -16,7 +16,7 @@ use protocol::etcd::{KeyRange, Place};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::cli::{Common, duration};
+use super::common::{Common, duration};
 use super::error::{CliError, LockError};
 use super::input::key_of;
 use super::keeper::child::Child;

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod cli;
+mod common;
 mod effects;
 mod error;
 mod explain;

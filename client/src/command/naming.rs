@@ -39,8 +39,8 @@ pub(crate) fn find(members: &[MemberStatus], text: &str) -> Result<u64, NameErro
     if exact.is_empty() {
         exact = select(str::eq_ignore_ascii_case);
     }
-    if exact.iter().any(|member| member.state == "alive") {
-        exact.retain(|member| member.state == "alive");
+    if exact.iter().any(|member| member.is_alive()) {
+        exact.retain(|member| member.is_alive());
     }
     let is_begin = |of: &str, text: &str| {
         let is_name = text.contains(|letter: char| !letter.is_ascii_hexdigit());

@@ -2,9 +2,10 @@
 
 use protocol::client::operation::OperationError;
 use protocol::client::operator::{Operator, Request};
+use protocol::compat::Seat;
 use serde_json::json;
 
-use super::cli::Common;
+use super::common::Common;
 use super::error::CliError;
 use super::naming::{self, name_of};
 use super::output::Report;
@@ -103,7 +104,7 @@ async fn demoted<'a>(
     before: &'a [MemberStatus],
     left: &str,
 ) -> Option<Vec<&'a str>> {
-    let voters = before.iter().filter(|member| member.configured == "voter" && member.id != left);
+    let voters = before.iter().filter(|member| member.seat() == Seat::Voter && member.id != left);
     // The node that left can be the only endpoint.
     let mut options: Options = client.retrier.options.clone();
     options.endpoints.extend(voters.clone().filter_map(|voter| voter.raft_address.parse().ok()));

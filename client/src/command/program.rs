@@ -7,7 +7,7 @@ use protocol::machine::KV_TYPE;
 use protocol::machine::versions::{ProgramStatus, Stage, Version};
 use serde_json::{Value, json};
 
-use super::cli::Common;
+use super::common::Common;
 use super::error::CliError;
 use super::output::{Report, row, table};
 use crate::{Client, Endpoint, NodeStatus, Options};
@@ -21,7 +21,7 @@ const UNVERSIONED: &str =
 pub(super) async fn leader(client: &Client) -> Result<(Endpoint, NodeStatus), CliError> {
     let statuses = client.status_of_all().await;
     let answering = statuses.iter().filter_map(|(at, status)| Some((at, status.as_ref().ok()?)));
-    match answering.max_by_key(|(_, it)| (it.role == "leader", it.term)) {
+    match answering.max_by_key(|(_, it)| (it.is_leader(), it.term)) {
         Some((endpoint, status)) => Ok((endpoint.clone(), status.clone())),
         None => Err(CliError::no_node_answers(statuses)),
     }
@@ -74,7 +74,7 @@ fn verdict(Comparison { index, copies, majority, problem }: &Comparison) -> Resu
             "not all copies were compared. A node that is down, or takes a snapshot, has no checksum"
         }
         (_, false, Some(_)) => "the copies differ. `outrigger status --all` says what follows",
-        (_, false, None) => "the copies differ, and no majority agrees. See docs/copies.md",
+        (_, false, None) => "the copies differ, and no majority agrees. See docs/repairs.md",
     };
     let rows = copies.iter().map(|(name, sum)| match sum {
         Some(own) => {

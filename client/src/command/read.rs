@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use super::cli::Common;
+use super::common::Common;
 use super::error::CliError;
 use crate::{Answer, Client};
 

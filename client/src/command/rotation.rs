@@ -6,34 +6,16 @@
 
 use std::time::{Duration, Instant};
 
-use super::error::CliError;
+use super::error::{CliError, RotationError};
 use super::naming;
 use crate::{Client, MemberStatus, Options};
 use protocol::client::connect;
-use protocol::keys::{ClusterKeys, KeyFile, KeyFileError};
+use protocol::compat::Seat;
+use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::wire::{Credentials, Endpoint};
 
 /// Between two steps, the gossip daemons read the changed key file. They look at it once a second.
 const STEP_PAUSE: Duration = Duration::from_secs(3);
-
-/// The key was not replaced on all nodes. The cluster continues to work.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum RotationError {
-    #[error(
-        "without these nodes, only {left} of {voters} voters would have the new key, and writes \
-         would fail. Nothing was changed"
-    )]
-    NoMajority { left: usize, voters: usize },
-    #[error(
-        "cannot replace the key on {address}: {reason}. The cluster continues to work. Start this \
-         node, or remove it with `outrigger leave`, and repeat the command. Or lock it out: \
-         --without {address}"
-    )]
-    Node { address: String, reason: String },
-    /// The key file of this command cannot be written.
-    #[error(transparent)]
-    File(#[from] KeyFileError),
-}
 
 /// Returns the nodes that get the new key. They include a majority of the voters.
 pub(super) async fn members_without(
@@ -42,7 +24,7 @@ pub(super) async fn members_without(
 ) -> Result<Vec<MemberStatus>, CliError> {
     let mut members = client.members().await?;
     let count =
-        |members: &[MemberStatus]| members.iter().filter(|it| it.configured == "voter").count();
+        |members: &[MemberStatus]| members.iter().filter(|it| it.seat() == Seat::Voter).count();
     let (voters, mut lost) = (count(&members), Vec::new());
     for name in names {
         lost.push(format!("{:016x}", naming::find(&members, name)?));

@@ -7,6 +7,7 @@ use crate::endpoints::{Sources, parse_one};
 use crate::{
     Answer, Client, DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, Endpoint, EndpointError, LogFilter, Options,
 };
+use protocol::compat::Seat;
 use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::kv::json::with_bytes;
 use protocol::token::{MalformedToken, Role, Token};
@@ -15,7 +16,8 @@ use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cli::{Cli, Common, Verb};
+use super::cli::{Cli, Verb};
+use super::common::Common;
 use super::error::CliError;
 use super::input::text_of;
 use super::output::{Format, Report, result_text};
@@ -135,7 +137,7 @@ async fn new_token(
     let deadline = Instant::now() + common.timeout_or(DEFAULT_TIMEOUT);
     while role == Role::Join && addresses.is_empty() {
         let members = client.members().await?.into_iter();
-        let members = members.filter(|member| member.configured != "none");
+        let members = members.filter(|member| member.seat() != Seat::None);
         addresses.extend(members.map(|member| member.raft_address));
         if addresses.is_empty() {
             // A new cluster has no members for a few seconds.

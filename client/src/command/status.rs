@@ -6,8 +6,8 @@ use futures_util::future::join_all;
 use protocol::client::effects::EffectsStatus;
 use protocol::client::health::Health;
 use protocol::client::schedules::Schedules;
+use protocol::compat::{MachineState, Role};
 use protocol::level::LevelStatus;
-use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::ProgramStatus;
 use protocol::wall_clock_ms;
 use serde_json::{Value, json};
@@ -228,7 +228,7 @@ fn table_of_statuses(
         // Writing to a string cannot fail.
         let _ = write!(text, "\n\n{}: {note}", names.join(", "));
     }
-    let leaders = answers.iter().filter(|told| told.status.role == "leader");
+    let leaders = answers.iter().filter(|told| told.status.is_leader());
     if let Some(line) = leaders.max_by_key(|told| told.status.term).and_then(|it| it.effects_line())
     {
         let _ = write!(text, "\n\nEffects: {line}");
@@ -261,14 +261,14 @@ fn notes<'a>(answers: &[&'a Told]) -> Vec<(&'a str, Vec<&'a str>)> {
 /// Says in one line whether writes work, and how many voters can commit them.
 fn summary(answers: &[&Told]) -> String {
     let best_informed = answers.iter().max_by_key(|told| {
-        let NodeStatus { role, term, .. } = &told.status;
-        (role != "refused", term, role == "leader", told.is_ready())
+        let (role, term) = (Role::of(&told.status.role), told.status.term);
+        (role != Role::Refused, term, role == Role::Leader, told.is_ready())
     });
     let Some(Told { status, health, .. }) = best_informed else { return String::new() };
     let Some(health) = health else { return format!("{}: {UNKNOWN}", status.name) };
     match (&health.failure, &status.leader) {
         (Some(failure), _) => format!("WRITES FAIL: {failure}"),
-        (None, Some(leader)) if status.role != "leader" => {
+        (None, Some(leader)) if !status.is_leader() => {
             format!("The node at {} leads; {}", leader.address, working_voters(status, health))
         }
         (None, None) => "A leader has just been elected".to_owned(),
@@ -287,15 +287,15 @@ fn working_voters(status: &NodeStatus, health: &Health) -> String {
 
 /// Whether the state of the state machine does not fit into a table.
 fn has_long_text(status: &NodeStatus) -> bool {
-    let machine = &status.state_machine;
-    machine.len() > 40 && !machine.starts_with(BUSY) && !machine.starts_with(SWITCHING)
+    status.state_machine.len() > 40
+        && !matches!(status.machine_state(), MachineState::Busy | MachineState::Switching)
 }
 
 /// Returns the last applied index, or `-` while a program that keeps its state in memory does not
 /// run. The program gets its state back when it starts.
 fn applied(status: &NodeStatus) -> String {
     match status.applied_index {
-        0 if status.state_machine != "attached" => "-".to_owned(),
+        0 if status.machine_state() != MachineState::Attached => "-".to_owned(),
         index => index.to_string(),
     }
 }

@@ -8,7 +8,7 @@ use clap::Args;
 use protocol::etcd::changes_to_json;
 use protocol::hex::to_hex;
 
-use super::cli::Common;
+use super::common::Common;
 use super::error::CliError;
 use super::input::key_of;
 use super::output::{Format, Report};

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use protocol::compat::Fault;
 use protocol::machine::versions::Stage;
 use tokio::time::sleep;
 
@@ -16,8 +17,6 @@ use crate::readiness::State;
 const FILE_INTERVAL: Duration = Duration::from_millis(200);
 /// Begins the refusal of a program that has another name than the cluster's.
 const OTHER_PROGRAM: &str = "the cluster runs the program ";
-/// In the status of a node that lacks the version for its next entry.
-const NO_COPY: &str = "this node has no copy of it";
 
 /// Upgrades the cluster each time a file of the program is saved.
 pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> Infallible {
@@ -93,14 +92,16 @@ impl FirstSwitch {
                 return Ok(State::Starting(failure.clone()));
             }
             // It has missed upgrades, and starts over by itself.
-            (State::Failed(failure), _) if failure.contains(NO_COPY) && all_have_newest(nodes) => {
+            (State::Failed(failure), _)
+                if Fault::NoCopy.is_in(failure) && all_have_newest(nodes) =>
+            {
                 return Ok(State::Starting(failure.clone()));
             }
             // `upgrade` needs a cluster that runs.
             (State::Failed(failure), Some(reason)) if reason.contains("--recompute") => {
                 return Err(CommandError::KeepsRunning(format!("{failure}\n{reason}")));
             }
-            (State::Failed(failure), None) if failure.contains(NO_COPY) && changed.is_some() => {
+            (State::Failed(failure), None) if Fault::NoCopy.is_in(failure) && changed.is_some() => {
                 return Err(CommandError::KeepsRunning(format!(
                     "{failure}\nThe files have changed. To switch all nodes to them: {} upgrade",
                     invoked_as()

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use protocol::client::health;
-use protocol::machine::failure::SWITCHING;
+use protocol::compat::MachineState;
 use protocol::machine::versions::{
     self, Offer, ProgramStatus, Stage, Version, VersionServiceClient,
 };
@@ -132,7 +132,7 @@ impl Node {
             && self.program.stage != Stage::Current;
         is_stuck
             || cluster.zip(running).is_some_and(|(cluster, running)| cluster != running)
-            || self.status.state_machine.starts_with(SWITCHING)
+            || self.status.machine_state() == MachineState::Switching
     }
 
     /// Lets the node copy the files, and returns their version or their fault. `None`: its

@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use protocol::compat::Fault;
 use protocol::machine::KV_TYPE;
 use protocol::settings::Program;
 use raft_client::Client;
@@ -15,7 +16,7 @@ use crate::control::{
     Description, NodeDescription, ProcessState, Request, RunningSupervisor, pause,
 };
 use crate::logs;
-use crate::readiness::{self, CatchUp, PROGRAM_ENDED, PROGRAM_FAILS_AFTER, SHOWN_LINES};
+use crate::readiness::{self, CatchUp, PROGRAM_FAILS_AFTER, SHOWN_LINES};
 
 const WITHOUT_SNAPSHOT: &str =
     "If the new program gives old commands the same results, use `upgrade --no-snapshot`.";
@@ -182,9 +183,9 @@ fn wait_until_ready(
 
 /// Whether it is useless to wait longer for a node that is not ready for this reason.
 fn has_failed(reason: &str, waited: Duration) -> bool {
-    reason.contains("cannot start")
-        || reason.contains("each time")
-        || reason.contains(PROGRAM_ENDED) && waited > PROGRAM_FAILS_AFTER
+    Fault::CannotStart.is_in(reason)
+        || Fault::Stuck.is_in(reason)
+        || Fault::Exited.is_in(reason) && waited > PROGRAM_FAILS_AFTER
 }
 
 #[cfg(test)]

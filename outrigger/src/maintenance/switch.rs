@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use protocol::compat::MachineState;
 use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
 use protocol::settings::Program;
 use raft_client::DEFAULT_SNAPSHOT_TIMEOUT;
@@ -12,7 +13,7 @@ use super::{INTERVAL, STALL_LIMIT};
 use crate::commands::{CommandError, print};
 use crate::control::Description;
 use crate::logs;
-use crate::readiness::{CatchUp, SHOWN_LINES, is_normal};
+use crate::readiness::{CatchUp, SHOWN_LINES};
 
 /// Time in which the nodes hear of each other's offers, and the leader writes the switch.
 const NEWS_TIME: Duration = Duration::from_secs(2);
@@ -175,7 +176,7 @@ impl<'a> Wait<'a> {
             ));
         }
         if *cluster == Some(*new) {
-            let fails = !is_normal(machine) || node.cannot_run == Some(*new);
+            let fails = !MachineState::of(machine).is_normal() || node.cannot_run == Some(*new);
             return (fails && self.stalled() > FAILS_AFTER).then(|| {
                 let log = node.description.log_file(Program::StateMachine);
                 let output = logs::last_output(&log, SHOWN_LINES);

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use protocol::compat::MachineState;
 use protocol::machine::entries::{Entry, EntryBlobBuilder};
-use protocol::machine::failure::STARTING;
 use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
     self as contract, Apply, Attach, AttachError, BeginRestore, CONTRACT_VERSION, CommandResult,
@@ -56,7 +56,8 @@ impl Trial {
                     return Ok(Self { has_agenda: agenda::is_announced(&info.version), ..trial });
                 }
                 Err(AttachError::NotRunning { reason, .. })
-                    if reason == STARTING && since.elapsed() < STALL_LIMIT =>
+                    if MachineState::of(&reason) == MachineState::Starting
+                        && since.elapsed() < STALL_LIMIT =>
                 {
                     tokio::time::sleep(INTERVAL).await;
                 }

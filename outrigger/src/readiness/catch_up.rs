@@ -6,28 +6,12 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-use protocol::machine::failure::{BUSY, SWITCHING};
+use protocol::compat::MachineState;
 use protocol::wire::MAX_DEADLINE;
 use raft_client::NodeStatus;
 
-/// While a state machine starts normally, its status begins with one of these texts.
-const NORMAL_STATES: [&str; 8] = [
-    "attached",
-    BUSY,
-    SWITCHING,
-    "not connected",
-    "attaching",
-    "cannot connect",
-    "restoring",
-    "behind the log",
-];
 /// Time before the first line about a node, and between two lines.
 const SHOW_INTERVAL: Duration = Duration::from_secs(3);
-
-/// Whether this status of a state machine is no failure.
-pub(crate) fn is_normal(machine: &str) -> bool {
-    machine.is_empty() || NORMAL_STATES.iter().any(|state| machine.starts_with(state))
-}
 
 /// Progress of the nodes for which a command waits.
 #[derive(Debug)]
@@ -107,14 +91,15 @@ impl Progress {
         if applied > self.highest_applied {
             (self.highest_applied, self.advanced, self.failure) = (applied, now, None);
         }
-        if self.has_worked && !is_normal(machine) {
+        let state = MachineState::of(machine);
+        if self.has_worked && !state.is_normal() {
             self.failure = Some(machine.to_owned());
         }
-        let work = if machine.starts_with("restoring the snapshot") {
+        let work = if state == MachineState::RestoringSnapshot {
             machine.to_owned()
-        } else if machine.starts_with("restoring") {
+        } else if state == MachineState::RestoringCluster {
             format!("{machine}: at entry {applied}")
-        } else if (machine == "attached" || machine.starts_with(BUSY)) && applied < goal {
+        } else if state.runs() && applied < goal {
             format!("catching up: entry {applied} of {goal}")
         } else {
             return None;
@@ -170,7 +155,7 @@ mod tests {
             ("status/stuck", false, None),
         ] {
             let (machine, now) = (sentence(name), Instant::now());
-            assert_eq!(is_normal(machine), expected, "{name}");
+            assert_eq!(MachineState::of(machine).is_normal(), expected, "{name}");
             assert_eq!(Progress::new(9, now).work(machine, 1, 9, now).as_deref(), work, "{name}");
         }
     }

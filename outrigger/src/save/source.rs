@@ -129,7 +129,7 @@ impl Source {
                     Err(reason) => reasons.push(format!("{endpoint}: {reason}")),
                 }
             }
-            let leaders = nodes.iter().map(|(_, it)| it).filter(|it| it.role == "leader");
+            let leaders = nodes.iter().map(|(_, it)| it).filter(|it| it.is_leader());
             let Some(wanted) = leaders.max_by_key(|it| it.term).map(|it| it.commit_index) else {
                 // A node that has committed more knows more.
                 let best = nodes.into_iter().max_by_key(|(_, status)| status.commit_index);
@@ -147,7 +147,7 @@ impl Source {
             };
             nodes.retain(|(endpoint, _)| self.local.is_none() || self.node_at(endpoint).is_some());
             // A snapshot slows its node down, and the leader has the most to do.
-            nodes.sort_by_key(|(_, status)| status.role == "leader");
+            nodes.sort_by_key(|(_, status)| status.is_leader());
             for (endpoint, status) in nodes {
                 if self.local.is_none() && !self.sends_snapshots(&endpoint).await {
                     reasons.push(format!("{}: it stops, or has an older release", status.name));

@@ -2,6 +2,7 @@
 
 use protocol::client::overview::{CommandRow, MAX_ROWS, NodeRow, Overview, Verdict};
 use protocol::client::{MemberStatus, NodeStatus, SubmitError};
+use protocol::compat::{Fault, MachineState, Resignation};
 use protocol::level;
 use protocol::machine::failure::{blames_command, is_at_entries};
 use protocol::machine::versions::Version;
@@ -38,6 +39,47 @@ fn recorded_failures_blame_commands_and_name_entries() {
         let failure = sentence(name);
         assert_eq!((blames_command(failure), is_at_entries(failure)), expected, "{name}");
     }
+}
+
+#[test]
+fn recorded_texts_have_their_types() {
+    for (name, state) in [
+        ("status/attached", MachineState::Attached),
+        ("status/busy", MachineState::Busy),
+        ("status/busy-with-snapshot", MachineState::Busy),
+        ("status/not-connected", MachineState::Waiting),
+        ("status/absent", MachineState::Waiting),
+        ("status/attaching", MachineState::Waiting),
+        ("status/behind", MachineState::Waiting),
+        ("status/starting", MachineState::Starting),
+        ("status/switching", MachineState::Switching),
+        ("status/restoring-snapshot", MachineState::RestoringSnapshot),
+        ("status/restoring-cluster", MachineState::RestoringCluster),
+        ("status/ended", MachineState::Ended),
+        ("failure/ended", MachineState::Exited),
+        ("failure/cannot-start", MachineState::CannotStart),
+        ("failure/panicked", MachineState::Panicked),
+        ("failure/panicked-at-command", MachineState::Panicked),
+        ("failure/raised", MachineState::Failed),
+    ] {
+        assert_eq!(MachineState::of(sentence(name)), state, "{name}");
+    }
+    let faults = [
+        ("failure/cannot-start", Fault::CannotStart),
+        ("failure/ended", Fault::Exited),
+        ("status/stuck", Fault::Stuck),
+        ("failure/bad-snapshot", Fault::BadSnapshot),
+        ("status/wrong-machine", Fault::WrongMachine),
+        ("failure/no-copy", Fault::NoCopy),
+    ];
+    for (name, fault) in faults {
+        let named = faults.iter().map(|(_, it)| *it).filter(|it| it.is_in(sentence(name)));
+        assert_eq!(named.collect::<Vec<_>>(), [fault], "{name}");
+    }
+    let reasons = ["disk", "voter", "quorum", "term"].map(|it| sentence(&format!("resigned/{it}")));
+    let causes =
+        [Resignation::Disk, Resignation::Removed, Resignation::NoQuorum, Resignation::Other];
+    assert_eq!(reasons.map(Resignation::of), causes);
 }
 
 #[test]

@@ -604,7 +604,7 @@ impl MemberStatus {
     /// Whether the node is in the configuration or can still join. Gossip also remembers nodes that
     /// were replaced.
     pub fn is_current(&self) -> bool {
-        self.configured != "none" || self.state == "alive"
+        self.seat() != crate::compat::Seat::None || self.is_alive()
     }
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::backups::Backups;
 use super::effects::EffectsAnswer;
+use crate::compat::Role;
 
 /// Number of seconds in [`Overview::seconds`].
 pub const SECONDS: usize = 60;
@@ -218,7 +219,7 @@ impl Overview {
 }
 
 fn leader(nodes: &[NodeRow]) -> Option<&NodeRow> {
-    nodes.iter().filter(|node| node.role == "leader").max_by_key(|node| node.term)
+    nodes.iter().filter(|node| Role::of(&node.role) == Role::Leader).max_by_key(|node| node.term)
 }
 
 fn judge(nodes: &[NodeRow], asked: &str) -> (Verdict, String) {

@@ -21,7 +21,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::{self, ExitStatus};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
@@ -43,7 +43,7 @@ use super::service::{Keeper, READY_FILE, Starter};
 use super::shelf::{DIRECTORY, Introduction, Shelf, ShelfError};
 use crate::daemon::{self, DaemonError};
 use crate::files::{create_directory, replace_file};
-use crate::machine::MachineError;
+use crate::machine::{MachineError, OWN_VERSION};
 use crate::settings::ProcessConfig;
 
 /// For an executable: the path of the program `state-machine`, which keeps its versions.
@@ -71,16 +71,9 @@ const NODE_FAILURES: [i32; 8] = [2, 3, 4, 11, 12, 13, 14, 16];
 /// Exit codes for data that cannot be read.
 const CANNOT_OPEN: [i32; 2] = [11, 13];
 
-static OWN_VERSION: OnceLock<Version> = OnceLock::new();
-
 /// Returns whether the node in this directory has a copy of the executable that it must run.
 pub fn has_versions(data_dir: &Path, executable: &Path) -> bool {
     Shelf::of_executable(&data_dir.join("machine"), executable.into()).has_needed_of_command()
-}
-
-/// The version of this process, if it is the child.
-pub(crate) fn own_version() -> Option<Version> {
-    OWN_VERSION.get().copied()
 }
 
 /// Called by an executable before it opens its data. Returns when it may serve.

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use protocol::client::decisions::{Decision, What};
+use protocol::compat::Resignation;
 use serde::Serialize;
 
 /// What a node has seen this long before it lost the leadership can be the cause.
@@ -172,20 +173,24 @@ fn cause<'a>(
     down.sort_by_key(|(node, _)| *node);
     down.dedup_by_key(|(node, _)| *node);
 
-    let reason = if let What::Resigned { reason } = &end.what { &**reason } else { "" };
+    let reason = if let What::Resigned { reason } = &end.what {
+        Resignation::of(reason)
+    } else {
+        Resignation::Other
+    };
     let (cause, signs) = match &end.what {
         What::Started => (Cause::Killed, down),
         What::Stopping => (Cause::Stopped, Vec::from_iter(operation)),
         What::Failed { .. } => (Cause::Error, Vec::new()),
-        _ if reason.contains("disk") => (Cause::Disk, Vec::from_iter(stalled)),
+        _ if reason == Resignation::Disk => (Cause::Disk, Vec::from_iter(stalled)),
         _ if has_handed_over && operation.is_some() => (Cause::Operator, Vec::from_iter(operation)),
-        _ if reason.contains("voter") => (Cause::Removed, Vec::from_iter(operation)),
+        _ if reason == Resignation::Removed => (Cause::Removed, Vec::from_iter(operation)),
         _ if has_handed_over && broken.is_some() => (Cause::Machine, Vec::from_iter(broken)),
         _ if has_handed_over => (Cause::HandedOver, Vec::new()),
         _ if paused.is_some() => (Cause::Paused, Vec::from_iter(paused)),
         _ if stalled.is_some() => (Cause::Disk, Vec::from_iter(stalled)),
         _ if 2 * (down.len() + nodes - histories.len()) >= nodes => (Cause::MajorityLost, down),
-        _ if operation.is_some() && !reason.contains("quorum") => {
+        _ if operation.is_some() && reason != Resignation::NoQuorum => {
             (Cause::Operator, Vec::from_iter(operation))
         }
         What::Resigned { .. }

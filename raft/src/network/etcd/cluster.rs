@@ -2,6 +2,7 @@
 
 use protocol::client::ClientService;
 use protocol::client::operation::{Operate, Operation, OperationError, OperationOutcome};
+use protocol::compat;
 use protocol::etcd::messages::{
     AlarmAction, AlarmRequest, Done, Empty, Member, MemberListResponse, MoveLeaderRequest,
     StatusResponse,
@@ -58,7 +59,7 @@ pub(super) async fn status(caller: &Caller, _: Empty) -> Result<StatusResponse, 
         raft_applied_index: status.applied_index,
         errors: failure.into_iter().collect(),
         db_size_in_use: db_size,
-        is_learner: status.role == "learner",
+        is_learner: compat::Role::of(&status.role) == compat::Role::Learner,
     })
 }
 

@@ -308,7 +308,7 @@ impl ClientService for ClientServer {
         self.role.require(Role::Join)?;
         tracing::info!(client = &*self.client, "a new node got the cluster key");
         let view = self.shared.gossip_view.borrow();
-        let alive = view.members.iter().filter(|member| member.state == "alive");
+        let alive = view.members.iter().filter(|member| member.is_alive());
         let seeds = alive.map(|member| member.gossip_address.clone());
         let seeds = seeds.filter(|address| !address.is_empty()).take(MAX_SEEDS).collect();
         Ok(JoinResponse { keys: self.shared.node.keys().to_text(), seeds })

@@ -12,8 +12,8 @@ use protocol::client::effects::EffectsRequest;
 use protocol::client::health::{Topic, connect_monitor};
 use protocol::client::overview::{LogLine, Machine, NodeRow, Overview};
 use protocol::client::{ClientService, NodeStatus};
+use protocol::compat::MachineState;
 use protocol::machine::KV_TYPE;
-use protocol::machine::failure::SWITCHING;
 use protocol::settings::recent_lines;
 use protocol::wall_clock_ms;
 use protocol::wire::Endpoint;
@@ -96,7 +96,7 @@ impl ClientServer {
             let What::MachineFails { reason } = decision.what else { return None };
             Some((decision.at_ms, format!("{name}: {reason}")))
         });
-        let effects = match condition.effects.filter(|_| status.role == "leader") {
+        let effects = match condition.effects.filter(|_| status.is_leader()) {
             Some(_) => self.operate_effects(Instant::now(), EffectsRequest::List).await.ok(),
             None => None,
         };
@@ -112,8 +112,7 @@ impl ClientServer {
         };
         let mut warnings = process_warnings(&status, health.failure.as_deref());
         warnings.extend(health.warnings);
-        if status.role == "leader" && !health.missing_voters.is_empty() && health.failure.is_none()
-        {
+        if status.is_leader() && !health.missing_voters.is_empty() && health.failure.is_none() {
             warnings
                 .push(format!("no new entries are stored by {}", health.missing_voters.join(", ")));
         }
@@ -153,7 +152,8 @@ impl ClientServer {
 fn process_warnings(status: &NodeStatus, failure: Option<&str>) -> Vec<String> {
     let machine = &*status.state_machine;
     let is_told =
-        machine == "attached" || machine.starts_with(SWITCHING) || failure == Some(machine);
+        matches!(status.machine_state(), MachineState::Attached | MachineState::Switching)
+            || failure == Some(machine);
     let machine = (!is_told).then(|| format!("state machine: {machine}"));
     let member = (!status.finds_peers()).then(|| format!("member: {}", status.member));
     let fsync = (!status.fsync).then(|| "fsync is off: acknowledged writes can be lost".to_owned());

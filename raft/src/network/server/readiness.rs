@@ -16,6 +16,7 @@ use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
 use protocol::client::health::{Comparison, Health, HealthService, MonitorService, Topic};
 use protocol::client::schedules::UNNAMED;
 use protocol::client::{ClientService, NO_ROOM, NodeStatus};
+use protocol::compat::MachineState;
 use protocol::level::LevelStatus;
 use protocol::machine::versions::ProgramStatus;
 use protocol::token::Role;
@@ -202,7 +203,7 @@ fn checks(
     log_stalled: Duration,
 ) -> Vec<Check> {
     let lag = "the leader's state machine is behind by more than the request timeout";
-    let leads = status.role == "leader";
+    let leads = status.is_leader();
     let check = |name, failure, is_needed| Check { name, failure, is_needed };
     vec![
         check("membership", membership_failure(status), true),
@@ -247,7 +248,7 @@ fn log_failure(stalled: Duration) -> Option<String> {
 }
 
 fn machine_failure(status: &NodeStatus) -> Option<String> {
-    (status.state_machine != "attached").then(|| status.state_machine.clone())
+    (status.machine_state() != MachineState::Attached).then(|| status.state_machine.clone())
 }
 
 fn report(checks: &[Check]) -> String {

@@ -71,7 +71,7 @@ impl ClientServer {
         let limit = due.saturating_duration_since(Instant::now());
         let leader = client::connect(&endpoint, Some(&credentials), cluster, limit).await.ok()?;
         let status = leader.client.status(deadline(limit)).await.ok()?;
-        (status.role == "leader").then_some(status.last_index)
+        status.is_leader().then_some(status.last_index)
     }
 
     /// Like [`Self::entries_until`], but fails if this node does not reach the client's position.

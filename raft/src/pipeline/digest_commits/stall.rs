@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use protocol::machine::failure::{BUSY, ENDED, name_entries};
+use protocol::compat::MachineState;
+use protocol::machine::failure::{BUSY, name_entries};
 
 use super::{DigestCommits, MACHINE_TIMEOUT, Machine};
 use crate::consensus::Index;
@@ -31,7 +32,8 @@ impl DigestCommits {
 
     /// Returns why the state machine gets no further, if its `reason` does not say so.
     pub(super) fn stall(&self) -> Option<Arc<str>> {
-        let has_reason = matches!(self.machine, Machine::Detached) && &*self.reason != ENDED;
+        let has_reason = matches!(self.machine, Machine::Detached)
+            && MachineState::of(&self.reason) != MachineState::Ended;
         if self.poison().is_some() && !has_reason {
             return Some(Arc::clone(&self.poison_reason));
         }

@@ -7,7 +7,8 @@
 //! A switch that reaches back stands in the log after entries that it concerns. After a restart, a
 //! program may have obeyed it although this stage has not got to it yet. Such a program waits.
 
-use protocol::machine::failure::{BUSY, STARTING, SWITCHING};
+use protocol::compat::MachineState;
+use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::Version;
 
 use super::DigestCommits;
@@ -169,8 +170,10 @@ impl DigestCommits {
         let patience = PATIENCE * self.health.timeout_ticks();
         let has_failed = || {
             matches!(self.machine, Machine::Detached)
-                && !self.reason.starts_with(SWITCHING)
-                && *self.reason != *STARTING
+                && !matches!(
+                    MachineState::of(&self.reason),
+                    MachineState::Switching | MachineState::Starting
+                )
         };
         self.switching.since.is_some_and(|at| self.now < at + patience && !has_failed())
             && !self.health.is_broken()

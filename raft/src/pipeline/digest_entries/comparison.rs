@@ -145,7 +145,7 @@ impl DigestEntries {
         format!(
             "the copy of this node differed from the majority at entry {index}. If it has led, its \
              answers to {} may be wrong. Usual causes: the clock, or a query that changes the state \
-             (docs/copies.md)",
+             (docs/repairs.md)",
             name_entries(&(first.0..=last.0))
         )
     }
@@ -210,7 +210,7 @@ impl DigestEntries {
                 format!(
                     "the copies differ at entry {index}, and {why}. Answers may depend on which \
                      node leads. Correct the program (`outrigger check` helps), and then choose a \
-                     copy: see docs/copies.md"
+                     copy: see docs/repairs.md"
                 )
             }),
             outvoted_at: is_outvoted.then_some(*agreed),

@@ -18,8 +18,9 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
+use protocol::compat::MachineState;
 use protocol::machine::agenda::{self, Report};
-use protocol::machine::failure::{ENDED, PANICKED, STARTING, SWITCHING};
+use protocol::machine::failure::{ENDED, STARTING};
 use protocol::machine::queries::{Answers, Queries};
 use protocol::machine::{
     self as contract, AccessError, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION,
@@ -80,7 +81,7 @@ enum Down {
 
 impl Down {
     fn is_switch(&self) -> bool {
-        matches!(self, Self::Refused(reason) if reason.starts_with(SWITCHING))
+        matches!(self, Self::Refused(reason) if MachineState::of(reason) == MachineState::Switching)
     }
 }
 
@@ -176,7 +177,7 @@ impl Link {
                 self.failure = Some((reason.clone(), *poison));
             }
             (Down::Unreachable(_) | Down::Broken(_), Some((reason, poison)))
-                if reason.starts_with(PANICKED) =>
+                if MachineState::of(reason) == MachineState::Panicked =>
             {
                 return Down::NotRunning { reason: reason.clone(), poison: *poison };
             }
