@@ -243,7 +243,10 @@ async fn write_without_state_machine_is_applied_later() {
         cluster.node(node).start(Program::StateMachine).await;
     }
     let settled = ask(&through, &add).json();
-    assert_eq!((&settled["value"], &settled["index"]), (&json!(1), &told.json()["index"]));
+    assert_eq!(settled["value"], 1);
+    // An attempt before the one that was told can be in the log, too. The first one counts.
+    let [applied, committed] = [settled, told.json()].map(|it| it["index"].as_u64().unwrap());
+    assert!(applied <= committed, "{applied} {committed}");
     assert_eq!(succeed(&through, &["GET", "n"]), "1");
 }
 

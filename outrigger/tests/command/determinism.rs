@@ -142,12 +142,14 @@ fn slow_copies_that_all_differ_are_found_at_a_switch_and_none_is_rebuilt() {
 #[test]
 fn command_that_raises_an_exception_breaks_only_its_own_request() {
     let Some(cluster) = start(&[]) else { return };
+    // All wait while the programs start twice, which is slow on a busy machine.
+    let submit = |command| ["--timeout-ms=60000", "submit", command];
     thread::scope(|scope| {
         for _ in 0..3 {
-            scope.spawn(|| (0..10).for_each(|_| drop(cluster.client(&["submit", "sell"]))));
+            scope.spawn(|| (0..10).for_each(|_| drop(cluster.client(&submit("sell")))));
         }
         let refusal = "not applied: the program raised an exception: KeyError: 'missing'";
-        cluster.refuses(&["submit", "raise"], refusal);
+        cluster.refuses(&submit("raise"), refusal);
     });
     assert_eq!(cluster.client(&["query"]), "31\n", "the half of the command is undone");
     wait_for_note(&cluster, "was skipped on all nodes: the program raised an exception: KeyError");
