@@ -132,6 +132,34 @@ fn watch_continues_over_a_killed_leader_and_a_restart_and_is_told_of_a_compactio
 
 /// Found with Patroni, which discards an answer whose term is lower than one that it knows.
 #[test]
+fn follower_has_each_revision_that_it_has_told() {
+    let cluster = Cluster::started(&["--etcd"]);
+    cluster.make_leader(1);
+    let key = base64("k");
+    std::thread::scope(|scope| {
+        let writer = || scope.spawn(|| (0..200).for_each(|_| _ = put(&cluster, 1, "k", "v")));
+        let writers = [writer(), writer(), writer()];
+        let mut http = connect(&cluster, 2);
+        let mut revision_of = |path, body: Value| {
+            let mut answer = (0, Value::Null);
+            wait_until(path, || {
+                answer = post(&mut http, path, &[], &body);
+                answer.0 != 503
+            });
+            assert_eq!(answer.0, 200, "{body}: {}", answer.1);
+            number(&answer.1["header"]["revision"])
+        };
+        while !writers.iter().all(std::thread::ScopedJoinHandle::is_finished) {
+            let told = revision_of("kv/range", json!({"key": key}));
+            let at_it = json!({"key": key, "serializable": true, "revision": told});
+            assert!(revision_of("kv/range", at_it) >= told);
+            let told = revision_of("kv/range", json!({"key": key}));
+            assert!(revision_of("maintenance/status", json!({})) >= told);
+        }
+    });
+}
+
+#[test]
 fn term_does_not_fall_in_a_restart_without_a_leader() {
     let cluster = Cluster::started(&["--etcd"]);
     let term = |answer: Value| number(&answer["header"]["raft_term"]);
