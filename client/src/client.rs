@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use protocol::client::{
     CommandId, LogFilter, MAX_COMMAND_BYTES, MemberStatus, NodeStatus, OpenSession, Outcome, Query,
-    SESSION_WINDOW, SessionChange, SessionOpened, Submit, Submitted, Watch, WatchResponse,
+    SESSION_WINDOW, SessionChange, Submit, Submitted, Watch, WatchResponse,
 };
 use protocol::wire::Endpoint;
 use tarpc::client::RpcError;
@@ -19,7 +19,7 @@ use crate::error::{Error, Refusal, Tried};
 use crate::link::NodeClient;
 use crate::options::Options;
 use crate::renewal;
-use crate::retry::{AttemptMode, Retrier};
+use crate::retry::{AttemptMode, Attempted, Retrier};
 use crate::retry_rules::FailedRequest;
 use crate::session::{Session, Sessions, Ticket};
 
@@ -94,7 +94,7 @@ impl Client {
     ) -> Result<Receipt<Bytes>, Error> {
         check_size(&command)?;
         let mut sent = Instant::now();
-        let deadline = sent + self.retrier.options.timeout;
+        let deadline = sent + self.options().timeout;
         if let Some(command_id) = self.repeated {
             let acked_below = command_id.sequence.saturating_sub(SESSION_WINDOW - 1).max(1);
             let again = self.submit_until(deadline, command_id, || acked_below, for_kv, &command);
@@ -151,7 +151,7 @@ impl Client {
         query: Bytes,
     ) -> Result<Answer<Bytes>, Error> {
         check_size(&query)?;
-        let forward = self.retrier.options.forward;
+        let forward = self.options().forward;
         let request = Query { query, after_index: 0, forward, for_kv };
         let ask = |client: NodeClient, context| {
             let request = request.clone();
@@ -172,7 +172,7 @@ impl Client {
     /// from before a restore. If `from` is beyond the next index of the cluster, each node says so,
     /// and the call fails at its timeout.
     pub async fn watch(&self, from: u64) -> Result<WatchResponse, Error> {
-        let hedging_delay = self.retrier.options.hedging_delay;
+        let hedging_delay = self.options().hedging_delay;
         let ask = |client: NodeClient, mut context: Context| async move {
             // Without new entries, the node answers before the client asks another node.
             context.deadline = context.deadline.min((Instant::now() + hedging_delay).into_std());
@@ -196,10 +196,15 @@ impl Client {
     /// Returns the status of every configured endpoint and of the other members that they know.
     /// Each node is asked once. The error says why a node did not answer.
     pub async fn status_of_all(&self) -> Vec<(Endpoint, Result<NodeStatus, String>)> {
+        let statuses = self.ask_all().await.into_iter();
+        statuses.map(|(endpoint, status)| (endpoint, status.map_err(|it| it.reason))).collect()
+    }
+
+    pub(crate) async fn ask_all(&self) -> Vec<Attempted<NodeStatus>> {
         // One node that hangs uses all the time of its round.
-        let (end, hedging_delay) = (self.deadline(), self.retrier.options.hedging_delay);
+        let (end, hedging_delay) = (self.deadline(), self.options().hedging_delay);
         let deadline = || end.min(Instant::now() + hedging_delay);
-        let named = self.retrier.options.endpoints.clone();
+        let named = self.options().endpoints.clone();
         let mut statuses = self.ask_each(named, deadline()).await;
         let learned = self.learn_members(&statuses, deadline()).await;
         statuses.extend(self.ask_each(learned, deadline()).await);
@@ -211,7 +216,7 @@ impl Client {
     /// Asks every node, and returns the leader. If several nodes answer as the leader, returns the
     /// node with the highest term.
     pub async fn leader(&self) -> Option<(Endpoint, NodeStatus)> {
-        let statuses = self.status_of_all().await.into_iter();
+        let statuses = self.ask_all().await.into_iter();
         let answers = statuses.filter_map(|(endpoint, status)| Some((endpoint, status.ok()?)));
         answers.filter(|(_, status)| status.is_leader()).max_by_key(|(_, status)| status.term)
     }
@@ -248,8 +253,12 @@ impl Client {
         told.map_err(|reason| Refusal::LogFilter { reason }.into())
     }
 
+    pub(crate) fn options(&self) -> &Options {
+        &self.retrier.options
+    }
+
     pub(crate) fn deadline(&self) -> Instant {
-        Instant::now() + self.retrier.options.timeout
+        Instant::now() + self.options().timeout
     }
 
     /// Waits until the session is open, and has room for a command. Also returns its id.
@@ -269,31 +278,31 @@ impl Client {
             Ok(id) => id.copied(),
             // Another request of this client was opening the session. That request reports the
             // cause.
-            Err(_elapsed) => Err(Error::NoLeader {
-                waited: self.retrier.options.timeout,
-                tried: Tried::default(),
-            }),
+            Err(_elapsed) => {
+                Err(Error::NoLeader { waited: self.options().timeout, tried: Tried::default() })
+            }
         }
     }
 
     async fn open(&self, session: &Arc<Session>, deadline: Instant) -> Result<u64, Error> {
         let sent = Instant::now();
-        let SessionOpened { session: id, ttl_ms } = self.open_session(deadline).await?;
-        session.mark_used(sent);
-        renewal::begin(session, &self.retrier, id, Duration::from_millis(ttl_ms));
-        Ok(id)
-    }
-
-    async fn open_session(&self, deadline: Instant) -> Result<SessionOpened, Error> {
-        let ttl = self.retrier.options.session_ttl.as_millis();
+        let ttl = self.options().session_ttl.as_millis();
         let ttl_ms = u64::try_from(ttl).unwrap_or(u64::MAX);
-        let request = OpenSession { forward: self.retrier.options.forward, ttl_ms };
+        let request = OpenSession { forward: self.options().forward, ttl_ms };
         let ask = |client: NodeClient, context| async move {
             client.open_session(context, request).await
         };
         let opened = self.retrier.retry(deadline, ask).await;
         // The command itself was not sent yet, so it cannot have been applied.
-        opened.map_err(FailedRequest::into_not_applied_error)
+        let opened = opened.map_err(FailedRequest::into_not_applied_error)?;
+        session.mark_used(sent);
+        renewal::begin(
+            session,
+            &self.retrier,
+            opened.session,
+            Duration::from_millis(opened.ttl_ms),
+        );
+        Ok(opened.session)
     }
 
     async fn submit_until(
@@ -310,7 +319,7 @@ impl Client {
                 sequence: command_id.sequence,
                 acked_below: acked_below(),
                 command: command.clone(),
-                forward: self.retrier.options.forward,
+                forward: self.options().forward,
                 for_kv,
             };
             async move { client.submit(context, request).await }
@@ -326,34 +335,26 @@ impl Client {
     async fn ask_each(
         &self,
         endpoints: Vec<Endpoint>,
-        deadline: Instant,
-    ) -> Vec<(Endpoint, Result<NodeStatus, String>)> {
-        let asking = endpoints.into_iter().map(|endpoint| async move {
-            let (endpoint, outcome) = self.retrier.attempt(endpoint, deadline, ask_status).await;
-            (endpoint, outcome.map_err(|failure| failure.reason))
-        });
-        join_all(asking).await
+        until: Instant,
+    ) -> Vec<Attempted<NodeStatus>> {
+        join_all(endpoints.into_iter().map(|it| self.retrier.attempt(it, until, ask_status))).await
     }
 
     /// Returns the addresses of members that were not asked yet.
     async fn learn_members(
         &self,
-        asked: &[(Endpoint, Result<NodeStatus, String>)],
+        asked: &[Attempted<NodeStatus>],
         deadline: Instant,
     ) -> Vec<Endpoint> {
         let Some((alive, _)) = asked.iter().find(|(_, outcome)| outcome.is_ok()) else {
             return Vec::new();
         };
         let (_, members) = self.retrier.attempt(alive.clone(), deadline, ask_members).await;
-        let served: Vec<&str> = asked
-            .iter()
-            .filter_map(|(_, outcome)| outcome.as_ref().ok())
-            .map(|status| status.id.as_str())
-            .collect();
+        let answers = || asked.iter().filter_map(|(_, outcome)| outcome.as_ref().ok());
         members
             .unwrap_or_default()
             .into_iter()
-            .filter(|member| !served.contains(&member.id.as_str()))
+            .filter(|member| answers().all(|status| status.id != member.id))
             .filter(MemberStatus::is_current)
             .filter_map(|member| member.raft_address.parse().ok())
             .filter(|endpoint| !asked.iter().any(|(asked, _)| asked == endpoint))

@@ -25,6 +25,13 @@ use tokio::time::{timeout, timeout_at};
 
 use crate::session::lock;
 
+/// Returns the context of a call that must end within `limit`.
+pub(crate) fn within(limit: Duration) -> Context {
+    let mut context = tarpc::context::current();
+    context.deadline = Instant::now() + limit;
+    context
+}
+
 /// The calls of a node. Clones share the connection. It closes with the last one.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeClient(Arc<Calls>);

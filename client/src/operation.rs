@@ -85,13 +85,13 @@ impl Client {
     /// Refused: a member has applied the entry, or does not answer. [`Error::Undecided`]: the entry
     /// may be skipped.
     pub async fn quarantine(&self, index: u64) -> Result<u64, Error> {
-        let statuses = self.status_of_all().await;
+        let statuses = self.ask_all().await;
         let nodes: Vec<_> = statuses.into_iter().filter_map(|(_, status)| status.ok()).collect();
-        if let Err(reason) = quarantine::check(&nodes, index) {
-            let refused = OperationError::NotQuarantined { index, reason };
+        if let Err(objection) = quarantine::check(&nodes, index) {
+            let refused = OperationError::NotQuarantined { index, reason: objection.to_string() };
             return Err(Refusal::Operation(refused).into());
         }
-        let limit = self.retrier.options.timeout;
+        let limit = self.options().timeout;
         let outcome = self.operate(Operation::Quarantine { index }, limit).await?;
         let OperationOutcome::Quarantined { quarantined_at, .. } = outcome else {
             return Err(misunderstood(&outcome));
@@ -100,7 +100,7 @@ impl Client {
     }
 
     async fn lead(&self, operation: Operation) -> Result<LeaderHint, Error> {
-        let outcome = self.operate(operation, self.retrier.options.timeout).await?;
+        let outcome = self.operate(operation, self.options().timeout).await?;
         let OperationOutcome::Leads(leader) = outcome else { return Err(misunderstood(&outcome)) };
         Ok(leader)
     }
@@ -110,11 +110,11 @@ impl Client {
         operation: Operation,
         limit: Duration,
     ) -> Result<OperationOutcome, Error> {
-        let request = Operate { operation, forward: self.retrier.options.forward };
+        let request = Operate { operation, forward: self.options().forward };
         let ask =
             |client: NodeClient, context| async move { client.operate(context, request).await };
         let now = Instant::now();
-        let deadline = now + self.retrier.options.timeout.min(limit);
+        let deadline = now + self.options().timeout.min(limit);
         let outcome = self.retrier.run(deadline, AttemptMode::Sequential(now + limit), ask).await;
         outcome.map_err(FailedRequest::into_operation_error)
     }

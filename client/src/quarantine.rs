@@ -3,45 +3,53 @@
 use std::collections::BTreeSet;
 
 use protocol::client::NodeStatus;
+use protocol::machine::PROGRAM_TYPE;
+
+/// Why an entry must not be skipped.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Objection {
+    #[error("no leader answers")]
+    NoLeader,
+    #[error(
+        "{0} has already applied or skipped it. If the program fails only on some nodes, compare their \
+         version and settings with {0}"
+    )]
+    Applied(String),
+    #[error(
+        "node {0} does not answer, and may have applied it. Start the node, or remove it from the cluster"
+    )]
+    Silent(String),
+    #[error(
+        "no node reports that this entry breaks its program. Perhaps it is skipped already. \
+         `outrigger status --all` names an entry that breaks the program"
+    )]
+    Harmless,
+    #[error("{0} may have applied it: its state machine has not run since raft was started ({1})")]
+    NeverRan(String, String),
+}
 
 /// Checks the nodes that answer.
-///
-/// # Errors
-/// Why the entry at `index` must not be skipped.
-pub(crate) fn check(nodes: &[NodeStatus], index: u64) -> Result<(), String> {
+pub(crate) fn check(nodes: &[NodeStatus], index: u64) -> Result<(), Objection> {
     let leaders = nodes.iter().filter(|node| node.is_leader());
-    let leader = leaders.max_by_key(|node| node.term).ok_or("no leader answers")?;
+    let leader = leaders.max_by_key(|node| node.term).ok_or(Objection::NoLeader)?;
     let members: BTreeSet<&String> =
         [&leader.voters, &leader.outgoing, &leader.learners].into_iter().flatten().collect();
     let answering = || nodes.iter().filter(|node| members.contains(&node.id));
     let has_applied =
         |node: &&NodeStatus| node.highest_applied_index.max(node.snapshot_index) >= index;
     if let Some(NodeStatus { name, .. }) = answering().find(has_applied) {
-        return Err(format!(
-            "{name} has already applied or skipped it. If the program fails only on some nodes, compare \
-             their version and settings with {name}"
-        ));
+        return Err(Objection::Applied(name.clone()));
     }
     if let Some(id) = members.iter().find(|id| answering().all(|node| node.id != ***id)) {
-        return Err(format!(
-            "node {id} does not answer, and may have applied it. Start the node, or remove it from \
-             the cluster"
-        ));
+        return Err(Objection::Silent((*id).clone()));
     }
     // Only programs report which entry breaks them.
-    let is_program = |node: &NodeStatus| node.machine_type == "program";
+    let is_program = |node: &NodeStatus| node.machine_type == PROGRAM_TYPE;
     if answering().any(is_program) && answering().all(|node| node.poison_index != index) {
-        return Err(
-            "no node reports that this entry breaks its program. Perhaps it is skipped already. \
-             `outrigger status --all` names an entry that breaks the program"
-                .to_owned(),
-        );
+        return Err(Objection::Harmless);
     }
     if let Some(node) = answering().find(|node| node.machine_type.is_empty()) {
-        return Err(format!(
-            "{} may have applied it: its state machine has not run since raft was started ({})",
-            node.name, node.state_machine
-        ));
+        return Err(Objection::NeverRan(node.name.clone(), node.state_machine.clone()));
     }
     Ok(())
 }
@@ -70,7 +78,7 @@ mod tests {
         let mut nodes = vec![node("1", "leader", 6), node("2", "follower", 0)];
         nodes.extend([node("3", "learner", 6), node("4", "follower", 8)]);
         change(&mut nodes);
-        check(&nodes, 7).err().unwrap_or_default()
+        check(&nodes, 7).err().map(|it| it.to_string()).unwrap_or_default()
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::client::QueryError;
-use protocol::client::recent::{NO_LEADER, RecentAnswer, RecentQuery};
+use protocol::client::recent::{RecentAnswer, RecentQuery};
 use protocol::kv::command::{Command, MalformedAnswer, decode_value};
 use protocol::kv::list::{List, Range, decode_list};
 
@@ -109,7 +109,7 @@ impl Client {
 
 /// Whether the query may have broken the copy that was asked.
 fn may_be_from_copy(error: &QueryError) -> bool {
-    matches!(error, QueryError::Unavailable { reason } if !reason.ends_with(NO_LEADER))
+    matches!(error, QueryError::Unavailable { .. }) && !error.lacks_leader()
 }
 
 #[cfg(test)]

@@ -21,49 +21,32 @@ const PAUSE_DIVISOR: u32 = 12;
 /// Renews a session whenever it is idle, until it expires or is dropped.
 pub(crate) fn begin(session: &Arc<Session>, retrier: &Arc<Retrier>, id: u64, ttl: Duration) {
     // Weak references: the renewal must not keep the session alive.
-    let task =
-        RenewalTask { session: Arc::downgrade(session), retrier: Arc::downgrade(retrier), id, ttl };
-    session.spawn_renewal(task.run());
+    session.spawn_renewal(keep_alive(Arc::downgrade(session), Arc::downgrade(retrier), id, ttl));
 }
 
-struct RenewalTask {
-    session: Weak<Session>,
-    retrier: Weak<Retrier>,
-    id: u64,
-    ttl: Duration,
-}
-
-impl RenewalTask {
-    async fn run(self) {
-        let mut not_before = Instant::now();
-        while let Some(due) = self.due() {
-            if due.max(not_before) > Instant::now() {
-                sleep_until(due.max(not_before)).await;
-                continue;
-            }
-            let Some(retrier) = self.retrier.upgrade() else { return };
-            // Keeps no reference to the session during the request. Otherwise, if the cluster is
-            // unreachable, the session would stay in memory for one more TTL after its client was
-            // dropped.
-            let sent = Instant::now();
-            match change(&retrier, self.id, SessionChange::Renew, sent + self.ttl).await {
-                Ok(()) => {
-                    let Some(session) = self.session.upgrade() else { return };
-                    session.mark_used(sent);
-                }
-                Err(FailedRequest { refusal: Some(Refusal::SessionExpired { .. }), .. }) => {
-                    // The next command gets the same error and opens a new session.
-                    return debug!(session = self.id, "session expired while idle");
-                }
-                Err(_) => not_before = Instant::now() + self.ttl / PAUSE_DIVISOR,
-            }
+async fn keep_alive(session: Weak<Session>, retrier: Weak<Retrier>, id: u64, ttl: Duration) {
+    let mut not_before = Instant::now();
+    // Keeps no reference to the session while it waits. Otherwise, if the cluster is unreachable, the
+    // session would stay in memory for one more TTL after its client was dropped.
+    while let Some(used) = session.upgrade().and_then(|session| session.last_used()) {
+        let due = not_before.max(used + ttl / IDLE_DIVISOR);
+        if due > Instant::now() {
+            sleep_until(due).await;
+            continue;
         }
-    }
-
-    /// Returns when the next renewal is due, or `None` if the session was dropped.
-    fn due(&self) -> Option<Instant> {
-        let used = self.session.upgrade()?.last_used()?;
-        Some(used + self.ttl / IDLE_DIVISOR)
+        let Some(retrier) = retrier.upgrade() else { return };
+        let sent = Instant::now();
+        match change(&retrier, id, SessionChange::Renew, sent + ttl).await {
+            Ok(()) => {
+                let Some(session) = session.upgrade() else { return };
+                session.mark_used(sent);
+            }
+            Err(FailedRequest { refusal: Some(Refusal::SessionExpired { .. }), .. }) => {
+                // The next command gets the same error and opens a new session.
+                return debug!(session = id, "session expired while idle");
+            }
+            Err(_) => not_before = Instant::now() + ttl / PAUSE_DIVISOR,
+        }
     }
 }
 

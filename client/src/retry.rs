@@ -56,7 +56,7 @@ pub(crate) struct Retrier {
 }
 
 /// Outcome of an attempt, with its endpoint.
-type Attempted<T> = (Endpoint, Result<T, AttemptError>);
+pub(crate) type Attempted<T> = (Endpoint, Result<T, AttemptError>);
 
 impl Retrier {
     pub(crate) fn new(options: Options) -> Self {

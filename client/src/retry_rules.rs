@@ -60,7 +60,8 @@ pub(crate) enum Next {
 }
 
 /// Error of one attempt.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
 pub(crate) struct AttemptError {
     pub(crate) certainty: Certainty,
     pub(crate) next: Next,

@@ -1,6 +1,7 @@
 //! Seeds: addresses of members to join. Host names are resolved again for each attempt.
 
 use std::fmt;
+use std::io;
 use std::net::SocketAddr;
 use std::str::FromStr;
 use std::time::Duration;
@@ -57,7 +58,7 @@ impl fmt::Display for Seed {
 #[derive(Debug)]
 pub struct Resolved {
     seed: Seed,
-    outcome: Result<Vec<SocketAddr>, String>,
+    outcome: io::Result<Vec<SocketAddr>>,
 }
 
 /// Resolves seeds in other tasks, so the event loop never waits for a name server.
@@ -125,9 +126,9 @@ impl Resolver {
                 }
                 addresses
             }
-            Err(reason) => {
+            Err(error) => {
                 if !was_failing {
-                    warn!(%seed, reason, "cannot resolve seed; retrying");
+                    warn!(%seed, reason = error.to_string(), "cannot resolve seed; retrying");
                 }
                 Vec::new()
             }
@@ -135,12 +136,10 @@ impl Resolver {
     }
 }
 
-async fn resolve(seed: &Seed) -> Result<Vec<SocketAddr>, String> {
-    match timeout(RESOLVE_TIMEOUT, lookup_host(&seed.0)).await {
-        Ok(Ok(addresses)) => Ok(addresses.take(MAX_ADDRESSES).collect()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_elapsed) => Err(format!("no answer within {} s", RESOLVE_TIMEOUT.as_secs())),
-    }
+async fn resolve(seed: &Seed) -> io::Result<Vec<SocketAddr>> {
+    let late = |_| io::Error::other(format!("no answer within {} s", RESOLVE_TIMEOUT.as_secs()));
+    let addresses = timeout(RESOLVE_TIMEOUT, lookup_host(&seed.0)).await.map_err(late)??;
+    Ok(addresses.take(MAX_ADDRESSES).collect())
 }
 
 #[cfg(test)]

@@ -1,21 +1,24 @@
 //! The commands of `outrigger`, including the commands of `raft-client`.
 
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{self, ExitCode};
 
+use anyhow::Result;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use protocol::settings::{Program, environment};
+use protocol::settings::{Program, SettingError, environment};
 use rustix::fs::Mode;
 
 use crate::check::{self, Check};
 use crate::client::{data_at, with_cluster};
 use crate::cluster;
-use crate::commands::{self, ClusterArgs, CommandError, Logs, Selection, Target};
+use crate::commands::{
+    self, ClusterArgs, CommandError, Logs, Selection, Target, eprint_line, usage,
+};
 use crate::dev::{self, Dev};
 use crate::level::{self, Level};
 use crate::maintenance::{self, Upgrade};
@@ -102,13 +105,11 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
         return fail(&run_program(verb, &arguments[2..]));
     }
     if let Some(own) = own_command_after_options(arguments).filter(|_| is_option) {
-        if own == "save" {
-            let advice = "write the command first: outrigger save FILE --endpoints HOST:6004";
-            return fail(&CommandError::Usage(advice.to_owned()));
-        }
-        return fail(&CommandError::Usage(format!(
-            "write the command first: outrigger {own}. Options such as --endpoints are only for client commands"
-        )));
+        let rest = match own.as_str() {
+            "save" => " FILE --endpoints HOST:6004",
+            _ => ". Options such as --endpoints are only for client commands",
+        };
+        return fail(&usage(format!("write the command first: outrigger {own}{rest}")));
     }
     if is_option || is_client_command(verb) {
         variables::warn_of_misspelt(definition);
@@ -127,51 +128,45 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
     let matches = match with_grouped_help(definition).try_get_matches_from(arguments) {
         Ok(matches) => matches,
         Err(error) => match flag_of_a_process(&error).filter(|_| ["dev", "node"].contains(&verb)) {
-            Some(advice) => return fail(&CommandError::Usage(advice)),
+            Some(advice) => return fail(&usage(advice)),
             None => error.exit(),
         },
     };
-    let outcome = match Cli::from_arg_matches(&matches) {
-        Ok(cli) => run(cli.verb, arguments),
-        Err(error) => error.exit(),
-    };
-    match outcome {
-        Ok(code) => code,
-        Err(CommandError::Interrupted) => ExitCode::SUCCESS,
-        Err(error) => fail(&error),
-    }
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    run(cli.verb, arguments).unwrap_or_else(|error| fail(&error))
 }
 
 /// The parser would advise to write such a flag after `--`, where it becomes the program.
 fn flag_of_a_process(error: &clap::Error) -> Option<String> {
     let flag = error.get(ContextKind::InvalidArg)?.to_string();
     let name = flag.strip_prefix("--").filter(|_| error.kind() == ErrorKind::UnknownArgument)?;
-    let processes = [
-        ("raft", raft::settings::Settings::command()),
-        ("member", member::settings::Flags::command()),
-        ("state-machine", state_machine::settings::Flags::command()),
-    ];
+    let mut processes = ["raft", "member", "state-machine"].into_iter().zip(variables::processes());
     let has_it = |flags: &Command| flags.get_arguments().any(|own| own.get_long() == Some(name));
     // The parser suggests --data for --data-dir.
-    let (process, _) = processes.iter().find(|(_, flags)| has_it(flags) && name != "data-dir")?;
+    let (process, _) = processes.find(|(_, flags)| has_it(flags) && name != "data-dir")?;
     Some(format!("{flag} is a flag of {process}: write --{process}-flags='{flag} …'"))
 }
 
-fn fail(error: &CommandError) -> ExitCode {
-    // If this cannot be printed, the exit code still tells the result.
-    drop(writeln!(io::stderr(), "outrigger: {error}"));
-    if matches!(error, CommandError::Usage(_)) { ExitCode::from(2) } else { ExitCode::FAILURE }
+/// Prints an error, and returns its exit code.
+fn fail(error: &anyhow::Error) -> ExitCode {
+    let kind = error.downcast_ref::<CommandError>();
+    if matches!(kind, Some(CommandError::Interrupted)) {
+        return ExitCode::SUCCESS;
+    }
+    eprint_line(&format!("outrigger: {error}"));
+    let is_usage = matches!(kind, Some(CommandError::Usage(_))) || error.is::<SettingError>();
+    if is_usage { ExitCode::from(2) } else { ExitCode::FAILURE }
 }
 
 /// Replaces this process with another program in this executable. Returns only on an error.
-fn run_program(name: &str, arguments: &[OsString]) -> CommandError {
+fn run_program(name: &str, arguments: &[OsString]) -> anyhow::Error {
     match this_executable() {
         Ok(file) => process::Command::new(file).arg0(name).args(arguments).exec().into(),
         Err(error) => error.into(),
     }
 }
 
-fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode, CommandError> {
+fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
     if matches!(verb, Verb::Dev(_) | Verb::Node(_) | Verb::Supervise { .. }) {
         // Only this user may read the settings and the logs.
         rustix::process::umask(Mode::RWXG | Mode::RWXO);

@@ -1,7 +1,6 @@
 //! Finds the cluster on this machine for a command of `raft-client`.
 
 use std::ffi::OsString;
-use std::io::{self, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
@@ -11,6 +10,7 @@ use protocol::settings::environment;
 use raft_client::DEFAULT_ENDPOINT;
 use raft_client::command::matches;
 
+use crate::commands::eprint_line;
 use crate::control::{self, ControlError};
 
 /// Adds the addresses and the key of the cluster that runs on this machine, unless the user named
@@ -61,11 +61,8 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
     {
         // A node that has just started gets it in a moment, so the command is still sent.
         let advice = "Start it with OUTRIGGER_JOIN_TOKEN, or copy the key of another node to";
-        drop(writeln!(
-            io::stderr(),
-            "warning: the node waits for the cluster key. {advice} {}",
-            file.display()
-        ));
+        let file = file.display();
+        eprint_line(&format!("warning: the node waits for the cluster key. {advice} {file}"));
     }
     let wants_key = !has_credentials && (data.is_some() || !is_set("OUTRIGGER_KEY_FILE"));
     if let Some(key_file) = key_file.filter(|_| wants_key) {
@@ -98,7 +95,7 @@ fn find_data(arguments: &[OsString]) -> Option<(PathBuf, Vec<OsString>)> {
         return Some((data, rest));
     }
     let warning = "is sent as a part of the value, because that directory has no cluster";
-    drop(writeln!(io::stderr(), "warning: --data {} {warning}", data.display()));
+    eprint_line(&format!("warning: --data {} {warning}", data.display()));
     None
 }
 

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Result, anyhow, bail, ensure};
 use protocol::keys::KEY_FILE;
 use protocol::member::MAX_SEEDS;
 use protocol::settings::stop_with_supervisor;
@@ -12,7 +13,6 @@ use protocol::text_file;
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
-use crate::commands::CommandError;
 use crate::control::real_path;
 use crate::dev::Dev;
 use crate::ports::RAFT_OFFSET;
@@ -49,14 +49,13 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Finds the cluster for these arguments, or defines a new one.
-    pub(crate) fn open(dev: &Dev) -> Result<Self, CommandError> {
+    pub(crate) fn open(dev: &Dev) -> Result<Self> {
         let Some(directory) = &dev.data else {
             let directory = tempfile::Builder::new().prefix("outrigger-").tempdir()?.keep();
             return Self::define(dev, directory);
         };
         let directory = real_path(directory)?;
         let place = directory.display();
-        let refuse = |text: String| Err(CommandError::Failed(text));
         let mut cluster = if directory.join(CLUSTER_FILE).exists() {
             Self::read(&directory)?
         } else if directory.join(ENDPOINTS_FILE).exists() {
@@ -67,29 +66,23 @@ impl Cluster {
         // A temporary directory remains if its supervisor was killed. The user now
         // wants to keep it.
         cluster.is_temporary = false;
-        if dev.load.is_some() {
-            return refuse(format!("{place} has data already. Choose another --data for --load"));
-        }
+        ensure!(dev.load.is_none(), "{place} has data already. Choose another --data for --load");
         if let Some(port_base) = dev.port_base.filter(|base| *base != cluster.port_base) {
             let own = cluster.port_base;
-            return refuse(format!(
+            bail!(
                 "the cluster in {place} uses ports from {own}, not {port_base}. Omit --port-base, or \
                  choose another --data"
-            ));
+            );
         }
         if let Some(nodes) = dev.nodes.filter(|nodes| *nodes < cluster.nodes) {
             let own = cluster.nodes;
-            return refuse(format!(
-                "the cluster in {place} has {own} nodes, and cannot shrink to {nodes}"
-            ));
+            bail!("the cluster in {place} has {own} nodes, and cannot shrink to {nodes}");
         }
         if dev.programs.title().is_some() {
-            if cluster.programs.title().is_none() {
-                return refuse(format!(
-                    "{place} has the data of the key-value store. Choose another --data for your \
-                     program"
-                ));
-            }
+            ensure!(
+                cluster.programs.title().is_some(),
+                "{place} has the data of the key-value store. Choose another --data for your program"
+            );
             cluster.called_from = std::env::current_dir()?;
         }
         cluster.programs.update(&dev.programs);
@@ -97,7 +90,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    fn define(dev: &Dev, directory: PathBuf) -> Result<Self, CommandError> {
+    fn define(dev: &Dev, directory: PathBuf) -> Result<Self> {
         Ok(Self {
             directory,
             is_new: true,
@@ -111,7 +104,7 @@ impl Cluster {
     }
 
     /// Finds the settings of a cluster without `cluster.json`, as the first release wrote it.
-    fn from_endpoints(dev: &Dev, directory: &Path) -> Result<Self, CommandError> {
+    fn from_endpoints(dev: &Dev, directory: &Path) -> Result<Self> {
         let path = directory.join(ENDPOINTS_FILE);
         let text = text_file::read(&path, MAX_FILE_BYTES)?;
         let port = text_file::lines(&text)
@@ -120,10 +113,10 @@ impl Cluster {
         let port_base = port.and_then(|port: u16| port.checked_sub(RAFT_OFFSET));
         let nodes = u16::try_from(text_file::lines(&text).count());
         let (Some(port_base @ 1..=65_000), Ok(nodes @ 1..=MAX_NODES)) = (port_base, nodes) else {
-            return Err(CommandError::Failed(format!(
+            bail!(
                 "cannot read {}: it must have a line for each node, such as 127.0.0.1:6004",
                 path.display()
-            )));
+            );
         };
         let any_has = |file: &str| {
             (1..=nodes).any(|node| directory.join(format!("node{node}/machine/{file}")).exists())
@@ -131,13 +124,12 @@ impl Cluster {
         // The log of such a cluster may not name its state machine yet. A wrong one would stay.
         let (is_kv, given) = (any_has("current"), &dev.programs);
         let is_named = given.title().is_some() || !given.state_machine_flags.is_empty();
-        if !is_kv && !is_named && any_has("attachment") {
-            return Err(CommandError::Failed(format!(
-                "{} does not say which state machine it has. Name it once: -- PROGRAM, or \
-                 --state-machine-flags=\"--machine NAME\"",
-                directory.display()
-            )));
-        }
+        ensure!(
+            is_kv || is_named || !any_has("attachment"),
+            "{} does not say which state machine it has. Name it once: -- PROGRAM, or \
+             --state-machine-flags=\"--machine NAME\"",
+            directory.display()
+        );
         let mut cluster = Self::define(dev, directory.to_owned())?;
         if is_kv {
             (cluster.programs.program, cluster.programs.executable) = (Vec::new(), None);
@@ -145,26 +137,21 @@ impl Cluster {
         Ok(Self { is_new: false, nodes, port_base, ..cluster })
     }
 
-    pub(crate) fn read(directory: &Path) -> Result<Self, CommandError> {
+    pub(crate) fn read(directory: &Path) -> Result<Self> {
         let path = directory.join(CLUSTER_FILE);
-        let failed = |reason: String| {
-            CommandError::Failed(format!(
-                "cannot read {}: {reason}. Correct the file, or choose another --data",
-                path.display()
-            ))
-        };
-        let text =
-            text_file::read(&path, MAX_FILE_BYTES).map_err(|error| failed(error.to_string()))?;
-        let cluster: Self =
-            serde_json::from_str(&text).map_err(|error| failed(error.to_string()))?;
+        let read = || anyhow::Ok(serde_json::from_str(&text_file::read(&path, MAX_FILE_BYTES)?)?);
+        let cluster: Self = read().map_err(|error| {
+            let path = path.display();
+            anyhow!("cannot read {path}: {error}. Correct the file, or choose another --data")
+        })?;
         let is_new = !directory.join(ENDPOINTS_FILE).exists();
         Ok(Self { directory: directory.to_owned(), is_new, ..cluster })
     }
 
     /// Writes the settings for the supervisor, and for later starts.
-    pub(crate) fn write(&self) -> Result<(), CommandError> {
+    pub(crate) fn write(&self) -> Result<()> {
         let path = self.directory.join(CLUSTER_FILE);
-        let text = serde_json::to_string_pretty(self).map_err(io::Error::from)?;
+        let text = serde_json::to_string_pretty(self)?;
         let write = || {
             fs::create_dir_all(&self.directory)?;
             // If the disk is full, the old file stays.
@@ -174,9 +161,7 @@ impl Cluster {
             new.persist(&path)?;
             fs::File::open(&self.directory)?.sync_all()
         };
-        write().map_err(|error| {
-            CommandError::Failed(format!("cannot write {}: {error}", path.display()))
-        })
+        write().map_err(|error| anyhow!("cannot write {}: {error}", path.display()))
     }
 
     pub(crate) fn port_base_of(first: u16, node: u16) -> u16 {
@@ -196,12 +181,12 @@ impl NodeProvider for Cluster {
         self.directory.clone()
     }
 
-    fn node(&mut self, number: usize) -> Result<NodeSettings, String> {
+    fn node(&mut self, number: usize) -> Result<NodeSettings> {
         let number = u16::try_from(number).ok().filter(|number| *number <= MAX_NODES);
-        let number = number.ok_or_else(|| format!("a cluster has at most {MAX_NODES} nodes"))?;
+        let number = number.ok_or_else(|| anyhow!("a cluster has at most {MAX_NODES} nodes"))?;
         if number > self.nodes {
             self.nodes = number;
-            self.write().map_err(|error| error.to_string())?;
+            self.write()?;
         }
         let bases: Vec<u16> =
             (1..=self.nodes).map(|node| Self::port_base_of(self.port_base, node)).collect();
@@ -209,7 +194,7 @@ impl NodeProvider for Cluster {
             bases.iter().map(|base| format!("127.0.0.1:{}", base + RAFT_OFFSET)).collect();
         let path = self.directory.join(ENDPOINTS_FILE);
         fs::write(&path, endpoints.join("\n") + "\n")
-            .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+            .map_err(|error| anyhow!("cannot write {}: {error}", path.display()))?;
         let port_base = Self::port_base_of(self.port_base, number);
         let others = bases.into_iter().filter(|base| *base != port_base).take(MAX_SEEDS);
         let directory = Self::short(&self.directory);
@@ -236,19 +221,18 @@ impl NodeProvider for Cluster {
         })
     }
 
-    fn forget_load(&mut self) -> Result<(), String> {
-        if self.load.take().is_none() {
-            return Ok(());
-        }
-        self.write().map_err(|error| error.to_string())
+    fn forget_load(&mut self) -> Result<()> {
+        self.load.take().map_or(Ok(()), |_loaded| self.write())
     }
 
-    fn replace(&mut self, program: &[String]) -> Result<(), String> {
+    fn replace(&mut self, program: &[String]) -> Result<()> {
         if self.programs.title().is_none() {
-            return Err("the cluster runs the key-value store. For a program, start a new cluster with another --data".to_owned());
+            bail!(
+                "the cluster runs the key-value store. For a program, start a new cluster with another --data"
+            );
         }
         (self.programs.program, self.programs.executable) = (program.to_vec(), None);
-        self.write().map_err(|error| error.to_string())
+        self.write()
     }
 
     fn is_whole_cluster(&self) -> bool {
@@ -257,7 +241,7 @@ impl NodeProvider for Cluster {
 }
 
 /// Runs `outrigger supervise`, which `outrigger dev` starts.
-pub(crate) fn supervise(directory: &Path) -> Result<ExitCode, CommandError> {
+pub(crate) fn supervise(directory: &Path) -> Result<ExitCode> {
     tracing_subscriber::fmt().with_writer(io::stderr).with_ansi(false).init();
     if !stop_with_supervisor() {
         return Ok(ExitCode::SUCCESS);

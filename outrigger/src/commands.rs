@@ -1,16 +1,18 @@
 //! Commands for processes that already run: `kill`, `stop`, `start`, `add`, `logs`, `ps`.
 
-use std::fmt::Write as _;
+use std::collections::BTreeSet;
+use std::fmt::{Display, Write as _};
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use protocol::settings::Program;
 use protocol::spelling::nearest;
-use raft_client::Client;
+use raft_client::NodeStatus;
 use tokio::runtime::Runtime;
 
 use crate::control::{
@@ -25,25 +27,29 @@ const LIMIT: Duration = Duration::from_secs(40);
 const ELECTION_LIMIT: Duration = Duration::from_secs(10);
 const LOG_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The errors by which a caller decides. All others are only printed, with the next step for the user.
+///
+/// Print an error with `{}`, and write its cause into its text. The errors of our libraries name their
+/// causes already, so `{:#}` would say those twice.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CommandError {
-    /// The message contains the next step for the user.
-    #[error("{0}")]
-    Failed(String),
     /// An argument is wrong. A service manager must not restart the program.
     #[error("{0}")]
     Usage(String),
     /// The nodes run, but the user must fix something.
     #[error("{0}")]
     KeepsRunning(String),
-    /// There is no supervisor, or it refused the request.
-    #[error(transparent)]
-    Control(#[from] ControlError),
-    #[error(transparent)]
-    System(#[from] io::Error),
     /// Ctrl-C, or another signal.
     #[error("interrupted")]
     Interrupted,
+}
+
+pub(crate) fn usage(text: impl Display) -> anyhow::Error {
+    CommandError::Usage(text.to_string()).into()
+}
+
+pub(crate) fn keeps_running(text: String) -> anyhow::Error {
+    CommandError::KeepsRunning(text).into()
 }
 
 /// Selects a cluster or node on this machine.
@@ -107,14 +113,12 @@ pub(crate) fn invoked_as() -> String {
     std::env::args().next().unwrap_or_else(|| "outrigger".to_owned())
 }
 
-pub(crate) fn kill(target: &Target) -> Result<ExitCode, CommandError> {
+pub(crate) fn kill(target: &Target) -> Result<ExitCode> {
     let mut found = target.cluster.find()?;
     let node = find_node(&found.description, &target.node)?;
     let before = pids(&found.description, node, target.process);
     found.ask(&Request::Kill { node, program: target.process })?;
-    wait_until(&mut found, |now| {
-        pids(now, node, target.process).iter().all(|pid| !before.contains(pid))
-    })?;
+    wait_until(&mut found, |now| pids(now, node, target.process).is_disjoint(&before))?;
     match target.process {
         Some(program) => {
             print_line(&format!("Killed {program} of node {node}. It restarts by itself."))
@@ -127,7 +131,7 @@ pub(crate) fn kill(target: &Target) -> Result<ExitCode, CommandError> {
     }
 }
 
-pub(crate) fn stop(target: &Selection) -> Result<ExitCode, CommandError> {
+pub(crate) fn stop(target: &Selection) -> Result<ExitCode> {
     let mut found = match target.cluster.find() {
         Ok(found) => found,
         // Not an error, so that scripts can stop a cluster twice.
@@ -154,24 +158,21 @@ pub(crate) fn stop(target: &Selection) -> Result<ExitCode, CommandError> {
 }
 
 /// Stops a supervisor with all its processes, and waits for its end.
-pub(crate) fn stop_all(found: &mut RunningSupervisor) -> Result<(), CommandError> {
+pub(crate) fn stop_all(found: &mut RunningSupervisor) -> Result<()> {
     let asked = found.ask(&Request::StopAll);
     let limit = LIMIT + found.description.stop_grace;
     let deadline = Instant::now() + limit;
     while found.is_running() {
         if Instant::now() > deadline {
             asked?;
-            return Err(CommandError::Failed(format!(
-                "the processes are still stopping after {} s",
-                limit.as_secs()
-            )));
+            bail!("the processes are still stopping after {} s", limit.as_secs());
         }
         pause(INTERVAL);
     }
     Ok(())
 }
 
-pub(crate) fn start(target: &Target) -> Result<ExitCode, CommandError> {
+pub(crate) fn start(target: &Target) -> Result<ExitCode> {
     let mut found = target.cluster.find()?;
     let node = find_node(&found.description, &target.node)?;
     found.ask(&Request::Start { node, program: target.process })?;
@@ -179,7 +180,7 @@ pub(crate) fn start(target: &Target) -> Result<ExitCode, CommandError> {
     print_line(&format!("Node {node} is running."))
 }
 
-pub(crate) fn add(cluster: &ClusterArgs) -> Result<ExitCode, CommandError> {
+pub(crate) fn add(cluster: &ClusterArgs) -> Result<ExitCode> {
     let mut found = cluster.find()?;
     found.ask(&Request::Add)?;
     let node = found.description.nodes.len();
@@ -193,44 +194,31 @@ pub(crate) fn add(cluster: &ClusterArgs) -> Result<ExitCode, CommandError> {
 }
 
 /// Restarts a node, and waits until its old processes have ended.
-pub(crate) fn restart(found: &mut RunningSupervisor, node: usize) -> Result<(), CommandError> {
+pub(crate) fn restart(found: &mut RunningSupervisor, node: usize) -> Result<()> {
     let before = pids(&found.description, node, None);
     found.ask(&Request::Restart { node })?;
-    wait_until(found, |now| pids(now, node, None).iter().all(|pid| !before.contains(pid)))
+    wait_until(found, |now| pids(now, node, None).is_disjoint(&before))
 }
 
 fn wait_until_running(
     found: &mut RunningSupervisor,
     node: usize,
     program: Option<Program>,
-) -> Result<(), CommandError> {
-    let select = |now: &Description| -> Vec<_> {
-        let processes = now.nodes[node - 1].processes.clone().into_iter();
-        processes.filter(|process| program.is_none_or(|own| own == process.program)).collect()
-    };
-    wait_until(found, |now| {
-        let settled = [ProcessState::Running, ProcessState::Failed];
-        select(now).iter().all(|process| settled.contains(&process.state))
-    })?;
-    let mut processes = select(&found.description).into_iter();
-    let failed = processes.find(|process| process.state == ProcessState::Failed);
-    let Some(failed) = failed else { return Ok(()) };
-    let log = found.description.nodes[node - 1].log_file(failed.program);
-    let (program, exit) = (failed.program, failed.last_exit);
-    Err(CommandError::Failed(format!("{program}: {exit}\n{}", logs::tail(&log, 3))))
+) -> Result<()> {
+    let settled = [ProcessState::Running, ProcessState::Failed];
+    wait_until(found, |now| now.node(node).select(program).all(|it| settled.contains(&it.state)))?;
+    found.description.node(node).failure(program).map_or(Ok(()), |failure| bail!(failure))
 }
 
 fn wait_until(
     found: &mut RunningSupervisor,
     mut is_done: impl FnMut(&Description) -> bool,
-) -> Result<(), CommandError> {
+) -> Result<()> {
     let limit = LIMIT + found.description.stop_grace;
     let deadline = Instant::now() + limit;
     while !is_done(&found.description) {
         if Instant::now() > deadline {
-            let (seconds, table) = (limit.as_secs(), table(&found.description));
-            let text = format!("not done after {seconds} s:\n{table}");
-            return Err(CommandError::Failed(text));
+            bail!("not done after {} s:\n{}", limit.as_secs(), table(&found.description));
         }
         pause(INTERVAL);
         found.ask(&Request::Describe)?;
@@ -239,7 +227,7 @@ fn wait_until(
 }
 
 /// Runs `outrigger logs`. Also shows the logs of a cluster that does not run.
-pub(crate) fn show_logs(logs: &Logs) -> Result<ExitCode, CommandError> {
+pub(crate) fn show_logs(logs: &Logs) -> Result<ExitCode> {
     let Selection { node, process, cluster } = &logs.selection;
     let nodes = match (cluster.find(), &cluster.data) {
         (Ok(found), _) => {
@@ -300,7 +288,7 @@ fn stopped_nodes(data: &Path, only: Option<&str>) -> io::Result<Vec<(String, Pat
     Ok(nodes)
 }
 
-pub(crate) fn list(cluster: &ClusterArgs) -> Result<ExitCode, CommandError> {
+pub(crate) fn list(cluster: &ClusterArgs) -> Result<ExitCode> {
     let mut all = control::find_all();
     if cluster.data.is_some() || all.is_empty() {
         all = vec![cluster.find()?];
@@ -315,9 +303,9 @@ fn table(cluster: &Description) -> String {
     for node in &cluster.nodes {
         for process in &node.processes {
             let pid = process.pid.map_or_else(|| "-".to_owned(), |pid| pid.to_string());
-            let last = match process.last_exit.as_str() {
-                "" | "stopped" => String::new(),
-                exit => format!(" (ended before: {exit})"),
+            let last = match process.last_exit_code {
+                0 => String::new(),
+                _ => format!(" (ended before: {})", process.last_exit),
             };
             let (name, program, state) = (&node.name, process.program, &process.state);
             // Writing to a string cannot fail.
@@ -327,9 +315,9 @@ fn table(cluster: &Description) -> String {
     text
 }
 
-pub(crate) fn find_node(cluster: &Description, name: &str) -> Result<usize, CommandError> {
+fn find_node(cluster: &Description, name: &str) -> Result<usize> {
     if name.eq_ignore_ascii_case("leader") {
-        return find_leader(cluster);
+        return runtime()?.block_on(find_leader(cluster));
     }
     let number = name.parse().ok().filter(|number| (1..=cluster.nodes.len()).contains(number));
     let named = || cluster.nodes.iter().position(|node| node.name.eq_ignore_ascii_case(name));
@@ -338,7 +326,7 @@ pub(crate) fn find_node(cluster: &Description, name: &str) -> Result<usize, Comm
         let meant = nearest(name, names.iter().copied().chain(["leader"]));
         let meant = meant.map(|meant| format!(". Did you mean {meant}?")).unwrap_or_default();
         let names = names.join(", ");
-        CommandError::Failed(format!("there is no node \"{name}\" here, only {names}{meant}"))
+        anyhow!("there is no node \"{name}\" here, only {names}{meant}")
     })
 }
 
@@ -347,31 +335,21 @@ pub(crate) fn runtime() -> io::Result<Runtime> {
 }
 
 /// Returns the number of the leader. Waits for an election.
-fn find_leader(cluster: &Description) -> Result<usize, CommandError> {
-    let runtime = runtime()?;
+pub(crate) async fn find_leader(cluster: &Description) -> Result<usize> {
     let deadline = Instant::now() + ELECTION_LIMIT;
     loop {
-        let leader = runtime.block_on(Client::new(cluster.client_options()).leader());
-        if let Some((leader, status)) = leader {
-            let node = cluster.nodes.iter().position(|node| node.endpoint() == leader);
-            return node.map(|index| index + 1).ok_or_else(|| {
-                CommandError::Failed(format!(
-                    "the leader is on another machine: {} at {leader}",
-                    status.name
-                ))
-            });
+        if let Some((leader, NodeStatus { name, .. })) = cluster.leader().await {
+            let number = cluster.number_at(&leader);
+            return number
+                .ok_or_else(|| anyhow!("the leader is on another machine: {name} at {leader}"));
         }
-        if Instant::now() > deadline {
-            return Err(CommandError::Failed("there is no leader".to_owned()));
-        }
-        pause(INTERVAL);
+        ensure!(Instant::now() <= deadline, "there is no leader");
+        tokio::time::sleep(INTERVAL).await;
     }
 }
 
-fn pids(cluster: &Description, node: usize, program: Option<Program>) -> Vec<u32> {
-    let processes = cluster.nodes[node - 1].processes.iter();
-    let chosen = processes.filter(|process| program.is_none_or(|own| own == process.program));
-    chosen.filter_map(|process| process.pid).collect()
+fn pids(cluster: &Description, node: usize, program: Option<Program>) -> BTreeSet<u32> {
+    cluster.node(node).select(program).filter_map(|process| process.pid).collect()
 }
 
 /// Makes the names of files in a command absolute. A program name without a `/` is not changed: it
@@ -391,13 +369,18 @@ pub(crate) fn print(text: &str) {
     drop(out.write_all(text.as_bytes()).and_then(|()| out.flush()));
 }
 
+/// Prints a line to standard error. If that fails, the exit code still tells the result.
+pub(crate) fn eprint_line(line: &str) {
+    drop(writeln!(io::stderr(), "{line}"));
+}
+
 /// Prints a line.
 ///
 /// # Errors
 /// [`CommandError::Interrupted`] if the reader, such as `head`, has closed the pipe.
-pub(crate) fn print_line(line: &str) -> Result<ExitCode, CommandError> {
+pub(crate) fn print_line(line: &str) -> Result<ExitCode> {
     match io::stdout().lock().write_all(format!("{line}\n").as_bytes()) {
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(CommandError::Interrupted),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => bail!(CommandError::Interrupted),
         other => Ok(other.map(|()| ExitCode::SUCCESS)?),
     }
 }

@@ -6,7 +6,6 @@
 
 use std::fmt;
 use std::fs;
-use std::future::pending;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -17,8 +16,9 @@ use std::os::unix::net::{SocketAddr as UnixAddress, UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use anyhow::{Result, anyhow, bail};
 use protocol::settings::Program;
-use raft_client::{Credentials, Endpoint, KeyFile, Options};
+use raft_client::{Client, Credentials, Endpoint, KeyFile, NodeStatus, Options};
 use rustix::net::sockopt::socket_peercred;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, socket_with};
 use rustix::process::{Pid, PidfdFlags, geteuid, pidfd_open};
@@ -40,6 +40,8 @@ const MAX_LINE_BYTES: u64 = 1 << 20;
 /// directories can belong to `nobody`.
 const DYNAMIC_USERS: RangeInclusive<u32> = 61_184..=65_519;
 const NOBODY: u32 = 65_534;
+/// Number of lines of a program's output that are shown if it does not start.
+const SHOWN_LINES: usize = 10;
 /// Requests that wait for the supervisor.
 const QUEUED_REQUESTS: usize = 16;
 
@@ -119,7 +121,7 @@ pub(crate) struct ProcessDescription {
     pub(crate) state: ProcessState,
     /// How the process ended last; empty if it has not ended.
     pub(crate) last_exit: String,
-    /// 0 if the process has not ended.
+    /// 0 also if the process has not ended.
     pub(crate) last_exit_code: u8,
 }
 
@@ -133,6 +135,12 @@ pub(crate) enum ProcessState {
     Waiting,
     /// The user must fix the cause. Then `outrigger start` starts the process.
     Failed,
+}
+
+impl ProcessDescription {
+    pub(crate) fn has_exited_with_zero(&self) -> bool {
+        self.last_exit_code == 0 && !self.last_exit.is_empty()
+    }
 }
 
 impl fmt::Display for ProcessState {
@@ -149,6 +157,21 @@ impl fmt::Display for ProcessState {
 }
 
 impl Description {
+    /// Nodes are numbered from 1.
+    pub(crate) fn node(&self, number: usize) -> &NodeDescription {
+        &self.nodes[number - 1]
+    }
+
+    /// Returns the number of the node with this endpoint.
+    pub(crate) fn number_at(&self, endpoint: &Endpoint) -> Option<usize> {
+        self.nodes.iter().position(|node| node.endpoint() == *endpoint).map(|index| index + 1)
+    }
+
+    /// Asks the nodes, and the other members that they know.
+    pub(crate) async fn leader(&self) -> Option<(Endpoint, NodeStatus)> {
+        Client::new(self.client_options()).leader().await
+    }
+
     pub(crate) fn processes(&self) -> impl Iterator<Item = &ProcessDescription> {
         self.nodes.iter().flat_map(|node| &node.processes)
     }
@@ -186,51 +209,63 @@ impl NodeDescription {
     pub(crate) fn log_file(&self, program: Program) -> PathBuf {
         logs::file_of(&self.directory, program)
     }
+
+    /// Returns the last lines that the user's program has written.
+    pub(crate) fn last_output(&self) -> String {
+        logs::last_output(&self.log_file(Program::StateMachine), SHOWN_LINES)
+    }
+
+    /// Returns one process, or all of them.
+    pub(crate) fn select(
+        &self,
+        only: Option<Program>,
+    ) -> impl Iterator<Item = &ProcessDescription> {
+        self.processes.iter().filter(move |it| only.is_none_or(|only| only == it.program))
+    }
+
+    /// Explains why one of the selected processes has failed, if one has.
+    pub(crate) fn failure(&self, only: Option<Program>) -> Option<String> {
+        self.select(only).find(|it| it.state == ProcessState::Failed).map(|it| self.end_of(it))
+    }
+
+    /// Says how a process has ended, with the end of its log.
+    pub(crate) fn end_of(&self, process: &ProcessDescription) -> String {
+        let log = logs::tail(&self.log_file(process.program), 3);
+        format!("{}: {}\n{log}", process.program, process.last_exit)
+    }
 }
 
-type Answer = Result<Description, String>;
-type Asked = (Request, oneshot::Sender<Answer>);
+/// Why a supervisor has refused a request. It travels as its text.
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Refusal(String);
 
-/// Requests for this process.
-#[derive(Debug)]
-pub(crate) struct Control {
-    requests: mpsc::Receiver<Asked>,
-}
+pub(crate) type Asked = (Request, oneshot::Sender<Result<Description>>);
 
-impl Control {
-    /// Starts to accept requests. Needs a runtime.
-    pub(crate) fn listen(description: &Description) -> io::Result<Self> {
-        // Process ids are not unique if containers share a network.
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        // Other users get no answer, but they can see the name.
-        let endpoint = description.nodes.first().map(|node| node.endpoint().to_string());
-        let name =
-            format!("{PREFIX}{}-{now:x}/{}", std::process::id(), endpoint.unwrap_or_default());
-        let listener = UnixListener::bind_addr(&UnixAddress::from_abstract_name(name)?)?;
-        listener.set_nonblocking(true)?;
-        let listener = tokio::net::UnixListener::from_std(listener)?;
-        let (send, requests) = mpsc::channel(QUEUED_REQUESTS);
-        tokio::spawn(async move {
-            loop {
-                match listener.accept().await {
-                    Ok((stream, _)) if accepts(&stream) => {
-                        tokio::spawn(timeout(LIMIT, serve(stream, send.clone())));
-                    }
-                    Ok(_unauthorized) => {}
-                    // The usual cause is a lack of file descriptors or memory.
-                    Err(_) => sleep(ACCEPT_PAUSE).await,
+/// Starts to accept requests for this process. Needs a runtime.
+pub(crate) fn listen(description: &Description) -> io::Result<mpsc::Receiver<Asked>> {
+    // Process ids are not unique if containers share a network.
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
+    // Other users get no answer, but they can see the name.
+    let endpoint = description.nodes.first().map(|node| node.endpoint().to_string());
+    let name = format!("{PREFIX}{}-{now:x}/{}", std::process::id(), endpoint.unwrap_or_default());
+    let listener = UnixListener::bind_addr(&UnixAddress::from_abstract_name(name)?)?;
+    listener.set_nonblocking(true)?;
+    let listener = tokio::net::UnixListener::from_std(listener)?;
+    let (send, requests) = mpsc::channel(QUEUED_REQUESTS);
+    tokio::spawn(async move {
+        loop {
+            match listener.accept().await {
+                Ok((stream, _)) if accepts(&stream) => {
+                    tokio::spawn(timeout(LIMIT, serve(stream, send.clone())));
                 }
+                Ok(_unauthorized) => {}
+                // The usual cause is a lack of file descriptors or memory.
+                Err(_) => sleep(ACCEPT_PAUSE).await,
             }
-        });
-        Ok(Self { requests })
-    }
-
-    pub(crate) async fn next(&mut self) -> Asked {
-        match self.requests.recv().await {
-            Some(asked) => asked,
-            None => pending().await,
         }
-    }
+    });
+    Ok(requests)
 }
 
 /// Whether a process may send requests to this one. It must belong to the same user or to root, on
@@ -274,12 +309,13 @@ async fn serve(stream: tokio::net::UnixStream, requests: mpsc::Sender<Asked>) ->
             let (send, answer) = oneshot::channel();
             // Both fail only when the supervisor ends.
             drop(requests.send((request, send)).await);
-            answer.await.unwrap_or_else(|_ended| Err("the supervisor has ended".to_owned()))
+            answer.await.unwrap_or_else(|_ended| bail!("the supervisor has ended"))
         }
-        Err(error) => Err(format!(
+        Err(error) => Err(anyhow!(
             "invalid request. The command and the supervisor may have different versions: {error}"
         )),
     };
+    let answer = answer.map_err(|error| Refusal(error.to_string()));
     write.write_all(format!("{}\n", serde_json::to_string(&answer)?).as_bytes()).await
 }
 
@@ -320,8 +356,8 @@ pub(crate) enum ControlError {
         endpoint_flags(&names())
     )]
     HiddenFromClient,
-    #[error("{0}")]
-    Refused(String),
+    #[error(transparent)]
+    Refused(Refusal),
     #[error("the supervisor does not answer: {0}")]
     Connection(#[from] io::Error),
 }
@@ -410,7 +446,8 @@ fn ask(name: &str, request: &Request) -> Result<Description, ControlError> {
     stream.write_all(format!("{line}\n").as_bytes())?;
     let mut line = String::new();
     BufReader::new(stream.take(MAX_LINE_BYTES)).read_line(&mut line)?;
-    let answer: Answer = serde_json::from_str(&line).map_err(io::Error::from)?;
+    let answer: Result<Description, Refusal> =
+        serde_json::from_str(&line).map_err(io::Error::from)?;
     let description = answer.map_err(ControlError::Refused)?;
     // Any user can listen on such a socket, and name the directory of another user.
     let is_owner = || {

@@ -17,7 +17,9 @@ use std::path::PathBuf;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
+use protocol::compat::log_message;
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::process::AUTHOR;
 use raft::settings::default_etcd_port;
@@ -25,9 +27,9 @@ use tokio::time::sleep;
 
 use self::versions::{FirstSwitch, upgrade_when_saved};
 use crate::cluster::{Cluster, LOG_FILE};
-use crate::commands::{self, CommandError, print};
+use crate::commands::{self, CommandError, keeps_running, print};
 use crate::control::{self, ControlError, Request, RunningSupervisor};
-use crate::logs::{self, Follower, ProgramOutput, message_of};
+use crate::logs::{self, Follower, ProgramOutput};
 use crate::ports::{self, HTTP_OFFSET, RAFT_OFFSET};
 use crate::readiness::{Readiness, State};
 use crate::signals::StopSignals;
@@ -89,7 +91,7 @@ pub(crate) struct Dev {
     pub(crate) programs: Programs,
 }
 
-pub(crate) fn run(dev: &Dev) -> Result<ExitCode, CommandError> {
+pub(crate) fn run(dev: &Dev) -> Result<ExitCode> {
     // Before any directory is created, or any setting is replaced.
     dev.programs.check()?;
     check_load(dev.load.as_deref())?;
@@ -101,24 +103,21 @@ pub(crate) fn run(dev: &Dev) -> Result<ExitCode, CommandError> {
             // Nothing uses the directory yet.
             drop(temporary.map(fs::remove_dir_all));
         })?;
-        let (outcome, is_interrupted) = tokio::select! {
-            outcome = foreground.work(Duration::from_secs(dev.wait_s)) => (outcome, false),
-            () = stops.recv() => (Err(CommandError::Interrupted), true),
+        let outcome = tokio::select! {
+            outcome = foreground.work(Duration::from_secs(dev.wait_s)) => outcome,
+            () = stops.recv() => Err(CommandError::Interrupted.into()),
         };
-        match outcome {
-            Ok(()) => Ok(ExitCode::SUCCESS),
-            Err(error @ CommandError::KeepsRunning(_)) => Err(error),
-            // Another command started the cluster.
-            Err(error) if !foreground.is_owner => Err(error),
-            Err(error) => {
-                foreground.stop()?;
-                match (is_interrupted, dev.detach) {
-                    (true, true) => Ok(ExitCode::from(INTERRUPTED)),
-                    (true, false) => Ok(ExitCode::SUCCESS),
-                    (false, _) => Err(error),
-                }
+        let Err(error) = outcome else { return Ok(ExitCode::SUCCESS) };
+        let kind = error.downcast_ref::<CommandError>();
+        // Another command may have started the cluster.
+        if foreground.is_owner && !matches!(kind, Some(CommandError::KeepsRunning(_))) {
+            print("Stopping all nodes…\n");
+            commands::stop_all(&mut foreground.found)?;
+            if dev.detach && matches!(kind, Some(CommandError::Interrupted)) {
+                return Ok(ExitCode::from(INTERRUPTED));
             }
         }
+        Err(error)
     })
 }
 
@@ -134,23 +133,20 @@ struct Foreground {
 
 impl Foreground {
     /// Starts the supervisor. If it already runs, starts stopped nodes and adds missing nodes.
-    fn start(mut cluster: Cluster, detach: bool) -> Result<Self, CommandError> {
+    fn start(mut cluster: Cluster, detach: bool) -> Result<Self> {
         match control::find(Some(&cluster.directory)) {
             Ok(mut found) => {
                 let running = found.description.nodes.first();
                 let running = running.map(|node| commands::with_paths(&node.program));
                 let wanted = commands::with_paths(&cluster.programs.program);
-                if running.is_some_and(|running| running != wanted) {
-                    return Err(CommandError::Failed(format!(
-                        "the cluster is running with another program. To replace it: {} upgrade -- \
-                         PROGRAM",
-                        commands::invoked_as()
-                    )));
-                }
+                ensure!(
+                    running.is_none_or(|running| running == wanted),
+                    "the cluster is running with another program. To replace it: {} upgrade -- PROGRAM",
+                    commands::invoked_as()
+                );
                 let started = Cluster::read(&cluster.directory)?;
                 if cluster.programs.etcd && !started.programs.etcd {
-                    let text = "the cluster is running without --etcd. Stop it first";
-                    return Err(CommandError::Failed(text.to_owned()));
+                    bail!("the cluster is running without --etcd. Stop it first");
                 }
                 if cluster.programs.flags() != started.programs.flags() {
                     print(
@@ -161,15 +157,12 @@ impl Foreground {
                 start_missing(&mut found, usize::from(cluster.nodes))?;
                 return Ok(Self { cluster, found, is_owner: false, detach: true });
             }
-            Err(error @ (ControlError::Connection(_) | ControlError::Several(_))) => {
-                return Err(error.into());
-            }
+            Err(error @ (ControlError::Connection(_) | ControlError::Several(_))) => bail!(error),
             Err(_none) => {}
         }
         check_ports(&cluster)?;
-        create_directory(&cluster.directory).map_err(|error| {
-            CommandError::Failed(format!("cannot create {}: {error}", cluster.directory.display()))
-        })?;
+        create_directory(&cluster.directory)
+            .map_err(|error| anyhow!("cannot create {}: {error}", cluster.directory.display()))?;
         cluster.write()?;
         let mut supervisor = launch(&cluster, detach)?;
         let deadline = Instant::now() + Duration::from_secs(10);
@@ -182,17 +175,21 @@ impl Foreground {
                 supervisor.kill()?;
                 supervisor.wait()?;
                 let log = logs::tail(&cluster.directory.join(LOG_FILE), 3);
-                return Err(CommandError::Failed(format!("cannot start the supervisor: {log}")));
+                bail!("cannot start the supervisor: {log}");
             }
             control::pause(Duration::from_millis(1));
         }
     }
 
-    async fn work(&mut self, limit: Duration) -> Result<(), CommandError> {
+    async fn work(&mut self, limit: Duration) -> Result<()> {
         match self.wait_until_ready(limit).await {
             Ok(leader) => print(&self.greeting(&leader)),
-            Err(CommandError::KeepsRunning(text)) if !self.detach => print(&format!("{text}\n")),
-            Err(error) => return Err(error),
+            Err(error) => match error.downcast_ref() {
+                Some(CommandError::KeepsRunning(text)) if !self.detach => {
+                    print(&format!("{text}\n"));
+                }
+                _ => return Err(error),
+            },
         }
         if self.detach {
             return Ok(());
@@ -205,7 +202,7 @@ impl Foreground {
     }
 
     /// Returns the name of the leader.
-    async fn wait_until_ready(&mut self, limit: Duration) -> Result<String, CommandError> {
+    async fn wait_until_ready(&mut self, limit: Duration) -> Result<String> {
         let (mut readiness, started) = (Readiness::new(), Instant::now());
         let mut switch = FirstSwitch::default();
         loop {
@@ -216,14 +213,13 @@ impl Foreground {
                 State::Starting(reason) => reason,
                 State::Stuck(machine) => {
                     let text = "the nodes are running, but a command breaks your program";
-                    return Err(CommandError::KeepsRunning(format!("{text}:\n{machine}")));
+                    return Err(keeps_running(format!("{text}:\n{machine}")));
                 }
-                State::Failed(reason) => return Err(CommandError::Failed(reason)),
+                State::Failed(reason) => bail!(reason),
             };
             if readiness.catch_up.stalled() > limit {
                 let reason = readiness.catch_up.explain(&reason);
-                let text = format!("not ready after {} s: {reason}", started.elapsed().as_secs());
-                return Err(CommandError::Failed(text));
+                bail!("not ready after {} s: {reason}", started.elapsed().as_secs());
             }
             // A long start needs the CPU more than frequent looks.
             sleep((started.elapsed() / 100).clamp(START_INTERVAL, 5 * START_INTERVAL)).await;
@@ -282,7 +278,7 @@ impl Foreground {
 
     /// Shows the standard error of the programs, and the events of the processes, until the
     /// supervisor ends.
-    async fn show_logs(&mut self) -> Result<(), CommandError> {
+    async fn show_logs(&mut self) -> Result<()> {
         let mut supervisor = Follower::at_end(self.cluster.directory.join(LOG_FILE));
         let mut programs: Vec<(String, [Follower; 2], ProgramOutput)> = Vec::new();
         while self.found.ask(&Request::Describe).is_ok() {
@@ -292,7 +288,7 @@ impl Foreground {
                 programs.push((node.name.clone(), logs, ProgramOutput::default()));
             }
             for line in supervisor.new_lines() {
-                if let Some(message) = message_of(&line, "outrigger::supervisor") {
+                if let Some(message) = log_message(&line, "outrigger::supervisor") {
                     print(&format!("{message}\n"));
                 }
             }
@@ -300,7 +296,7 @@ impl Foreground {
                 for text in log.new_lines().iter().filter_map(|line| output.look_at(line)) {
                     print(&format!("{node} | {text}\n"));
                 }
-                for text in raft.new_lines().iter().filter_map(|line| message_of(line, AUTHOR)) {
+                for text in raft.new_lines().iter().filter_map(|line| log_message(line, AUTHOR)) {
                     print(&format!("{node}: {text}\n"));
                 }
             }
@@ -311,15 +307,10 @@ impl Foreground {
         print("The cluster was stopped.\n");
         Ok(())
     }
-
-    fn stop(&mut self) -> Result<(), CommandError> {
-        print("Stopping all nodes…\n");
-        commands::stop_all(&mut self.found)
-    }
 }
 
 /// Starts stopped nodes. Adds nodes until there are `nodes`.
-fn start_missing(found: &mut RunningSupervisor, nodes: usize) -> Result<(), CommandError> {
+fn start_missing(found: &mut RunningSupervisor, nodes: usize) -> Result<()> {
     for node in 1..=found.description.nodes.len() {
         found.ask(&Request::Start { node, program: None })?;
     }
@@ -337,28 +328,27 @@ fn etcd_ports(cluster: &Cluster) -> impl Iterator<Item = u16> {
     bases.filter(move |_| has_defaults).filter_map(default_etcd_port)
 }
 
-fn check_ports(cluster: &Cluster) -> Result<(), CommandError> {
+fn check_ports(cluster: &Cluster) -> Result<()> {
     let find_used = |base: u16| {
         (1..=cluster.nodes)
             .find_map(|node| ports::find_used(Cluster::port_base_of(base, node), None))
     };
     let etcd = || etcd_ports(cluster).find_map(|port| ports::find_used_tcp(port, None));
-    let Some(used) = find_used(cluster.port_base).or_else(etcd) else { return Ok(()) };
+    let Some(mut used) = find_used(cluster.port_base).or_else(etcd) else { return Ok(()) };
     let port = used.port;
     let is_there = |found: &RunningSupervisor| {
         let nodes = &found.description.nodes;
         nodes.iter().any(|node| (node.port_base..=node.port_base + RAFT_OFFSET).contains(&port))
     };
-    let owner = match control::find_all().into_iter().find(is_there) {
-        Some(found) => format!("the cluster in {}", found.description.directory.display()),
-        None => used.owner,
-    };
+    if let Some(found) = control::find_all().into_iter().find(is_there) {
+        used.owner = format!("the cluster in {}", found.description.directory.display());
+    }
     let other = (7_000..60_000).step_by(1_000).find(|base| find_used(*base).is_none());
     let advice = match other {
         Some(base) if cluster.is_new => format!("use other ports: --port-base {base}"),
         _ => "start a new cluster with other ports: --data and --port-base".to_owned(),
     };
-    Err(CommandError::Failed(format!("port {port} is in use by {owner}. Stop it, or {advice}")))
+    bail!("{used}. Stop it, or {advice}")
 }
 
 fn launch(cluster: &Cluster, detach: bool) -> io::Result<Child> {

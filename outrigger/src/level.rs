@@ -6,10 +6,11 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Result, anyhow};
 use clap::{Args, ValueEnum};
 use raft::process::level_hold;
 
-use crate::commands::{CommandError, print};
+use crate::commands::{print, usage};
 use crate::control;
 
 /// Arguments of `outrigger level`.
@@ -31,17 +32,17 @@ enum Action {
     Release,
 }
 
-pub(crate) fn run(level: &Level) -> Result<ExitCode, CommandError> {
+pub(crate) fn run(level: &Level) -> Result<ExitCode> {
     let directory = match &level.data {
         Some(directory) => directory.clone(),
         None => control::find(None)?.description.directory,
     };
     let failed = |verb: &str, path: &Path, error: io::Error| {
-        CommandError::Failed(format!("cannot {verb} {}: {error}", path.display()))
+        anyhow!("cannot {verb} {}: {error}", path.display())
     };
     let nodes = nodes_in(&directory).map_err(|error| failed("read", &directory, error))?;
     if nodes.is_empty() {
-        return Err(CommandError::Usage(format!(
+        return Err(usage(format!(
             "{} has no data of a node. Give --data the directory of `outrigger node` or `outrigger dev`",
             directory.display()
         )));

@@ -5,6 +5,7 @@ use std::io::{ErrorKind, Read, Seek, SeekFrom};
 use std::mem;
 use std::path::{Path, PathBuf};
 
+use protocol::compat::ProgramLine;
 use protocol::settings::Program;
 
 /// Bytes that are read at a time, and the longest line.
@@ -85,13 +86,14 @@ pub(crate) struct ProgramOutput {
 impl ProgramOutput {
     /// Handles the next line of the log. Returns the text to show, if any.
     pub(crate) fn look_at(&mut self, line: &str) -> Option<String> {
-        if let Some(event) = message_of(line, "state_machine::bindings::program") {
-            if event.starts_with("program failed") {
+        let text = match ProgramLine::of(line)? {
+            ProgramLine::Output(text) => text,
+            ProgramLine::Poison(advice) => return Some(advice.to_owned()),
+            ProgramLine::Failed => {
                 self.failed_run = mem::take(&mut self.run);
+                return None;
             }
-            return event.starts_with("entry ").then(|| event.to_owned());
-        }
-        let text = message_of(line, "program")?;
+        };
         let is_repeated = self.failed_run.get(self.run.len()).is_some_and(|before| before == text);
         if !is_repeated {
             self.failed_run.clear();
@@ -108,14 +110,6 @@ pub(crate) fn last_output(path: &Path, lines: usize) -> String {
     let (log, mut output) = (tail(path, usize::MAX), ProgramOutput::default());
     let shown: Vec<_> = log.lines().filter_map(|line| output.look_at(line)).collect();
     shown[shown.len().saturating_sub(lines)..].join("\n")
-}
-
-/// Returns the message of a log line, if the line has this target. A log line contains time, level,
-/// target and message.
-pub(crate) fn message_of<'a>(line: &'a str, target: &str) -> Option<&'a str> {
-    let (_time, rest) = line.split_once(' ')?;
-    let (_level, rest) = rest.trim_start().split_once(' ')?;
-    rest.strip_prefix(target)?.strip_prefix(": ")
 }
 
 #[cfg(test)]
@@ -161,14 +155,6 @@ mod tests {
         });
         let expected = "started\napplied 1\nTraceback\nValueError\nentry 7 breaks the program\napplied 1\nstarted";
         assert_eq!(shown.collect::<Vec<_>>().join("\n"), expected);
-    }
-
-    #[test]
-    fn message_of_a_target_is_found() {
-        let line = "2026-12-22T16:00:00.000000Z  INFO program: Traceback: a program: b";
-        assert_eq!(message_of(line, "program"), Some("Traceback: a program: b"));
-        assert_eq!(message_of(line, "raft"), None);
-        assert_eq!(message_of("program: x", "program"), None);
     }
 
     #[test]

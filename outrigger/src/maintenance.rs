@@ -19,14 +19,14 @@ pub(crate) mod trial;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::{Result, bail};
 use clap::Args;
 use protocol::machine::versions::Version;
-use tokio::runtime::Runtime;
 
 use self::nodes::Change;
 pub(crate) use self::snapshot::{client_at, take_snapshot};
 use self::switch::Outcome;
-use crate::commands::{self, ClusterArgs, CommandError, print, runtime};
+use crate::commands::{self, ClusterArgs, print, runtime};
 use crate::control::{Description, RunningSupervisor};
 use crate::readiness;
 
@@ -52,26 +52,24 @@ pub(crate) struct Upgrade {
     program: Vec<String>,
 }
 
-pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode, CommandError> {
+pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
     let mut found = upgrade.cluster.find()?;
-    let runtime = runtime()?;
-    // Otherwise they would count as broken, and their state would not be saved.
-    runtime.block_on(readiness::wait_for_starting(&found.description));
-    if upgrade.program.is_empty() {
-        upgrade.to_present_files(&runtime, &mut found)?;
-    } else {
-        upgrade.to_other_command(&runtime, &mut found)?;
-    }
-    Ok(ExitCode::SUCCESS)
+    runtime()?.block_on(async {
+        // Otherwise they would count as broken, and their state would not be saved.
+        readiness::wait_for_starting(&found.description).await;
+        if upgrade.program.is_empty() {
+            upgrade.to_present_files(&mut found).await?;
+        } else {
+            upgrade.to_other_command(&mut found).await?;
+        }
+        Ok(ExitCode::SUCCESS)
+    })
 }
 
 /// Upgrades after a file of the program was saved. Restarts no node.
-pub(crate) async fn upgrade_saved(cluster: &Description) -> Result<(), CommandError> {
+pub(crate) async fn upgrade_saved(cluster: &Description) -> Result<()> {
     let Some(change) = Change::read(cluster).await? else {
-        return Err(CommandError::Failed(
-            "the cluster has no version of the program yet. `outrigger status --all` says why"
-                .to_owned(),
-        ));
+        bail!("the cluster has no version of the program yet. `outrigger status --all` says why");
     };
     if change.needs_switch() {
         comparison::show(&change).await?;
@@ -86,14 +84,10 @@ pub(crate) async fn upgrade_saved(cluster: &Description) -> Result<(), CommandEr
 }
 
 impl Upgrade {
-    fn to_present_files(
-        &self,
-        runtime: &Runtime,
-        found: &mut RunningSupervisor,
-    ) -> Result<(), CommandError> {
-        match runtime.block_on(Change::read(&found.description))? {
+    async fn to_present_files(&self, found: &mut RunningSupervisor) -> Result<()> {
+        match Change::read(&found.description).await? {
             Some(change) if change.needs_switch() || self.recompute && change.is_any_down() => {
-                return self.switch(runtime, found, &change);
+                return self.switch(found, &change).await;
             }
             Some(change) => print(&unchanged(change.old)),
             None if self.dry_run => {
@@ -105,27 +99,21 @@ impl Upgrade {
             print("Without --dry-run, the nodes are restarted one after the other.\n");
             return Ok(());
         }
-        restart::one_by_one(runtime, found, &[], !self.recompute)
+        restart::one_by_one(found, &[], !self.recompute).await
     }
 
-    fn switch(
-        &self,
-        runtime: &Runtime,
-        found: &mut RunningSupervisor,
-        change: &Change,
-    ) -> Result<(), CommandError> {
+    async fn switch(&self, found: &mut RunningSupervisor, change: &Change) -> Result<()> {
         if self.recompute {
-            runtime.block_on(comparison::show_recomputed(change))?;
+            comparison::show_recomputed(change).await?;
         } else if change.old != change.new {
-            runtime.block_on(comparison::show(change))?;
+            comparison::show(change).await?;
         }
         if self.dry_run {
             print("Nothing was changed (--dry-run).\n");
             return Ok(());
         }
         let way_back = format!("restore the files, and run `{}` again", self.as_command());
-        let switching = switch::run(&found.description, change, self.recompute, &way_back);
-        let outcome = runtime.block_on(switching)?;
+        let outcome = switch::run(&found.description, change, self.recompute, &way_back).await?;
         if !restart::has_old_executable(&found.description) {
             return Ok(());
         }
@@ -135,30 +123,25 @@ impl Upgrade {
             return Ok(());
         }
         print("Outrigger was replaced, too, so the nodes are restarted.\n");
-        restart::one_by_one(runtime, found, &[], !self.recompute)
+        restart::one_by_one(found, &[], !self.recompute).await
     }
 
-    fn to_other_command(
-        &self,
-        runtime: &Runtime,
-        found: &mut RunningSupervisor,
-    ) -> Result<(), CommandError> {
-        let before = runtime.block_on(nodes::ask_all(&found.description));
+    async fn to_other_command(&self, found: &mut RunningSupervisor) -> Result<()> {
+        let before = nodes::ask_all(&found.description).await;
         let old = before.iter().find_map(|node| node.program.cluster);
         let old_command = found.description.nodes.first().map(|node| node.program.join(" "));
         // The nodes may run in another directory than this command.
         let program = commands::with_paths(&self.program);
-        restart::one_by_one(runtime, found, &program, !self.recompute)?;
-        let change = runtime.block_on(Change::read(&found.description))?;
+        restart::one_by_one(found, &program, !self.recompute).await?;
+        let change = Change::read(&found.description).await?;
         // The nodes may have switched by themselves, when the last one started.
         let change = change.map(|change| Change { old: old.unwrap_or(change.old), ..change });
         let Some(change) = change.filter(Change::needs_switch) else { return Ok(()) };
         if self.recompute {
-            runtime.block_on(comparison::show_recomputed(&change))?;
+            comparison::show_recomputed(&change).await?;
         }
         let way_back = format!("{} -- {}", self.as_command(), old_command.unwrap_or_default());
-        let switching = switch::run(&found.description, &change, self.recompute, &way_back);
-        runtime.block_on(switching).map(drop)
+        switch::run(&found.description, &change, self.recompute, &way_back).await.map(drop)
     }
 
     fn as_command(&self) -> String {

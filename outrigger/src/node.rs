@@ -8,12 +8,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use protocol::settings::{Common, log};
 use serde::Serialize;
 
 use self::config::Config;
-use crate::commands::{CommandError, print_line};
+use crate::commands::{print_line, usage};
 use crate::control::{self, ControlError};
 use crate::ports;
 use crate::supervisor::{self, Bootstrap, NodeProvider, NodeSettings, Programs, check_load, lock};
@@ -87,15 +88,13 @@ impl NodeProvider for OneNode {
         self.0.dir.clone()
     }
 
-    fn node(&mut self, number: usize) -> Result<NodeSettings, String> {
-        if number > 1 {
-            return Err("this is a single node. Start another one on its own machine".to_owned());
-        }
+    fn node(&mut self, number: usize) -> Result<NodeSettings> {
+        ensure!(number <= 1, "this is a single node. Start another one on its own machine");
         Ok(self.0.clone())
     }
 
-    fn replace(&mut self, _program: &[String]) -> Result<(), String> {
-        Err("change the program in the settings of the service, and restart it".to_owned())
+    fn replace(&mut self, _program: &[String]) -> Result<()> {
+        bail!("change the program in the settings of the service, and restart it")
     }
 
     fn is_whole_cluster(&self) -> bool {
@@ -104,7 +103,7 @@ impl NodeProvider for OneNode {
 }
 
 /// Runs the node. `arguments` begins with the word `node`. Its log begins with `warnings`.
-pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitCode, CommandError> {
+pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitCode> {
     let config = Config::read(arguments)?;
     log::install(&config.given.common);
     for warning in [warnings, config.warnings()].concat() {
@@ -118,11 +117,11 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
     match control::find(Some(&directory)) {
         Ok(found) => {
             let (place, pid) = (directory.display(), found.description.supervisor);
-            return Err(CommandError::Failed(format!(
+            bail!(
                 "the node in {place} is already running (process {pid}). To stop it: {} stop --data \
                  {place}",
                 crate::commands::invoked_as()
-            )));
+            );
         }
         // Nodes of other users have other directories.
         Err(ControlError::NoneRuns | ControlError::NotThere { .. } | ControlError::Hidden) => {}
@@ -131,26 +130,20 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
     check_arguments(&node)?;
     let _lock = lock(&directory)?;
     if let Some(used) = ports::find_used(node.port_base, node.bind) {
-        let (port, owner) = (used.port, used.owner);
-        return Err(CommandError::Failed(format!(
-            "port {port} is in use by {owner}. Stop it, or use other ports: --port-base"
-        )));
+        bail!("{used}. Stop it, or use other ports: --port-base");
     }
     if let Some(used) = etcd_port.and_then(|port| ports::find_used_tcp(port, node.bind)) {
-        let (port, owner) = (used.port, used.owner);
-        return Err(CommandError::Failed(format!(
-            "port {port} is in use by {owner}. Stop it, or use another port: --raft-flags='--etcd-port N'"
-        )));
+        bail!("{used}. Stop it, or use another port: --raft-flags='--etcd-port N'");
     }
     let grace = Duration::from_secs(given.stop_grace_s);
     supervisor::run(OneNode(node), 1, grace)
 }
 
 /// Finds mistakes that would otherwise only appear in the log.
-fn check_arguments(node: &NodeSettings) -> Result<(), CommandError> {
+fn check_arguments(node: &NodeSettings) -> Result<()> {
     if node.dir.exists() && !node.dir.is_dir() {
         let path = node.dir.display();
-        return Err(CommandError::Usage(format!(
+        return Err(usage(format!(
             "{path} is a file, not a directory. Name the directory of the node first: node DIR -- PROGRAM"
         )));
     }
@@ -163,7 +156,7 @@ fn check_arguments(node: &NodeSettings) -> Result<(), CommandError> {
     let bind = node.bind.unwrap_or(Ipv4Addr::LOCALHOST.into());
     UdpSocket::bind((bind, 0))
         .map(drop)
-        .map_err(|error| CommandError::Failed(format!("cannot listen on {bind} (--bind): {error}")))
+        .map_err(|error| anyhow!("cannot listen on {bind} (--bind): {error}"))
 }
 
 /// Fills in the defaults that depend on other settings.

@@ -10,7 +10,8 @@ pub(crate) const HTTP_OFFSET: u16 = 3;
 pub(crate) const RAFT_OFFSET: u16 = 4;
 
 /// A port that another program uses.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("port {port} is in use by {owner}")]
 pub(crate) struct PortInUse {
     pub(crate) port: u16,
     /// Command line and process id, or `another program` if this user may not see them.
@@ -35,11 +36,8 @@ pub(crate) fn find_used_tcp(port: u16, bind: Option<IpAddr>) -> Option<PortInUse
 
 fn used(protocol: &str, port: u16, bound: &io::Result<()>) -> Option<PortInUse> {
     let is_used = bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
-    is_used.then(|| PortInUse { port, owner: owner(protocol, port).unwrap_or_else(hidden) })
-}
-
-fn hidden() -> String {
-    "another program".to_owned()
+    let owner = || owner(protocol, port).unwrap_or_else(|| "another program".to_owned());
+    is_used.then(|| PortInUse { port, owner: owner() })
 }
 
 /// Returns the process that listens on a port.

@@ -4,14 +4,12 @@ mod catch_up;
 
 use std::time::{Duration, Instant};
 
-use protocol::compat::{Fault, MachineState, Seat};
-use protocol::machine::failure::{self, NOT_A_PROGRAM};
+use protocol::compat::{Fault, MachineState, Seat, advice_for_executable};
 use protocol::settings::Program;
 use raft_client::{Client, Endpoint, NodeStatus, Options};
 
 pub(crate) use self::catch_up::CatchUp;
 use crate::control::{Description, NodeDescription, ProcessState};
-use crate::logs;
 
 /// Default of `raft --target-voters`.
 const MOST_VOTERS: usize = 5;
@@ -24,9 +22,6 @@ const PROGRAM_START_LIMIT: Duration = Duration::from_mins(1);
 const START_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which a failing program is reported, unless it cannot be started at all.
 pub(crate) const PROGRAM_FAILS_AFTER: Duration = Duration::from_secs(3);
-
-/// Number of lines of a program's output that are shown if it does not start.
-pub(crate) const SHOWN_LINES: usize = 10;
 
 #[derive(Debug)]
 pub(crate) enum State {
@@ -61,14 +56,12 @@ impl Readiness {
         if let Some(failure) = failed_process(cluster) {
             return State::Failed(failure);
         }
-        let statuses = statuses(cluster).await;
-        for status in statuses.iter().filter_map(|(_, status)| status.as_ref().ok()) {
+        let statuses = impatient_client(cluster).status_of_all().await;
+        let answers = || statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
+        for status in answers() {
             self.catch_up.observe(status, self.wanted.unwrap_or_default());
         }
-        let works = |(_, status): &(_, Result<NodeStatus, String>)| {
-            status.as_ref().map_or(true, |status| status.machine_state().is_normal())
-        };
-        if statuses.iter().all(works) {
+        if answers().all(|status| status.machine_state().is_normal()) {
             self.failing_since = None;
         } else {
             self.failing_since.get_or_insert_with(Instant::now);
@@ -110,12 +103,11 @@ impl Readiness {
         if Fault::BadSnapshot.is_in(machine) || Fault::WrongMachine.is_in(machine) {
             return Some(State::Failed(format!("{}: {machine}", node.name)));
         }
-        if let Some((_, rest)) = machine.split_once(NOT_A_PROGRAM) {
-            let file = rest.split(". ").next().unwrap_or(rest);
-            return Some(State::Failed(format!("{NOT_A_PROGRAM}{file}")));
+        if let Some(advice) = advice_for_executable(machine) {
+            return Some(State::Failed(advice.to_owned()));
         }
         // The program does start. Its node is finding out which entry breaks it.
-        if failure::is_at_entries(machine) || state == MachineState::Ended {
+        if Fault::AtEntries.is_in(machine) || state == MachineState::Ended {
             return None;
         }
         let is_long = |since: Instant| since.elapsed() > PROGRAM_FAILS_AFTER;
@@ -123,17 +115,15 @@ impl Readiness {
             || state == MachineState::Exited && is_long(self.since)
             || !state.is_normal() && self.failing_since.is_some_and(is_long);
         fails.then(|| {
-            let output = logs::last_output(&node.log_file(Program::StateMachine), SHOWN_LINES);
+            let output = node.last_output();
             let (name, output) = (&node.name, output.trim_end());
             State::Failed(format!("{name}: your program does not start:\n{machine}\n{output}"))
         })
     }
 }
 
-/// Asks the nodes, and the other members that they know.
-async fn statuses(cluster: &Description) -> Vec<(Endpoint, Result<NodeStatus, String>)> {
-    let options = Options { timeout: ANSWER_LIMIT, discover: false, ..cluster.client_options() };
-    Client::new(options).status_of_all().await
+fn impatient_client(cluster: &Description) -> Client {
+    Client::new(Options { timeout: ANSWER_LIMIT, discover: false, ..cluster.client_options() })
 }
 
 /// Waits for members that are only starting, or electing a leader. Also for a slow command: it may
@@ -141,7 +131,8 @@ async fn statuses(cluster: &Description) -> Vec<(Endpoint, Result<NodeStatus, St
 pub(crate) async fn wait_for_starting(cluster: &Description) {
     let mut catch_up = CatchUp::new();
     loop {
-        let answers = statuses(cluster).await.into_iter().filter_map(|(_, status)| status.ok());
+        let statuses = impatient_client(cluster).status_of_all().await;
+        let answers = statuses.into_iter().filter_map(|(_, status)| status.ok());
         let starting: Vec<_> = answers
             .filter(|status| status.machine_state().is_normal())
             .filter(|status| problem_of(status).is_some() || is_busy(status))
@@ -182,10 +173,10 @@ pub(crate) async fn problems(cluster: &Description, wanted: u64) -> Vec<Problem>
     };
     // Gossip remembers nodes that were replaced.
     let is_gone = |endpoint: &Endpoint| is_only(endpoint, &[Seat::None]);
-    let statuses = statuses(cluster).await.into_iter();
+    let statuses = impatient_client(cluster).status_of_all().await.into_iter();
     let statuses = statuses.filter(|(endpoint, status)| status.is_ok() || !is_gone(endpoint));
     let problems = statuses.filter_map(|(endpoint, status)| {
-        let node = cluster.nodes.iter().position(|node| node.endpoint() == endpoint);
+        let node = cluster.number_at(&endpoint);
         let problem = match status {
             Ok(status) if status.applied_index < wanted => {
                 problem_of(&status).unwrap_or_else(|| format!("it has not applied entry {wanted}"))
@@ -193,13 +184,9 @@ pub(crate) async fn problems(cluster: &Description, wanted: u64) -> Vec<Problem>
             Ok(status) => problem_of(&status)?,
             Err(reason) => reason,
         };
-        let name =
-            node.map_or_else(|| endpoint.to_string(), |index| cluster.nodes[index].name.clone());
-        Some(Problem {
-            node: node.map(|index| index + 1),
-            votes: !is_only(&endpoint, &[Seat::None, Seat::Learner]),
-            reason: format!("{name}: {problem}"),
-        })
+        let name = node.map_or_else(|| endpoint.to_string(), |it| cluster.node(it).name.clone());
+        let votes = !is_only(&endpoint, &[Seat::None, Seat::Learner]);
+        Some(Problem { node, votes, reason: format!("{name}: {problem}") })
     });
     problems.collect()
 }
@@ -242,7 +229,7 @@ fn failed_process(cluster: &Description) -> Option<String> {
             let is_blocked =
                 process.pid.is_none() && [3, 4, 14, 126, 127].contains(&process.last_exit_code);
             let has_returned =
-                process.state == ProcessState::Waiting && process.last_exit == "stopped";
+                process.state == ProcessState::Waiting && process.has_exited_with_zero();
             if process.program == Program::StateMachine && has_returned {
                 return Some(format!(
                     "{}: the state machine ended by itself, with code 0. --executable is for a Rust \
@@ -251,9 +238,7 @@ fn failed_process(cluster: &Description) -> Option<String> {
                 ));
             }
             if process.state == ProcessState::Failed || is_blocked {
-                let log = node.log_file(process.program);
-                let (name, program, exit) = (&node.name, process.program, &process.last_exit);
-                return Some(format!("{name}: {program}: {exit}\n{}", logs::tail(&log, 3)));
+                return Some(format!("{}: {}", node.name, node.end_of(process)));
             }
         }
     }

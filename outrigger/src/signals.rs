@@ -1,7 +1,9 @@
 //! Signals that stop everything: from a service manager, Ctrl-C, or a terminal that was closed.
 
 use std::fs;
+use std::future::poll_fn;
 use std::io;
+use std::task::Poll;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -10,36 +12,22 @@ const HANGUP: u32 = 1;
 
 /// Receives the stop signals. After [`StopSignals::listen`], they no longer end the process.
 #[derive(Debug)]
-pub(crate) struct StopSignals {
-    terminate: Signal,
-    interrupt: Signal,
-    /// `None` under `nohup`.
-    hangup: Option<Signal>,
-}
+pub(crate) struct StopSignals(Vec<Signal>);
 
 impl StopSignals {
-    /// Starts to listen. Needs a runtime.
+    /// Starts to listen. Needs a runtime. Under `nohup`, SIGHUP stays ignored.
     pub(crate) fn listen() -> io::Result<Self> {
-        let hangup = (!is_ignored(HANGUP)).then(|| signal(SignalKind::hangup())).transpose()?;
-        Ok(Self {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
-            hangup,
-        })
+        let hangup = (!is_ignored(HANGUP)).then(SignalKind::hangup);
+        let kinds = hangup.into_iter().chain([SignalKind::terminate(), SignalKind::interrupt()]);
+        kinds.map(signal).collect::<io::Result<_>>().map(Self)
     }
 
     pub(crate) async fn recv(&mut self) {
-        let hangup = async {
-            match &mut self.hangup {
-                Some(hangup) => hangup.recv().await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
-            _ = hangup => {}
-        }
+        poll_fn(|context| {
+            let has_come = self.0.iter_mut().any(|signal| signal.poll_recv(context).is_ready());
+            if has_come { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
     }
 }
 

@@ -1,13 +1,43 @@
-//! In each crate of the product, at most two files import each other.
-//!
-//! A folder counts as one unit with its `mod.rs`, so a file may use what its parents define.
+//! In each crate of the product, imports point down, and at most two files import each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const CRATES: [&str; 7] =
-    ["protocol", "raft", "member", "client", "state-machine", "replica", "outrigger"];
+/// Each crate with its modules, from the ground to the top. Those joined by `=` see each other.
+const LAYERS: [(&str, &str); 7] = [
+    (
+        "protocol",
+        "hex level release shortage spelling text_file warning_throttle worded keys token=wire \
+         member etcd=kv client=compat=machine settings lib",
+    ),
+    (
+        "raft",
+        "consensus wal command session snapshots membership backoff fatal activity decisions \
+         counters control pipeline peer api offline settings process lib main",
+    ),
+    (
+        "member",
+        "encryption codec swim advertised peers seeds server sockets store view report \
+         persistent_state settings daemon process lib main",
+    ),
+    (
+        "client",
+        "backoff endpoint_selector error options quarantine session link retry_rules connections \
+         retry renewal client operation kv changes recent endpoints bench lib command main",
+    ),
+    (
+        "state-machine",
+        "checksum crash_point files mutex attachment=machine any_machine host worker kv register \
+         server settings bindings=daemon=repair=versions state process test_support lib main",
+    ),
+    ("replica", "notice machine replica=thread lib"),
+    (
+        "outrigger",
+        "logs notify ports signals variables control commands client level readiness supervisor \
+         sweeper maintenance check save node cluster=dev cli main",
+    ),
+];
 
 /// For each module, those that it names. A module is its path without `.rs`.
 type Imports = BTreeMap<PathBuf, BTreeSet<PathBuf>>;
@@ -33,19 +63,25 @@ fn paths_in(code: &str) -> Vec<String> {
     paths
 }
 
-fn module_of(path: &str, from: &Path, root: &Path) -> PathBuf {
+/// Returns the module that a path names. What the root only passes on counts as an import of `lib`,
+/// because it may come from any layer. What the root declares is open to all.
+fn module_of(path: &str, from: &Path, root: &Path) -> Option<PathBuf> {
     let mut module = from.to_owned();
-    for name in path.split("::") {
+    for name in path.split("::").filter(|name| *name != "self") {
         match name {
             "crate" => root.clone_into(&mut module),
             "super" => drop(module.pop()),
             _ if module.join(name).is_dir() || module.join(format!("{name}.rs")).exists() => {
                 module.push(name);
             }
-            _ => break,
+            _ if module.with_extension("rs").exists() || module.join("mod.rs").exists() => break,
+            _ => {
+                let text = fs::read_to_string(root.join("lib.rs")).unwrap_or_default();
+                return (!text.contains(&format!("fn {name}("))).then(|| root.join("lib"));
+            }
         }
     }
-    module
+    Some(module)
 }
 
 fn read(directory: &Path, root: &Path, imports: &mut Imports) {
@@ -58,16 +94,48 @@ fn read(directory: &Path, root: &Path, imports: &mut Imports) {
             let text = fs::read_to_string(&file).expect("it is text");
             let lines = text.lines().take_while(|line| *line != "mod tests {");
             let code: Vec<_> = lines.filter_map(|line| line.split("//").next()).collect();
-            let named =
-                paths_in(&code.join("\n")).into_iter().map(|it| module_of(&it, module, root));
-            let others = named.filter(|other| !module.starts_with(other));
-            imports.entry(module.to_owned()).or_default().extend(others);
+            let paths = paths_in(&code.join("\n"));
+            let named = paths.iter().filter_map(|it| module_of(it, module, root));
+            imports.entry(module.to_owned()).or_default().extend(named);
         }
     }
 }
 
-/// Returns the groups of more than two modules in which each leads to all others.
+fn imports_of(root: &Path) -> Imports {
+    let mut imports = Imports::new();
+    read(root, root, &mut imports);
+    imports
+}
+
+fn sources_of(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(name).join("src")
+}
+
+/// Returns each import from a higher layer, and each module without a layer.
+fn upward(root: &Path, layers: &str) -> Vec<String> {
+    let name =
+        |module: &Path| module.strip_prefix(root).expect("it is below").display().to_string();
+    let layer = |module: &Path| {
+        let name = name(module);
+        layers
+            .split(' ')
+            .position(|all| all.split('=').any(|it| name.split('/').next() == Some(it)))
+    };
+    let mut faults = Vec::new();
+    for (module, named) in imports_of(root) {
+        faults.extend(layer(&module).is_none().then(|| format!("{} has no layer", name(&module))));
+        let higher = named.iter().filter(|other| layer(other) > layer(&module));
+        faults.extend(higher.map(|other| format!("{} imports {}", name(&module), name(other))));
+    }
+    faults
+}
+
+/// Returns the groups of more than two modules in which each leads to all others. A folder counts as
+/// one unit with its `mod.rs`, so a file may use what its parents define.
 fn circles(mut imports: Imports) -> BTreeSet<Vec<PathBuf>> {
+    for (module, named) in &mut imports {
+        named.retain(|other| !module.starts_with(other) && !other.ends_with("lib"));
+    }
     // Adds the indirect imports (Warshall's algorithm).
     for via in imports.clone().into_keys() {
         let further = imports[&via].clone();
@@ -84,11 +152,37 @@ fn circles(mut imports: Imports) -> BTreeSet<Vec<PathBuf>> {
 }
 
 #[test]
+fn no_module_imports_from_a_higher_one() {
+    let mut faults = Vec::new();
+    for (name, layers) in LAYERS {
+        faults.extend(upward(&sources_of(name), layers).iter().map(|it| format!("{name}: {it}")));
+    }
+    assert_eq!(faults, [""; 0]);
+}
+
+#[test]
+fn import_from_a_higher_layer_is_found_through_parents() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    fs::create_dir(root.join("low")).unwrap();
+    for (file, code) in [
+        ("lib.rs", "pub use high::Stage;\nfn deadline() {}"),
+        ("high.rs", "use crate::low::{a, b};"),
+        ("low/a.rs", "use super::super::high::Stage;"),
+        ("low/b.rs", "use crate::{Stage, deadline};"),
+        ("low/c.rs", "use {super::a, crate::deadline};"),
+        ("new.rs", ""),
+    ] {
+        fs::write(root.join(file), code).unwrap();
+    }
+    let faults = ["low/a imports high", "low/b imports lib", "new has no layer"];
+    assert_eq!(upward(root, "low high lib"), faults);
+}
+
+#[test]
 fn no_more_than_two_files_import_each_other() {
-    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    for name in CRATES {
-        let (root, mut imports) = (repository.join(name).join("src"), Imports::new());
-        read(&root, &root, &mut imports);
+    for (name, _) in LAYERS {
+        let imports = imports_of(&sources_of(name));
         assert!(imports.values().any(|all| !all.is_empty()), "{name}: no import was found");
         let circles = circles(imports);
         assert!(circles.is_empty(), "these files import each other: {circles:#?}");
@@ -98,7 +192,7 @@ fn no_more_than_two_files_import_each_other() {
 #[test]
 fn circle_is_found_through_groups_and_paths_in_the_code() {
     let directory = tempfile::tempdir().unwrap();
-    let (root, mut imports) = (directory.path(), Imports::new());
+    let root = directory.path();
     for (file, code) in [
         ("a.rs", "use super::{\n    d::{One, Two},\n    b,\n};"),
         ("b.rs", "fn f() { crate::c::g() } // crate::e"),
@@ -108,6 +202,8 @@ fn circle_is_found_through_groups_and_paths_in_the_code() {
     ] {
         fs::write(root.join(file), code).unwrap();
     }
-    read(root, root, &mut imports);
-    assert_eq!(circles(imports), [["a", "b", "c"].map(|it| root.join(it)).to_vec()].into());
+    assert_eq!(
+        circles(imports_of(root)),
+        [["a", "b", "c"].map(|it| root.join(it)).to_vec()].into()
+    );
 }

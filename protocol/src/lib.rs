@@ -51,6 +51,7 @@ pub mod token;
 pub mod warning_throttle;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod wire;
+mod worded;
 
 /// Returns the wall clock, in milliseconds since 1970.
 pub fn wall_clock_ms() -> u64 {

@@ -4,7 +4,7 @@
 //! without a byte order mark, and its lines end with `\n`. Line numbers stay the same. No error
 //! contains text of the file, because it can be a secret.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
@@ -31,6 +31,16 @@ pub fn read_bytes(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
         return Err(io::Error::new(ErrorKind::FileTooLarge, reason));
     }
     normalize(bytes)
+}
+
+/// Replaces a file, so that readers see the old or the new text. It is not synced.
+///
+/// # Errors
+/// The error of the system. The old file stays.
+#[doc(hidden)]
+pub fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let new = path.with_extension("new");
+    fs::write(&new, text).and_then(|()| fs::rename(new, path))
 }
 
 /// Returns the lines of a list with their numbers, from 1. Omits comments after `#`, spaces at both
@@ -88,7 +98,7 @@ mod tests {
 
     fn saved(bytes: &[u8]) -> io::Result<String> {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, bytes).unwrap();
+        fs::write(&file, bytes).unwrap();
         read(file.path(), 40)
     }
 

@@ -61,8 +61,8 @@ impl Activity {
             Err(SubmitError::Unknown { .. }) => ("unknown", reason.as_bytes()),
             Err(_) => ("refused", reason.trim_start_matches("refused: ").as_bytes()),
         };
-        let (is_applied, took_us) =
-            (outcome == "applied", u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+        let is_applied = end.as_ref().is_ok_and(|it| !matches!(it.outcome, Outcome::Refused(_)));
+        let took_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         let Lists { applied, others, seconds } = &mut *self.lock();
         let list = if is_applied { applied } else { others };
         let mut noted =
@@ -84,7 +84,8 @@ impl Activity {
     /// `is_kv`: whether the commands are those of the key-value store.
     pub(crate) fn commands(&self, node: &str, is_kv: bool) -> Vec<CommandRow> {
         let lists = self.lock();
-        lists.applied.iter().chain(&lists.others).map(|noted| noted.row(node, is_kv)).collect()
+        let applied = lists.applied.iter().map(|noted| noted.row(node, is_kv, true));
+        applied.chain(lists.others.iter().map(|noted| noted.row(node, is_kv, false))).collect()
     }
 
     /// Returns the last whole seconds, the oldest first.
@@ -103,19 +104,19 @@ impl Activity {
 }
 
 impl Noted {
-    fn row(&self, node: &str, is_kv: bool) -> CommandRow {
+    fn row(&self, node: &str, is_kv: bool, is_applied: bool) -> CommandRow {
         let decoded = is_kv.then(|| Command::decode(&Bytes::copy_from_slice(&self.command)).ok());
         let decoded = decoded.flatten();
         let is_txn = matches!(&decoded, Some(Command::Etcd(it)) if matches!(**it, Request::Txn(_)));
         // The store answers numbers and reasons as text, and all else in binary forms.
         let is_binary = is_kv && self.answer.first().is_some_and(u8::is_ascii_control);
-        let answer = match (is_binary, self.outcome) {
+        let answer = match (is_binary, is_applied) {
             (false, _) => text(&self.answer),
-            (true, "applied") if is_txn && has_failed(&self.answer) => {
-                "a compare failed".to_owned()
+            (true, true) if is_txn && has_failed(&self.answer) => "a compare failed".to_owned(),
+            (true, true) => String::new(),
+            (true, false) => {
+                "a condition does not hold, or an operation is not possible".to_owned()
             }
-            (true, "applied") => String::new(),
-            (true, _) => "a condition does not hold, or an operation is not possible".to_owned(),
         };
         CommandRow {
             at_ms: self.at_ms,

@@ -3,9 +3,9 @@
 //!
 //! ```text
 //!                 ┌───────────────────── one raft process ─────────────────────┐
-//!  raft-client ══▶│ network ─▶ digest_entries ──┬─▶ wal (a thread) ── Synced ─┐│
+//!  raft-client ══▶│ api ─────▶ digest_entries ──┬─▶ wal (a thread) ── Synced ─┐│
 //!  other nodes ══▶│            owns the core ◀──┼─────────────────────────────┘│
-//!  curl ── HTTP ─▶│                             ├─▶ network::peers ════════════╪══▶ other nodes
+//!  curl ── HTTP ─▶│                             ├─▶ peer::peers ═══════════════╪══▶ other nodes
 //!  member ◀══════▶│ membership                  └─▶ digest_commits ════════════╪══▶ state-machine
 //!                 │                                 owns the sessions          │
 //!                 └────────────────────────────────────────────────────────────┘
@@ -42,8 +42,10 @@
 //! | [`process`] | start, tasks, exit codes |
 //! | [`settings`] | flags, environment variables and configuration file |
 //! | [`offline`] | `raft log` and `raft snapshot` |
-//! | [`network`] | the raft port, the HTTP port, connections to other nodes and to `member` |
+//! | `api` | the raft port, the HTTP port, the etcd port |
+//! | `peer` | connections to other nodes and to `member` |
 //! | [`pipeline`] | the two stages of every command, the link to the state machine |
+//! | `control` | what watches the cluster and decides: level, upgrades, timers, quota and more |
 //! | [`counters`], [`fatal`], [`backoff`] | what all tasks use |
 //! | `activity`, `decisions` | the last commands, for the page; the history, for `explain` |
 //! | [`membership`] | identity of the node; which change of the members comes next |
@@ -56,20 +58,21 @@
 //! [`process::run`] connects all parts.
 
 mod activity;
+mod api;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod backoff;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod command;
 pub mod consensus;
+mod control;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod counters;
 mod decisions;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod fatal;
 #[cfg_attr(not(clippy), doc(hidden))]
-pub mod network;
-#[cfg_attr(not(clippy), doc(hidden))]
 pub mod offline;
+mod peer;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod pipeline;
 #[cfg_attr(not(clippy), doc(hidden))]
@@ -83,7 +86,18 @@ pub mod settings;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod wal;
 
-// These two are declared here, because released programs also use their paths for higher modules.
+// These three are declared here, because released programs use their paths for other modules.
+
+/// The public parts of `api` and `peer`.
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod network {
+    pub use crate::api::{client_access, connection_limits, http, inbound, server};
+    pub use crate::peer::{
+        forward, gossip_link, leaving, peer_contract, peer_search, peers, snapshot_transfer,
+    };
+    #[doc(hidden)]
+    pub use crate::{backoff, pipeline::backlog};
+}
 
 /// Who this node is, and who belongs to the cluster. The configuration in the log decides that.
 #[cfg_attr(not(clippy), doc(hidden))]
@@ -98,7 +112,7 @@ pub mod membership {
 
     #[doc(hidden)]
     pub use crate::{
-        network::{gossip_link, leaving, peer_search},
+        peer::{gossip_link, leaving, peer_search},
         process::{joining, other_cluster},
     };
 }
@@ -112,7 +126,7 @@ pub mod snapshots {
 
     #[doc(hidden)]
     pub use crate::{
-        network::snapshot_transfer as transfer,
+        peer::snapshot_transfer as transfer,
         pipeline::{local_snapshots as local, snapshot_capture as capture},
     };
 }

@@ -12,9 +12,9 @@ use protocol::settings::{Common, Preset, within};
 use serde::Serialize;
 
 pub use self::checks::{Config, Discovery};
+pub use crate::api::client_access::{ClientAccess, ClientAuth};
+use crate::api::connection_limits::HTTP_IDLE_TIMEOUT_MS;
 use crate::membership::autopilot::{DEAD_AFTER_MS, PROMOTE_AFTER_MS};
-pub use crate::network::client_access::{ClientAccess, ClientAuth};
-use crate::network::connection_limits::HTTP_IDLE_TIMEOUT_MS;
 use crate::wal::SEGMENT_MIB;
 
 /// Default time between heartbeats, in milliseconds. A short election timeout reduces it.

@@ -1,5 +1,5 @@
-//! Checks the sources: the consensus core does no I/O, imports point down, and durable files are not
-//! written with `tokio::fs`.
+//! Checks the sources: the consensus core does no I/O, the pipeline does not know the store, and durable
+//! files are not written with `tokio::fs`. `proof/tests/imports.rs` checks the layers.
 
 use std::fs;
 use std::path::Path;
@@ -24,9 +24,8 @@ const FORBIDDEN: [&str; 16] = [
     "crate::",
 ];
 
-/// The modules, from the ground to the top.
-const LAYERS: &str = "consensus wal command session snapshots membership backoff fatal activity \
-                      decisions counters pipeline network offline settings process main lib";
+/// They ask `Capabilities` instead.
+const WITHOUT_THE_STORE: [&str; 3] = ["session", "control", "pipeline"];
 
 /// Reports write errors only at a later call, or never.
 const TOKIO_FS: &str = "tokio::fs";
@@ -65,25 +64,14 @@ fn core_uses_no_io_clock_or_unordered_map() {
 }
 
 #[test]
-fn no_module_imports_from_a_higher_one() {
-    let layer = |module: &str| LAYERS.split(' ').position(|layer| layer == module);
-    each_line(source(), &|line, place| {
-        let file = place.strip_prefix(source().to_str().unwrap()).unwrap();
-        let ours = file.split(['/', '.']).nth(1).and_then(layer);
-        assert!(ours.is_some(), "{place}: add this module to LAYERS");
-        let code = line.split("//").next().unwrap();
-        for path in code.split("crate::").skip(1) {
-            let names = path.split(|c: char| !c.is_alphanumeric() && c != '_');
-            let names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
-            let modules = if path.starts_with('{') { &names[..] } else { &names[..1] };
-            assert!(modules.iter().all(|module| layer(module) <= ours), "{place}: {line}");
-            // These two also have paths that lead to higher modules.
-            if let [module @ ("snapshots" | "membership"), inner, ..] = names[..] {
-                let inner = source().join(module).join(inner);
-                assert!(inner.exists() || inner.with_extension("rs").exists(), "{place}: {line}");
-            }
-        }
-    });
+fn pipeline_and_controllers_do_not_know_the_store() {
+    for module in WITHOUT_THE_STORE {
+        let files = each_line(&source().join(module), &|line, place| {
+            let names_it = ["kv::", "::kv", "etcd::", "KV_TYPE"].iter().any(|it| line.contains(it));
+            assert!(!names_it || place.contains("tests"), "{place}: {line}");
+        });
+        assert!(files > 1, "only {files} files checked");
+    }
 }
 
 #[test]

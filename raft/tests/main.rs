@@ -46,6 +46,7 @@ mod pipeline {
     mod level_hold;
     mod levels;
     mod machine;
+    mod own_entries;
     mod quarantine;
     mod room;
     mod sentences;

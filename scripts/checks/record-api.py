@@ -36,7 +36,7 @@ FOREIGN = {
     "tarpc::transport::sealed::Transport": "tarpc::Transport",
 }
 # These crates define their items at the public path.
-PLAIN = ("tarpc::", "tokio::sync::watch::")
+PLAIN = ("tarpc::", "tokio::process::", "tokio::sync::watch::")
 PRELUDE = re.compile(
     r"^std::(?!io|fmt)\w+::"
     r"(?=(Box|Clone|Copy|Default|Eq|From|Into|Option|Ord|Partial\w+|Result|Send|String|Sync|Vec)$)"

@@ -21,133 +21,51 @@ impl AnyMachine {
     }
 }
 
+macro_rules! forward {
+    ($receiver:ty: $($name:ident($($argument:ident: $type:ty),*) $(-> $answer:ty)?;)*) => {$(
+        fn $name(self: $receiver, $($argument: $type),*) $(-> $answer)? {
+            self.0.$name($($argument),*)
+        }
+    )*};
+}
+
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the inner one")]
 impl Machine for AnyMachine {
-    fn name(&self) -> &'static str {
-        self.0.name()
+    forward! { &Self:
+        name() -> &'static str;
+        version() -> &'static str;
+        program_version() -> Option<Version>;
+        is_running() -> bool;
+        poison() -> Option<u64>;
+        panics_only_at_commands() -> bool;
+        applied() -> LogId;
+        durable_index() -> u64;
+        query(query: &Bytes) -> Result<CommandResult, MachineError>;
+        query_at(query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError>;
+        agenda() -> Option<Agenda>;
+        effects(from: Position, limit: usize) -> Result<Listed, MachineError>;
+        is_quick() -> bool;
+        is_small() -> bool;
+        snapshot() -> Result<Box<dyn Read + Send>, MachineError>;
+        wants_snapshot() -> bool;
+        digest() -> Option<[u8; 32]>;
+        comparable() -> Result<Option<Comparable>, MachineError>;
+        validate_from_bytes() -> u64;
+        validate(command: &Bytes) -> Result<ValidationResult, MachineError>;
     }
 
-    fn version(&self) -> &'static str {
-        self.0.version()
-    }
-
-    fn program_version(&self) -> Option<Version> {
-        self.0.program_version()
-    }
-
-    fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
-        self.0.start(owner)
-    }
-
-    fn is_running(&self) -> bool {
-        self.0.is_running()
-    }
-
-    fn poison(&self) -> Option<u64> {
-        self.0.poison()
-    }
-
-    fn panics_only_at_commands(&self) -> bool {
-        self.0.panics_only_at_commands()
-    }
-
-    fn check(&mut self) -> Result<Option<Duration>, MachineError> {
-        self.0.check()
-    }
-
-    fn recover(&mut self, error: MachineError) -> Result<(), MachineError> {
-        self.0.recover(error)
-    }
-
-    fn applied(&self) -> LogId {
-        self.0.applied()
-    }
-
-    fn durable_index(&self) -> u64 {
-        self.0.durable_index()
-    }
-
-    fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
-        self.0.apply(entries)
-    }
-
-    fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
-        self.0.query(query)
-    }
-
-    fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
-        self.0.query_at(query, time_ms)
-    }
-
-    fn agenda(&self) -> Option<Agenda> {
-        self.0.agenda()
-    }
-
-    fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
-        self.0.effects(from, limit)
-    }
-
-    fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
-        self.0.perform(effect, attempt)
-    }
-
-    fn sync(&mut self) -> Result<(), MachineError> {
-        self.0.sync()
-    }
-
-    fn begin_sync(&mut self) -> Result<(), MachineError> {
-        self.0.begin_sync()
-    }
-
-    fn is_quick(&self) -> bool {
-        self.0.is_quick()
-    }
-
-    fn is_small(&self) -> bool {
-        self.0.is_small()
-    }
-
-    fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
-        self.0.snapshot()
-    }
-
-    fn wants_snapshot(&self) -> bool {
-        self.0.wants_snapshot()
-    }
-
-    fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
-        self.0.begin_restore()
-    }
-
-    fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
-        self.0.write_restore(bytes)
-    }
-
-    fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
-        self.0.finish_restore(applied)
-    }
-
-    fn abandon_restore(&mut self) {
-        self.0.abandon_restore();
-    }
-
-    fn digest(&self) -> Option<[u8; 32]> {
-        self.0.digest()
-    }
-
-    fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
-        self.0.comparable()
-    }
-
-    fn validate_from_bytes(&self) -> u64 {
-        self.0.validate_from_bytes()
-    }
-
-    fn validate(&self, command: &Bytes) -> Result<ValidationResult, MachineError> {
-        self.0.validate(command)
-    }
-
-    fn notify(&mut self, notice: &Notice) -> Result<(), MachineError> {
-        self.0.notify(notice)
+    forward! { &mut Self:
+        start(owner: &Attachment) -> Result<(), MachineError>;
+        check() -> Result<Option<Duration>, MachineError>;
+        recover(error: MachineError) -> Result<(), MachineError>;
+        apply(entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError>;
+        perform(effect: Effect, attempt: u32) -> Receiver<Attempt>;
+        sync() -> Result<(), MachineError>;
+        begin_sync() -> Result<(), MachineError>;
+        begin_restore() -> Result<(), RestoreFailure>;
+        write_restore(bytes: &[u8]) -> Result<(), RestoreFailure>;
+        finish_restore(applied: LogId) -> Result<(), RestoreFailure>;
+        abandon_restore();
+        notify(notice: &Notice) -> Result<(), MachineError>;
     }
 }

@@ -7,6 +7,7 @@
 use std::fmt;
 use std::io::{self, BufReader, Read};
 
+use protocol::compat::Worded;
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
@@ -40,7 +41,7 @@ pub struct Comparable {
 impl Comparable {
     /// Reads the whole state. The error says why it has no checksum.
     #[doc(hidden)]
-    pub fn checksum(self) -> Result<u64, String> {
+    pub fn checksum(self) -> Worded<u64> {
         let sum = match self.equality {
             Equality::Bytes => of_bytes(self.saved),
             Equality::Json => of_json(self.saved, Json { is_ordered: true }),

@@ -16,8 +16,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::FusedFuture;
+use protocol::machine::versions::Version;
 use protocol::wire::{Io, Listener};
-use protocol::{machine, shortage};
+use protocol::{compat, machine, shortage};
 use serde::Serialize;
 use thiserror::Error;
 use tokio::sync::{Semaphore, oneshot};
@@ -29,7 +30,7 @@ use tracing::{debug, info, warn};
 use crate::any_machine::AnyMachine;
 use crate::attachment::AttachmentFile;
 use crate::bindings::LOCK_FILE;
-use crate::bindings::performers::Performers;
+use crate::bindings::effect_workers::EffectWorkers;
 use crate::bindings::process::CommandLine;
 use crate::bindings::program::{Launcher, Program};
 use crate::bindings::socket::SocketLauncher;
@@ -105,7 +106,7 @@ impl DaemonError {
             matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
         };
         // After a failed sync, written data may be lost, whatever the cause.
-        let is_sync = matches!(self, Self::Machine(MachineError::Storage { doing, .. }) if doing.starts_with("sync"));
+        let is_sync = matches!(self, Self::Machine(MachineError::Storage { doing, .. }) if compat::is_sync(doing));
         match self {
             _ if self.causes().any(is_full) => 14,
             _ if !is_sync && self.causes().any(shortage::is_cause_of) => shortage::EXIT_CODE,
@@ -219,22 +220,18 @@ async fn run_program<L: Launcher>(
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     let (runner, (locked, is_locked)) = (Arc::new(runner), oneshot::channel());
-    let keeper = if has_versions {
-        Keeper::new(Arc::<Runner<L>>::clone(&runner), &config)
-    } else {
-        Ok(None)
-    };
-    let keeper = keeper
-        .map_err(|source| DaemonError::Directory { path: config.data_dir.clone(), source })?;
+    let keeper =
+        if has_versions { Keeper::new(Arc::<Runner<L>>::clone(&runner), &config)? } else { None };
     let choice = keeper.as_ref().map(|keeper| keeper.choice.clone());
     let effects = config.data_dir.join("effects");
     let open = |directory: &Path| {
         let _ = locked.send(());
         let program = runner.open(directory, choice.clone())?;
-        Ok(program.with_performer(Performers::new(effects, move |directory, version| {
+        let open_worker = move |directory: &Path, version: Option<Version>| {
             let choice = choice.as_ref().zip(version).map(|(choice, it)| choice.apart(it));
-            runner.open(directory, choice).map_err(|error| error.to_string())
-        })))
+            runner.open(directory, choice).map_err(|error| MachineError::Program(error.to_string()))
+        };
+        Ok(program.with_performer(EffectWorkers::new(effects, Arc::new(open_worker))))
     };
     let versions = async {
         is_locked.await.ok()?;
@@ -329,7 +326,7 @@ async fn run_kv(config: ProcessConfig, stop: impl Future<Output = ()>) -> Result
             };
         }
         repair::set_aside(&directory, error)?;
-        repair::make_room(&directory).map_err(MachineError::storage("deleting damaged files"))?;
+        repair::free_space(&directory).map_err(MachineError::storage("deleting damaged files"))?;
     }
     Ok(())
 }
@@ -363,10 +360,19 @@ async fn serve(
     host.suspects = Panic::take_suspects(directory);
     let (handle, mut ended) = worker::spawn(host, config.sync)
         .map_err(|error| DaemonError::Thread(format!("could not start: {error}")))?;
-    let listeners = Listeners::open(config).await?;
-    listeners.announce(config, name)?;
-    let stopping = CancellationToken::new();
-    let tasks = listeners.serve(&handle, &stopping);
+    let listeners = listen(config, name).await?;
+    let (tasks, stopping) = (TaskTracker::new(), CancellationToken::new());
+    let acceptor = Acceptor {
+        machine: handle.clone(),
+        slots: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+        tasks: tasks.clone(),
+        stopping: stopping.clone(),
+    };
+    for listener in listeners {
+        let accepting = acceptor.clone().accept_from(listener);
+        tasks.spawn(stopping.clone().run_until_cancelled_owned(accepting));
+    }
+    tasks.close();
     let mut outcome = tokio::select! {
         () = stop => {
             info!("state machine stopping");
@@ -395,13 +401,6 @@ async fn wait_for_end(ended: &mut Ended) -> Result<(), DaemonError> {
     }
 }
 
-/// The Unix socket, and a TCP port if configured.
-struct Listeners {
-    unix: Listener,
-    path: PathBuf,
-    tcp: Option<Listener>,
-}
-
 /// Content of the ready file.
 #[derive(Serialize)]
 struct Ready<'a> {
@@ -411,56 +410,26 @@ struct Ready<'a> {
     unix: &'a Path,
 }
 
-impl Listeners {
-    async fn open(config: &ProcessConfig) -> Result<Listeners, DaemonError> {
-        let path = config.data_dir.join("machine.sock");
-        let unix = Listener::unix(&path).await.map_err(DaemonError::Listen)?;
-        let tcp = match config.listen.map(protocol::wire::net::on_loopback) {
-            Some(address) => {
-                Some(Listener::tcp(&address.to_string()).await.map_err(DaemonError::Listen)?)
-            }
-            None => None,
-        };
-        Ok(Listeners { unix, path, tcp })
+/// Listens on the Unix socket, and on a TCP port if configured. Then writes the ready file.
+async fn listen(config: &ProcessConfig, machine: &str) -> Result<Vec<Listener>, DaemonError> {
+    let unix = config.data_dir.join("machine.sock");
+    let mut listeners = vec![Listener::unix(&unix).await.map_err(DaemonError::Listen)?];
+    if let Some(address) = config.listen.map(protocol::wire::net::on_loopback) {
+        listeners.push(Listener::tcp(&address.to_string()).await.map_err(DaemonError::Listen)?);
     }
-
-    /// Logs the addresses, and writes the ready file.
-    fn announce(&self, config: &ProcessConfig, machine: &str) -> Result<(), DaemonError> {
-        let tcp = self.tcp.as_ref().and_then(Listener::local_address);
-        info!(path = %self.path.display(), tcp = tcp.map(|tcp| tcp.to_string()), "listening");
-        let Some(path) = &config.ready_file else { return Ok(()) };
-        let ready = Ready { pid: std::process::id(), machine, tcp, unix: &self.path };
+    let tcp = listeners.iter().find_map(Listener::local_address);
+    info!(path = %unix.display(), tcp = tcp.map(|tcp| tcp.to_string()), "listening");
+    if let Some(path) = &config.ready_file {
+        let ready = Ready { pid: std::process::id(), machine, tcp, unix: &unix };
         let json = serde_json::to_string(&ready).map_err(io::Error::other);
         json.and_then(|json| replace_file(path, format!("{json}\n").as_bytes()))
-            .map_err(|source| DaemonError::ReadyFile { path: path.clone(), source })
+            .map_err(|source| DaemonError::ReadyFile { path: path.clone(), source })?;
     }
-
-    fn serve(
-        self,
-        machine: &MachineHandle<AnyMachine>,
-        stopping: &CancellationToken,
-    ) -> TaskTracker {
-        let tasks = TaskTracker::new();
-        let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        let listeners = [Some(self.unix), self.tcp];
-        for listener in listeners.into_iter().flatten() {
-            let acceptor = Acceptor {
-                machine: machine.clone(),
-                slots: Arc::clone(&slots),
-                tasks: tasks.clone(),
-                stopping: stopping.clone(),
-            };
-            let stopping = stopping.clone();
-            tasks.spawn(async move {
-                stopping.run_until_cancelled(acceptor.accept_from(listener)).await;
-            });
-        }
-        tasks.close();
-        tasks
-    }
+    Ok(listeners)
 }
 
-/// Accepts the connections of one listener.
+/// Accepts the connections of all listeners.
+#[derive(Clone)]
 struct Acceptor {
     machine: MachineHandle<AnyMachine>,
     slots: Arc<Semaphore>,

@@ -37,6 +37,7 @@ mod files;
 pub mod host;
 pub mod kv;
 pub mod machine;
+mod mutex;
 mod process;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]

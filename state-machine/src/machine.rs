@@ -8,6 +8,7 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 pub use bytes::Bytes;
+use protocol::compat::Worded;
 pub use protocol::machine::agenda::{Agenda, Attempt, Effect, Event, Position};
 pub use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::versions::Version;
@@ -260,7 +261,7 @@ pub trait Machine: Send + 'static {
 }
 
 /// Effects by position, or why they cannot be listed.
-pub type Listed = Result<Vec<Effect>, String>;
+pub type Listed = Worded<Vec<Effect>>;
 
 /// Returns an attempt that has failed at once.
 pub(crate) fn failed_attempt(reason: String) -> Receiver<Attempt> {

@@ -96,7 +96,7 @@ pub(crate) fn was_recent(directory: &Path) -> bool {
 }
 
 /// Deletes the files that were set aside, unless twice their size is free for the new state.
-pub(crate) fn make_room(directory: &Path) -> io::Result<()> {
+pub(crate) fn free_space(directory: &Path) -> io::Result<()> {
     let (damaged, disk) = (directory.join(DAMAGED), rustix::fs::statvfs(directory)?);
     if disk.f_bavail.saturating_mul(disk.f_frsize) / 2 < size_bytes(&damaged)? {
         tracing::warn!(path = %damaged.display(), "deleting the damaged files to make room");
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_files_are_deleted_only_without_room() {
+    fn damaged_files_are_deleted_only_without_free_space() {
         let directory = tempfile::tempdir().unwrap();
         let (path, damaged) = (directory.path(), directory.path().join(DAMAGED));
         fs::create_dir(&damaged).unwrap();
@@ -167,7 +167,7 @@ mod tests {
         for (bytes, stays) in [(1, true), (disk.f_blocks * disk.f_frsize, false)] {
             // A hole takes no space.
             fs::File::create(damaged.join("table")).unwrap().set_len(bytes).unwrap();
-            make_room(path).unwrap();
+            free_space(path).unwrap();
             assert_eq!(damaged.exists(), stays);
         }
     }

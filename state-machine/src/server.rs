@@ -4,10 +4,12 @@
 //! Call handlers have no state of their own. If one is dropped, because the caller disconnected or
 //! timed out, only the answer is lost. A snapshot ends with the connection that began it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use protocol::machine::agenda::{Call, Report};
+use protocol::compat::{Capabilities, MachineRequest};
+use protocol::machine::agenda::Review;
+use protocol::machine::calls::{ApplyAnswer, Call};
 use protocol::machine::queries::Queries;
 use protocol::machine::{
     AccessError, Applied, Apply, ApplyError, Attach, AttachError, BeginRestore, BeginSnapshot,
@@ -24,6 +26,7 @@ use tracing::{debug, info, warn};
 use crate::host::{PinnedSnapshot, SNAPSHOT_IDLE};
 use crate::kv;
 use crate::machine::{Machine, MachineError};
+use crate::mutex::locked;
 use crate::worker::{LiveHost, MachineHandle, deliver};
 
 /// After this time, the other reads of a call wait for the next call, so that commands get a turn.
@@ -61,18 +64,61 @@ impl<M: Machine> Connection<M> {
     /// Refuses calls before `attach`, and calls with another boot. The host checks whether the boot
     /// is the newest.
     fn check_attached(&self, boot: u64) -> Result<(), AccessError> {
-        let attached = *self.session.boot.lock().unwrap_or_else(PoisonError::into_inner);
-        if attached == Some(boot) {
-            return Ok(());
+        let attached = *locked(&self.session.boot);
+        if attached == Some(boot) { Ok(()) } else { Err(self.not_attached()) }
+    }
+
+    /// Tells a ping whether the state machine still runs.
+    fn not_attached(&self) -> AccessError {
+        if self.machine.is_running() { AccessError::NotAttached } else { AccessError::Stopping }
+    }
+
+    /// Applies a batch. `then` sees the state right after it, unless the batch must wait.
+    async fn apply_and(
+        &self,
+        request: Apply,
+        then: impl FnOnce(&M) + Send + 'static,
+    ) -> Result<Applied, ApplyError> {
+        self.check_attached(request.boot)?;
+        let (ticket, answer) = oneshot::channel();
+        self.machine.run_or_send(request.entries.len_bytes(), move |host| {
+            let answers = host.apply(Instant::now(), &request, ticket)?;
+            then(host.machine());
+            deliver(answers);
+            Ok(())
+        })?;
+        answer.await.map_err(|_gone| AccessError::Stopping)?
+    }
+
+    async fn apply_call(&self, request: Apply) -> Result<CommandResult, AccessError> {
+        let (tell, mut told) = oneshot::channel();
+        let tell =
+            |machine: &M| drop(tell.send(machine.agenda().map(|it| (machine.applied().index, it))));
+        match self.apply_and(request, tell).await {
+            Ok(applied) => Ok(CommandResult::Done(
+                ApplyAnswer::new(applied, told.try_recv().ok().flatten()).encode(),
+            )),
+            Err(ApplyError::Access(error)) => Err(error),
+            Err(error) => Ok(CommandResult::Refused(error.to_string().into())),
         }
-        // Raft sends such calls to learn whether the state machine still runs.
-        let is_running = self.machine.is_running();
-        Err(if is_running { AccessError::NotAttached } else { AccessError::Stopping })
+    }
+
+    async fn review(&self, boot: u64, review: Review) -> Result<CommandResult, AccessError> {
+        self.check_attached(boot)?;
+        let (reply, report) = oneshot::channel();
+        self.machine.run_or_send(0, move |host| {
+            // If the caller is gone, it could start an effect that nobody asks for.
+            if !reply.is_closed() {
+                drop(reply.send(host.review(boot, &review)?));
+            }
+            Ok(())
+        })?;
+        Ok(report.await.map_err(|_gone| AccessError::Stopping)??.into_result())
     }
 
     /// Answers [`Query::for_checksum`]. Commands continue while another thread reads the state.
     async fn checksum(&self, index: u64) -> Result<CommandResult, AccessError> {
-        let attached = *self.session.boot.lock().unwrap_or_else(PoisonError::into_inner);
+        let attached = *locked(&self.session.boot);
         attached.ok_or(AccessError::NotAttached)?;
         let state = self.machine.ask(0, move |host| host.comparable(index)).await?;
         let sum = task::spawn_blocking(move || state?.checksum()).await;
@@ -136,6 +182,11 @@ impl<M: Machine> Connection<M> {
     }
 }
 
+fn with_calls(mut info: Info) -> Info {
+    Capabilities::announce_calls(&mut info.version);
+    info
+}
+
 impl<M: Machine> StateMachineService for Connection<M> {
     async fn attach(self, _: Context, request: Attach) -> Result<Info, AttachError> {
         let Attach { cluster, node, boot, .. } = request;
@@ -153,7 +204,7 @@ impl<M: Machine> StateMachineService for Connection<M> {
         let (cluster, node) = (format!("{cluster:032x}"), format!("{node:016x}"));
         match &answer {
             Ok(Info { applied_index, durable_index, .. }) => {
-                *self.session.boot.lock().unwrap_or_else(PoisonError::into_inner) = Some(boot);
+                *locked(&self.session.boot) = Some(boot);
                 info!(cluster, node, boot, applied_index, durable_index, "raft attached");
             }
             // The failure itself was logged.
@@ -162,45 +213,26 @@ impl<M: Machine> StateMachineService for Connection<M> {
             }
             Err(error) => warn!(cluster, node, boot, %error, "attach refused"),
         }
-        answer
+        answer.map(with_calls)
     }
 
     async fn apply(self, _: Context, request: Apply) -> Result<Applied, ApplyError> {
-        self.check_attached(request.boot)?;
-        let (ticket, answer) = oneshot::channel();
-        self.machine.run_or_send(request.entries.len_bytes(), move |host| {
-            deliver(host.apply(Instant::now(), &request, ticket)?);
-            Ok(())
-        })?;
-        answer.await.map_err(|_gone| AccessError::Stopping)?
+        self.apply_and(request, |_| ()).await
     }
 
     async fn query(self, _: Context, request: Query) -> Result<CommandResult, QueryError> {
-        if let Some(index) = request.checksum_at() {
-            return Ok(self.checksum(index).await?);
-        }
-        if let Some(queries) = Queries::of(&request) {
-            return self.queries(request.query.len(), queries).await;
-        }
-        let (request, time_ms) = match Call::of(&request) {
-            None => (request, None),
-            Some(Call::QueryAt(request, time_ms)) => (request, Some(time_ms)),
-            Some(Call::Review(boot, review)) => {
-                self.check_attached(boot)?;
-                let (reply, report) = oneshot::channel();
-                self.machine.run_or_send(0, move |host| {
-                    // If the caller is gone, it could start an effect that nobody asks for.
-                    if !reply.is_closed() {
-                        drop(reply.send(host.review(boot, &review)?));
-                    }
-                    Ok(())
-                })?;
-                let report = report.await.map_err(|_gone| AccessError::Stopping)?;
-                return Ok(report.map(Report::into_result)?);
+        let bytes = request.query.len();
+        match MachineRequest::of(request) {
+            MachineRequest::Call(Call::Apply(request)) => Ok(self.apply_call(request).await?),
+            MachineRequest::Read(request, time_ms) => {
+                self.check_attached(request.boot)?;
+                self.machine.ask(bytes, move |host| host.query_at(&request, time_ms)).await?
             }
-        };
-        self.check_attached(request.boot)?;
-        self.machine.ask(request.query.len(), move |host| host.query_at(&request, time_ms)).await?
+            MachineRequest::ReadMany(queries) => self.queries(bytes, queries).await,
+            MachineRequest::Checksum(index) => Ok(self.checksum(index).await?),
+            MachineRequest::Review(boot, review) => Ok(self.review(boot, review).await?),
+            MachineRequest::Ping | MachineRequest::Call(_) | _ => Err(self.not_attached().into()),
+        }
     }
 
     async fn begin_snapshot(
@@ -226,8 +258,7 @@ impl<M: Machine> StateMachineService for Connection<M> {
             return Err(SnapshotError::Failed { reason: panic.reason() });
         }
         let (info, snapshot) = pinned??;
-        let before =
-            self.session.snapshot.lock().unwrap_or_else(PoisonError::into_inner).replace(snapshot);
+        let before = locked(&self.session.snapshot).replace(snapshot);
         drop(before);
         Ok(info)
     }
@@ -240,7 +271,7 @@ impl<M: Machine> StateMachineService for Connection<M> {
         self.check_attached(request.boot)?;
         let offset = request.offset;
         // In the queue of the state machine, each piece would wait for slow commands.
-        let own = self.session.snapshot.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let own = locked(&self.session.snapshot).clone();
         if let Some(own) = own.filter(|own| own.id() == request.snapshot)
             && (own.keep(Instant::now()) || own.failure.get().is_some())
         {
@@ -278,7 +309,7 @@ impl<M: Machine> StateMachineService for Connection<M> {
         self.check_attached(request.boot)?;
         let info = self.machine.ask(0, move |host| host.finish_restore(&request)).await??;
         info!(applied_index = info.applied_index, "snapshot restored");
-        Ok(info)
+        Ok(with_calls(info))
     }
 
     async fn notify(self, _: Context, request: Notify) -> Result<(), AccessError> {

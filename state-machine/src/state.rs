@@ -210,17 +210,23 @@ impl<S: State> InMemory<S> {
         Ok(answer)
     }
 
-    fn with_plans(&self, saved: Bytes) -> Box<dyn Read + Send> {
-        let trailer = self.plans.trailer(&saved);
-        Box::new(Cursor::new(saved).chain(Cursor::new(trailer)))
+    /// Returns a saved state with its timers and effects.
+    fn with_plans(&self, saved: Outcome) -> Box<dyn Read + Send> {
+        match saved {
+            Ok(saved) => {
+                let trailer = self.plans.trailer(&saved);
+                Box::new(Cursor::new(saved).chain(Cursor::new(trailer)))
+            }
+            Err(error) => Box::new(Unsaved(error.to_string())),
+        }
     }
 
-    fn save_exactly(&self) -> Result<Bytes, String> {
+    fn save_exactly(&self) -> Outcome {
         let saved = self.state.save().map_err(|error| format!("`save` failed: {error}"))?;
         let loaded = S::load(&saved).map_err(|error| format!("`load` failed: {error}"))?;
         let differs = "`load` returns another state than `save` had; look for skipped fields, \
                        `Some(None)` and floats that are not finite";
-        if loaded == self.state { Ok(saved) } else { Err(differs.to_owned()) }
+        if loaded == self.state { Ok(saved) } else { Err(differs.into()) }
     }
 }
 
@@ -289,10 +295,7 @@ impl<S: State> Machine for InMemory<S> {
         self.timing.snapshot_began();
         let (began, saved) = (Instant::now(), self.save_exactly());
         self.timing.snapshot_ended(began.elapsed());
-        Ok(match saved {
-            Ok(saved) => self.with_plans(saved),
-            Err(reason) => Box::new(Unsaved(reason)),
-        })
+        Ok(self.with_plans(saved))
     }
 
     fn panics_only_at_commands(&self) -> bool {
@@ -300,12 +303,9 @@ impl<S: State> Machine for InMemory<S> {
     }
 
     fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
-        let Some(equality) = S::EQUALITY else { return Ok(None) };
-        let saved: Box<dyn Read + Send> = match self.state.save() {
-            Ok(saved) => self.with_plans(saved),
-            Err(error) => Box::new(Unsaved(error.to_string())),
-        };
-        Ok(Some(Comparable { saved, equality }))
+        let comparable =
+            |equality| Comparable { saved: self.with_plans(self.state.save()), equality };
+        Ok(S::EQUALITY.map(comparable))
     }
 
     fn wants_snapshot(&self) -> bool {

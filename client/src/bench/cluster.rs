@@ -9,12 +9,12 @@ use protocol::client::{ClientServiceClient, Outcome, Query, Submit, connect};
 use protocol::kv::command::{Command, decode_value};
 use protocol::wire::Endpoint;
 use tarpc::client::RpcError;
-use tarpc::context::Context;
 use tokio::time::{Instant, sleep};
 
 use super::{BenchError, Data, Kind, Target};
 use crate::client::Client;
 use crate::error::{Error, Refusal, Tried};
+use crate::link::within;
 use crate::options::Options;
 
 /// Pause between two attempts to find a leader.
@@ -129,7 +129,7 @@ impl Target for ClusterClient {
                     forward: false,
                     for_kv: true,
                 };
-                let answer = client.submit(context(*timeout), request).await;
+                let answer = client.submit(within(*timeout), request).await;
                 check(answered(answer)?.outcome)?;
             }
         }
@@ -143,7 +143,7 @@ impl Target for ClusterClient {
             Connection::Bare(client, timeout) => {
                 let query = encode(&Command::Get { key })?;
                 let request = Query { query, after_index: 0, forward: false, for_kv: true };
-                let answer = client.query(context(*timeout), request).await;
+                let answer = client.query(within(*timeout), request).await;
                 let value = check(answered(answer)?.outcome)?;
                 decode_value(&value).map_err(|error| BenchError::new(Kind::WrongAnswer, &error))?
             }
@@ -155,12 +155,6 @@ impl Target for ClusterClient {
 
 fn encode(command: &Command) -> Result<Bytes, BenchError> {
     command.encode().map_err(|error| BenchError::new(Kind::Refused, &error))
-}
-
-fn context(timeout: Duration) -> Context {
-    let mut context = tarpc::context::current();
-    context.deadline = std::time::Instant::now() + timeout;
-    context
 }
 
 fn check(outcome: Outcome) -> Result<Bytes, BenchError> {
@@ -176,11 +170,8 @@ fn check(outcome: Outcome) -> Result<Bytes, BenchError> {
 }
 
 fn answered<T, E: ToString>(answer: Result<Result<T, E>, RpcError>) -> Result<T, BenchError> {
-    match answer {
-        Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(error)) => Err(BenchError::new(Kind::Unknown, &error)),
-        Err(error) => Err(BenchError::new(Kind::Unknown, &error)),
-    }
+    let answer = answer.map_err(|error| BenchError::new(Kind::Unknown, &error))?;
+    answer.map_err(|error| BenchError::new(Kind::Unknown, &error))
 }
 
 impl From<Error> for BenchError {

@@ -1,7 +1,5 @@
 //! Keys and values, generated before the measurement.
 
-use std::fmt::Write;
-
 use bytes::Bytes;
 use rand::SeedableRng;
 use rand::distr::{Alphanumeric, SampleString};
@@ -24,11 +22,7 @@ impl Data {
     /// Generates the data of a workload.
     pub fn new(workload: &Workload) -> Self {
         let mut random = Xoshiro256PlusPlus::seed_from_u64(1);
-        let key = |number| {
-            let mut key = String::with_capacity(KEY_BYTES);
-            write!(key, "bench/{number:018}").expect("writing to a String cannot fail");
-            Bytes::from(key)
-        };
+        let key = |number| Bytes::from(format!("bench/{number:018}"));
         let value =
             |_number| Bytes::from(Alphanumeric.sample_string(&mut random, workload.value_bytes));
         Self {

@@ -43,8 +43,7 @@ pub async fn run<T: Target>(workload: &Workload, targets: Vec<T>) -> Result<Repo
     });
     let mut clients = JoinSet::new();
     for (number, target) in (0..).zip(targets) {
-        let client = Client { run: Arc::clone(&run), target, random: seeded(number) };
-        clients.spawn(client.work());
+        clients.spawn(Arc::clone(&run).work(target, Xoshiro256PlusPlus::seed_from_u64(number)));
     }
     while let Some(ended) = clients.join_next().await {
         finished(ended);
@@ -98,34 +97,24 @@ impl Run {
         }
         now
     }
-}
 
-struct Client<T> {
-    run: Arc<Run>,
-    target: T,
-    random: Xoshiro256PlusPlus,
-}
-
-impl<T: Target> Client<T> {
-    async fn work(mut self) {
+    /// Sends the requests of one client.
+    async fn work(self: Arc<Self>, mut target: impl Target, mut random: Xoshiro256PlusPlus) {
         let mut now = Instant::now();
-        while let Some(counts) = self.run.next(now) {
-            let (request, outcome) = self.ask().await;
+        while let Some(counts) = self.next(now) {
+            let key = random.random_range(0..self.key_count);
+            let (request, outcome) = if self.read_share > 0.0 && random.random_bool(self.read_share)
+            {
+                (Request::Get, target.get(key).await)
+            } else {
+                (Request::Put, target.put(key).await)
+            };
             let failed = outcome.is_err();
-            now = self.run.ended(request, now, outcome, counts);
+            now = self.ended(request, now, outcome, counts);
             if failed {
                 sleep(PAUSE).await;
                 now = Instant::now();
             }
-        }
-    }
-
-    async fn ask(&mut self) -> (Request, Result<(), BenchError>) {
-        let key = self.random.random_range(0..self.run.key_count);
-        if self.run.read_share > 0.0 && self.random.random_bool(self.run.read_share) {
-            (Request::Get, self.target.get(key).await)
-        } else {
-            (Request::Put, self.target.put(key).await)
         }
     }
 }
@@ -168,10 +157,6 @@ async fn fill_some<T: Target>(
 /// Returns the result of a client's task. Tasks are never cancelled, so an error is a panic.
 fn finished<T>(ended: Result<T, tokio::task::JoinError>) -> T {
     ended.unwrap_or_else(|error| resume_unwind(error.into_panic()))
-}
-
-fn seeded(client: u64) -> Xoshiro256PlusPlus {
-    Xoshiro256PlusPlus::seed_from_u64(client)
 }
 
 #[cfg(test)]

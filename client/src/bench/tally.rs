@@ -63,23 +63,20 @@ impl Tally {
         outcome: Result<(), BenchError>,
     ) {
         let second = self.second(now);
-        match (&outcome, request) {
-            (Ok(()), Request::Put) => second.puts += 1,
-            (Ok(()), Request::Get) => second.gets += 1,
-            (Err(_), _) => second.errors += 1,
+        if let Err(error) = outcome {
+            second.errors += 1;
+            self.errors.entry(error.kind).or_insert((0, error.message)).0 += 1;
+            return;
         }
-        match outcome {
-            Ok(()) => {
-                let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-                self.recent.saturating_record(latency_us);
-                match request {
-                    Request::Put => self.puts.saturating_record(latency_us),
-                    Request::Get => self.gets.saturating_record(latency_us),
-                }
-            }
-            Err(error) => {
-                self.errors.entry(error.kind).or_insert((0, error.message)).0 += 1;
-            }
+        match request {
+            Request::Put => second.puts += 1,
+            Request::Get => second.gets += 1,
+        }
+        let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
+        self.recent.saturating_record(latency_us);
+        match request {
+            Request::Put => self.puts.saturating_record(latency_us),
+            Request::Get => self.gets.saturating_record(latency_us),
         }
     }
 

@@ -293,10 +293,11 @@ mod tests {
     fn only_writes_accept_session_and_sequence() {
         let command_id = CommandId { session: 0x2a, sequence: 7 };
         let repeat = ["--session", "2a", "--sequence", "7"];
-        let command_id_of = |verb: &[&str]| parse(&[&repeat, verb].concat()).unwrap().command_id();
-        assert_eq!(command_id_of(&["PUT", "k", "v"]), Ok(Some(command_id)));
-        assert_eq!(command_id_of(&["submit", "x"]), Ok(Some(command_id)));
-        assert!(command_id_of(&["GET", "k"]).is_err());
-        assert_eq!(parse(&["GET", "k"]).unwrap().command_id(), Ok(None));
+        let command_id_of =
+            |verb: &[&str]| parse(&[&repeat, verb].concat()).unwrap().command_id().ok();
+        assert_eq!(command_id_of(&["PUT", "k", "v"]), Some(Some(command_id)));
+        assert_eq!(command_id_of(&["submit", "x"]), Some(Some(command_id)));
+        assert!(command_id_of(&["GET", "k"]).is_none());
+        assert_eq!(parse(&["GET", "k"]).unwrap().command_id().unwrap(), None);
     }
 }

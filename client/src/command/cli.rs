@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use crate::bench::Workload;
 use crate::{CommandId, Endpoint};
+use anyhow::{Result, bail, ensure};
 use clap::{Args, Parser, Subcommand};
 use protocol::kv::table::VERBS;
 use protocol::token::Role;
@@ -264,17 +265,16 @@ impl Verb {
 
 impl Cli {
     /// Refuses --max-stale-ms for a command that would ignore it.
-    pub(crate) fn check_max_stale(&self) -> Result<(), String> {
+    pub(crate) fn check_max_stale(&self) -> Result<()> {
         let is_read =
             matches!(self.verb, Verb::Query { .. } | Verb::Kv(_)) && !self.verb.is_write();
-        if self.common.max_stale_ms.is_none() || is_read {
-            return Ok(());
-        }
-        Err("--max-stale-ms works only for reads: get, list and query".to_owned())
+        let is_ignored = self.common.max_stale_ms.is_some() && !is_read;
+        ensure!(!is_ignored, "--max-stale-ms works only for reads: get, list and query");
+        Ok(())
     }
 
     /// Returns the session and sequence number of the write to retry.
-    pub(crate) fn command_id(&self) -> Result<Option<CommandId>, String> {
+    pub(crate) fn command_id(&self) -> Result<Option<CommandId>> {
         let Some((session, sequence)) = self.common.session.zip(self.common.sequence) else {
             return Ok(None);
         };
@@ -283,6 +283,6 @@ impl Cli {
         }
         let writes = VERBS.iter().filter(|verb| !verb.is_query).filter_map(|verb| verb.cli.first());
         let writes = writes.copied().collect::<Vec<_>>().join(", ").to_uppercase();
-        Err(format!("--session and --sequence work only for writes: {writes} and submit"))
+        bail!("--session and --sequence work only for writes: {writes} and submit")
     }
 }

@@ -73,21 +73,16 @@ impl Common {
 }
 
 /// Parses a time such as `30s`.
-pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text)
-        .map_err(|_other| "write a unit, such as 500ms, 30s or 2h".to_owned())
+pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
+    humantime::parse_duration(text).or(Err("write a unit, such as 500ms, 30s or 2h"))
 }
 
-fn cluster_id(text: &str) -> Result<u128, String> {
-    match u128::from_str_radix(text, 16) {
-        Ok(id) if id != 0 => Ok(id),
-        _ => Err("must be up to 32 hexadecimal digits, not all 0".to_owned()),
-    }
+fn cluster_id(text: &str) -> Result<u128, &'static str> {
+    let id = u128::from_str_radix(text, 16).ok().filter(|id| *id != 0);
+    id.ok_or("must be up to 32 hexadecimal digits, not all 0")
 }
 
-fn session_id(text: &str) -> Result<u64, String> {
-    match u64::from_str_radix(text, 16) {
-        Ok(id) if id != 0 => Ok(id),
-        _ => Err("must be up to 16 hexadecimal digits, not all 0".to_owned()),
-    }
+fn session_id(text: &str) -> Result<u64, &'static str> {
+    let id = u64::from_str_radix(text, 16).ok().filter(|id| *id != 0);
+    id.ok_or("must be up to 16 hexadecimal digits, not all 0")
 }

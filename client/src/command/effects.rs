@@ -3,13 +3,12 @@
 use clap::Subcommand;
 use protocol::client::backups::age_text;
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus, WaitingEffect};
-use protocol::client::health;
 use serde_json::{Value, json};
 
 use super::error::CliError;
+use super::nodes;
 use super::output::{Report, row, table};
-use super::program::leader;
-use crate::{Client, Options};
+use crate::Client;
 
 /// What to do with the effects.
 #[derive(Clone, Debug, Subcommand)]
@@ -33,26 +32,18 @@ pub(crate) enum Action {
     Resume,
 }
 
-pub(super) async fn run(
-    client: &Client,
-    options: &Options,
-    action: Option<Action>,
-) -> Result<Report, CliError> {
+pub(super) async fn run(client: &Client, action: Option<Action>) -> Result<Report, CliError> {
     let request = match action.unwrap_or(Action::List) {
         Action::List => EffectsRequest::List,
         Action::Retry { id } => EffectsRequest::Retry(id),
         Action::Drop { id } => EffectsRequest::Drop(id),
         Action::Resume => EffectsRequest::Resume,
     };
-    let (endpoint, status) = leader(client).await?;
-    let silent = |error: &dyn std::fmt::Display| {
-        let name = &status.name;
-        CliError::Effects(format!("{name} does not answer, or has an older release ({error})"))
-    };
-    let node = health::connect_monitor(&endpoint, options.credentials.as_ref(), options.timeout);
-    let node = node.await.map_err(|error| silent(&error))?;
-    let answer = node.client.effects(tarpc::context::current(), request.clone()).await;
-    let answer = answer.map_err(|error| silent(&error))?.map_err(CliError::Effects)?;
+    let leader = nodes::leader(client).await?;
+    let answer = nodes::call(client.options(), &leader, async |node| {
+        node.effects(tarpc::context::current(), request.clone()).await
+    });
+    let answer = answer.await.map_err(CliError::Effects)?;
     let mut json = json!(answer.status);
     json["effects"] = answer.effects.iter().map(to_json).collect();
     Ok(Report::new(text(&request, &answer), json))

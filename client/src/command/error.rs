@@ -1,5 +1,6 @@
 //! Why a command failed, and its exit code.
 
+use std::fmt::Display;
 use std::io;
 use std::path::PathBuf;
 
@@ -9,9 +10,12 @@ use protocol::keys::KeyFileError;
 use protocol::kv::command::MalformedAnswer;
 
 use super::quoting::quoted;
+use crate::bench::{BenchError, Kind};
 use crate::endpoints::EndpointsError;
-use crate::{CommandId, Endpoint, Error, NodeStatus, Refusal, bench};
+use crate::{CommandId, Error, Refusal};
 
+/// An [`anyhow::Error`] is printed with `{}`. The errors of our libraries name their causes already, so
+/// `{:#}` would say those twice.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
     #[error("{0}")]
@@ -63,7 +67,7 @@ pub(crate) enum CliError {
     NoNodeAnswers { reasons: String },
     /// No request of a load succeeded.
     #[error("no request succeeded; first error: {0}")]
-    Bench(bench::BenchError),
+    Bench(BenchError),
     /// The term changed during a load with --watch-term.
     #[error("{text}\n\nan election happened during the load: {terms}")]
     Election { text: String, terms: String, measured: serde_json::Value },
@@ -72,14 +76,14 @@ pub(crate) enum CliError {
          the index after that of the answer"
     )]
     Forgotten { first: u64 },
-    #[error("unhealthy: {reason}")]
-    Unhealthy { reason: String },
+    #[error("unhealthy: {0}")]
+    Unhealthy(anyhow::Error),
     /// `compare` has not found all copies equal.
     #[error("{0}")]
-    NotEqual(String),
+    NotEqual(anyhow::Error),
     /// `effects` has failed.
     #[error("{0}")]
-    Effects(String),
+    Effects(anyhow::Error),
     #[error(transparent)]
     Lock(#[from] LockError),
     /// The runtime cannot start. Nothing was sent.
@@ -103,10 +107,10 @@ pub(crate) enum RotationError {
          node, or remove it with `outrigger leave`, and repeat the command. Or lock it out: \
          --without {address}"
     )]
-    Node { address: String, reason: String },
+    Node { address: String, reason: anyhow::Error },
     /// The key file of this command cannot be written.
     #[error(transparent)]
-    File(#[from] KeyFileError),
+    File(KeyFileError),
 }
 
 impl From<Refusal> for CliError {
@@ -122,87 +126,53 @@ impl From<MalformedAnswer> for CliError {
 }
 
 impl CliError {
-    pub(crate) fn no_node_answers(statuses: Vec<(Endpoint, Result<NodeStatus, String>)>) -> Self {
-        let reasons = statuses.into_iter().filter_map(|(endpoint, status)| {
-            status.err().map(|reason| format!("{endpoint}: {reason}"))
-        });
-        Self::NoNodeAnswers { reasons: reasons.collect::<Vec<_>>().join("; ") }
+    pub(crate) fn usage(text: impl Display) -> Self {
+        Self::Usage(text.to_string())
     }
 
-    /// Exit code, as documented in `--help`.
-    pub(crate) fn exit_code(&self) -> u8 {
+    /// Returns the kind of the error in JSON output, and the exit code as documented in `--help`.
+    pub(crate) fn kind_and_code(&self) -> (&'static str, u8) {
         match self {
-            Self::WithNames { failure, .. } => failure.exit_code(),
-            Self::NotFound { .. }
-            | Self::LongInput { .. }
-            | Self::NoSuchEntry { .. }
-            | Self::Mismatch { .. }
-            | Self::Unhealthy { .. }
-            | Self::NotEqual(_)
-            | Self::Forgotten { .. }
-            | Self::Effects(_)
-            | Self::Name(_)
-            | Self::Election { .. }
-            | Self::Rotation(_)
-            | Self::Call(_)
-            | Self::Request(Error::Refused(_)) => 1,
-            Self::Bench(error) => match error.kind {
-                bench::Kind::Busy | bench::Kind::Refused => 1,
-                bench::Kind::NotLeader => 4,
-                bench::Kind::Connection
-                | bench::Kind::Timeout
-                | bench::Kind::Unknown
-                | bench::Kind::WrongAnswer => 3,
-            },
-            Self::Usage(_) | Self::Endpoints(_) | Self::Key(_) | Self::NoKey { .. } => 2,
-            Self::Print(_)
-            | Self::ResultNotKept { .. }
-            | Self::Request(
-                Error::Unknown { .. }
-                | Error::Undecided { .. }
-                | Error::NoAnswer { .. }
-                | Error::UnexpectedAnswer { .. },
-            ) => 3,
-            Self::Start(_) | Self::NoNodeAnswers { .. } | Self::Request(Error::NoLeader { .. }) => {
-                4
+            Self::WithNames { failure, .. } => failure.kind_and_code(),
+            Self::Rotation(_) => ("not-rotated", 1),
+            Self::Call(_) => ("failed", 1),
+            Self::NotFound { .. } => ("not-found", 1),
+            Self::NoSuchEntry { .. } => ("no-such-entry", 1),
+            Self::Mismatch { .. } => ("mismatch", 1),
+            Self::Election { .. } => ("election", 1),
+            Self::Unhealthy(_) => ("unhealthy", 1),
+            Self::NotEqual(_) => ("not-equal", 1),
+            Self::Effects(_) => ("effects", 1),
+            Self::Name(_) => ("no-such-node", 1),
+            Self::Forgotten { .. } => ("compacted", 1),
+            Self::Request(Error::Refused(Refusal::Busy { .. } | Refusal::WindowFull)) => {
+                ("busy", 1)
             }
-            Self::Request(Error::CommittedNotApplied { .. }) => 5,
-            Self::Lock(LockError::Held(_)) => 75,
-            Self::Lock(LockError::Lost { .. }) => 76,
-            Self::Lock(LockError::NotStarted { .. }) => 127,
+            Self::LongInput { .. } | Self::Request(Error::Refused(_)) => ("refused", 1),
+            Self::Usage(_) | Self::Endpoints(_) | Self::Key(_) | Self::NoKey { .. } => ("usage", 2),
+            Self::ResultNotKept { .. }
+            | Self::Request(Error::Unknown { .. } | Error::Undecided { .. }) => ("unknown", 3),
+            Self::Request(Error::NoAnswer { .. }) => ("no-answer", 3),
+            Self::Request(Error::UnexpectedAnswer { .. }) => ("misunderstood", 3),
+            Self::Print(_) => ("not-printed", 3),
+            Self::Request(Error::NoLeader { .. }) | Self::NoNodeAnswers { .. } => ("no-leader", 4),
+            Self::Start(_) => ("not-started", 4),
+            Self::Request(Error::CommittedNotApplied { .. }) => ("committed-not-applied", 5),
+            Self::Lock(LockError::Held(_)) => ("lock-held", 75),
+            Self::Lock(LockError::Lost { .. }) => ("lock-lost", 76),
+            Self::Lock(LockError::NotStarted { .. }) => ("not-started", 127),
+            Self::Bench(BenchError { kind, .. }) => match kind {
+                Kind::Busy | Kind::Refused => (kind.name(), 1),
+                Kind::Connection | Kind::Timeout | Kind::Unknown | Kind::WrongAnswer => {
+                    (kind.name(), 3)
+                }
+                Kind::NotLeader => (kind.name(), 4),
+            },
         }
     }
 
-    /// Kind of the error in JSON output.
-    pub(crate) fn kind(&self) -> &'static str {
-        match self {
-            Self::Usage(_) | Self::Endpoints(_) | Self::Key(_) | Self::NoKey { .. } => "usage",
-            Self::Rotation(_) => "not-rotated",
-            Self::Call(_) => "failed",
-            Self::NotFound { .. } => "not-found",
-            Self::NoSuchEntry { .. } => "no-such-entry",
-            Self::Mismatch { .. } => "mismatch",
-            Self::Bench(error) => error.kind.name(),
-            Self::Election { .. } => "election",
-            Self::Unhealthy { .. } => "unhealthy",
-            Self::NotEqual(_) => "not-equal",
-            Self::Effects(_) => "effects",
-            Self::Request(Error::Refused(Refusal::Busy { .. } | Refusal::WindowFull)) => "busy",
-            Self::Name(_) => "no-such-node",
-            Self::WithNames { failure, .. } => failure.kind(),
-            Self::LongInput { .. } | Self::Request(Error::Refused(_)) => "refused",
-            Self::ResultNotKept { .. }
-            | Self::Request(Error::Unknown { .. } | Error::Undecided { .. }) => "unknown",
-            Self::Request(Error::CommittedNotApplied { .. }) => "committed-not-applied",
-            Self::Request(Error::NoAnswer { .. }) => "no-answer",
-            Self::Request(Error::UnexpectedAnswer { .. }) => "misunderstood",
-            Self::Request(Error::NoLeader { .. }) | Self::NoNodeAnswers { .. } => "no-leader",
-            Self::Start(_) | Self::Lock(LockError::NotStarted { .. }) => "not-started",
-            Self::Lock(LockError::Held(_)) => "lock-held",
-            Self::Lock(LockError::Lost { .. }) => "lock-lost",
-            Self::Forgotten { .. } => "compacted",
-            Self::Print(_) => "not-printed",
-        }
+    pub(crate) fn exit_code(&self) -> u8 {
+        self.kind_and_code().1
     }
 }
 

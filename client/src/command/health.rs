@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use anyhow::{Context, Result, bail};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use protocol::client::effects::EffectsStatus;
@@ -22,9 +23,10 @@ const LIMIT: Duration = Duration::from_secs(2);
 pub(crate) const UNKNOWN: &str =
     "the node does not say whether writes work; it may be an older version";
 
-/// What a node says besides its status. Older nodes do not say all of it.
+/// What a node says about itself. Older nodes say no more than their status.
 #[derive(Default)]
 pub(crate) struct Details {
+    pub(crate) status: NodeStatus,
     pub(crate) health: Option<Health>,
     pub(crate) level: Option<LevelStatus>,
     pub(crate) program: Option<ProgramStatus>,
@@ -42,32 +44,25 @@ pub(crate) fn options(endpoint: Endpoint, limit: Duration) -> Options {
 ///
 /// # Errors
 /// Why the node is not healthy.
-pub(crate) async fn probe(
-    client: &Client,
-    options: &Options,
-    is_local: bool,
-) -> Result<(), String> {
-    let began = Instant::now();
+pub(crate) async fn probe(client: &Client, is_local: bool) -> Result<()> {
+    let (options, began) = (client.options(), Instant::now());
     let status = tokio::select! {
         Some(status) = status_for_health_checks(options) => Ok(status),
         // Older nodes only answer this.
         status = client.status() => status,
     };
-    let status = status.map_err(|error| {
-        // The advice of this error is for a whole cluster.
-        if let Error::NoLeader { tried, .. } = &error {
-            format!("the node does not answer ({tried})")
-        } else {
-            error.to_string()
-        }
-    })?;
-    failed_process(&status).map_or(Ok(()), Err)?;
+    // The advice of this error is for a whole cluster.
+    if let Err(Error::NoLeader { tried, .. }) = &status {
+        bail!("the node does not answer ({tried})");
+    }
+    let status = status?;
+    failed_process(&status).map_or(Ok(()), |process| bail!(process))?;
     if is_local {
         return Ok(());
     }
     let left = options.timeout.saturating_sub(began.elapsed());
-    let details = timeout(left, ask(options, &options.endpoints, &status)).await;
-    details.unwrap_or_default().health.ok_or(UNKNOWN)?.failure.map_or(Ok(()), Err)
+    let details = timeout(left, ask(options, &options.endpoints, status)).await;
+    details.unwrap_or_default().health.context(UNKNOWN)?.failure.map_or(Ok(()), |it| bail!(it))
 }
 
 /// Gets an answer also from a node that accepts no more clients.
@@ -78,7 +73,7 @@ async fn status_for_health_checks(options: &Options) -> Option<NodeStatus> {
 }
 
 /// Asks the node that has this status, and one of these endpoints.
-pub(crate) async fn ask(options: &Options, endpoints: &[Endpoint], status: &NodeStatus) -> Details {
+pub(crate) async fn ask(options: &Options, endpoints: &[Endpoint], status: NodeStatus) -> Details {
     let ask = async |endpoint| {
         let node =
             contract::connect_monitor(endpoint, options.credentials.as_ref(), LIMIT).await.ok()?;
@@ -89,12 +84,13 @@ pub(crate) async fn ask(options: &Options, endpoints: &[Endpoint], status: &Node
         // The newest call is the last: an older node ends the connection at it.
         let backups = node.client.report(tarpc::context::current(), Topic::Backups).await.ok();
         let backups = backups.and_then(|json| serde_json::from_slice(&json).ok());
-        let details = Details { health: Some(health), level, program, effects, backups };
-        (format!("{:016x}", node.theirs.node) == status.id).then_some(details)
+        let (status, health) = (status.clone(), Some(health));
+        let is_meant = format!("{:016x}", node.theirs.node) == status.id;
+        is_meant.then_some(Details { status, health, level, program, effects, backups })
     };
     let answers: FuturesUnordered<_> = endpoints.iter().map(ask).collect();
     let first = timeout(LIMIT, answers.filter_map(std::future::ready).next()).await;
-    first.ok().flatten().unwrap_or_default()
+    first.ok().flatten().unwrap_or(Details { status, ..Details::default() })
 }
 
 /// Returns which process of the node does not work, and its state.

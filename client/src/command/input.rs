@@ -28,9 +28,8 @@ pub(super) fn text_of(words: &[OsString], is_escaped: bool) -> Result<Bytes, Cli
     if words != ["-"] || is_escaped {
         return Ok(joined(words));
     }
-    Some(read_input(MAX_COMMAND_BYTES)?).filter(|text| !text.is_empty()).ok_or_else(|| {
-        CliError::Usage("standard input is empty. To send a dash, write -- before it".to_owned())
-    })
+    let text = Some(read_input(MAX_COMMAND_BYTES)?).filter(|text| !text.is_empty());
+    text.ok_or(CliError::usage("standard input is empty. To send a dash, write -- before it"))
 }
 
 pub(super) fn read_input(limit: usize) -> Result<Bytes, CliError> {

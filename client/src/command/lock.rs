@@ -5,7 +5,7 @@
 //! by the clock of this machine, even if this client reaches no node or does not run.
 
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ use super::keeper::child::Child;
 use super::keeper::signals::{Signals, exit_code_of};
 use super::keeper::{End, KILL_TIMEOUT, Purpose, UNKILLABLE};
 use super::output::Report;
-use super::program_name;
 use super::quoting::quoted;
+use super::warn;
 use crate::{Client, Error};
 
 /// Pause before a request is repeated that has failed.
@@ -49,12 +49,10 @@ pub(crate) struct Lock {
     command: Vec<OsString>,
 }
 
-fn ttl(text: &str) -> Result<Duration, String> {
-    let is_valid =
-        |ttl: &Duration| (1..=86_400).contains(&ttl.as_secs()) && ttl.subsec_nanos() == 0;
-    Some(duration(text)?)
-        .filter(is_valid)
-        .ok_or_else(|| "must be 1s to 24h, in whole seconds".to_owned())
+fn ttl(text: &str) -> Result<Duration, &'static str> {
+    let ttl = duration(text)?;
+    let is_valid = (1..=86_400).contains(&ttl.as_secs()) && ttl.subsec_nanos() == 0;
+    is_valid.then_some(ttl).ok_or("must be 1s to 24h, in whole seconds")
 }
 
 /// A lease that this client renews.
@@ -90,10 +88,6 @@ impl Lease<'_> {
     }
 }
 
-fn warn(text: &str) {
-    drop(writeln!(io::stderr(), "{}: warning: {text}", program_name()));
-}
-
 /// The value of the lock's key: who waits or holds.
 fn description() -> Bytes {
     let system = rustix::system::uname();
@@ -106,8 +100,7 @@ fn lost(reason: &str) -> LockError {
 
 impl Lock {
     pub(super) async fn run(self, client: &Client, common: &Common) -> Result<Report, CliError> {
-        let name = key_of(self.name.clone(), common.key_hex);
-        let name = name.map_err(|text| CliError::Usage(text.to_owned()))?;
+        let name = key_of(self.name.clone(), common.key_hex).map_err(CliError::usage)?;
         let (ttl, sent) = (self.ttl, Instant::now());
         let granted =
             client.write_store(LeaseGrantRequest { ttl: ttl.as_secs().cast_signed(), id: 0 });

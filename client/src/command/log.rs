@@ -9,7 +9,7 @@ use protocol::kv::command::Command;
 use protocol::machine::KV_TYPE;
 use tokio::sync::OnceCell;
 
-use crate::{Client, CommittedEntry, Error, Refusal, WatchResponse};
+use crate::{Client, CommittedEntry, Error, Options, Refusal, WatchResponse};
 
 use super::error::CliError;
 use super::output::{Format, Report};
@@ -89,16 +89,9 @@ fn store_words(entry: &CommittedEntry) -> Option<(u64, String)> {
 
 /// `None` if no node can describe entries. They then show only their kind.
 async fn connect(client: &Client) -> Option<Operator> {
-    let options = &client.retrier.options;
-    let connect = |endpoint| {
-        Box::pin(Operator::connect(
-            endpoint,
-            options.credentials.as_ref(),
-            0,
-            options.connect_timeout,
-        ))
-    };
-    let attempts: FuturesUnordered<_> = options.endpoints.iter().map(connect).collect();
+    let Options { endpoints, credentials, connect_timeout, .. } = client.options();
+    let connect = |at| Box::pin(Operator::connect(at, credentials.as_ref(), 0, *connect_timeout));
+    let attempts: FuturesUnordered<_> = endpoints.iter().map(connect).collect();
     attempts.filter_map(|node| std::future::ready(node.ok())).next().await
 }
 
@@ -109,7 +102,7 @@ async fn describe(
     mut from: u64,
     end: u64,
 ) -> BTreeMap<u64, String> {
-    let (mut words, limit) = (BTreeMap::new(), client.retrier.options.connect_timeout);
+    let (mut words, limit) = (BTreeMap::new(), client.options().connect_timeout);
     while from < end
         && let Ok(Described { entries, next, .. }) =
             node.call(&Request::Describe { from }, limit).await

@@ -14,12 +14,12 @@ mod lock;
 mod log;
 mod measure;
 mod naming;
+mod nodes;
 mod operations;
 mod output;
 mod program;
 mod quoting;
 mod read;
-mod reports;
 mod rotation;
 mod run;
 mod status;
@@ -62,10 +62,7 @@ pub fn main(arguments: &[OsString]) -> ExitCode {
         .with_ansi(io::stderr().is_terminal())
         .with_writer(io::stderr)
         .init();
-    for warning in cli.verb.warnings() {
-        // The command works without its warnings.
-        drop(writeln!(io::stderr(), "{}: warning: {warning}", program_name()));
-    }
+    cli.verb.warnings().into_iter().for_each(warn);
     let format = cli.common.output;
     run::run(cli, |outcome| match outcome {
         Ok(report) if report.is_silent => ExitCode::from(report.exit_code),
@@ -93,6 +90,11 @@ fn fail(format: Format, failure: &CliError) -> ExitCode {
     // If this cannot be printed either, the exit code still tells the result.
     drop(printed);
     ExitCode::from(failure.exit_code())
+}
+
+/// The command works without its warnings.
+fn warn(text: &str) {
+    drop(writeln!(io::stderr(), "{}: warning: {text}", program_name()));
 }
 
 /// Returns the name by which the user called this program.

@@ -80,7 +80,7 @@ pub(super) fn name_of(members: &[MemberStatus], node: u64) -> String {
 
 /// Adds names to an error that has ids or addresses of nodes, if a node tells them.
 pub(super) async fn add_names(client: &Client, failure: CliError) -> CliError {
-    let (CliError::Request(error), options) = (&failure, &client.retrier.options) else {
+    let (CliError::Request(error), options) = (&failure, client.options()) else {
         return failure;
     };
     let limit = match error {
@@ -99,10 +99,8 @@ pub(super) async fn add_names(client: &Client, failure: CliError) -> CliError {
         Box::pin(async move { client.retrier.attempt(endpoint, until, ask_members).await.1 })
     });
     let Ok((members, _)) = select_ok(asking).await else { return failure };
-    CliError::WithNames {
-        text: with_names(error.to_string(), &members),
-        failure: Box::new(failure),
-    }
+    let text = with_names(error.to_string(), &members);
+    CliError::WithNames { text, failure: Box::new(failure) }
 }
 
 fn with_names(mut text: String, members: &[MemberStatus]) -> String {

@@ -39,7 +39,7 @@ pub(super) async fn leave(
             | Error::Undecided { .. }),
         ) if force => {
             let (leader, _) = client.leader().await.ok_or(refusal)?;
-            let Options { credentials, connect_timeout, .. } = &client.retrier.options;
+            let Options { credentials, connect_timeout, .. } = client.options();
             let leader = Operator::connect(&leader, credentials.as_ref(), 0, *connect_timeout);
             leader.await?.call::<()>(&Request::Remove { node }, limit).await?;
             true
@@ -72,10 +72,8 @@ pub(super) async fn snapshot(
     let (id, name) = (format!("{node:016x}"), name_of(&members, node));
     let text =
         format!("Success! {name} ({id}) holds a snapshot up to entry {index}, {bytes} bytes");
-    Ok(Report::new(
-        text,
-        json!({ "node": id, "name": name, "snapshot_index": index, "bytes": bytes }),
-    ))
+    let json = json!({ "node": id, "name": name, "snapshot_index": index, "bytes": bytes });
+    Ok(Report::new(text, json))
 }
 
 fn report_of_leader(leader: &LeaderHint, members: &[MemberStatus]) -> Report {
@@ -106,9 +104,9 @@ async fn demoted<'a>(
 ) -> Option<Vec<&'a str>> {
     let voters = before.iter().filter(|member| member.seat() == Seat::Voter && member.id != left);
     // The node that left can be the only endpoint.
-    let mut options: Options = client.retrier.options.clone();
+    let mut options = client.options().clone();
     options.endpoints.extend(voters.clone().filter_map(|voter| voter.raft_address.parse().ok()));
-    let statuses = Client::new(options).status_of_all().await;
+    let statuses = Client::new(options).ask_all().await;
     let statuses = statuses.into_iter().filter_map(|(_, status)| status.ok());
     let newest = statuses.max_by_key(|status| (status.term, status.last_index))?;
     let demoted = voters.filter(|voter| newest.learners.contains(&voter.id));

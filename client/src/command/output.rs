@@ -95,7 +95,8 @@ impl Report {
 
 /// Returns an error as JSON, including the final line break.
 pub(crate) fn explain_json(failure: &CliError) -> String {
-    let mut object = json!({ "error": failure.kind(), "message": failure.to_string().trim_end() });
+    let (kind, _) = failure.kind_and_code();
+    let mut object = json!({ "error": kind, "message": failure.to_string().trim_end() });
     let failure = if let CliError::WithNames { failure, .. } = failure { failure } else { failure };
     if let CliError::NotFound { key, read_index } = failure {
         object = with_bytes(object, "key", Some(key));
@@ -106,16 +107,15 @@ pub(crate) fn explain_json(failure: &CliError) -> String {
         object["message"] = json!(format!("an election happened: {terms}"));
         object["measured"] = measured.clone();
     }
-    if let CliError::ResultNotKept { key, index, command_id } = failure {
+    if let CliError::ResultNotKept { key, index, command_id }
+    | CliError::Mismatch { key, index, command_id, .. } = failure
+    {
         object = with_bytes(object, "key", Some(key));
         object["index"] = json!(index);
         add_command_id(&mut object, *command_id);
     }
-    if let CliError::Mismatch { key, present, index, command_id } = failure {
-        object = with_bytes(object, "key", Some(key));
+    if let CliError::Mismatch { present, .. } = failure {
         object = with_bytes(object, "present", present.as_deref());
-        object["index"] = json!(index);
-        add_command_id(&mut object, *command_id);
     }
     if let CliError::Request(Error::CommittedNotApplied { index, .. }) = failure {
         object["index"] = json!(index);
@@ -151,10 +151,8 @@ fn add_command_id(object: &mut Value, command_id: CommandId) {
 /// Returns index, term, time, session and command. `-` stands for a part that the entry does not
 /// have.
 fn line_of_entry(entry: &CommittedEntry, words: Option<&str>) -> String {
-    let mut session = "-".to_owned();
-    if entry.session != 0 {
-        session = format!("{:016x}", entry.session);
-    }
+    let session =
+        if entry.session == 0 { "-".to_owned() } else { format!("{:016x}", entry.session) };
     let content = match words.map(|words| protocol::kv::purpose::text(words.as_bytes())) {
         Some(words) if entry.is_command() => format!("(binary) {words}"),
         Some(words) => format!("({}) {words}", entry.kind.name()),
@@ -176,14 +174,11 @@ pub(super) fn utc(time_ms: u64) -> String {
 
 /// Prints one pair per line.
 fn lines_of_list(list: &List, key_hex: bool) -> String {
-    let mut lines: Vec<String> = list
-        .pairs
-        .iter()
-        .map(|KeyValue { key, value, .. }| match value {
-            Some(value) => format!("{} = {}", quoting::key(key, true), quoting::value(value)),
-            None => quoting::key(key, false),
-        })
-        .collect();
+    let line = |KeyValue { key, value, .. }: &KeyValue| match value {
+        Some(value) => format!("{} = {}", quoting::key(key, true), quoting::value(value)),
+        None => quoting::key(key, false),
+    };
+    let mut lines: Vec<String> = list.pairs.iter().map(line).collect();
     match list.pairs.last() {
         None => lines.push("No such keys".to_owned()),
         Some(KeyValue { key, .. }) if list.more => {
@@ -225,17 +220,12 @@ pub(super) fn table(rows: &[Vec<String>]) -> String {
             widths[column] = widths[column].max(cell.chars().count());
         }
     }
-    let mut text = String::new();
-    for (at, row) in rows.iter().enumerate() {
-        let mut line = String::new();
-        for (column, cell) in row.iter().enumerate() {
-            let width = widths.get(column).copied().unwrap_or_default();
-            write!(line, "{cell:width$}  ").expect("writing to a String cannot fail");
-        }
-        text.push_str(if at == 0 { "" } else { "\n" });
-        text.push_str(line.trim_end());
-    }
-    text
+    let line = |row: &Vec<String>| {
+        let widths = widths.iter().copied().chain([0]);
+        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
+        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
@@ -304,7 +294,7 @@ mod tests {
         let mismatch =
             |present| CliError::Mismatch { key: "k".into(), present, index: 12, command_id };
         let there = mismatch(Some(Bytes::from_static(b"old")));
-        assert_eq!((there.exit_code(), there.kind()), (1, "mismatch"));
+        assert_eq!(there.kind_and_code(), ("mismatch", 1));
         assert_eq!(there.to_string(), "refused: \"k\" is \"old\"");
         let told: Value = serde_json::from_str(&explain_json(&there)).unwrap();
         assert_eq!((&told["present"], &told["index"]), (&json!("old"), &json!(12)));
@@ -350,7 +340,7 @@ mod tests {
         for (failed, kind, exit_code) in [
             (CliError::Usage("no\n".to_owned()), "usage", 2),
             (CliError::NotFound { key: "k".into(), read_index: 3 }, "not-found", 1),
-            (CliError::Unhealthy { reason: "r".to_owned() }, "unhealthy", 1),
+            (CliError::Unhealthy(anyhow::anyhow!("r")), "unhealthy", 1),
             (Refusal::WindowFull.into(), "busy", 1),
             (Refusal::SessionExpired { session: 1 }.into(), "refused", 1),
             (Error::Unknown { waited, tried: tried(), command_id }.into(), "unknown", 3),

@@ -1,70 +1,49 @@
 //! How `status` shows the versions of a program, and the command `compare`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use protocol::client::health::{self, Comparison};
+use anyhow::{anyhow, bail};
+use protocol::client::health::Comparison;
 use protocol::machine::KV_TYPE;
 use protocol::machine::versions::{ProgramStatus, Stage, Version};
 use serde_json::{Value, json};
 
 use super::common::Common;
 use super::error::CliError;
+use super::nodes;
 use super::output::{Report, row, table};
-use crate::{Client, Endpoint, NodeStatus, Options};
+use crate::Client;
+use crate::link::within;
 
 /// Default time limit of `compare`. Each copy must save its whole state.
 const COMPARE_TIMEOUT: Duration = Duration::from_mins(2);
 const UNVERSIONED: &str =
     "Outrigger keeps no versions of it, so it must never change what an old command does";
 
-/// Returns the leader, or else another node that answers.
-pub(super) async fn leader(client: &Client) -> Result<(Endpoint, NodeStatus), CliError> {
-    let statuses = client.status_of_all().await;
-    let answering = statuses.iter().filter_map(|(at, status)| Some((at, status.as_ref().ok()?)));
-    match answering.max_by_key(|(_, it)| (it.is_leader(), it.term)) {
-        Some((endpoint, status)) => Ok((endpoint.clone(), status.clone())),
-        None => Err(CliError::no_node_answers(statuses)),
-    }
-}
-
-pub(super) async fn compare(
-    client: &Client,
-    options: &Options,
-    common: &Common,
-) -> Result<Report, CliError> {
-    let (endpoint, status) = leader(client).await?;
-    let failed = |reason| CliError::NotEqual(format!("nothing was compared: {reason}"));
-    let silent = |error: &dyn std::fmt::Display| {
-        failed(format!("{} does not answer, or has an older release ({error})", status.name))
+pub(super) async fn compare(client: &Client, common: &Common) -> Result<Report, CliError> {
+    let leader = nodes::leader(client).await?;
+    let comparison = if leader.1.machine_type == KV_TYPE {
+        Err(anyhow!("only programs have checksums, the key-value store has none"))
+    } else {
+        let limit = common.timeout_or(COMPARE_TIMEOUT);
+        nodes::call(client.options(), &leader, async |node| node.compare(within(limit)).await).await
     };
-    if status.machine_type == KV_TYPE {
-        return Err(failed(
-            "only programs have checksums, the key-value store has none".to_owned(),
-        ));
-    }
-    let node = health::connect_monitor(&endpoint, options.credentials.as_ref(), options.timeout);
-    let node = node.await.map_err(|error| silent(&error))?;
-    let mut context = tarpc::context::current();
-    context.deadline = Instant::now() + common.timeout_or(COMPARE_TIMEOUT);
-    let answer = node.client.compare(context).await.map_err(|error| silent(&error))?;
-    let comparison = answer.map_err(failed)?;
-    let text = verdict(&comparison).map_err(CliError::NotEqual)?;
+    let failed = |reason| CliError::NotEqual(anyhow!("nothing was compared: {reason}"));
+    let comparison = comparison.map_err(failed)?;
     let checksum = comparison.majority.map(|sum| format!("{sum:016x}"));
     let copies = comparison.copies.len();
-    Ok(Report::new(
-        text,
-        json!({ "index": comparison.index, "copies": copies, "checksum": checksum }),
-    ))
+    let json = json!({ "index": comparison.index, "copies": copies, "checksum": checksum });
+    Ok(Report::new(verdict(&comparison).map_err(CliError::NotEqual)?, json))
 }
 
 /// The error describes copies that are not all equal, or not all known.
-fn verdict(Comparison { index, copies, majority, problem }: &Comparison) -> Result<String, String> {
+fn verdict(Comparison { index, copies, majority, problem }: &Comparison) -> anyhow::Result<String> {
     let sums = || copies.iter().filter_map(|(_, sum)| *sum);
     let are_equal = sums().min() == sums().max();
     let head = match (sums().count(), are_equal, majority) {
         (0, ..) => {
             let reason = problem.as_deref().unwrap_or("no state machine has reached the entry");
-            return Err(format!("nothing was compared: {reason}"));
+            bail!("nothing was compared: {reason}");
         }
         (1, ..) if copies.len() == 1 => return Ok("There is only one copy".to_owned()),
         (all, true, _) if all == copies.len() => {
@@ -84,7 +63,7 @@ fn verdict(Comparison { index, copies, majority, problem }: &Comparison) -> Resu
         }
         None => row([name, "no checksum"]),
     });
-    Err(format!("at entry {index}, {head}\n{}", table(&rows.collect::<Vec<_>>())))
+    bail!("at entry {index}, {head}\n{}", table(&rows.collect::<Vec<_>>()))
 }
 
 /// Returns the text for one node. The key-value store has none.

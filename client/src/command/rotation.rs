@@ -4,10 +4,11 @@
 //! have a key in common. Each step must succeed on all nodes. After an error, the command can be
 //! repeated.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::error::{CliError, RotationError};
 use super::naming;
+use crate::link::within;
 use crate::{Client, MemberStatus, Options};
 use protocol::client::connect;
 use protocol::compat::Seat;
@@ -18,10 +19,7 @@ use protocol::wire::{Credentials, Endpoint};
 const STEP_PAUSE: Duration = Duration::from_secs(3);
 
 /// Returns the nodes that get the new key. They include a majority of the voters.
-pub(super) async fn members_without(
-    client: &Client,
-    names: &[String],
-) -> Result<Vec<MemberStatus>, CliError> {
+async fn members_without(client: &Client, names: &[String]) -> Result<Vec<MemberStatus>, CliError> {
     let mut members = client.members().await?;
     let count =
         |members: &[MemberStatus]| members.iter().filter(|it| it.seat() == Seat::Voter).count();
@@ -39,12 +37,13 @@ pub(super) async fn members_without(
 }
 
 /// Replaces the keys on the nodes, and in `file`. Returns the number of nodes.
-pub(crate) async fn rotate(
-    options: &Options,
+pub(super) async fn rotate(
+    client: &Client,
     file: &KeyFile,
     old: ClusterKeys,
-    members: Vec<MemberStatus>,
-) -> Result<usize, RotationError> {
+    without: &[String],
+) -> Result<usize, CliError> {
+    let members = members_without(client, without).await?;
     let addresses = members.into_iter().map(|member| member.raft_address);
     let addresses: Vec<String> = addresses.filter(|address| !address.is_empty()).collect();
     let new = ClusterKeys::random();
@@ -53,12 +52,12 @@ pub(crate) async fn rotate(
     for keys in [old.clone(), old.followed_by(&new), new.followed_by(&old), new] {
         for address in &addresses {
             let failed = |reason| RotationError::Node { address: address.clone(), reason };
-            set_keys(options, address, &current, &keys).await.map_err(failed)?;
+            set_keys(client.options(), address, &current, &keys).await.map_err(failed)?;
         }
         if keys == current {
             continue;
         }
-        file.write(&keys)?;
+        file.write(&keys).map_err(RotationError::File)?;
         current = keys;
         tokio::time::sleep(STEP_PAUSE).await;
     }
@@ -70,12 +69,8 @@ async fn set_keys(
     address: &str,
     current: &ClusterKeys,
     keys: &ClusterKeys,
-) -> Result<(), String> {
-    let endpoint: Endpoint = address.parse().map_err(|error| format!("{error}"))?;
-    let credentials = Credentials::from_keys(current);
-    let connecting = connect(&endpoint, Some(&credentials), 0, options.connect_timeout);
-    let client = connecting.await.map_err(|error| error.to_string())?.client;
-    let mut context = tarpc::context::current();
-    context.deadline = Instant::now() + options.timeout;
-    client.set_keys(context, keys.to_text()).await.map_err(|error| error.to_string())?
+) -> anyhow::Result<()> {
+    let (endpoint, credentials) = (address.parse::<Endpoint>()?, Credentials::from_keys(current));
+    let client = connect(&endpoint, Some(&credentials), 0, options.connect_timeout).await?.client;
+    client.set_keys(within(options.timeout), keys.to_text()).await?.map_err(anyhow::Error::msg)
 }

@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use super::read::read;
 use crate::endpoints::{Sources, parse_one};
-use crate::{
-    Answer, Client, DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, Endpoint, EndpointError, LogFilter, Options,
-};
+use crate::{Answer, Client, DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, Endpoint, LogFilter, Options};
 use protocol::compat::Seat;
 use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::kv::json::with_bytes;
-use protocol::token::{MalformedToken, Role, Token};
+use protocol::token::{Role, Token};
 use protocol::wire::Credentials;
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
@@ -34,55 +32,48 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 /// the session open if the user may need it for a retry: its id was printed, or the outcome is
 /// unknown.
 pub(crate) fn run<T>(cli: Cli, print: impl FnOnce(Result<Report, CliError>) -> T) -> T {
-    match start(&cli) {
-        Ok((runtime, client, options)) => {
-            let is_session_hidden = cli.common.output == Format::Human;
-            let outcome = runtime.block_on(ask(&client, options, &cli.common, cli.verb));
-            let outcome =
-                outcome.map_err(|error| runtime.block_on(naming::add_names(&client, error)));
-            let is_settled = outcome.as_ref().err().is_none_or(|failure| failure.exit_code() == 1);
-            let printed = print(outcome);
-            if is_settled && is_session_hidden {
-                // If this takes too long, the session expires by itself.
-                let _open =
-                    runtime.block_on(async { timeout(CLOSE_TIMEOUT, client.close()).await });
-            }
-            // Do not wait for a DNS request that hangs.
-            runtime.shutdown_background();
-            printed
-        }
-        Err(failure) => print(Err(failure)),
+    let (runtime, client) = match start(&cli) {
+        Ok(started) => started,
+        Err(failure) => return print(Err(failure)),
+    };
+    let outcome = runtime.block_on(ask(&client, &cli.common, cli.verb));
+    let outcome = outcome.map_err(|error| runtime.block_on(naming::add_names(&client, error)));
+    let is_settled = outcome.as_ref().err().is_none_or(|failure| failure.exit_code() == 1);
+    let is_session_hidden = cli.common.output == Format::Human;
+    let printed = print(outcome);
+    if is_settled && is_session_hidden {
+        // If this takes too long, the session expires by itself.
+        let _open = runtime.block_on(async { timeout(CLOSE_TIMEOUT, client.close()).await });
     }
+    // Do not wait for a DNS request that hangs.
+    runtime.shutdown_background();
+    printed
 }
 
-fn start(cli: &Cli) -> Result<(Runtime, Client, Options), CliError> {
-    let command_id = cli.command_id().map_err(CliError::Usage)?;
-    cli.check_max_stale().map_err(CliError::Usage)?;
-    let options = if let Verb::Health { endpoint, .. } = &cli.verb {
-        let first = cli.common.endpoints.as_deref().and_then(|list| list.split(',').next());
-        let given = || parse_one(first.unwrap_or(DEFAULT_ENDPOINT));
-        let endpoint = endpoint.clone().map_or_else(given, Ok);
-        let endpoint =
-            endpoint.map_err(|error: EndpointError| CliError::Usage(error.to_string()))?;
-        let credentials = credentials(&cli.common, &cli.verb, std::slice::from_ref(&endpoint))?;
-        let timeout = cli.common.timeout_or(DEFAULT_TIMEOUT);
-        Options { credentials, ..health::options(endpoint, timeout) }
-    } else {
-        options(&cli.common, &cli.verb)?
-    };
+fn start(cli: &Cli) -> Result<(Runtime, Client), CliError> {
+    let command_id = cli.command_id().map_err(CliError::usage)?;
+    cli.check_max_stale().map_err(CliError::usage)?;
+    let client = Client::new(options(&cli.common, &cli.verb)?);
     let runtime = Builder::new_current_thread().enable_all().build().map_err(CliError::Start)?;
-    let client = Client::new(options.clone());
-    let client =
-        command_id.map_or_else(|| client.clone(), |command_id| client.repeating(command_id));
-    Ok((runtime, client, options))
+    Ok((runtime, command_id.map(|id| client.repeating(id)).unwrap_or(client)))
 }
 
 fn options(common: &Common, verb: &Verb) -> Result<Options, CliError> {
+    let timeout = common.timeout_or(DEFAULT_TIMEOUT);
+    if let Verb::Health { endpoint, .. } = verb {
+        let first = common.endpoints.as_deref().and_then(|list| list.split(',').next());
+        let given = || parse_one(first.unwrap_or(DEFAULT_ENDPOINT)).map_err(CliError::usage);
+        let options = health::options(endpoint.clone().map_or_else(given, Ok)?, timeout);
+        return Ok(Options {
+            credentials: credentials(common, verb, &options.endpoints)?,
+            ..options
+        });
+    }
     let sources = Sources::new(common.endpoints.clone(), common.endpoints_file.clone());
     let endpoints = sources.resolve()?;
     Ok(Options {
         credentials: credentials(common, verb, &endpoints)?,
-        timeout: common.timeout_or(DEFAULT_TIMEOUT),
+        timeout,
         cluster: common.cluster.unwrap_or_default(),
         forward: !common.no_forward,
         // Not useful for a single request.
@@ -99,9 +90,8 @@ fn credentials(
     endpoints: &[Endpoint],
 ) -> Result<Option<Credentials>, CliError> {
     if let Some(token) = common.token.as_ref().filter(|token| !token.trim().is_empty()) {
-        let token: Token = token.parse().map_err(|error: MalformedToken| {
-            CliError::Usage(format!("--token or OUTRIGGER_TOKEN: {error}"))
-        })?;
+        let malformed = |error| CliError::Usage(format!("--token or OUTRIGGER_TOKEN: {error}"));
+        let token: Token = token.parse().map_err(malformed)?;
         return Ok(Some(Credentials::from_token(&token)));
     }
     let needs_none = !verb.operates_cluster() && endpoints.iter().all(Endpoint::is_local);
@@ -142,7 +132,7 @@ async fn new_token(
         if addresses.is_empty() {
             // A new cluster has no members for a few seconds.
             if Instant::now() > deadline {
-                return Err(CliError::Usage("the node belongs to no cluster yet".to_owned()));
+                return Err(CliError::usage("the node belongs to no cluster yet"));
             }
             sleep(MEMBERS_INTERVAL).await;
         }
@@ -150,12 +140,7 @@ async fn new_token(
     Ok(Token::new(&keys, role, Duration::from_secs(ttl_s), &addresses))
 }
 
-async fn ask(
-    client: &Client,
-    options: Options,
-    common: &Common,
-    verb: Verb,
-) -> Result<Report, CliError> {
+async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, CliError> {
     match verb {
         Verb::Kv(command) => command.run(client, common).await,
         Verb::Watch(watch) => watch.run(client, common).await,
@@ -181,17 +166,12 @@ async fn ask(
             Ok(Report::new(&result[..], json))
         }
         Verb::Log { from, follow } => log::print(client, common.output, from, follow).await,
-        Verb::Status { all: false, check: false } => status::of_one(client, &options).await,
-        Verb::Status { check, .. } => status::of_all(client, &options, check).await,
-        Verb::Top { once } => {
-            Box::pin(super::top::run(client, &options, common.output, once)).await
-        }
-        Verb::Explain(explain) => Box::pin(explain.run(client, &options)).await,
+        Verb::Status { all: false, check: false } => status::of_one(client).await,
+        Verb::Status { check, .. } => status::of_all(client, check).await,
+        Verb::Top { once } => Box::pin(super::top::run(client, common.output, once)).await,
+        Verb::Explain(explain) => Box::pin(explain.run(client)).await,
         Verb::Members => Ok(Report::of_members(&client.members().await?)),
-        Verb::Bench(bench) => {
-            let measured = measure::run(options, bench).await?;
-            Ok(Report::new(measured.text(), measured.json()))
-        }
+        Verb::Bench(bench) => measure::run(client.options().clone(), bench).await,
         Verb::Token { role, ttl_s } => {
             let token = new_token(client, common, role, ttl_s).await?.to_string();
             let json = json!({ "token": token });
@@ -199,23 +179,21 @@ async fn ask(
         }
         Verb::RotateKey { without } => {
             let file = key_file(common);
-            let keys = existing_keys(&file)?;
-            let members = rotation::members_without(client, &without).await?;
-            let nodes = rotation::rotate(&options, &file, keys, members).await?;
+            let nodes = rotation::rotate(client, &file, existing_keys(&file)?, &without).await?;
             let text =
                 format!("Success! {nodes} nodes use a new cluster key. Old tokens are invalid");
             Ok(Report::new(text, json!({ "nodes": nodes })))
         }
-        Verb::Health { local, .. } => match health::probe(client, &options, local).await {
-            Ok(()) => Ok(Report::new("healthy", json!({ "healthy": true }))),
-            Err(reason) => Err(CliError::Unhealthy { reason }),
-        },
+        Verb::Health { local, .. } => {
+            health::probe(client, local).await.map_err(CliError::Unhealthy)?;
+            Ok(Report::new("healthy", json!({ "healthy": true })))
+        }
         Verb::Transfer { node } => operations::transfer(client, node).await,
         Verb::Campaign { node } => operations::campaign(client, node).await,
         Verb::Leave { node, force } => operations::leave(client, node, force, common).await,
         Verb::Snapshot { node } => operations::snapshot(client, node, common).await,
-        Verb::Compare => program::compare(client, &options, common).await,
-        Verb::Effects { action } => super::effects::run(client, &options, action).await,
+        Verb::Compare => program::compare(client, common).await,
+        Verb::Effects { action } => super::effects::run(client, action).await,
         Verb::Quarantine { index } => {
             let quarantined_at = client.quarantine(index).await?;
             let text = format!(

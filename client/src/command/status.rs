@@ -1,41 +1,24 @@
 //! The command `status`, for one node and for all.
 
 use std::fmt::Write;
+use std::slice::from_ref;
 
 use futures_util::future::join_all;
-use protocol::client::effects::EffectsStatus;
 use protocol::client::health::Health;
 use protocol::client::schedules::Schedules;
 use protocol::compat::{MachineState, Role};
 use protocol::level::LevelStatus;
-use protocol::machine::versions::ProgramStatus;
 use protocol::wall_clock_ms;
 use serde_json::{Value, json};
 
 use super::error::CliError;
 use super::health::{self, Details, UNKNOWN};
 use super::output::{Report, row, table};
-use super::{effects, program};
-use crate::{Client, Endpoint, MemberStatus, NodeStatus, Options};
+use super::{effects, nodes, program};
+use crate::retry::Attempted;
+use crate::{Client, Endpoint, MemberStatus, NodeStatus};
 
-/// What a node says about itself.
-struct Told {
-    status: NodeStatus,
-    health: Option<Health>,
-    level: Option<LevelStatus>,
-    program: Option<ProgramStatus>,
-    effects: Option<EffectsStatus>,
-    backups: Option<Schedules>,
-}
-
-impl Told {
-    fn new(
-        status: NodeStatus,
-        Details { health, level, program, effects, backups }: Details,
-    ) -> Self {
-        Self { status, health, level, program, effects, backups }
-    }
-
+impl Details {
     fn program_cell(&self) -> Option<String> {
         self.program.as_ref().and_then(program::cell)
     }
@@ -68,34 +51,25 @@ impl Told {
     }
 }
 
-pub(super) async fn of_one(client: &Client, options: &Options) -> Result<Report, CliError> {
-    let status = client.status().await?;
-    let details = health::ask(options, &options.endpoints, &status).await;
-    let told = Told::new(status, details);
+pub(super) async fn of_one(client: &Client) -> Result<Report, CliError> {
+    let options = client.options();
+    let told = health::ask(options, &options.endpoints, client.status().await?).await;
     Ok(Report::new(lines_of(&told, &members(client).await), told.to_json()))
 }
 
-pub(super) async fn of_all(
-    client: &Client,
-    options: &Options,
-    is_check: bool,
-) -> Result<Report, CliError> {
-    let statuses = client.status_of_all().await;
-    if statuses.iter().all(|(_, status)| status.is_err()) {
-        return Err(CliError::no_node_answers(statuses));
-    }
-    let asking = statuses.into_iter().map(|(endpoint, status)| async move {
-        let details = match &status {
-            Ok(status) => health::ask(options, std::slice::from_ref(&endpoint), status).await,
-            Err(_) => Details::default(),
+pub(super) async fn of_all(client: &Client, is_check: bool) -> Result<Report, CliError> {
+    let asking = nodes::statuses(client).await?.into_iter().map(async |(endpoint, status)| {
+        let told = match status {
+            Ok(status) => Ok(health::ask(client.options(), from_ref(&endpoint), status).await),
+            Err(error) => Err(error),
         };
-        (endpoint, status.map(|status| Told::new(status, details)))
+        (endpoint, told)
     });
     let all = join_all(asking).await;
     let is_complete = all.iter().all(|(_, told)| told.is_ok());
     let members = if is_complete { Vec::new() } else { members(client).await };
     let json = all.iter().map(|one| json_of_one(one, &members)).collect();
-    let is_well = |told: &Told| told.is_ready() && told.warnings().next().is_none();
+    let is_well = |told: &Details| told.is_ready() && told.warnings().next().is_none();
     let is_faulty = !all.iter().all(|(_, told)| told.as_ref().is_ok_and(is_well));
     let report = Report::new(table_of_statuses(&all, &members), json);
     Ok(report.with_exit_code((is_check && is_faulty).into()))
@@ -112,18 +86,15 @@ pub(super) fn name_at<'a>(endpoint: &Endpoint, members: &'a [MemberStatus]) -> O
     there.max_by_key(|member| member.is_current()).map(|member| &*member.name)
 }
 
-fn json_of_one(
-    (endpoint, status): &(Endpoint, Result<Told, String>),
-    members: &[MemberStatus],
-) -> Value {
+fn json_of_one((endpoint, status): &Attempted<Details>, members: &[MemberStatus]) -> Value {
     let (name, endpoint) = (name_at(endpoint, members), endpoint.to_string());
     match status {
         Ok(status) => json!({ "endpoint": endpoint, "status": status.to_json() }),
-        Err(reason) => json!({ "endpoint": endpoint, "name": name, "error": reason }),
+        Err(error) => json!({ "endpoint": endpoint, "name": name, "error": error.reason }),
     }
 }
 
-fn lines_of(told: &Told, members: &[MemberStatus]) -> String {
+fn lines_of(told: &Details, members: &[MemberStatus]) -> String {
     let named = |id: &String| match members.iter().find(|member| member.id == *id) {
         Some(member) => format!("{}/{id}", member.name),
         None => id.clone(),
@@ -188,10 +159,7 @@ fn lines_of(told: &Told, members: &[MemberStatus]) -> String {
     table(&rows)
 }
 
-fn table_of_statuses(
-    statuses: &[(Endpoint, Result<Told, String>)],
-    members: &[MemberStatus],
-) -> String {
+fn table_of_statuses(statuses: &[Attempted<Details>], members: &[MemberStatus]) -> String {
     let answers: Vec<_> = statuses.iter().filter_map(|(_, told)| told.as_ref().ok()).collect();
     let has_program = answers.iter().any(|told| told.program_cell().is_some());
     let mut heads =
@@ -199,7 +167,7 @@ fn table_of_statuses(
     heads.extend(has_program.then(|| "PROGRAM".to_owned()));
     heads.push("MACHINE".to_owned());
     let rows = statuses.iter().map(|(endpoint, status)| match status {
-        Ok(told @ Told { status, .. }) => {
+        Ok(told @ Details { status, .. }) => {
             let mut cells = vec![
                 endpoint.to_string(),
                 status.name.clone(),
@@ -218,8 +186,9 @@ fn table_of_statuses(
             );
             cells
         }
-        Err(reason) => {
-            row([&endpoint.to_string(), name_at(endpoint, members).unwrap_or_default(), reason])
+        Err(error) => {
+            let name = name_at(endpoint, members).unwrap_or_default();
+            row([&endpoint.to_string(), name, &error.reason])
         }
     });
     let mut text = table(&[heads].into_iter().chain(rows).collect::<Vec<_>>());
@@ -243,9 +212,9 @@ fn table_of_statuses(
 }
 
 /// Returns what is wrong, each with the names of the nodes that say so.
-fn notes<'a>(answers: &[&'a Told]) -> Vec<(&'a str, Vec<&'a str>)> {
+fn notes<'a>(answers: &[&'a Details]) -> Vec<(&'a str, Vec<&'a str>)> {
     let mut notes: Vec<(&str, Vec<&str>)> = Vec::new();
-    for told @ Told { status, .. } in answers {
+    for told @ Details { status, .. } in answers {
         let machine = has_long_text(status).then_some(status.state_machine.as_str());
         let failure = told.failure().filter(|failure| Some(*failure) != machine);
         for note in machine.into_iter().chain(failure).chain(told.warnings().map(String::as_str)) {
@@ -259,12 +228,12 @@ fn notes<'a>(answers: &[&'a Told]) -> Vec<(&'a str, Vec<&'a str>)> {
 }
 
 /// Says in one line whether writes work, and how many voters can commit them.
-fn summary(answers: &[&Told]) -> String {
+fn summary(answers: &[&Details]) -> String {
     let best_informed = answers.iter().max_by_key(|told| {
         let (role, term) = (Role::of(&told.status.role), told.status.term);
         (role != Role::Refused, term, role == Role::Leader, told.is_ready())
     });
-    let Some(Told { status, health, .. }) = best_informed else { return String::new() };
+    let Some(Details { status, health, .. }) = best_informed else { return String::new() };
     let Some(health) = health else { return format!("{}: {UNKNOWN}", status.name) };
     match (&health.failure, &status.leader) {
         (Some(failure), _) => format!("WRITES FAIL: {failure}"),
@@ -309,7 +278,7 @@ mod tests {
     fn sluggish_state_machine_is_not_shown_as_failing() {
         let busy = "busy with entries 1000001 to 1000009 for 4 s";
         let status = NodeStatus { state_machine: busy.to_owned(), ..NodeStatus::default() };
-        let told = ("h:1".parse().unwrap(), Ok(Told::new(status, Details::default())));
+        let told = ("h:1".parse().unwrap(), Ok(Details { status, ..Details::default() }));
         let text = table_of_statuses(&[told], &[]);
         assert!(text.contains(busy) && !text.contains("fails"), "{text}");
     }
@@ -332,7 +301,7 @@ mod tests {
             let leader = Some(protocol::client::LeaderHint { node: 1, address: "h:1".to_owned() });
             let (role, name) = (sentence(name).to_owned(), name.to_owned());
             let status = NodeStatus { name, role, term, leader, ..NodeStatus::default() };
-            Told::new(status, Details { health: Some(Health::default()), ..Details::default() })
+            Details { status, health: Some(Health::default()), ..Details::default() }
         };
         let text =
             summary(&[&told("role/leader", 1), &told("role/learner", 1), &told("role/refused", 2)]);

@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
+use anyhow::anyhow;
 use futures_util::future::select_ok;
 use protocol::client::health::Topic;
 use protocol::client::overview::{CommandRow, Overview, Second, Verdict, size_text};
@@ -11,8 +12,8 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::error::CliError;
+use super::nodes;
 use super::output::{Format, Report, row, table, utc};
-use super::reports;
 use crate::{Client, Endpoint, Options};
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -22,20 +23,12 @@ const HEAD_START: Duration = Duration::from_millis(100);
 const LIST_ROWS: usize = 10;
 
 /// Redraws until the process is ended. It changes no mode of the terminal, so Ctrl-C needs no code.
-pub(super) async fn run(
-    client: &Client,
-    options: &Options,
-    format: Format,
-    once: bool,
-) -> Result<Report, CliError> {
-    let statuses = client.status_of_all().await;
-    if statuses.iter().all(|(_, status)| status.is_err()) {
-        return Err(CliError::no_node_answers(statuses));
-    }
+pub(super) async fn run(client: &Client, format: Format, once: bool) -> Result<Report, CliError> {
+    let (statuses, options) = (nodes::statuses(client).await?, client.options());
     let endpoints: Vec<_> = statuses.into_iter().map(|(endpoint, _)| endpoint).collect();
     if once || format == Format::Json || !io::stdout().is_terminal() {
         let all = ask(options, &endpoints).await;
-        let all = all.map_err(|reasons| CliError::NoNodeAnswers { reasons })?;
+        let all = all.map_err(|it| CliError::NoNodeAnswers { reasons: it.to_string() })?;
         return Ok(Report::new(lines(&all, usize::MAX).join("\n"), json!(all)));
     }
     loop {
@@ -44,7 +37,8 @@ pub(super) async fn run(
         let (verdict, lines) = match ask(options, &endpoints).await {
             Ok(all) => (all.verdict, lines(&all, height - 1)),
             Err(reason) => {
-                (Verdict::Failing, vec![format!("No node answers: {}", text(reason.as_bytes()))])
+                let reason = text(reason.to_string().as_bytes());
+                (Verdict::Failing, vec![format!("No node answers: {reason}")])
             }
         };
         let color = match verdict {
@@ -64,12 +58,12 @@ pub(super) async fn run(
     }
 }
 
-async fn ask(options: &Options, endpoints: &[Endpoint]) -> Result<Overview, String> {
+async fn ask(options: &Options, endpoints: &[Endpoint]) -> anyhow::Result<Overview> {
     let asking = endpoints.iter().zip(0..).map(|(endpoint, place)| {
         Box::pin(async move {
             sleep(HEAD_START * place).await;
-            let answer = reports::ask(options, endpoint, Topic::Cluster).await;
-            answer.map_err(|reason| format!("{endpoint}: {reason}"))
+            let answer = nodes::report(options, endpoint, Topic::Cluster).await;
+            answer.map_err(|reason| anyhow!("{endpoint}: {reason}"))
         })
     });
     select_ok(asking).await.map(|(all, _slower)| all)
@@ -101,7 +95,7 @@ fn lines(all: &Overview, height: usize) -> Vec<String> {
 
     let rows = (height.saturating_sub(lines.len() + 6) / 3).clamp(1, LIST_ROWS);
     for (head, is_applied) in [("NOT APPLIED", false), ("APPLIED", true)] {
-        let commands = all.commands.iter().filter(|it| (it.outcome == "applied") == is_applied);
+        let commands = all.commands.iter().filter(|it| it.is_applied() == is_applied);
         let commands = commands.take(rows).map(cells);
         lines.extend(section(row([head, "CLIENT", "COMMAND → ANSWER"]), commands));
     }
@@ -147,7 +141,7 @@ fn facts(Overview { seconds, machine, backups, now_ms, .. }: &Overview) -> Vec<V
 fn cells(it: &CommandRow) -> Vec<String> {
     let command: String = it.command.chars().take(40).collect();
     let dots = if command.len() < it.command.len() { "…" } else { "" };
-    let outcome = if it.outcome == "applied" { String::new() } else { format!("{}: ", it.outcome) };
+    let outcome = if it.is_applied() { String::new() } else { format!("{}: ", it.outcome) };
     let text = format!("{command}{dots} → {outcome}{}", it.answer);
     row([&clock(it.at_ms), &it.client, text.trim_end_matches(" → ")])
 }

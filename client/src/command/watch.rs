@@ -1,7 +1,6 @@
 //! The command `watch`.
 
 use std::ffi::OsString;
-use std::fmt::Write as _;
 use std::io::{self, Write};
 
 use clap::Args;
@@ -31,10 +30,9 @@ pub(crate) struct Watch {
 impl Watch {
     /// Continues while the cluster has no leader.
     pub(super) async fn run(self, client: &Client, common: &Common) -> Result<Report, CliError> {
-        let key =
-            key_of(self.key, common.key_hex).map_err(|text| CliError::Usage(text.to_owned()))?;
+        let key = key_of(self.key, common.key_hex).map_err(CliError::usage)?;
         if key.is_empty() && !self.prefix {
-            return Err(CliError::Usage("name a key, or watch all keys with --prefix".to_owned()));
+            return Err(CliError::usage("name a key, or watch all keys with --prefix"));
         }
         let keys = if self.prefix { KeyRange::of_prefix(key) } else { KeyRange::of_key(key) };
         let mut watch = client.watch_keys(keys, self.from).await?;
@@ -71,7 +69,7 @@ fn lines(events: &[Event], common: &Common) -> String {
     if common.output == Format::Json {
         return changes_to_json(events).map(|(_, entry)| entry.to_string() + "\n").collect();
     }
-    events.iter().fold(String::new(), |mut text, event| {
+    let line = |event: &Event| {
         let value =
             event.kv.as_ref().filter(|_| event.kind() == EventType::Put).map(|kv| &kv.value);
         let key = if common.key_hex {
@@ -79,13 +77,10 @@ fn lines(events: &[Event], common: &Common) -> String {
         } else {
             quoting::key(event.key(), value.is_some())
         };
-        let written = match value {
-            Some(value) => {
-                writeln!(text, "{} put {key} {}", event.revision(), quoting::value(value))
-            }
-            None => writeln!(text, "{} delete {key}", event.revision()),
-        };
-        written.expect("memory can be written");
-        text
-    })
+        match value {
+            Some(value) => format!("{} put {key} {}\n", event.revision(), quoting::value(value)),
+            None => format!("{} delete {key}\n", event.revision()),
+        }
+    };
+    events.iter().map(line).collect()
 }

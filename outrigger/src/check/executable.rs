@@ -22,13 +22,14 @@ use state_machine::machine::{
     Attachment, Bytes, CommandResult, Entry, LogId, Machine, MachineError, RestoreFailure,
 };
 use tarpc::client::RpcError;
-use tarpc::context::{self, Context};
+use tarpc::context::Context;
 use tokio::runtime::Runtime;
 
 use super::trial::OWNER;
 use crate::commands::runtime;
 use crate::control::pause;
 use crate::logs;
+use crate::maintenance::nodes::within;
 use crate::supervisor::children::signal_group;
 
 /// Longest time for a start, a call, and a stop.
@@ -205,13 +206,11 @@ impl Machine for Executable {
     }
 
     fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
-        if !self.has_agenda {
-            return self.query(query);
+        let mut request = Query { boot: BOOT, min_applied_index: 0, query: query.clone() };
+        if self.has_agenda {
+            request = agenda::Call::QueryAt(request, time_ms).into_query();
         }
-        let request = Query { boot: BOOT, min_applied_index: 0, query: query.clone() };
-        self.call(
-            self.client.query(in_time(), agenda::Call::QueryAt(request, time_ms).into_query()),
-        )
+        self.call(self.client.query(in_time(), request))
     }
 
     fn agenda(&self) -> Option<agenda::Agenda> {
@@ -276,9 +275,7 @@ impl Machine for Executable {
 }
 
 fn in_time() -> Context {
-    let mut context = context::current();
-    context.deadline = Instant::now() + LIMIT;
-    context
+    within(LIMIT)
 }
 
 fn failed(reason: impl Display) -> MachineError {

@@ -13,14 +13,16 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
 use protocol::client::MAX_COMMAND_BYTES;
+use protocol::compat::UnsupportedType;
 use protocol::text_file;
 
-use crate::commands::{CommandError, invoked_as, print_line};
+use crate::commands::{invoked_as, print_line};
 use crate::supervisor::Programs;
-use trial::{FAILURE, NOT_JSON, PAUSES_MIN, REFUSED, Subject, Trial, at_once, shown};
+use trial::{Answer, PAUSES_MIN, Subject, Trial, at_once, shown};
 
 /// Longest time to look for a shorter list of commands that shows the same difference.
 const SHORTEN_LIMIT: Duration = Duration::from_secs(3);
@@ -55,26 +57,36 @@ struct Difference {
     got: String,
 }
 
+/// What an answer belongs to.
+enum Step {
+    /// A command or a query, in words.
+    Request(String),
+    Timers,
+    State,
+}
+
 /// Runs `outrigger check`. The exit code is 1 if copies differ.
-pub(crate) fn run(check: &Check) -> Result<ExitCode, CommandError> {
+pub(crate) fn run(check: &Check) -> Result<ExitCode> {
     let commands = read_lines(&check.commands)?;
-    if commands.is_empty() {
-        let path = check.commands.display();
-        return Err(CommandError::Failed(format!("{path} has no commands: write one per line")));
-    }
+    ensure!(
+        !commands.is_empty(),
+        "{} has no commands: write one per line",
+        check.commands.display()
+    );
     let queries = check.queries.as_deref().map(read_lines).transpose()?;
     let (executable, program) = (check.executable.clone(), check.program.clone());
     let programs = Programs { executable, program, ..Programs::default() };
-    programs.check().map_err(|error| CommandError::Failed(error.to_string()))?;
+    // For `check`, a program that cannot run is a finding, and no wrong usage.
+    programs.check().map_err(|error| anyhow!("{error}"))?;
     let subject = Subject::new(programs, queries.unwrap_or_else(|| vec![Bytes::new()]))?;
     let expected = subject.answers(&commands, Trial::OneByOne)?;
     if let Some(failure) = failure_in(&expected) {
-        let what = match request_at(expected.len() - 1, &commands, &subject.queries) {
-            Some(request) if request == TIMERS => format!("fails at {request}"),
-            Some(request) => format!("fails at {request}. It must answer or refuse every request"),
-            None => "cannot save its state".to_owned(),
+        let what = match step_at(expected.len() - 1, &commands, &subject.queries) {
+            Step::Request(it) => format!("fails at {it}. It must answer or refuse every request"),
+            Step::Timers => format!("fails at {TIMERS}"),
+            Step::State => "cannot save its state".to_owned(),
         };
-        return Err(CommandError::Failed(format!("your program {what}.\n{failure}")));
+        bail!("your program {what}.\n{failure}");
     }
     let trials = subject.trials();
     if let Some((command, answer)) =
@@ -100,7 +112,7 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode, CommandError> {
         }
         print_line(&format!("ok    {trial}"))?;
     }
-    let refused = expected[..commands.len()].iter().filter(|answer| answer.starts_with(REFUSED));
+    let refused = expected[..commands.len()].iter().filter(|answer| answer.is_refusal());
     let (refused, first, commands) = (refused.count(), shown(&commands[0]), commands.len());
     if refused == commands {
         print_line(&format!(
@@ -108,7 +120,7 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode, CommandError> {
             expected[0]
         ))?;
     }
-    let states = if expected.last().is_some_and(|state| state == NOT_JSON) {
+    let states = if expected.last() == Some(&Answer::NotJson) {
         " (their states were compared only by --queries)"
     } else {
         ", and have the same state"
@@ -119,18 +131,16 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode, CommandError> {
 }
 
 /// Whether a helper file has answered for a bug of the program, to keep the cluster running.
-fn is_from_helper(answer: &str) -> bool {
-    let (value, _advice) = answer.split_once(" cannot be saved: ").unwrap_or_default();
-    let is_in_state = [" self.state", " the state"].iter().any(|place| value.contains(place));
-    answer.starts_with(REFUSED) && is_in_state
-        || answer.contains("done, but the result is not JSON")
+fn is_from_helper(answer: &Answer) -> bool {
+    matches!(answer, Answer::Refused(reason) if UnsupportedType::InState.is_in(reason))
+        || UnsupportedType::InResult.is_in(&answer.to_string())
 }
 
 /// Saves the commands that show a difference, and says how to use them.
-fn write_commands(check: &Check, commands: &[Bytes]) -> Result<ExitCode, CommandError> {
+fn write_commands(check: &Check, commands: &[Bytes]) -> Result<ExitCode> {
     let (file, count) = (check.write.display(), commands.len());
     fs::write(&check.write, [commands.join(&b'\n'), vec![b'\n']].concat())
-        .map_err(|error| CommandError::Failed(format!("cannot write {file} (--write): {error}")))?;
+        .map_err(|error| anyhow!("cannot write {file} (--write): {error}"))?;
     print_line(&format!(
         "{file} has the commands that show it ({count}, sent twice to each copy)"
     ))?;
@@ -143,14 +153,14 @@ fn write_commands(check: &Check, commands: &[Bytes]) -> Result<ExitCode, Command
     print_line(&format!("To repeat it: {outrigger} check --commands {file}{queries} {program}"))
 }
 
-fn failure_in(answers: &[String]) -> Option<&String> {
-    answers.last().filter(|answer| answer.starts_with(FAILURE))
+fn failure_in(answers: &[Answer]) -> Option<&Answer> {
+    answers.last().filter(|answer| matches!(answer, Answer::Failure(_)))
 }
 
 /// Returns the first difference. A program that fails gives fewer answers.
-fn compare(expected: &[String], got: &[String]) -> Option<Difference> {
+fn compare(expected: &[Answer], got: &[Answer]) -> Option<Difference> {
     let index = (0..expected.len().max(got.len())).find(|at| expected.get(*at) != got.get(*at))?;
-    let of = |answers: &[String]| answers.get(index).map_or("no answer", String::as_str).to_owned();
+    let of = |all: &[Answer]| all.get(index).map_or("no answer".to_owned(), Answer::to_string);
     Some(Difference { index, expected: of(expected), got: of(got) })
 }
 
@@ -160,7 +170,7 @@ fn shorten(
     mut commands: Vec<Bytes>,
     trial: Trial,
     mut difference: Difference,
-) -> Result<(Vec<Bytes>, Difference), CommandError> {
+) -> Result<(Vec<Bytes>, Difference)> {
     let deadline = Instant::now() + SHORTEN_LIMIT;
     let mut size = commands.len().div_ceil(2);
     while size > 0 {
@@ -168,15 +178,11 @@ fn shorten(
         while start < commands.len() && commands.len() > 1 && Instant::now() < deadline {
             let mut fewer = commands.clone();
             fewer.drain(start..(start + size).min(commands.len()));
-            let found = if fewer.is_empty() {
-                None
-            } else {
-                compare(
-                    &subject.answers(&fewer, Trial::OneByOne)?,
-                    &subject.answers(&fewer, trial)?,
-                )
+            let differs = || {
+                let answers = |trial| subject.answers(&fewer, trial);
+                anyhow::Ok(compare(&answers(Trial::OneByOne)?, &answers(trial)?))
             };
-            match found {
+            match if fewer.is_empty() { None } else { differs()? } {
                 Some(found) => (commands, difference) = (fewer, found),
                 None => start += size,
             }
@@ -188,36 +194,38 @@ fn shorten(
 
 fn explain(commands: &[Bytes], queries: &[Bytes], difference: &Difference) -> String {
     let Difference { index, expected, got } = difference;
-    match request_at(*index, commands, queries) {
-        Some(request) => format!("Two copies answer {request} differently:\n  {expected}\n  {got}"),
-        None => format!("The states of two copies differ:\n  {expected}\n  {got}"),
-    }
+    let head = match step_at(*index, commands, queries) {
+        Step::Request(request) => format!("Two copies answer {request} differently"),
+        Step::Timers => format!("Two copies answer {TIMERS} differently"),
+        Step::State => "The states of two copies differ".to_owned(),
+    };
+    format!("{head}:\n  {expected}\n  {got}")
 }
 
-/// Names the request of an answer. `None` for the state.
-fn request_at(index: usize, commands: &[Bytes], queries: &[Bytes]) -> Option<String> {
+/// Returns what the answer at this position belongs to.
+fn step_at(index: usize, commands: &[Bytes], queries: &[Bytes]) -> Step {
     let round = commands.len() + PAUSES_MIN.len();
-    Some(match (index / round, commands.get(index % round)) {
-        (0, Some(command)) => format!("the command \"{}\"", shown(command)),
-        (1, Some(command)) => format!("the command \"{}\" (sent a second time)", shown(command)),
-        (0 | 1, None) => TIMERS.to_owned(),
-        _ => format!("the query \"{}\"", shown(queries.get(index - 2 * round)?)),
-    })
+    let request =
+        |kind, bytes: &Bytes, note| Step::Request(format!("the {kind} \"{}\"{note}", shown(bytes)));
+    match (index / round, commands.get(index % round)) {
+        (0, Some(command)) => request("command", command, ""),
+        (1, Some(command)) => request("command", command, " (sent a second time)"),
+        (0 | 1, None) => Step::Timers,
+        _ => queries.get(index - 2 * round).map_or(Step::State, |it| request("query", it, "")),
+    }
 }
 
-fn read_lines(path: &Path) -> Result<Vec<Bytes>, CommandError> {
-    let failed = |reason| CommandError::Failed(format!("cannot read {}: {reason}", path.display()));
-    let text =
-        text_file::read_bytes(path, MAX_FILE_BYTES).map_err(|error| failed(error.to_string()))?;
+fn read_lines(path: &Path) -> Result<Vec<Bytes>> {
+    let file = path.display();
+    let text = text_file::read_bytes(path, MAX_FILE_BYTES);
+    let text = text.map_err(|error| anyhow!("cannot read {file}: {error}"))?;
     let lines = || text.split(|byte| *byte == b'\n');
-    if let Some(index) = lines().position(|line| line.len() > MAX_COMMAND_BYTES) {
-        return Err(failed(format!("line {} has more than {MAX_COMMAND_BYTES} bytes", index + 1)));
+    if let Some((_, line)) = lines().zip(1..).find(|(it, _)| it.len() > MAX_COMMAND_BYTES) {
+        bail!("cannot read {file}: line {line} has more than {MAX_COMMAND_BYTES} bytes");
     }
-    if let Some(index) = lines().position(|line| str::from_utf8(line).is_err()) {
+    if let Some((_, line)) = lines().zip(1..).find(|(it, _)| str::from_utf8(it).is_err()) {
         print_line(&format!(
-            "Line {} of {} is not UTF-8, and is sent as bytes. If it is text, save the file as UTF-8.",
-            index + 1,
-            path.display()
+            "Line {line} of {file} is not UTF-8, and is sent as bytes. If it is text, save the file as UTF-8."
         ))?;
     }
     Ok(lines().filter(|line| !line.is_empty()).map(Bytes::copy_from_slice).collect())
@@ -230,8 +238,8 @@ mod tests {
 
     #[test]
     fn recorded_answers_of_helper_files_are_recognised() {
-        assert!(is_from_helper(sentence("helper/result")));
-        assert!(is_from_helper(&format!("{REFUSED}{}", sentence("helper/state"))));
-        assert!(!is_from_helper(&format!("{REFUSED}sold out")));
+        assert!(is_from_helper(&Answer::Text(sentence("helper/result").to_owned())));
+        assert!(is_from_helper(&Answer::Refused(sentence("helper/state").to_owned())));
+        assert!(!is_from_helper(&Answer::Refused("sold out".to_owned())));
     }
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::{CommandResult, LogId};
@@ -19,17 +20,10 @@ use state_machine::register::Register;
 use tempfile::TempDir;
 
 use super::executable::Executable;
-use crate::commands::CommandError;
 use crate::control::pause;
 use crate::supervisor::Programs;
 use crate::sweeper;
 
-/// The last answer begins with this if the program failed.
-pub(super) const FAILURE: &str = "the program fails: ";
-/// The answer to a refused command begins with this.
-pub(super) const REFUSED: &str = "refused: ";
-/// Takes the place of a state that cannot be compared.
-pub(super) const NOT_JSON: &str = "not JSON";
 /// Begins the last line of a state with timers or effects.
 const TRAILER: &str = "[\"outrigger-agenda-";
 /// Number of processes that one trial starts at the same time.
@@ -47,6 +41,43 @@ const FIRST_TIME_MS: u64 = 1_767_297_600_000;
 /// number of days, so the next round has the same time of the day.
 pub(super) const PAUSES_MIN: [u64; 3] = [10, 24 * 60, 400 * 24 * 60];
 pub(super) const OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
+
+/// What a copy of the program has answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Answer {
+    /// A result, or the state.
+    Text(String),
+    Refused(String),
+    /// Takes the place of a state that cannot be compared.
+    NotJson,
+    /// No answer follows it.
+    Failure(String),
+}
+
+impl Answer {
+    fn of(result: &CommandResult) -> Self {
+        match result {
+            CommandResult::Done(bytes) => Self::Text(shown(bytes)),
+            CommandResult::Refused(reason) => Self::Refused(shown(reason)),
+            CommandResult::Skipped => Self::Text("no result".to_owned()),
+        }
+    }
+
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused(_))
+    }
+}
+
+impl fmt::Display for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Text(text) => f.write_str(text),
+            Self::Refused(reason) => write!(f, "refused: {reason}"),
+            Self::NotJson => f.write_str("not JSON"),
+            Self::Failure(error) => write!(f, "the program fails: {error}"),
+        }
+    }
+}
 
 /// A way to run the commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,11 +124,11 @@ struct Copy<'a> {
     machine: Box<dyn Machine>,
     directory: PathBuf,
     /// One for each applied entry. At the end, also the answers to the queries, and the state.
-    answers: Vec<String>,
+    answers: Vec<Answer>,
 }
 
 impl Subject {
-    pub(super) fn new(programs: Programs, queries: Vec<Bytes>) -> Result<Self, CommandError> {
+    pub(super) fn new(programs: Programs, queries: Vec<Bytes>) -> Result<Self> {
         let work = tempfile::Builder::new().prefix("outrigger-check-").tempdir()?;
         sweeper::remove_at_exit(work.path());
         Ok(Self { programs, queries, since: Instant::now(), work })
@@ -130,26 +161,22 @@ impl Subject {
 
     /// Sends the commands twice, and lets time pass after each round. Then the queries. Returns all answers, then the state. If the
     /// program fails, the last answer is the reason.
-    pub(super) fn answers(
-        &self,
-        commands: &[Bytes],
-        trial: Trial,
-    ) -> Result<Vec<String>, CommandError> {
+    pub(super) fn answers(&self, commands: &[Bytes], trial: Trial) -> Result<Vec<Answer>> {
         let log = log_of(commands);
         let end_ms = log.last().map_or(FIRST_TIME_MS, |entry| entry.header.time_ms);
         let mut copy = self.new_copy(trial)?;
         if let Err(error) = copy.run(&log, trial).and_then(|()| copy.look_at_state(end_ms)) {
-            copy.answers.push(format!("{FAILURE}{error}"));
+            copy.answers.push(Answer::Failure(error.to_string()));
         }
         Ok(copy.answers)
     }
 
-    fn new_copy(&self, trial: Trial) -> Result<Copy<'_>, CommandError> {
+    fn new_copy(&self, trial: Trial) -> Result<Copy<'_>> {
         // Not shared: in some trials, a new copy starts before the old copy ends.
         let directory = tempfile::Builder::new().tempdir_in(&self.work)?.keep();
-        let machine = self.launch(&directory, trial).map_err(|error| {
-            CommandError::Failed(format!("your program does not start: {error}"))
-        })?;
+        let machine = self
+            .launch(&directory, trial)
+            .map_err(|error| anyhow!("your program does not start: {error}"))?;
         Ok(Copy { subject: self, machine, directory, answers: Vec::new() })
     }
 
@@ -251,14 +278,13 @@ impl Copy<'_> {
     /// Runs the log again in a new process, which does not get the refused commands.
     fn leave_out_refused(&mut self, log: &[Entry]) -> Result<(), MachineError> {
         self.apply(log, 1)?;
-        let is_refused = |answer: &String| answer.starts_with(REFUSED);
-        if !self.answers.iter().any(is_refused) {
+        if !self.answers.iter().any(Answer::is_refusal) {
             return Ok(());
         }
         let answers = std::mem::take(&mut self.answers);
         let mut shorter = log.to_vec();
         for (entry, answer) in shorter.iter_mut().zip(&answers) {
-            if is_refused(answer) {
+            if answer.is_refusal() {
                 // Timers fire before a refused command, too.
                 *entry = Entry::with_event(&Event::default(), entry.header.time_ms);
             }
@@ -266,7 +292,7 @@ impl Copy<'_> {
         self.replace_process(Trial::WithoutRefused)?;
         self.apply(&shorter, 1)?;
         for (new, answer) in self.answers.iter_mut().zip(answers) {
-            if is_refused(&answer) {
+            if answer.is_refusal() {
                 *new = answer;
             }
         }
@@ -287,7 +313,7 @@ impl Copy<'_> {
             if let Some((warning, _)) = self.machine.agenda().and_then(|agenda| agenda.warning) {
                 return Err(MachineError::Program(warning));
             }
-            self.answers.extend(results.iter().map(text));
+            self.answers.extend(results.iter().map(Answer::of));
         }
         Ok(())
     }
@@ -297,7 +323,7 @@ impl Copy<'_> {
     fn look_at_state(&mut self, time_ms: u64) -> Result<(), MachineError> {
         for query in &self.subject.queries {
             let result = self.machine.query_at(query, time_ms)?;
-            self.answers.push(text(&result));
+            self.answers.push(Answer::of(&result));
         }
         let saved = self.snapshot()?;
         // The last byte is not from the program.
@@ -308,12 +334,12 @@ impl Copy<'_> {
             values.map(|value| value.map(|value| value.to_string())).collect();
         self.answers.push(match values {
             Ok(values) if values.last().is_some_and(|last| last.starts_with(TRAILER)) => {
-                values[..values.len() - 1].join(" ")
+                Answer::Text(values[..values.len() - 1].join(" "))
             }
             Ok(values) if values.len() == 1 || state.starts_with(b"\"outrigger-") => {
-                values.join(" ")
+                Answer::Text(values.join(" "))
             }
-            _ => NOT_JSON.to_owned(),
+            _ => Answer::NotJson,
         });
         Ok(())
     }
@@ -378,7 +404,7 @@ impl Copy<'_> {
     }
 
     /// Replaces the state by a snapshot that was taken after these answers.
-    fn restore(&mut self, snapshot: &[u8], answers: Vec<String>) -> Result<(), MachineError> {
+    fn restore(&mut self, snapshot: &[u8], answers: Vec<Answer>) -> Result<(), MachineError> {
         let applied = LogId { term: 1, index: answers.len() as u64 };
         let restored = self
             .machine
@@ -396,12 +422,4 @@ impl Copy<'_> {
 /// Returns bytes as text. Bytes that are not UTF-8 are escaped, so that they can be compared.
 pub(super) fn shown(bytes: &[u8]) -> String {
     str::from_utf8(bytes).map_or_else(|_binary| bytes.escape_ascii().to_string(), str::to_owned)
-}
-
-fn text(result: &CommandResult) -> String {
-    match result {
-        CommandResult::Done(bytes) => shown(bytes),
-        CommandResult::Refused(reason) => format!("{REFUSED}{}", shown(reason)),
-        CommandResult::Skipped => "no result".to_owned(),
-    }
 }

@@ -3,11 +3,12 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use protocol::compat::Fault;
+use anyhow::Result;
+use protocol::compat::{Fault, VersionRefusal};
 use protocol::machine::versions::Stage;
 use tokio::time::sleep;
 
-use crate::commands::{CommandError, invoked_as, print};
+use crate::commands::{invoked_as, keeps_running, print};
 use crate::control::{Description, NodeDescription, Request, RunningSupervisor};
 use crate::maintenance::nodes::{self, Node};
 use crate::maintenance::upgrade_saved;
@@ -15,8 +16,6 @@ use crate::readiness::State;
 
 /// Time between two looks at the files, and for an editor to write all of them.
 const FILE_INTERVAL: Duration = Duration::from_millis(200);
-/// Begins the refusal of a program that has another name than the cluster's.
-const OTHER_PROGRAM: &str = "the cluster runs the program ";
 
 /// Upgrades the cluster each time a file of the program is saved.
 pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> Infallible {
@@ -43,29 +42,21 @@ pub(super) struct FirstSwitch {
 
 impl FirstSwitch {
     /// Returns the state of the cluster. It is still starting while a switch can change that state.
-    pub(super) async fn look(
-        &mut self,
-        cluster: &Description,
-        state: State,
-    ) -> Result<State, CommandError> {
+    pub(super) async fn look(&mut self, cluster: &Description, state: State) -> Result<State> {
         let nodes = nodes::ask_all(cluster).await;
         let is_ready = matches!(state, State::Ready { .. });
         let is_any_missing = is_ready && nodes::is_any_missing(cluster, &nodes).await;
         self.judge(&nodes, is_any_missing, state)
     }
 
-    fn judge(
-        &mut self,
-        nodes: &[Node],
-        is_any_missing: bool,
-        state: State,
-    ) -> Result<State, CommandError> {
+    fn judge(&mut self, nodes: &[Node], is_any_missing: bool, state: State) -> Result<State> {
         let refusal = nodes.iter().find_map(|node| {
             let Stage::Refused(reason) = &node.program.stage else { return None };
             Some(reason.trim_end())
         });
-        if let Some(reason) = refusal.filter(|reason| reason.starts_with(OTHER_PROGRAM)) {
-            return Err(CommandError::KeepsRunning(format!(
+        let cause = refusal.map(VersionRefusal::of);
+        if let Some(reason) = refusal.filter(|_| cause == Some(VersionRefusal::OtherProgram)) {
+            return Err(keeps_running(format!(
                 "{reason}\nThe nodes run the cluster's program from its copy. To end them: {} stop",
                 invoked_as()
             )));
@@ -98,18 +89,20 @@ impl FirstSwitch {
                 return Ok(State::Starting(failure.clone()));
             }
             // `upgrade` needs a cluster that runs.
-            (State::Failed(failure), Some(reason)) if reason.contains("--recompute") => {
-                return Err(CommandError::KeepsRunning(format!("{failure}\n{reason}")));
+            (State::Failed(failure), Some(reason))
+                if cause == Some(VersionRefusal::NeedsRecompute) =>
+            {
+                return Err(keeps_running(format!("{failure}\n{reason}")));
             }
             (State::Failed(failure), None) if Fault::NoCopy.is_in(failure) && changed.is_some() => {
-                return Err(CommandError::KeepsRunning(format!(
+                return Err(keeps_running(format!(
                     "{failure}\nThe files have changed. To switch all nodes to them: {} upgrade",
                     invoked_as()
                 )));
             }
             (State::Stuck(failure), Some(reason)) if has_version => {
                 let text = format!("{failure}\nThe changed files are not used yet: {reason}");
-                return Err(CommandError::KeepsRunning(text));
+                return Err(keeps_running(text));
             }
             (State::Ready { .. }, Some(reason)) if has_version => {
                 print(&format!(

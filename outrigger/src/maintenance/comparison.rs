@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::versions::Version;
@@ -13,7 +14,7 @@ use tokio::task::spawn_blocking;
 use super::history::{History, Since};
 use super::nodes::{Change, Node, unusable};
 use super::trial::Trial;
-use crate::commands::{CommandError, print};
+use crate::commands::print;
 
 /// Time after which no more commands are compared.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
@@ -22,13 +23,13 @@ const MAX_SHOWN_DIFFERENCES: usize = 5;
 const MAX_SHOWN_CHARS: usize = 200;
 
 /// The answer of a version, or why it has failed.
-type Answer = Result<CommandResult, String>;
+type Answer = Result<CommandResult>;
 
 /// Prints the differences.
 ///
 /// # Errors
 /// The new version does not start, cannot read the state, or fails where the old one answers.
-pub(super) async fn show(change: &Change) -> Result<(), CommandError> {
+pub(super) async fn show(change: &Change) -> Result<()> {
     let Change { old, new, .. } = *change;
     print(&format!("Comparing the new version {new} with the cluster's version {old}…\n"));
     let (node, history) = read(change, Since::OldestOf(old)).await?;
@@ -36,29 +37,27 @@ pub(super) async fn show(change: &Change) -> Result<(), CommandError> {
     let (old_state, new_state) = (state()?, state()?);
     let (old_trial, new_trial) =
         tokio::join!(load(node, old, &history, old_state), load(node, new, &history, new_state));
-    let new_trial = new_trial
-        .map_err(|(what, reason)| unusable(&format!("the new version {what}"), &reason, old))?;
+    let new_trial =
+        new_trial.map_err(|fault| unusable(&format!("the new version {fault}"), old))?;
     match old_trial {
         Ok(old_trial) => {
             let comparison = compare(&old_trial, &new_trial, &history).await;
             print(&comparison.to_string());
             if let End::NewFails(index) = comparison.end {
-                let what = format!("the new version fails at entry {index}");
-                return Err(unusable(&what, "It must answer or refuse every command.", old));
+                let advice = "It must answer or refuse every command.";
+                bail!(unusable(&format!("the new version fails at entry {index}:\n{advice}"), old));
             }
             if comparison.different == 0 {
                 print(&compare_states(&old_trial, &new_trial, &history).await.unwrap_or_default());
             }
         }
-        Err((what, reason)) => {
-            print(&format!("Nothing is compared, because the old version {what}:\n{reason}\n"));
-        }
+        Err(fault) => print(&format!("Nothing is compared, because the old version {fault}\n")),
     }
     Ok(())
 }
 
 /// Prints how many commands `--recompute` runs again.
-pub(super) async fn show_recomputed(change: &Change) -> Result<(), CommandError> {
+pub(super) async fn show_recomputed(change: &Change) -> Result<()> {
     let (_, history) = read(change, Since::NewestSnapshot).await?;
     print(&format!(
         "Version {} runs {}{} again, from entry {} on. Unless it gives them the same results, \
@@ -72,23 +71,23 @@ pub(super) async fn show_recomputed(change: &Change) -> Result<(), CommandError>
 }
 
 /// Reads the history of the node that knows most. A new node may never have had the old version.
-async fn read(change: &Change, since: Since) -> Result<(&Node, History), CommandError> {
+async fn read(change: &Change, since: Since) -> Result<(&Node, History)> {
     let known = |node: &&Node| {
         let runs_old = node.program.running == Some(change.old);
         (runs_old, node.status.commit_index, Reverse(node.status.first_index))
     };
     let node = change.nodes.iter().max_by_key(known).expect("a change has a node");
     let (directory, status) = (node.description.directory.clone(), node.status.clone());
-    let history = spawn_blocking(move || History::read(&directory, &status, since)).await;
-    let history = history.map_err(|error| unreadable(node, &error))?;
-    Ok((node, history.map_err(|error| unreadable(node, &error))?))
+    let history =
+        async { spawn_blocking(move || History::read(&directory, &status, since)).await? };
+    Ok((node, history.await.map_err(|error| unreadable(node, &error))?))
 }
 
-fn unreadable(node: &Node, error: &dyn fmt::Display) -> CommandError {
-    CommandError::Failed(format!(
+fn unreadable(node: &Node, error: &anyhow::Error) -> anyhow::Error {
+    anyhow!(
         "cannot read the old commands of {}: {error}. Nothing was changed. Run `upgrade` again",
         node.name()
-    ))
+    )
 }
 
 /// Starts a version with the state before the history. The error says what has failed, and why.
@@ -97,12 +96,12 @@ async fn load(
     version: Version,
     history: &History,
     state: Option<SnapshotReader>,
-) -> Result<Trial, (&'static str, String)> {
+) -> Result<Trial> {
     let trial = Trial::start(node, version, history.origin).await;
-    let trial = trial.map_err(|reason| ("does not start", reason))?;
+    let trial = trial.map_err(|reason| anyhow!("does not start:\n{reason}"))?;
     if let Some(state) = state {
         let restored = trial.restore(state, history.start()).await;
-        restored.map_err(|reason| ("cannot read the state", reason))?;
+        restored.map_err(|reason| anyhow!("cannot read the state:\n{reason}"))?;
     }
     Ok(trial)
 }
@@ -134,7 +133,7 @@ async fn apply_with_both(old: &Trial, new: &Trial, index: u64, entry: &Entry) ->
         && let Some(warning) = new.warning_at(entry.header.time_ms).await
         && old.warning_at(entry.header.time_ms).await.is_none()
     {
-        return (answers.0, Err(warning));
+        return (answers.0, Err(anyhow!(warning)));
     }
     answers
 }
@@ -142,7 +141,7 @@ async fn apply_with_both(old: &Trial, new: &Trial, index: u64, entry: &Entry) ->
 /// A version that misreads the state can still give a few commands the same answers.
 async fn compare_states(old: &Trial, new: &Trial, history: &History) -> Option<String> {
     let (old, new) = tokio::join!(old.query(history.time_ms), new.query(history.time_ms));
-    (matches!(old, Ok(CommandResult::Done(_))) && old != new).then(|| {
+    (matches!(old, Ok(CommandResult::Done(_))) && !are_equal(&old, &new)).then(|| {
         let both = side_by_side(&old, &new);
         format!("An empty query differs. Check that the new version understands the state. The state of \
              the cluster stays that of the old one.\n{both}")
@@ -171,12 +170,11 @@ enum End {
 impl Comparison {
     fn add(&mut self, index: u64, command: &[u8], old: &Answer, new: &Answer) {
         self.compared += 1;
-        let has_failed = old.is_err() || new.is_err();
-        if old == new && !has_failed {
+        if are_equal(old, new) {
             return;
         }
         self.different += 1;
-        if self.shown.len() < MAX_SHOWN_DIFFERENCES || has_failed {
+        if self.shown.len() < MAX_SHOWN_DIFFERENCES || old.is_err() || new.is_err() {
             let (command, both) = (one_line(command), side_by_side(old, new));
             self.shown.push(format!("  entry {index}: {command}\n{both}"));
         }
@@ -213,6 +211,11 @@ impl fmt::Display for Comparison {
     }
 }
 
+/// A failure equals nothing.
+fn are_equal(old: &Answer, new: &Answer) -> bool {
+    matches!((old, new), (Ok(old), Ok(new)) if old == new)
+}
+
 fn commands(count: usize) -> String {
     if count == 1 { "1 command".to_owned() } else { format!("{count} commands") }
 }
@@ -238,6 +241,7 @@ fn text_of(answer: &Answer) -> String {
         Ok(CommandResult::Refused(bytes)) => format!("(refused) {}", one_line(bytes)),
         Ok(CommandResult::Skipped) => "(no answer)".to_owned(),
         Err(reason) => {
+            let reason = reason.to_string();
             let lines: Vec<_> = reason.lines().map(|line| one_line(line.as_bytes())).collect();
             format!("(fails) {}", lines.join("\n      "))
         }
@@ -283,7 +287,7 @@ mod tests {
         for index in 2..9 {
             comparison.add(index, b"sell", &done("a"), &done("b"));
         }
-        comparison.add(9, b"boom", &done("a"), &Err("ended".to_owned()));
+        comparison.add(9, b"boom", &done("a"), &Err(anyhow!("ended")));
         let text = comparison.to_string();
         assert!(text.starts_with("Compared 9 commands: 8 answers differ.\n"), "{text}");
         assert!(text.contains("new: (fails) ended\n  … and 2 more\n"), "{text}");

@@ -5,27 +5,18 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use anyhow::Result;
 use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{self, Index, LogId, Payload};
-use raft::session::{SessionTable, SessionTableError, Sessions, public_session_id};
-use raft::snapshots::storage::{SnapshotError, SnapshotReader, Store, StoredSnapshot};
-use raft::wal::{self, Disk, DiskError, DiskFile, Item, RealDisk};
+use raft::session::{SessionTable, Sessions, public_session_id};
+use raft::snapshots::storage::{SnapshotReader, Store, StoredSnapshot};
+use raft::wal::{self, Disk, DiskFile, Item, RealDisk};
 use raft_client::NodeStatus;
 
 /// Most bytes of entries that are read into memory.
 const MAX_ENTRY_BYTES: usize = 64 << 20;
-
-#[derive(Debug, thiserror::Error)]
-pub(super) enum HistoryError {
-    #[error(transparent)]
-    Snapshot(#[from] SnapshotError),
-    #[error(transparent)]
-    SessionTable(#[from] SessionTableError),
-    #[error(transparent)]
-    Log(#[from] DiskError),
-}
 
 /// Where the history begins.
 #[derive(Clone, Copy, Debug)]
@@ -51,11 +42,7 @@ pub(super) struct History {
 }
 
 impl History {
-    pub(super) fn read(
-        node: &Path,
-        status: &NodeStatus,
-        since: Since,
-    ) -> Result<Self, HistoryError> {
+    pub(super) fn read(node: &Path, status: &NodeStatus, since: Since) -> Result<Self> {
         let snapshots = node.join("raft/snapshots");
         let (store, _damaged) = Store::open(Arc::new(Untouched), &snapshots, None, usize::MAX)?;
         let snapshot = match since {
@@ -83,7 +70,7 @@ impl History {
     }
 
     /// Opens the state before `entries`, unless it is empty.
-    pub(super) fn state(&self) -> Result<Option<SnapshotReader>, HistoryError> {
+    pub(super) fn state(&self) -> Result<Option<SnapshotReader>> {
         Ok(self.snapshot.as_ref().map(|snapshot| self.store.read(snapshot)).transpose()?)
     }
 
@@ -96,18 +83,14 @@ fn last_of(snapshot: Option<&StoredSnapshot>) -> LogId {
     snapshot.map(|snapshot| snapshot.meta.last).unwrap_or_default()
 }
 
-fn sessions_of(store: &Store, snapshot: Option<&StoredSnapshot>) -> Result<Sessions, HistoryError> {
+fn sessions_of(store: &Store, snapshot: Option<&StoredSnapshot>) -> Result<Sessions> {
     let Some(snapshot) = snapshot else { return Ok(Sessions::after(Index(0))) };
     let table = SessionTable::beside(&snapshot.meta, &store.session_table(snapshot)?)?;
     Ok(Sessions::from_table(table))
 }
 
 /// Returns the oldest snapshot after which the log has all entries, and none of another version.
-fn oldest_of(
-    store: &Store,
-    version: Version,
-    first_index: u64,
-) -> Result<Option<StoredSnapshot>, HistoryError> {
+fn oldest_of(store: &Store, version: Version, first_index: u64) -> Result<Option<StoredSnapshot>> {
     // Each switch ends with a snapshot, so the newest one knows all that matter.
     let newest = store.newest();
     let sessions = sessions_of(store, newest.as_ref())?;

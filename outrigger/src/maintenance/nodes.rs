@@ -1,9 +1,9 @@
 //! Asks the nodes of this machine about the versions of their program.
 
 use std::fmt::Display;
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail};
 use protocol::client::health;
 use protocol::compat::MachineState;
 use protocol::machine::versions::{
@@ -13,7 +13,6 @@ use protocol::wire::{Connection, MAX_DEADLINE};
 use raft_client::{Credentials, NodeStatus};
 use tarpc::context::{self, Context};
 
-use crate::commands::CommandError;
 use crate::control::{Description, NodeDescription};
 
 /// Longest time for a connection, and for an answer that needs no work.
@@ -34,6 +33,15 @@ pub(super) struct Change {
     pub(super) new: Version,
     /// The nodes that run, and have a copy of the new version. At least one.
     pub(super) nodes: Vec<Node>,
+}
+
+/// What a node has made of the files of the program.
+pub(super) enum Kept {
+    Version(Version),
+    /// The files have this fault.
+    Unusable(String),
+    /// Its `state-machine` does not run.
+    NotRunning,
 }
 
 /// Returns the nodes that answer, and keep versions.
@@ -74,21 +82,24 @@ pub(crate) async fn has_changed(cluster: &Description) -> bool {
 
 impl Change {
     /// Lets each node keep a copy of the files. `None`: no node runs with a version of the cluster.
-    pub(super) async fn read(cluster: &Description) -> Result<Option<Self>, CommandError> {
+    pub(super) async fn read(cluster: &Description) -> Result<Option<Self>> {
         let all = ask_all(cluster).await;
         let newest = all.iter().max_by_key(|node| node.status.commit_index);
         let Some(old) = newest.and_then(|node| node.program.cluster) else { return Ok(None) };
         let (mut new, mut nodes) = (None, Vec::new());
         for node in all {
-            let Some(kept) = node.keep().await? else { continue };
-            let kept = kept.map_err(|reason| {
-                unusable("the files of the program cannot be used", &reason, old)
-            })?;
+            let kept = match node.keep().await? {
+                Kept::Version(kept) => kept,
+                Kept::Unusable(fault) => {
+                    bail!(unusable(
+                        &format!("the files of the program cannot be used:\n{fault}"),
+                        old
+                    ))
+                }
+                Kept::NotRunning => continue,
+            };
             if *new.get_or_insert(kept) != kept {
-                return Err(CommandError::Failed(
-                    "the files of the program changed while they were read. Run `upgrade` again"
-                        .to_owned(),
-                ));
+                bail!("the files of the program changed while they were read. Run `upgrade` again");
             }
             nodes.push(node);
         }
@@ -135,54 +146,33 @@ impl Node {
             || self.status.machine_state() == MachineState::Switching
     }
 
-    /// Lets the node copy the files, and returns their version or their fault. `None`: its
-    /// `state-machine` does not run.
-    pub(super) async fn keep(&self) -> Result<Option<Result<Version, String>>, CommandError> {
-        let Ok(service) = connect(&self.description).await else { return Ok(None) };
+    /// Lets the node copy the files.
+    pub(super) async fn keep(&self) -> Result<Kept> {
+        let Ok(service) = connect(&self.description).await else { return Ok(Kept::NotRunning) };
         let kept = service.client.keep(within(MAX_DEADLINE)).await;
-        kept.map(Some).map_err(|error| self.silent(error))
+        Ok(kept.map_err(|error| self.silent(error))?.map_or_else(Kept::Unusable, Kept::Version))
     }
 
-    pub(super) async fn offer(
-        &self,
-        version: Version,
-        recompute: bool,
-    ) -> Result<Offer, CommandError> {
+    pub(super) async fn offer(&self, version: Version, recompute: bool) -> Result<Offer> {
         let service = connect(&self.description).await.map_err(|error| self.silent(error))?;
         let offer = service.client.offer(within(MAX_DEADLINE), version, recompute).await;
-        offer.map_err(|error| self.silent(error))?.map_err(|reason| {
-            CommandError::Failed(format!(
-                "{} cannot offer version {version}: {reason}",
-                self.name()
-            ))
-        })
+        let offer = offer.map_err(|error| self.silent(error))?;
+        offer.map_err(|reason| anyhow!("{} cannot offer version {version}: {reason}", self.name()))
     }
 
-    /// Returns the connection that keeps the trial open, and the socket of the trial.
-    pub(super) async fn open_trial(
-        &self,
-        version: Version,
-    ) -> Result<(Connection<VersionServiceClient>, PathBuf), String> {
-        let service = connect(&self.description).await?;
-        let socket = service.client.open_trial(within(MAX_DEADLINE), version).await;
-        Ok((service, socket.map_err(|error| error.to_string())??))
-    }
-
-    fn silent(&self, error: impl Display) -> CommandError {
-        CommandError::Failed(format!(
+    fn silent(&self, error: impl Display) -> anyhow::Error {
+        anyhow!(
             "state-machine of {} does not answer: {error}. `outrigger ps` shows whether it runs. Then \
              run `upgrade` again",
             self.name()
-        ))
+        )
     }
 }
 
 /// Returns the error for new files that never reach the cluster.
-pub(super) fn unusable(what: &str, reason: &str, old: Version) -> CommandError {
-    CommandError::Failed(format!(
-        "{what}:\n{}\nThe cluster keeps version {old}. Correct the program, and upgrade again.",
-        reason.trim_end()
-    ))
+pub(super) fn unusable(fault: &str, old: Version) -> anyhow::Error {
+    let fault = fault.trim_end();
+    anyhow!("{fault}\nThe cluster keeps version {old}. Correct the program, and upgrade again.")
 }
 
 /// Returns the context of a call that must end within `limit`.
@@ -192,7 +182,7 @@ pub(crate) fn within(limit: Duration) -> Context {
     context
 }
 
-async fn connect(node: &NodeDescription) -> Result<Connection<VersionServiceClient>, String> {
+pub(super) async fn connect(node: &NodeDescription) -> Result<Connection<VersionServiceClient>> {
     let socket = versions::socket_beside(&node.directory.join("machine.sock"));
-    versions::connect(&socket, ANSWER_LIMIT).await.map_err(|error| error.to_string())
+    Ok(versions::connect(&socket, ANSWER_LIMIT).await?)
 }

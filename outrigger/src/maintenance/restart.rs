@@ -3,20 +3,16 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail};
 use protocol::compat::Fault;
 use protocol::machine::KV_TYPE;
-use protocol::settings::Program;
-use raft_client::Client;
-use tokio::runtime::Runtime;
+use tokio::time::sleep;
 
 use super::snapshot::{client_of, commit_index, take_snapshot};
 use super::{INTERVAL, STALL_LIMIT};
-use crate::commands::{self, CommandError, print};
-use crate::control::{
-    Description, NodeDescription, ProcessState, Request, RunningSupervisor, pause,
-};
-use crate::logs;
-use crate::readiness::{self, CatchUp, PROGRAM_FAILS_AFTER, SHOWN_LINES};
+use crate::commands::{self, print};
+use crate::control::{Description, NodeDescription, Request, RunningSupervisor};
+use crate::readiness::{self, CatchUp, PROGRAM_FAILS_AFTER, Problem};
 
 const WITHOUT_SNAPSHOT: &str =
     "If the new program gives old commands the same results, use `upgrade --no-snapshot`.";
@@ -29,53 +25,47 @@ pub(super) fn has_old_executable(cluster: &Description) -> bool {
 }
 
 /// Restarts all nodes. `program` replaces their command, unless it is empty.
-pub(super) fn one_by_one(
-    runtime: &Runtime,
+pub(super) async fn one_by_one(
     found: &mut RunningSupervisor,
     program: &[String],
     saves_state: bool,
-) -> Result<(), CommandError> {
-    let problems = runtime.block_on(readiness::problems(&found.description, 0));
+) -> Result<()> {
+    let problems = readiness::problems(&found.description, 0).await;
     let voters: Vec<_> = problems.iter().filter(|problem| problem.votes).collect();
     if voters.len() > 1 || voters.iter().any(|voter| voter.node.is_none()) {
         let reasons: Vec<_> = voters.iter().map(|voter| voter.reason.as_str()).collect();
         let reasons = reasons.join("\n");
-        return Err(CommandError::Failed(format!(
+        bail!(
             "the upgrade was not started, because other nodes do not work. A restart could stop the cluster:\n\
              {reasons}"
-        )));
+        );
     }
     // These are upgraded first: perhaps that repairs them.
     let broken: Vec<_> = problems.iter().filter_map(|problem| problem.node).collect();
     let mut left: Vec<usize> = (1..=found.description.nodes.len()).collect();
     while !left.is_empty() {
-        let node = left.remove(next(&left, &broken, &found.description));
+        let node = left.remove(next(&left, &broken, &found.description).await);
         if saves_state {
             let cluster = &found.description;
-            runtime.block_on(save_state(
-                cluster,
-                &cluster.nodes[node - 1],
-                broken.contains(&node),
-            ))?;
+            save_state(cluster, cluster.node(node), broken.contains(&node)).await?;
         }
         if !program.is_empty() {
             found.ask(&Request::Replace { node, program: program.to_vec() })?;
         }
         // The node must apply all old commands: one of them can break the new program.
-        let wanted = runtime.block_on(commit_index(&found.description)).unwrap_or_default();
+        let wanted = commit_index(&found.description).await.unwrap_or_default();
         commands::restart(found, node)?;
-        let name = found.description.nodes[node - 1].name.clone();
-        if let Some(reason) = wait_until_ready(runtime, found, node, wanted)? {
-            let log = found.description.nodes[node - 1].log_file(Program::StateMachine);
-            let output = logs::last_output(&log, SHOWN_LINES);
-            return Err(CommandError::Failed(format!(
+        let problem = wait_until_ready(found, node, wanted).await?;
+        let own @ NodeDescription { name, .. } = found.description.node(node);
+        if let Some(reason) = problem {
+            let output = own.last_output();
+            bail!(
                 "{name} does not work with the new program, so the others were not restarted. Correct the \
                  program, and run `upgrade` again.\n{reason}\n{output}"
-            )));
+            );
         }
-        let cluster = &found.description;
-        let status = async { client_of(cluster, &cluster.nodes[node - 1]).status().await };
-        let release = runtime.block_on(status).map(|it| about_release(&it.version));
+        let status = client_of(&found.description, own).status().await;
+        let release = status.map(|it| about_release(&it.version));
         print(&format!("{name} was restarted, and works.{}\n", release.unwrap_or_default()));
     }
     Ok(())
@@ -94,26 +84,22 @@ fn about_release(running: &str) -> String {
 }
 
 /// Lets the old program take a snapshot, so that the new one does not run the old commands.
-async fn save_state(
-    cluster: &Description,
-    node: &NodeDescription,
-    is_broken: bool,
-) -> Result<(), CommandError> {
+async fn save_state(cluster: &Description, node: &NodeDescription, is_broken: bool) -> Result<()> {
     let name = &node.name;
     let own = client_of(cluster, node).status().await.ok();
     let leader = match own {
         Some(_) => None,
-        None => Client::new(cluster.client_options()).leader().await.map(|(_, status)| status),
+        None => cluster.leader().await.map(|(_, status)| status),
     };
     // The key-value store continues from its own files.
     if own.iter().chain(&leader).any(|status| status.machine_type == KV_TYPE) {
         return Ok(());
     }
     if own.is_none() && (leader.is_some() || !node.program.is_empty()) {
-        return Err(CommandError::Failed(format!(
+        bail!(
             "{name} does not run, so its state cannot be saved. Start it with the old program \
              first.\n{WITHOUT_SNAPSHOT}"
-        )));
+        );
     }
     if is_broken {
         print(&format!(
@@ -125,9 +111,9 @@ async fn save_state(
     print(&format!("{name} is saving its state…\n"));
     let saved = take_snapshot(&client_of(cluster, node), commit_index(cluster).await?).await;
     let saved = saved.map_err(|reason| {
-        CommandError::Failed(format!(
+        anyhow!(
             "{name} was not restarted, because it cannot save its state: {reason}\n{WITHOUT_SNAPSHOT}"
-        ))
+        )
     })?;
     if commit_index(cluster).await.is_ok_and(|committed| committed > saved) {
         print(&format!(
@@ -140,44 +126,38 @@ async fn save_state(
 
 /// Returns the position of the next node: a broken one first, and the leader last, so that
 /// leadership moves only once.
-fn next(left: &[usize], broken: &[usize], cluster: &Description) -> usize {
-    let leader = commands::find_node(cluster, "leader").ok();
+async fn next(left: &[usize], broken: &[usize], cluster: &Description) -> usize {
+    let leader = commands::find_leader(cluster).await.ok();
     let is_broken = left.iter().position(|node| broken.contains(node));
     is_broken.or_else(|| left.iter().position(|node| Some(*node) != leader)).unwrap_or_default()
 }
 
 /// Waits until the node works. Returns the problem if the program fails, or if the node stops
 /// catching up. `wanted`: last entry that the node must apply.
-fn wait_until_ready(
-    runtime: &Runtime,
+async fn wait_until_ready(
     found: &mut RunningSupervisor,
     node: usize,
     wanted: u64,
-) -> Result<Option<String>, CommandError> {
+) -> Result<Option<String>> {
     let started = Instant::now();
     let mut catch_up = CatchUp::new();
     loop {
         found.ask(&Request::Describe)?;
-        let own = &found.description.nodes[node - 1];
-        if let Some(failed) = own.processes.iter().find(|one| one.state == ProcessState::Failed) {
-            let log = logs::tail(&own.log_file(failed.program), 3);
-            return Ok(Some(format!("{}: {}\n{log}", failed.program, failed.last_exit)));
+        let (cluster, own) = (&found.description, found.description.node(node));
+        if let Some(failure) = own.failure(None) {
+            return Ok(Some(failure));
         }
-        let problems = runtime.block_on(readiness::problems(&found.description, wanted));
-        let Some(readiness::Problem { reason, .. }) =
-            problems.into_iter().find(|problem| problem.node == Some(node))
-        else {
+        let mut problems = readiness::problems(cluster, wanted).await.into_iter();
+        let Some(Problem { reason, .. }) = problems.find(|it| it.node == Some(node)) else {
             return Ok(None);
         };
-        let cluster = &found.description;
-        let status = async { client_of(cluster, &cluster.nodes[node - 1]).status().await };
-        if let Ok(status) = runtime.block_on(status) {
+        if let Ok(status) = client_of(cluster, own).status().await {
             catch_up.observe(&status, wanted);
         }
         if has_failed(&reason, started.elapsed()) || catch_up.stalled() > STALL_LIMIT {
             return Ok(Some(catch_up.explain(&reason)));
         }
-        pause(INTERVAL);
+        sleep(INTERVAL).await;
     }
 }
 

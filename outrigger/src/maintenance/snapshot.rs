@@ -1,20 +1,18 @@
 //! The snapshots that `upgrade` and `save` take.
 
+use anyhow::{Context, Result, bail};
 use protocol::wire::MAX_DEADLINE;
 use raft_client::{Client, Endpoint, Options};
 
 use super::{INTERVAL, STALL_LIMIT};
-use crate::commands::CommandError;
 use crate::control::{Description, NodeDescription};
 use crate::readiness::CatchUp;
 
 /// Returns the last committed entry that the leader knows. All acknowledged commands are at or
 /// before this index.
-pub(super) async fn commit_index(cluster: &Description) -> Result<u64, CommandError> {
-    let leader = Client::new(cluster.client_options()).leader().await;
-    leader.map(|(_, status)| status.commit_index).ok_or_else(|| {
-        CommandError::Failed("no leader answers, so the newest state is not known".to_owned())
-    })
+pub(super) async fn commit_index(cluster: &Description) -> Result<u64> {
+    let leader = cluster.leader().await;
+    Ok(leader.context("no leader answers, so the newest state is not known")?.1.commit_index)
 }
 
 /// Returns a client that asks only this node.
@@ -27,18 +25,17 @@ pub(crate) fn client_at(options: &Options, endpoint: Endpoint) -> Client {
 }
 
 /// Takes a snapshot that contains at least the entry `wanted`. Returns its last index.
-pub(crate) async fn take_snapshot(client: &Client, wanted: u64) -> Result<u64, String> {
-    let text = |error: raft_client::Error| error.to_string();
+pub(crate) async fn take_snapshot(client: &Client, wanted: u64) -> Result<u64> {
     let mut catch_up = CatchUp::new();
     loop {
-        let status = client.status().await.map_err(text)?;
+        let status = client.status().await?;
         if status.applied_index >= wanted {
-            let id = u64::from_str_radix(&status.id, 16).map_err(|error| error.to_string())?;
-            return Ok(client.snapshot(id, MAX_DEADLINE).await.map_err(text)?.index);
+            let id = u64::from_str_radix(&status.id, 16)?;
+            return Ok(client.snapshot(id, MAX_DEADLINE).await?.index);
         }
         catch_up.observe(&status, wanted);
         if catch_up.stalled() > STALL_LIMIT {
-            return Err(catch_up.explain(&format!("it has not applied entry {wanted}")));
+            bail!(catch_up.explain(&format!("it has not applied entry {wanted}")));
         }
         tokio::time::sleep(INTERVAL).await;
     }

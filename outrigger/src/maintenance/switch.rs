@@ -3,17 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, bail};
 use protocol::compat::MachineState;
 use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
-use protocol::settings::Program;
 use raft_client::DEFAULT_SNAPSHOT_TIMEOUT;
 
-use super::nodes::{self, Change, Node};
+use super::nodes::{self, Change, Kept, Node};
 use super::{INTERVAL, STALL_LIMIT};
-use crate::commands::{CommandError, print};
+use crate::commands::print;
 use crate::control::Description;
-use crate::logs;
-use crate::readiness::{CatchUp, SHOWN_LINES};
+use crate::readiness::CatchUp;
 
 /// Time in which the nodes hear of each other's offers, and the leader writes the switch.
 const NEWS_TIME: Duration = Duration::from_secs(2);
@@ -33,7 +32,7 @@ pub(super) async fn run(
     change: &Change,
     recompute: bool,
     way_back: &str,
-) -> Result<Outcome, CommandError> {
+) -> Result<Outcome> {
     let mut wait = Wait::new(change);
     for node in &change.nodes {
         wait.offer(node, recompute).await?;
@@ -53,9 +52,11 @@ pub(super) async fn run(
             // It was paused, or its `raft` did not run. It may fail again meanwhile.
             if !wait.asked.contains(node.name()) && late.insert(node.name().to_owned()) {
                 match node.keep().await {
-                    Ok(Some(Ok(kept))) if kept == new => drop(wait.offer(node, recompute).await),
-                    Ok(Some(_other_files)) => {}
-                    Ok(None) | Err(_) => _ = late.remove(node.name()),
+                    Ok(Kept::Version(kept)) if kept == new => {
+                        drop(wait.offer(node, recompute).await);
+                    }
+                    Ok(Kept::Version(_) | Kept::Unusable(_)) => {}
+                    Ok(Kept::NotRunning) | Err(_) => _ = late.remove(node.name()),
                 }
             }
         }
@@ -68,7 +69,7 @@ pub(super) async fn run(
         }
         let mut decided = nodes.iter().filter(|node| !wait.may_relent(node, &nodes));
         if let Some(reason) = decided.find_map(|node| wait.failure_of(node, way_back)) {
-            return Err(CommandError::Failed(reason));
+            bail!(reason);
         }
         if !cluster.is_whole_cluster
             && wait.changed.elapsed() > NEWS_TIME
@@ -82,7 +83,7 @@ pub(super) async fn run(
         }
         let is_trying = nodes.iter().any(|node| node.program.stage == Stage::Trying);
         if wait.stalled() > if is_trying { DEFAULT_SNAPSHOT_TIMEOUT } else { STALL_LIMIT } {
-            return Err(CommandError::Failed(wait.explain(&nodes)));
+            bail!(wait.explain(&nodes));
         }
         tokio::time::sleep(INTERVAL).await;
     }
@@ -116,7 +117,7 @@ impl<'a> Wait<'a> {
         }
     }
 
-    async fn offer(&mut self, node: &Node, recompute: bool) -> Result<(), CommandError> {
+    async fn offer(&mut self, node: &Node, recompute: bool) -> Result<()> {
         self.unseen.insert(node.name().to_owned(), node.offer(self.change.new, recompute).await?);
         self.asked.insert(node.name().to_owned());
         Ok(())
@@ -178,8 +179,7 @@ impl<'a> Wait<'a> {
         if *cluster == Some(*new) {
             let fails = !MachineState::of(machine).is_normal() || node.cannot_run == Some(*new);
             return (fails && self.stalled() > FAILS_AFTER).then(|| {
-                let log = node.description.log_file(Program::StateMachine);
-                let output = logs::last_output(&log, SHOWN_LINES);
+                let output = node.description.last_output();
                 format!(
                     "the cluster has switched to version {new}, but {name} does not work: {machine}\n\
                      {output}\nCorrect the program, and upgrade again. To go back: {way_back}"

@@ -1,10 +1,11 @@
 //! A version of the program that runs beside the node's own. It gets the calls that `raft` would
-//! make. Errors are text for the user.
+//! make.
 
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use protocol::compat::MachineState;
 use protocol::machine::entries::{Entry, EntryBlobBuilder};
@@ -19,7 +20,7 @@ use raft::consensus::LogId;
 use raft::snapshots::storage::SnapshotReader;
 use tarpc::client::RpcError;
 
-use super::nodes::{ANSWER_LIMIT, Node, within};
+use super::nodes::{self, ANSWER_LIMIT, Node, within};
 use super::{INTERVAL, STALL_LIMIT};
 
 /// Longest time for one entry, with its timers.
@@ -37,21 +38,23 @@ pub(crate) struct Trial {
 
 impl Trial {
     /// Starts the version with an empty state.
-    pub(super) async fn start(node: &Node, version: Version, origin: u128) -> Result<Self, String> {
-        let (owner, socket) = node.open_trial(version).await?;
+    pub(super) async fn start(node: &Node, version: Version, origin: u128) -> Result<Self> {
+        // The trial lasts as long as this connection.
+        let owner = nodes::connect(&node.description).await?;
+        let socket = owner.client.open_trial(within(MAX_DEADLINE), version).await?;
+        let socket = socket.map_err(anyhow::Error::msg)?;
         let trial = Self::connect(node.description.directory.join(socket), origin).await?;
         Ok(Self { _owner: Some(owner), ..trial })
     }
 
     /// Attaches to a state machine that the caller has started.
-    pub(crate) async fn connect(socket: PathBuf, origin: u128) -> Result<Self, String> {
+    pub(crate) async fn connect(socket: PathBuf, origin: u128) -> Result<Self> {
         let machine =
-            contract::connect(&Endpoint::Unix(socket), origin, NODE, BOOT, APPLY_LIMIT).await;
-        let machine = machine.map_err(|error| error.to_string())?;
+            contract::connect(&Endpoint::Unix(socket), origin, NODE, BOOT, APPLY_LIMIT).await?;
         let (trial, since) =
             (Self { _owner: None, machine, origin, has_agenda: false }, Instant::now());
         loop {
-            match trial.attach(STALL_LIMIT).await.map_err(|error| error.to_string())? {
+            match trial.attach(STALL_LIMIT).await? {
                 Ok(info) => {
                     return Ok(Self { has_agenda: agenda::is_announced(&info.version), ..trial });
                 }
@@ -61,23 +64,19 @@ impl Trial {
                 {
                     tokio::time::sleep(INTERVAL).await;
                 }
-                Err(error) => return Err(error.to_string()),
+                Err(error) => bail!(error),
             }
         }
     }
 
     /// Loads a state whose last entry is `last`.
-    pub(crate) async fn restore(
-        &self,
-        mut state: SnapshotReader,
-        last: LogId,
-    ) -> Result<(), String> {
+    pub(crate) async fn restore(&self, mut state: SnapshotReader, last: LogId) -> Result<()> {
         let (client, in_time) = (&self.machine.client, || within(MAX_DEADLINE));
         let begin =
             BeginRestore { boot: BOOT, applied_term: last.term.0, applied_index: last.index.0 };
         let Restoring { restore, mut offset } =
             self.call(client.begin_restore(in_time(), begin)).await?;
-        while let Some(piece) = state.next_piece().map_err(|error| error.to_string())? {
+        while let Some(piece) = state.next_piece()? {
             for bytes in piece.chunks(MAX_CHUNK_BYTES).map(|chunk| piece.slice_ref(chunk)) {
                 let checksum = crc32c::crc32c(&bytes);
                 let write = WriteRestore { boot: BOOT, restore, offset, checksum, bytes };
@@ -89,7 +88,7 @@ impl Trial {
     }
 
     /// Applies one entry, so that a failure belongs to it.
-    pub(super) async fn apply(&self, index: u64, entry: &Entry) -> Result<CommandResult, String> {
+    pub(super) async fn apply(&self, index: u64, entry: &Entry) -> Result<CommandResult> {
         let (mut batch, entry) = (EntryBlobBuilder::new(), entry.for_machine(self.has_agenda));
         batch.push(&entry.header, &entry.command);
         let request = Apply { boot: BOOT, first_index: index, entries: batch.finish() };
@@ -108,7 +107,7 @@ impl Trial {
     }
 
     /// Asks the empty query, which many programs answer with a summary of their state.
-    pub(crate) async fn query(&self, time_ms: u64) -> Result<CommandResult, String> {
+    pub(crate) async fn query(&self, time_ms: u64) -> Result<CommandResult> {
         let mut request = Query { boot: BOOT, min_applied_index: 0, query: Bytes::new() };
         if self.has_agenda {
             request = agenda::Call::QueryAt(request, time_ms).into_query();
@@ -125,15 +124,15 @@ impl Trial {
     async fn call<T, E: Display>(
         &self,
         call: impl Future<Output = Result<Result<T, E>, RpcError>>,
-    ) -> Result<T, String> {
-        let error = match call.await.map_err(|error| format!("no answer: {error}"))? {
+    ) -> Result<T> {
+        let error = match call.await.map_err(|error| anyhow!("no answer: {error}"))? {
             Ok(answer) => return Ok(answer),
             Err(error) => error.to_string(),
         };
         // Only `attach` says why a program has ended.
         match self.attach(ANSWER_LIMIT).await {
-            Ok(Err(AttachError::NotRunning { reason, .. })) => Err(reason),
-            Ok(_) | Err(_) => Err(error),
+            Ok(Err(AttachError::NotRunning { reason, .. })) => bail!(reason),
+            Ok(_) | Err(_) => bail!(error),
         }
     }
 }

@@ -6,6 +6,7 @@
 use std::ffi::OsString;
 use std::os::unix::fs::FileTypeExt;
 
+use anyhow::Result;
 use clap::{Args, Command, FromArgMatches};
 use protocol::settings::{
     self, DaemonSettings, File, Layers, Merged, NODE_FILE_VARIABLE, Program, Row, SettingError,
@@ -13,7 +14,7 @@ use protocol::settings::{
 };
 
 use super::Node;
-use crate::commands::CommandError;
+use crate::commands::usage;
 use crate::supervisor::NodeSettings;
 use crate::variables;
 
@@ -34,14 +35,8 @@ pub(super) struct Config {
     rows: Vec<(Option<Program>, Row)>,
 }
 
-impl From<SettingError> for CommandError {
-    fn from(error: SettingError) -> Self {
-        Self::Usage(error.to_string())
-    }
-}
-
 impl Config {
-    pub(super) fn read(arguments: &[OsString]) -> Result<Self, CommandError> {
+    pub(super) fn read(arguments: &[OsString]) -> Result<Self> {
         let command = Node::augment_args(Command::new("node").bin_name("outrigger node"));
         let positional = POSITIONAL_KEYS.map(str::to_owned).to_vec();
         let own_keys = [positional.clone(), settings::keys(&command)].concat();
@@ -53,8 +48,7 @@ impl Config {
         add_positional(&mut given, &mut sources, file.as_ref())?;
         let example = given.common.print_config.then(|| "DIR".into());
         let dir = given.data_dir.clone().or(example).ok_or_else(|| {
-            let text = "name the data directory: node DIR, or data_dir in the file of --config";
-            CommandError::Usage(text.to_owned())
+            usage("name the data directory: node DIR, or data_dir in the file of --config")
         })?;
         let mut node = super::settings(&mut given, dir);
         for (key, variable) in [("log", "OUTRIGGER_LOG"), ("log_format", "OUTRIGGER_LOG_FORMAT")] {
@@ -74,7 +68,7 @@ impl Config {
         }
     }
 
-    fn add_rows(&mut self, own_keys: Vec<String>, sources: &Sources) -> Result<(), CommandError> {
+    fn add_rows(&mut self, own_keys: Vec<String>, sources: &Sources) -> Result<()> {
         self.add(None, Row::all(own_keys, &self.given, sources).map_err(usage)?);
         let raft = self.add_process::<raft::settings::Settings>(Program::Raft)?;
         (self.node.raft_port, self.etcd_port) = (Some(raft.raft_port), raft.etcd_port);
@@ -91,10 +85,7 @@ impl Config {
         Ok(())
     }
 
-    fn add_process<S: DaemonSettings>(
-        &mut self,
-        program: Program,
-    ) -> Result<S::Config, CommandError> {
+    fn add_process<S: DaemonSettings>(&mut self, program: Program) -> Result<S::Config> {
         let loaded = settings::load_in_node::<S>(self.node.arguments(program), self.file.as_ref());
         let loaded = loaded.map_err(|error| usage(format_args!("{program}: {error}")))?;
         let rows = Row::all(settings::keys(&S::command()), &loaded.settings, &loaded.sources);
@@ -179,14 +170,10 @@ fn add_positional(
     Ok(())
 }
 
-fn path_for_processes(file: &File) -> Result<OsString, CommandError> {
+fn path_for_processes(file: &File) -> Result<OsString> {
     let path = std::path::absolute(file.path())?;
     if path.metadata()?.file_type().is_fifo() || path.starts_with("/dev/stdin") {
         return Err(usage("--config needs a file, not a pipe: each process of the node reads it"));
     }
     Ok(path.into())
-}
-
-fn usage(error: impl std::fmt::Display) -> CommandError {
-    CommandError::Usage(error.to_string())
 }

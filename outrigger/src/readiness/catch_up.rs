@@ -3,12 +3,13 @@
 //! The time in which a state machine works does not count. Its node detects if it hangs.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use protocol::compat::MachineState;
 use protocol::wire::MAX_DEADLINE;
 use raft_client::NodeStatus;
+
+use crate::commands::eprint_line;
 
 /// Time before the first line about a node, and between two lines.
 const SHOW_INTERVAL: Duration = Duration::from_secs(3);
@@ -39,7 +40,7 @@ impl CatchUp {
             node.shown = now;
             let seconds = node.since.elapsed().as_secs();
             // Scripts read standard output.
-            drop(writeln!(io::stderr(), "{} is {work} ({seconds} s)", status.name));
+            eprint_line(&format!("{} is {work} ({seconds} s)", status.name));
         }
     }
 

@@ -1,23 +1,20 @@
 //! A backup that a signal cuts short has failed, and the nodes must learn that.
 
-use std::io::{self, Write};
 use std::process::{self, ExitCode};
 use std::sync::atomic::Ordering;
 use std::thread;
 
+use anyhow::{Result, anyhow};
 use tokio::sync::oneshot;
 
 use super::Save;
-use crate::commands::{CommandError, runtime};
+use crate::commands::{eprint_line, runtime};
 use crate::signals::StopSignals;
 
 const REASON: &str = "`save` was stopped by a signal before the backup was complete";
 
 /// Does the work. A signal ends this process; the keeper and the sweeper then clean up.
-pub(super) fn reported(
-    save: &Save,
-    work: impl FnOnce() -> Result<ExitCode, CommandError>,
-) -> Result<ExitCode, CommandError> {
+pub(super) fn reported(save: &Save, work: impl FnOnce() -> Result<ExitCode>) -> Result<ExitCode> {
     let runtime = runtime()?;
     let mut signals = runtime.block_on(async { StopSignals::listen() })?;
     thread::scope(|scope| {
@@ -46,9 +43,9 @@ fn stop(save: &Save) -> i32 {
     if !save.is_at_work.load(Ordering::Relaxed) {
         return save.every.is_none_or(|every| every.is_zero()).into();
     }
-    drop(writeln!(io::stderr(), "outrigger: {REASON}"));
+    eprint_line(&format!("outrigger: {REASON}"));
     if let Ok(source) = save.source.find() {
-        save.tell(&source, Err(REASON.to_owned()));
+        save.tell(&source, Err(anyhow!(REASON)));
     }
     1
 }

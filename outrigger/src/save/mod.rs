@@ -10,13 +10,13 @@ mod schedule;
 mod source;
 mod trial;
 
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::{ArgGroup, Args};
 use protocol::client::backups::BackupNote;
 use protocol::client::overview::size_text;
@@ -24,7 +24,7 @@ use protocol::client::schedules::UNNAMED;
 
 use self::output::{Output, Pipe};
 use self::source::{Source, SourceArgs};
-use crate::commands::{CommandError, invoked_as, print_line};
+use crate::commands::{eprint_line, invoked_as, print_line};
 
 /// Arguments of `outrigger save`.
 #[derive(Args, Debug)]
@@ -88,20 +88,17 @@ struct Saved {
     bytes: u64,
 }
 
-fn interval(text: &str) -> Result<Duration, String> {
-    let time =
-        humantime::parse_duration(text).map_err(|error| format!("{error}; write 1h or 30m"))?;
+fn interval(text: &str) -> Result<Duration> {
+    let time = humantime::parse_duration(text).map_err(|it| anyhow!("{it}; write 1h or 30m"))?;
     let fits = time.subsec_nanos() == 0 && time <= Duration::from_hours(366 * 24);
-    fits.then_some(time).ok_or_else(|| "write whole seconds, and a year at most".to_owned())
+    fits.then_some(time).context("write whole seconds, and a year at most")
 }
 
-fn timeout(text: &str) -> Result<Duration, String> {
-    Some(interval(text)?)
-        .filter(|time| !time.is_zero())
-        .ok_or_else(|| "write 1s or more".to_owned())
+fn timeout(text: &str) -> Result<Duration> {
+    Some(interval(text)?).filter(|time| !time.is_zero()).context("write 1s or more")
 }
 
-pub(crate) fn run(save: &Save) -> Result<ExitCode, CommandError> {
+pub(crate) fn run(save: &Save) -> Result<ExitCode> {
     if let Some(name) = &save.forget {
         save.source.find()?.forget(name)?;
         return print_line("The nodes have forgotten this schedule.");
@@ -113,13 +110,13 @@ pub(crate) fn run(save: &Save) -> Result<ExitCode, CommandError> {
     }
 }
 
-fn run_once(save: &Save) -> Result<ExitCode, CommandError> {
+fn run_once(save: &Save) -> Result<ExitCode> {
     let (source, file) = (save.source.find()?, save.file.as_deref());
     let (Saved { index, bytes }, output) = save.once(&source, file, &schedule::name_of_now())?;
     let tried = if save.trial { " It has passed its trial." } else { "" };
     let Output::File(file) = output else {
         // The state is written, even if this line is not.
-        drop(writeln!(io::stderr(), "Saved the state up to entry {index} ({bytes} bytes).{tried}"));
+        eprint_line(&format!("Saved the state up to entry {index} ({bytes} bytes).{tried}"));
         return Ok(ExitCode::SUCCESS);
     };
     let (outrigger, file) = (invoked_as(), file.display());
@@ -137,14 +134,9 @@ fn run_once(save: &Save) -> Result<ExitCode, CommandError> {
 
 impl Save {
     /// Makes one backup. After a trial, the nodes are told how it has ended.
-    fn once(
-        &self,
-        source: &Source,
-        file: Option<&Path>,
-        name: &str,
-    ) -> Result<(Saved, Output), CommandError> {
+    fn once(&self, source: &Source, file: Option<&Path>, name: &str) -> Result<(Saved, Output)> {
         let place = file.map_or_else(|| "a command".to_owned(), |file| file.display().to_string());
-        let failed = |error| CommandError::Failed(format!("cannot save to {place}: {error}"));
+        let failed = |error| anyhow!("cannot save to {place}: {error}");
         // A wrong name must fail before the snapshot, which can take minutes.
         let output = match (file, &self.pipe) {
             (Some(file), _) => Output::open(file),
@@ -171,9 +163,7 @@ impl Save {
                 let kept =
                     output.keep_untried(copy).map(|it| format!(" (kept as {})", it.display()));
                 let kept = kept.unwrap_or_default();
-                return Err(CommandError::Failed(format!(
-                    "the backup fails its trial{kept}: {reason}"
-                )));
+                bail!("the backup fails its trial{kept}: {reason}");
             }
             output.deliver(copy).map_err(failed)?;
             Ok((Saved { index, bytes }, output))
@@ -183,7 +173,7 @@ impl Save {
                 Ok((Saved { index, bytes }, _)) => {
                     Ok(format!("up to entry {index}, {}, saved to {place}", size_text(*bytes)))
                 }
-                Err(error) => Err(error.to_string()),
+                Err(error) => Err(anyhow!("{error}")),
             };
             self.tell(source, told);
         }
@@ -191,7 +181,8 @@ impl Save {
         outcome
     }
 
-    fn tell(&self, source: &Source, outcome: Result<String, String>) {
+    fn tell(&self, source: &Source, outcome: Result<String>) {
+        let outcome = outcome.map_err(|error| error.to_string());
         let note = BackupNote { outcome, every_s: self.every.map(|it| it.as_secs()) };
         source.tell(self.schedule(), &note);
     }
@@ -203,40 +194,28 @@ impl Save {
     }
 
     fn schedule(&self) -> &str {
-        self.schedule.get_or_init(|| self.name_of_schedule())
+        self.name.as_ref().unwrap_or_else(|| self.schedule.get_or_init(|| self.default_name()))
     }
 
     /// The name holds no command, because that can hold a password.
-    fn name_of_schedule(&self) -> String {
-        if self.every.is_none() && self.name.is_none() {
-            return UNNAMED.to_owned();
-        }
-        self.name.clone().unwrap_or_else(|| {
-            let place = match (&self.file, &self.pipe) {
-                (Some(directory), _) => {
-                    directory.canonicalize().as_ref().unwrap_or(directory).display().to_string()
-                }
-                (None, command) => {
-                    format!(
-                        "pipe-{:08x}",
-                        crc32c::crc32c(command.as_deref().unwrap_or_default().as_bytes())
-                    )
-                }
-            };
-            format!("{}:{place}", rustix::system::uname().nodename().to_string_lossy())
-        })
+    fn default_name(&self) -> String {
+        let command = self.pipe.as_deref().unwrap_or_default();
+        let place = match &self.file {
+            _ if self.every.is_none() => return UNNAMED.to_owned(),
+            Some(path) => path.canonicalize().as_ref().unwrap_or(path).display().to_string(),
+            None => format!("pipe-{:08x}", crc32c::crc32c(command.as_bytes())),
+        };
+        format!("{}:{place}", rustix::system::uname().nodename().to_string_lossy())
     }
 
-    fn try_out(&self, source: &Source, backup: &Path) -> Result<(), String> {
+    fn try_out(&self, source: &Source, backup: &Path) -> Result<()> {
         let machine = self.machine(source);
         let is_of_node = machine != (self.executable.as_deref(), &self.program[..]);
-        if is_of_node && !source.is_of_this_user() {
-            return Err(
-                "the program of another user is not run unasked. Run `save` as the user of \
-                        the node, or add -- PROGRAM"
-                    .to_owned(),
-            );
-        }
+        ensure!(
+            !is_of_node || source.is_of_this_user(),
+            "the program of another user is not run unasked. Run `save` as the user of the node, or \
+             add -- PROGRAM"
+        );
         let node = source.local_node().filter(|_| is_of_node);
         let place = node.and_then(|node| node.working_directory.as_deref());
         // A node can have inherited a directory that its user cannot enter.

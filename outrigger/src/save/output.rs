@@ -45,6 +45,9 @@ impl Output {
                 File::options().write(true).open(path)?
             }
             Ok(_) => return Err(io::Error::other("it exists. Choose another name")),
+            Err(_) if directory_of(path).try_exists().is_ok_and(|exists| !exists) => {
+                return Err(io::Error::other("its directory does not exist. Create it first"));
+            }
             Err(_) => {
                 let output = Self::File(path.to_owned());
                 return output.new_copy().map(|_can_be_written| output);

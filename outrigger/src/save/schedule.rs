@@ -1,19 +1,20 @@
 //! `save --every`: repeats backups, and deletes the oldest.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
+use anyhow::{Result, bail};
 use protocol::client::schedules::safe_name;
 use raft::snapshots::storage::SnapshotReader;
 use raft::wal::RealDisk;
 
 use super::output::{PARTIAL, UNTRIED, is_standard_output};
 use super::{Save, Saved};
-use crate::commands::{CommandError, print};
-use crate::control::pause;
+use crate::commands::{CommandError, eprint_line, print, usage};
+use crate::control::{ControlError, pause};
 
 /// A failed backup is repeated after this time at the latest.
 const RETRY: Duration = Duration::from_mins(1);
@@ -26,10 +27,10 @@ pub(super) fn name_of_now() -> String {
 }
 
 /// Returns only if `every` is zero, or if the first backup fails: that is probably a mistake.
-pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError> {
+pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode> {
     if !save.source.names_a_cluster() {
         // Any cluster that is started here later could be found in its place.
-        return Err(CommandError::Usage("--every needs --data DIR or --endpoints LIST".to_owned()));
+        return Err(usage("--every needs --data DIR or --endpoints LIST"));
     }
     let directory = save.file.as_deref();
     let _locked = directory.map(prepare).transpose()?;
@@ -58,21 +59,17 @@ pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError
                 }
                 every.saturating_sub(began.elapsed())
             }
-            Err(CommandError::Failed(reason)) if is_first => {
-                return Err(CommandError::Failed(format!(
+            Err(reason) if is_first && may_have_told_nodes(&reason) => {
+                bail!(
                     "{reason}\nIf you change the command or the place, end the warning of the nodes: \
                      outrigger save --forget '{}'",
                     safe_name(save.schedule())
-                )));
+                );
             }
             Err(error) if is_first => return Err(error),
             Err(error) => {
                 let next = every.min(RETRY);
-                drop(writeln!(
-                    io::stderr(),
-                    "outrigger: {error}\nNext try in {} s.",
-                    next.as_secs()
-                ));
+                eprint_line(&format!("outrigger: {error}\nNext try in {} s.", next.as_secs()));
                 next
             }
         };
@@ -84,22 +81,24 @@ pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode, CommandError
     }
 }
 
+/// A wrong argument, or an error of this machine, comes before the nodes hear of the schedule.
+fn may_have_told_nodes(error: &anyhow::Error) -> bool {
+    !error.is::<CommandError>() && !error.is::<ControlError>() && !error.is::<io::Error>()
+}
+
 /// Creates and locks the directory, and removes what a killed run has left.
-fn prepare(directory: &Path) -> Result<File, CommandError> {
-    let usage = |reason: &dyn std::fmt::Display| {
-        CommandError::Usage(format!(
-            "--every needs a directory; cannot use {}: {reason}",
-            directory.display()
-        ))
-    };
+fn prepare(directory: &Path) -> Result<File> {
+    let place = directory.display();
+    let unusable =
+        |reason| usage(format!("--every needs a directory; cannot use {place}: {reason}"));
     if is_standard_output(directory) {
-        return Err(usage(&"use --pipe for a stream"));
+        bail!(unusable("use --pipe for a stream".to_owned()));
     }
     let opened = fs::create_dir_all(directory).and_then(|()| File::open(directory));
-    let lock = opened.map_err(|error| usage(&error))?;
+    let lock = opened.map_err(|error| unusable(error.to_string()))?;
     // Some file systems have no locks for directories.
     if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
-        return Err(usage(&"another `outrigger save --every` uses it"));
+        bail!(unusable("another `outrigger save --every` uses it".to_owned()));
     }
     for partial in files_in(directory, |name| name.starts_with(PARTIAL)) {
         drop(fs::remove_file(partial));
@@ -113,7 +112,7 @@ fn delete_oldest(directory: &Path, newest: &Path, keep: usize) {
     let others = backups_in(directory).into_iter().rev().filter(|file| file != newest);
     for old in others.filter(|file| cluster(file) == cluster(newest)).skip(keep - 1) {
         if let Err(error) = fs::remove_file(&old) {
-            drop(writeln!(io::stderr(), "warning: cannot delete {}: {error}", old.display()));
+            eprint_line(&format!("warning: cannot delete {}: {error}", old.display()));
         }
     }
 }

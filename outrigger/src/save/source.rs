@@ -6,18 +6,19 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use protocol::client::backups::BackupNote;
-use protocol::client::health::connect_monitor;
+use protocol::client::health::{MonitorServiceClient, connect_monitor};
 use protocol::client::operator::{CallError, Operator, Request};
 use protocol::settings::environment;
-use protocol::token::{MalformedToken, Token};
-use protocol::wire::MAX_DEADLINE;
+use protocol::token::Token;
+use protocol::wire::{Connection, MAX_DEADLINE};
 use raft::snapshots::storage;
 use raft::wal::RealDisk;
 use raft_client::{Client, Credentials, Endpoint, KeyFile, NodeStatus, Options};
 
-use crate::commands::{ClusterArgs, CommandError, runtime};
+use crate::commands::{ClusterArgs, eprint_line, runtime, usage};
 use crate::control::{ControlError, Description, NodeDescription};
 use crate::maintenance::nodes::within;
 use crate::maintenance::{client_at, take_snapshot};
@@ -65,40 +66,31 @@ impl SourceArgs {
         self.endpoints.is_some() || !self.cluster.as_flag().is_empty()
     }
 
-    pub(super) fn find(&self) -> Result<Source, CommandError> {
+    pub(super) fn find(&self) -> Result<Source> {
         let variable = |name| environment::value(name).map(|it| it.to_string_lossy().into_owned());
-        let list = match &self.endpoints {
-            Some(list) => list.clone(),
-            None if self.token.is_some() || self.key_file.is_some() => {
-                return Err(CommandError::Usage("add --endpoints HOST:6004".to_owned()));
+        let Some(list) = &self.endpoints else {
+            if self.token.is_some() || self.key_file.is_some() {
+                bail!(usage("add --endpoints HOST:6004"));
             }
-            None => {
-                let local = match self.cluster.find() {
-                    Err(ControlError::NoneRuns) => {
-                        Err(CommandError::Failed(NO_NODE_HERE.to_owned()))
-                    }
-                    found => Ok(found?.description),
-                }?;
-                return Ok(Source { options: local.client_options(), local: Some(local) });
-            }
+            let local = match self.cluster.find() {
+                Err(ControlError::NoneRuns) => bail!(NO_NODE_HERE),
+                found => found?.description,
+            };
+            return Ok(Source { options: local.client_options(), local: Some(local) });
         };
-        let usage = |error: &dyn std::fmt::Display| CommandError::Usage(error.to_string());
-        let endpoints = raft_client::parse_endpoints(&list).map_err(|error| usage(&error))?;
+        let endpoints = raft_client::parse_endpoints(list).map_err(usage)?;
         let token =
             self.token.clone().or(variable("OUTRIGGER_TOKEN").filter(|_| self.key_file.is_none()));
         let key_file = self.key_file.clone().or(variable("OUTRIGGER_KEY_FILE").map(PathBuf::from));
         let credentials = match (token, key_file) {
-            (Some(token), _) => {
-                let token: Token = token.parse().map_err(|error: MalformedToken| usage(&error))?;
-                Credentials::from_token(&token)
-            }
+            (Some(token), _) => Credentials::from_token(&token.parse::<Token>().map_err(usage)?),
             (None, Some(file)) => {
-                let keys = KeyFile::new(file.clone()).read().map_err(|error| usage(&error))?;
-                let missing = || usage(&format!("{} does not exist", file.display()));
+                let keys = KeyFile::new(file.clone()).read().map_err(usage)?;
+                let missing = || usage(format!("{} does not exist", file.display()));
                 Credentials::from_keys(&keys.ok_or_else(missing)?)
             }
             (None, None) => {
-                return Err(usage(&"set OUTRIGGER_TOKEN to a token of `outrigger token admin`"));
+                bail!(usage("set OUTRIGGER_TOKEN to a token of `outrigger token admin`"))
             }
         };
         let options = Options { credentials: Some(credentials), ..Options::new(endpoints) };
@@ -120,7 +112,7 @@ impl Source {
         self.local.as_ref().is_some_and(|local| local.is_whole_cluster)
     }
 
-    pub(super) fn take_snapshot(&self, may_be_stale: bool) -> Result<Snapshot, CommandError> {
+    pub(super) fn take_snapshot(&self, may_be_stale: bool) -> Result<Snapshot> {
         runtime()?.block_on(async {
             let (mut nodes, mut reasons) = (Vec::new(), Vec::new());
             for (endpoint, status) in Client::new(self.options.clone()).status_of_all().await {
@@ -138,7 +130,7 @@ impl Source {
                     Some(_) => return Err(advise(NO_LEADER, &reasons)),
                     None => return Err(advise(NO_ANSWER, &reasons)),
                 };
-                let failed = |error| CommandError::Failed(format!("{}: {error}", status.name));
+                let failed = |error| anyhow!("{}: {error}", status.name);
                 let node = self.operator(&endpoint).await.map_err(failed)?;
                 let index =
                     node.call(&Request::StaleSnapshot, MAX_DEADLINE).await.map_err(failed)?;
@@ -160,17 +152,18 @@ impl Source {
             }
             let here = if self.local.is_some() { " here" } else { "" };
             let reasons = reasons.join("\n");
-            Err(CommandError::Failed(format!("no node{here} can take a snapshot:\n{reasons}")))
+            bail!("no node{here} can take a snapshot:\n{reasons}")
         })
     }
 
     async fn sends_snapshots(&self, endpoint: &Endpoint) -> bool {
-        let credentials = self.options.credentials.as_ref();
-        let Ok(node) = connect_monitor(endpoint, credentials, CONNECT_LIMIT).await else {
-            return false;
-        };
+        let Ok(node) = self.monitor(endpoint).await else { return false };
         // No snapshot has this index, but only a node that knows the call says so.
         node.client.read_snapshot(within(CONNECT_LIMIT), u64::MAX, 0).await.is_ok()
+    }
+
+    async fn monitor(&self, at: &Endpoint) -> Result<Connection<MonitorServiceClient>> {
+        Ok(connect_monitor(at, self.options.credentials.as_ref(), CONNECT_LIMIT).await?)
     }
 
     async fn operator(&self, endpoint: &Endpoint) -> Result<Operator, CallError> {
@@ -178,7 +171,7 @@ impl Source {
     }
 
     /// Fails unless all nodes answer, and one has known the schedule.
-    pub(super) fn forget(&self, name: &str) -> Result<(), CommandError> {
+    pub(super) fn forget(&self, name: &str) -> Result<()> {
         let request = Request::ForgetBackups { schedule: name.to_owned() };
         let forget = async |endpoint: &Endpoint| {
             self.operator(endpoint).await?.call::<bool>(&request, CONNECT_LIMIT).await
@@ -196,7 +189,7 @@ impl Source {
                     "no node knows a schedule '{name}'. `outrigger status` has the names"
                 ));
             }
-            if reasons.is_empty() { Ok(()) } else { Err(CommandError::Failed(reasons.join("\n"))) }
+            if reasons.is_empty() { Ok(()) } else { bail!(reasons.join("\n")) }
         })
     }
 
@@ -205,27 +198,22 @@ impl Source {
         let request = Request::NoteBackup { schedule: schedule.to_owned(), note: note.clone() };
         let tell = async |endpoint: &Endpoint| {
             match self.operator(endpoint).await {
-                Ok(node) => {
-                    return node.call(&request, CONNECT_LIMIT).await.map_err(|it| it.to_string());
-                }
                 Err(CallError::OlderRelease) => {}
-                Err(error) => return Err(error.to_string()),
+                node => return Ok(node?.call(&request, CONNECT_LIMIT).await?),
             }
-            let node =
-                connect_monitor(endpoint, self.options.credentials.as_ref(), CONNECT_LIMIT).await;
-            let node = node.map_err(|error| error.to_string())?;
-            let told = node.client.note_backup(within(CONNECT_LIMIT), note.clone()).await;
-            told.map_err(|error| error.to_string())?
+            let node = self.monitor(endpoint).await?;
+            let told = node.client.note_backup(within(CONNECT_LIMIT), note.clone()).await?;
+            told.map_err(anyhow::Error::msg)
         };
         let Ok(runtime) = runtime() else { return };
         runtime.block_on(async {
             for (endpoint, status) in Client::new(self.options.clone()).status_of_all().await {
-                let told = if status.is_ok() { tell(&endpoint).await } else { status.map(drop) };
+                let told = match status {
+                    Ok(_) => tell(&endpoint).await,
+                    Err(reason) => Err(anyhow!(reason)),
+                };
                 if let Err(reason) = told {
-                    drop(writeln!(
-                        io::stderr(),
-                        "warning: {endpoint} has not noted the backup: {reason}"
-                    ));
+                    eprint_line(&format!("warning: {endpoint} has not noted the backup: {reason}"));
                 }
             }
         });
@@ -237,20 +225,19 @@ impl Source {
 }
 
 fn warn_of_age(NodeStatus { name, last_index, .. }: &NodeStatus, index: u64) {
-    let mut text = format!(
-        "warning: this state is possibly old. {name} has no leader, and may lack acknowledged writes.\n"
-    );
+    eprint_line(&format!(
+        "warning: this state is possibly old. {name} has no leader, and may lack acknowledged writes."
+    ));
     if index < *last_index {
-        text = format!(
-            "{text}warning: it ends at entry {index}, but the log of {name} goes on to {last_index}. To keep \
-             those entries too, stop {name} and begin with its directory: outrigger node NEW_DIR --load OLD_DIR\n"
-        );
+        eprint_line(&format!(
+            "warning: it ends at entry {index}, but the log of {name} goes on to {last_index}. To keep \
+             those entries too, stop {name} and begin with its directory: outrigger node NEW_DIR --load OLD_DIR"
+        ));
     }
-    drop(io::stderr().write_all(text.as_bytes()));
 }
 
-fn advise(advice: &str, reasons: &[String]) -> CommandError {
-    CommandError::Failed(format!("{advice}\n{}", reasons.join("\n")).trim_end().to_owned())
+fn advise(advice: &str, reasons: &[String]) -> anyhow::Error {
+    anyhow!("{}", format!("{advice}\n{}", reasons.join("\n")).trim_end())
 }
 
 impl Snapshot {
@@ -263,9 +250,8 @@ impl Snapshot {
             return check(&path).and_then(|()| io::copy(&mut file, to));
         }
         runtime()?.block_on(async {
-            let (endpoint, credentials) = (&self.endpoint, source.options.credentials.as_ref());
-            let node = connect_monitor(endpoint, credentials, CONNECT_LIMIT).await;
-            let (node, mut offset) = (node.map_err(io::Error::other)?, 0);
+            let (endpoint, mut offset) = (&self.endpoint, 0);
+            let node = source.monitor(endpoint).await.map_err(io::Error::other)?;
             loop {
                 let piece =
                     node.client.read_snapshot(within(MAX_DEADLINE), self.index, offset).await;

@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, bail};
 use protocol::machine::KV_TYPE;
 use protocol::wall_clock_ms;
 use raft::snapshots::storage::{self, SnapshotReader};
@@ -29,31 +30,26 @@ pub(super) fn load(
     (executable, program): (Option<&Path>, &[String]),
     flags: &str,
     working_directory: Option<&Path>,
-) -> Result<(), String> {
-    let text = |error: &dyn std::fmt::Display| error.to_string();
-    let found = storage::inspect(&RealDisk, backup).map_err(|error| text(&error))?;
+) -> Result<()> {
+    let found = storage::inspect(&RealDisk, backup)?;
     let is_kv = found.machine.is_some_and(|(name, _)| name == KV_TYPE);
     let mut command: Vec<OsString> = match executable {
         Some(file) => {
             let file = working_directory.unwrap_or(Path::new("")).join(file);
-            vec![std::path::absolute(file).map_err(|error| text(&error))?.into()]
+            vec![std::path::absolute(file)?.into()]
         }
         None if program.is_empty() && !is_kv => {
-            return Err(
-                "the cluster runs a program. Add -- PROGRAM, or --executable FILE".to_owned()
-            );
+            bail!("the cluster runs a program. Add -- PROGRAM, or --executable FILE")
         }
         None => {
-            vec![this_executable().map_err(|error| text(&error))?.into(), "state-machine".into()]
+            vec![this_executable()?.into(), "state-machine".into()]
         }
     };
     command.extend(flags.split_whitespace().map(OsString::from));
     command.extend((!program.is_empty()).then(|| "--versions=false".into()));
-    let directory = tempfile::Builder::new().prefix("outrigger-trial-").tempdir();
-    let directory = directory.map_err(|error| text(&error))?;
+    let directory = tempfile::Builder::new().prefix("outrigger-trial-").tempdir()?;
     sweeper::remove_at_exit(directory.path());
-    let mut process = Process::start(&command, directory.path(), program, working_directory)
-        .map_err(|error| text(&error))?;
+    let mut process = Process::start(&command, directory.path(), program, working_directory)?;
 
     let (socket, since) = (directory.path().join("machine.sock"), Instant::now());
     // The file of a socket exists a moment before its process listens.
@@ -62,11 +58,11 @@ pub(super) fn load(
     while !listens() && !process.has_ended() && since.elapsed() < START_LIMIT {
         pause(INTERVAL);
     }
-    let state = SnapshotReader::open(&RealDisk, backup).map_err(|error| text(&error))?;
-    let loaded = runtime().map_err(|error| text(&error))?.block_on(async {
+    let state = SnapshotReader::open(&RealDisk, backup)?;
+    let loaded = runtime()?.block_on(async {
         let trial = Trial::connect(socket, state.origin()).await?;
         trial.restore(state, found.stored.meta.last).await?;
         trial.query(wall_clock_ms()).await.map(drop)
     });
-    loaded.map_err(|reason| text(&process.failure(reason)))
+    loaded.map_err(|reason| process.failure(reason).into())
 }

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail};
 use protocol::keys::KEY_FILE;
 use protocol::settings::Program;
 use protocol::shortage;
@@ -23,6 +24,7 @@ use raft::process::GRACE_VARIABLE;
 use raft::wal::{Disk, RealDisk};
 use rustix::process::Pid;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc;
 use tokio::time::sleep_until;
 use tracing::{error, info, warn};
 
@@ -32,8 +34,8 @@ pub(crate) use node::{
 };
 use process::Process;
 
-use crate::commands::{CommandError, runtime};
-use crate::control::{Control, Description, NodeDescription, Request, real_path};
+use crate::commands::runtime;
+use crate::control::{self, Asked, Description, NodeDescription, Request, real_path};
 use crate::notify;
 use crate::signals::StopSignals;
 
@@ -47,7 +49,7 @@ const IDLE: Duration = Duration::from_mins(1);
 const UNUSABLE_DIRECTORY: u8 = 4;
 
 /// Makes sure that a directory has one supervisor, until the returned file is closed.
-pub(crate) fn lock(directory: &Path) -> Result<File, CommandError> {
+pub(crate) fn lock(directory: &Path) -> Result<File> {
     let path = directory.join("supervisor.lock");
     let open = || {
         create_directory(directory)?;
@@ -57,13 +59,12 @@ pub(crate) fn lock(directory: &Path) -> Result<File, CommandError> {
     };
     let file = open().map_err(|error| {
         let place = directory.display();
-        CommandError::Failed(format!(
+        anyhow!(
             "cannot write to {place}: {error}. Create it for this user: sudo install -d -o $USER {place}"
-        ))
+        )
     })?;
-    file.try_lock().map_err(|error| {
-        CommandError::Failed(format!("{} has a supervisor already: {error}", directory.display()))
-    })?;
+    file.try_lock()
+        .map_err(|error| anyhow!("{} has a supervisor already: {error}", directory.display()))?;
     Ok(file)
 }
 
@@ -76,20 +77,20 @@ pub(crate) trait NodeProvider {
     ///
     /// # Errors
     /// A message for the user: such a node is not possible.
-    fn node(&mut self, number: usize) -> Result<NodeSettings, String>;
+    fn node(&mut self, number: usize) -> Result<NodeSettings>;
 
     /// Saves a new program, for new nodes and for the next start of the supervisor.
     ///
     /// # Errors
     /// A message for the user.
-    fn replace(&mut self, program: &[String]) -> Result<(), String>;
+    fn replace(&mut self, program: &[String]) -> Result<()>;
 
     /// Called after the saved state was loaded. It must not be loaded again, even if the disk is
     /// empty at the next start.
     ///
     /// # Errors
     /// A message for the user: this cannot be stored.
-    fn forget_load(&mut self) -> Result<(), String> {
+    fn forget_load(&mut self) -> Result<()> {
         Ok(())
     }
 
@@ -100,17 +101,12 @@ pub(crate) trait NodeProvider {
 
 /// Supervises the nodes 1 to `nodes` until a signal or a request stops them. A node has the time
 /// `grace` to stop.
-pub(crate) fn run(
-    provider: impl NodeProvider,
-    nodes: usize,
-    grace: Duration,
-) -> Result<ExitCode, CommandError> {
-    let code = runtime()?.block_on(async {
-        let supervisor = Supervisor::new(provider, nodes, grace).map_err(CommandError::Failed)?;
-        let control = Control::listen(&supervisor.describe())?;
-        Ok::<_, CommandError>(supervisor.run(control).await?)
-    })?;
-    Ok(ExitCode::from(code))
+pub(crate) fn run(provider: impl NodeProvider, nodes: usize, grace: Duration) -> Result<ExitCode> {
+    runtime()?.block_on(async {
+        let supervisor = Supervisor::new(provider, nodes, grace)?;
+        let requests = control::listen(&supervisor.describe())?;
+        Ok(ExitCode::from(supervisor.run(requests).await?))
+    })
 }
 
 struct Supervisor<P> {
@@ -135,15 +131,15 @@ struct Node {
 }
 
 impl<P: NodeProvider> Supervisor<P> {
-    fn new(mut provider: P, nodes: usize, grace: Duration) -> Result<Self, String> {
+    fn new(mut provider: P, nodes: usize, grace: Duration) -> Result<Self> {
         let settings = (1..=nodes).map(|number| provider.node(number));
-        let nodes = settings.map(|settings| settings.map(Node::new)).collect::<Result<_, _>>()?;
-        let directory = real_path(&provider.directory()).map_err(|error| error.to_string())?;
+        let nodes = settings.map(|settings| settings.map(Node::new)).collect::<Result<_>>()?;
+        let directory = real_path(&provider.directory())?;
         Ok(Self { provider, directory, nodes, grace, is_stopping: false, exit_code: 0 })
     }
 
     /// Runs until a signal or a request stops everything. Returns the exit code.
-    async fn run(mut self, mut control: Control) -> io::Result<u8> {
+    async fn run(mut self, mut requests: mpsc::Receiver<Asked>) -> io::Result<u8> {
         let mut child_ended = signal(SignalKind::child())?;
         let mut stops = StopSignals::listen()?;
         children::adopt_orphans();
@@ -170,10 +166,9 @@ impl<P: NodeProvider> Supervisor<P> {
                 _ = child_ended.recv() => {}
                 () = sleep_until(wake_at.into()) => {}
                 () = stops.recv() => self.stop_all(),
-                (request, reply) = control.next() => {
-                    let answer = self.handle(request);
+                Some((request, reply)) = requests.recv() => {
                     // The process that asked may have ended.
-                    drop(reply.send(answer));
+                    drop(reply.send(self.handle(request)));
                 }
             }
         }
@@ -235,10 +230,10 @@ impl<P: NodeProvider> Supervisor<P> {
         self.nodes.iter_mut().for_each(Node::stop);
     }
 
-    fn handle(&mut self, request: Request) -> Result<Description, String> {
+    fn handle(&mut self, request: Request) -> Result<Description> {
         let now = Instant::now();
         if self.is_stopping && !matches!(request, Request::Describe | Request::StopAll) {
-            return Err("everything is stopping".to_owned());
+            bail!("everything is stopping");
         }
         match request {
             Request::Describe => {}
@@ -248,10 +243,11 @@ impl<P: NodeProvider> Supervisor<P> {
                 self.nodes.push(Node::new(settings));
             }
             Request::Replace { node, program } => {
-                self.find(node)?;
-                self.provider.replace(&program)?;
-                let programs = &mut self.find(node)?.settings.programs;
-                (programs.program, programs.executable) = (program, None);
+                let mut new = self.find(node)?.settings.programs.clone();
+                (new.program, new.executable) = (program, None);
+                new.check()?;
+                self.provider.replace(&new.program)?;
+                self.find(node)?.settings.programs = new;
             }
             Request::Restart { node } => {
                 let node = self.find(node)?;
@@ -284,10 +280,10 @@ impl<P: NodeProvider> Supervisor<P> {
         Ok(self.describe())
     }
 
-    fn find(&mut self, number: usize) -> Result<&mut Node, String> {
+    fn find(&mut self, number: usize) -> Result<&mut Node> {
         let nodes = self.nodes.len();
         let node = number.checked_sub(1).and_then(|index| self.nodes.get_mut(index));
-        node.ok_or_else(|| format!("there is no node {number}: the nodes are 1 to {nodes}"))
+        node.ok_or_else(|| anyhow!("there is no node {number}: the nodes are 1 to {nodes}"))
     }
 
     fn describe(&self) -> Description {

@@ -8,6 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use anyhow::{Result, bail};
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use state_machine::bindings::executable;
 use state_machine::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, LOAD_VARIABLE};
 
-use crate::commands::CommandError;
+use crate::commands::usage;
 use crate::logs;
 use crate::ports::RAFT_OFFSET;
 
@@ -104,17 +105,16 @@ impl Programs {
     }
 
     /// Checks that the program exists, and that the system can run it.
-    pub(crate) fn check(&self) -> Result<(), CommandError> {
+    pub(crate) fn check(&self) -> Result<()> {
         let file = self.executable.as_deref().or(self.program.first().map(Path::new));
         let Some(file) = file else { return Ok(()) };
         let program = file.to_string_lossy();
         if self.etcd && self.executable.is_none() {
-            let text =
-                format!("--etcd needs the key-value store. It cannot be combined with {program:?}");
-            return Err(CommandError::Usage(text));
+            let text = "--etcd needs the key-value store. It cannot be combined with";
+            bail!(usage(format!("{text} {program:?}")));
         }
         if let Some(fault) = executable::fault(file) {
-            return Err(CommandError::Usage(format!("cannot start {program:?}: {fault}")));
+            return Err(usage(format!("cannot start {program:?}: {fault}")));
         }
         if executable::find(file).is_some() {
             return Ok(());
@@ -126,7 +126,7 @@ impl Programs {
         } else {
             "Check its name, or give its path"
         };
-        Err(CommandError::Usage(format!("cannot find the program {program:?}. {advice}")))
+        Err(usage(format!("cannot find the program {program:?}. {advice}")))
     }
 
     /// Returns a name for the user's state machine. `None` for the key-value store.
@@ -140,23 +140,15 @@ impl Programs {
 }
 
 /// Checks that the source of `--load` exists.
-pub(crate) fn check_load(source: Option<&Path>) -> Result<(), CommandError> {
-    match source.map(|source| (source, source.metadata())) {
-        Some((source, Err(_))) if source == Path::new("-") => Err(CommandError::Usage(
-            "--load cannot read a pipe. Write it to a file first".to_owned(),
-        )),
-        Some((source, Err(error))) => {
-            let path = source.display();
-            Err(CommandError::Usage(format!("cannot read {path} (--load): {error}")))
-        }
-        Some((source, Ok(kind))) if !kind.is_file() && !kind.is_dir() => {
-            let path = source.display();
-            Err(CommandError::Usage(format!(
-                "{path} is not a file (--load). Write it to a file first"
-            )))
-        }
-        Some((_, Ok(_))) | None => Ok(()),
-    }
+pub(crate) fn check_load(source: Option<&Path>) -> Result<()> {
+    let Some(source) = source else { return Ok(()) };
+    let (path, advice) = (source.display(), "Write it to a file first");
+    Err(usage(match source.metadata() {
+        Ok(kind) if kind.is_file() || kind.is_dir() => return Ok(()),
+        Ok(_) => format!("{path} is not a file (--load). {advice}"),
+        Err(_) if source == Path::new("-") => format!("--load cannot read a pipe. {advice}"),
+        Err(error) => format!("cannot read {path} (--load): {error}"),
+    }))
 }
 
 /// When a node may create a cluster. Unless it is `Never`, the node is also an introducer.
@@ -241,10 +233,8 @@ impl NodeSettings {
         let mut command = self.executable(program)?;
         self.add_settings(program, &mut command);
         if !self.logs_to_stderr {
-            let log = File::options()
-                .create(true)
-                .append(true)
-                .open(logs::file_of(&self.dir, program))?;
+            let path = logs::file_of(&self.dir, program);
+            let log = File::options().create(true).append(true).open(path)?;
             command.stdout(log.try_clone()?).stderr(log).env("NO_COLOR", "1");
         }
         // Ctrl-C in a terminal reaches only the supervisor, which stops the processes in order.
@@ -265,7 +255,7 @@ impl NodeSettings {
         // A user's program would inherit them from `state-machine`.
         let is_store = self.programs.program.is_empty() && self.programs.executable.is_none();
         if program != Program::StateMachine || is_store {
-            command.envs(MALLOC.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()));
+            command.envs(MALLOC.into_iter().filter(is_unset));
         }
         command.envs(self.variables.iter().cloned());
         match program {
@@ -340,9 +330,7 @@ impl NodeSettings {
             command.arg("--load").arg(file);
         }
         if self.is_for_dev {
-            command.envs(
-                DEV_DEFAULTS.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()),
-            );
+            command.envs(DEV_DEFAULTS.into_iter().filter(is_unset));
         }
         command.args(self.programs.raft_flags.split_whitespace());
     }
@@ -359,6 +347,11 @@ impl NodeSettings {
             command.arg("--key-file").arg(key_file);
         }
     }
+}
+
+/// A variable of the user has priority over our default.
+fn is_unset((name, _default): &(&str, &str)) -> bool {
+    std::env::var_os(name).is_none()
 }
 
 /// Creates a missing data directory, so that its name survives a power failure.

@@ -101,17 +101,10 @@ impl Process {
 
     /// Starts the process. If this fails, the next attempt is delayed, as after a crash.
     pub(super) fn start(&mut self, command: io::Result<Command>, now: Instant) -> io::Result<()> {
-        match command.and_then(|mut command| command.spawn()) {
-            Ok(child) => {
-                self.running =
-                    Some(Running { child, exit: None, is_ready: false, since: now, kill_at: None });
-                Ok(())
-            }
-            Err(error) => {
-                self.delay(now);
-                Err(error)
-            }
-        }
+        let child = command.and_then(|mut it| it.spawn()).inspect_err(|_| self.delay(now))?;
+        self.running =
+            Some(Running { child, exit: None, is_ready: false, since: now, kill_at: None });
+        Ok(())
     }
 
     /// Starts the process at once, without a pause after earlier failures.

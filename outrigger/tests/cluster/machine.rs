@@ -33,7 +33,7 @@ async fn slow_state_machine_catches_up_after_long_absence() {
     let mut cluster = Cluster::form(3, STEADY).await;
     let follower = cluster.follower().await;
     cluster.node(follower).kill(Program::StateMachine);
-    let load = Load::start(&cluster, "away");
+    let load = Load::start_connected(&cluster, "away").await;
     load.proceeds(20 * ENOUGH_COMMANDS).await;
     let ledger = load.stop().await;
     assert_eq!(ledger.failures(), Vec::<&str>::new(), "no attempt failed");

@@ -18,7 +18,7 @@ const DATA: [&str; 3] = ["member", "raft", "machine"];
 #[tokio::test]
 async fn member_crashes_do_not_affect_raft() {
     let mut cluster = Cluster::form(3, STEADY).await;
-    let load = Load::start(&cluster, "members");
+    let load = Load::start_connected(&cluster, "members").await;
     let terms = cluster.terms().await;
     for node in cluster.numbers() {
         load.proceeds(ENOUGH_COMMANDS).await;

@@ -113,6 +113,7 @@ fn saved_state_is_loaded_only_once() {
     second.fails_to_start(&["--nodes", "1", "--load", file], "runs an external program");
     fs::remove_dir_all(second.data()).unwrap();
     second.start(&["--nodes", "1", "--load", file, "--", "sh", PROGRAM]);
+    second.refuses(&["upgrade", "--", "hs", PROGRAM], r#"cannot find the program "hs""#);
     second.control(&["upgrade", "--", "sh", PROGRAM]);
     assert_eq!(second.client(&["submit", "two"]), "2\n");
     let settings = fs::read_to_string(Path::new(&second.data()).join("cluster.json")).unwrap();

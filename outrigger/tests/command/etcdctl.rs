@@ -5,8 +5,7 @@ use crate::harness::command::{expect_outputs, is_installed};
 use crate::harness::ports::ETCD;
 use crate::harness::wait::wait_until;
 
-const CERTIFICATES: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../raft/src/network/http/test-data");
+const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../raft/src/api/http/test-data");
 
 /// Runs lines of bash, in which `e` is etcdctl with these flags.
 fn expect(cluster: &Cluster, flags: &str, cases: &[(&str, &str)]) {

@@ -72,6 +72,7 @@ fn state_is_saved_through_a_pipe_and_text_mode_is_named() {
         ("gzip <f >f.gz; outrigger raft snapshot inspect f.gz", "compressed. Unpack it"),
         (r"printf '%16s\xed\xda\x0c\xed%99s' >db; outrigger raft snapshot inspect db", "of etcd"),
         ("outrigger save f --data data", "cannot save to f: it exists"),
+        ("outrigger save no/f --data data", "cannot save to no/f: its directory does not exist"),
         ("outrigger save g --endpoints a:6004", "set OUTRIGGER_TOKEN"),
         ("outrigger --endpoints a:6004 save g", "write the command first"),
         ("outrigger stop 1 --data data; outrigger save g --data data", "no node answers"),

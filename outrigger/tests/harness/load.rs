@@ -109,6 +109,14 @@ impl Load {
         Self::start_with(name, |client| Caller::new(cluster.endpoints(), client))
     }
 
+    /// Starts when each node can forward a command: a new voter may not reach its leader yet.
+    pub(crate) async fn start_connected(cluster: &Cluster, name: &'static str) -> Self {
+        for node in cluster.numbers() {
+            Caller::with_session(vec![cluster.endpoint(node)]).await;
+        }
+        Self::start(cluster, name)
+    }
+
     /// Starts clients that use HTTP.
     pub(crate) fn start_http(cluster: &Cluster, name: &'static str) -> Self {
         let addresses: Vec<_> = cluster.numbers().map(|node| cluster.http(node)).collect();

@@ -9,6 +9,7 @@ use raft::network::peer_contract::{
     InstallReply, LeaveAnswer, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
 use raft::pipeline::digest_commits::{MachineCall, MachineEvent};
+use raft::pipeline::digest_entries::ExtraEvent;
 use raft::pipeline::digest_entries::{EntriesEvent, Greeting};
 
 use super::features::Feature;
@@ -297,8 +298,8 @@ pub enum RestoreStep {
 pub enum LinkEvent {
     /// An event for the second stage.
     Event(u64, MachineEvent),
-    /// The answer to a batch.
-    Applied(u64, Applied),
+    /// The answer to a batch, and the agenda in it.
+    Applied(u64, Applied, Option<ExtraEvent>),
     /// The connection is closed.
     Down(u64, String),
     /// The state machine rejected the attachment or the snapshot.

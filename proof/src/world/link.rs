@@ -11,11 +11,12 @@ use protocol::machine::{
 };
 use raft::consensus::{Index, LogId, Term};
 use raft::pipeline::digest_commits::{CommitsEvent, MachineCall, MachineEvent, MachineTask};
+use raft::pipeline::digest_entries::ExtraEvent;
 use raft::pipeline::machine_link::SnapshotPieces;
 use rand::RngExt;
 use state_machine::attachment::Attachment;
 use state_machine::host::ApplyAnswers;
-use state_machine::machine::{Comparable, MachineError};
+use state_machine::machine::{Comparable, Machine, MachineError};
 
 use super::World;
 use super::event::{Event, LinkEvent, MachineRequest, MachineWork, Part};
@@ -153,7 +154,10 @@ impl World {
                 raft.link.is_up |= matches!(event, MachineEvent::Attached { .. });
                 self.send_to_commits(slot, CommitsEvent::Machine(event));
             }
-            LinkEvent::Applied(attachment, applied) if attachment == current => {
+            LinkEvent::Applied(attachment, applied, agenda) if attachment == current => {
+                if let Some(agenda) = agenda.filter(|_| raft.link.is_up) {
+                    raft.entries.handle_extra(agenda);
+                }
                 self.on_applied(slot, applied);
             }
             LinkEvent::Down(attachment, reason) if attachment == current => {
@@ -348,8 +352,13 @@ impl World {
 
     fn answer_batches(&mut self, slot: usize, answers: ApplyAnswers<Ticket>) {
         for (ticket, answer) in answers {
+            // Every third slot stands for a released state machine, whose answers have no agenda.
+            let machine = self.slots[slot].machine.as_ref().filter(|_| slot % 3 != 2);
+            let agenda = machine.map(|it| it.host.machine()).and_then(|machine| {
+                Some(ExtraEvent::Agenda(Index(machine.applied().index), machine.agenda()?))
+            });
             let event = match answer {
-                Ok(applied) => LinkEvent::Applied(ticket.1, applied),
+                Ok(applied) => LinkEvent::Applied(ticket.1, applied, agenda),
                 Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
             };
             self.reply_from_machine(slot, ticket, event);

@@ -185,7 +185,7 @@ impl World {
             Event::Client(client, what) => self.client(client, what),
             Event::Start(slot, part) => self.start(slot, part),
             Event::Replace(slot, generation) if generation == self.slots[slot].generation => {
-                self.replace(slot);
+                self.replace_if_spared(slot);
             }
             Event::Replace(..) => {}
             Event::End(process) => self.end_raft_early(process.slot),

@@ -18,6 +18,18 @@ impl World {
         self.at(pause, Event::Replace(slot, generation));
     }
 
+    /// Another node may have started over since this disk was damaged. An operator leaves a disk that
+    /// still works in place, as long as the majority needs it.
+    pub fn replace_if_spared(&mut self, slot: usize) {
+        let here = &self.slots[slot];
+        let stays = |voter| voter != here.node && self.places.contains_key(&voter);
+        let members = self.invariants.committed.newest_membership();
+        if !here.needs_new_disk && members.is_some_and(|it| !it.is_quorum(stays)) {
+            return self.replace_later(slot, SECOND);
+        }
+        self.replace(slot);
+    }
+
     /// Replaces the disks of a machine with empty ones. It starts again as a new node.
     pub fn replace(&mut self, slot: usize) {
         self.coverage.count("replaced disks");

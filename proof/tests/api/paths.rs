@@ -4205,4 +4205,57 @@ use raft_client::command::LOCK_KEEPER as _;
 {fn f<Stub>()where Stub:tarpc::client::stub::Stub<Req=protocol::client::operator::OperatorServiceRequest,Resp=protocol::client::operator::OperatorServiceResponse>{let _:_=<protocol::client::operator::OperatorServiceClient<Stub>>::call(v::<&protocol::client::operator::OperatorServiceClient<Stub>>(),v::<tarpc::context::Context>(),v::<String>());}}
 {fn f<T>()where T:tarpc::Transport<tarpc::ClientMessage<protocol::client::operator::OperatorServiceRequest>,tarpc::Response<protocol::client::operator::OperatorServiceResponse>>{let _:tarpc::client::NewClient<protocol::client::operator::OperatorServiceClient,tarpc::client::RequestDispatch<protocol::client::operator::OperatorServiceRequest,protocol::client::operator::OperatorServiceResponse,T>>=<protocol::client::operator::OperatorServiceClient>::new::<T>(v::<tarpc::client::Config>(),v::<T>());}}
 {fn f<This:protocol::client::operator::OperatorService>(){let _:protocol::client::operator::ServeOperatorService<This>=<This as protocol::client::operator::OperatorService>::serve(v::<This>());}}
+use protocol::compat as _;
+use protocol::compat::Fault as _;
+use protocol::compat::MachineState as _;
+use protocol::compat::Resignation as _;
+use protocol::compat::Role as _;
+use protocol::compat::Seat as _;
+use raft_client::command::upload as _;
+{async fn f(a2:(impl std::ops::FnOnce(&mut tokio::process::Command))){let _:std::io::Result<()>=raft_client::command::upload(v::<std::fs::File>(),v::<&[std::ffi::OsString]>(),a2,v::<std::time::Duration>()).await;}}
+{fn f()where protocol::compat::Fault:Clone+Copy+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::compat::MachineState:Clone+Copy+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::compat::Resignation:Clone+Copy+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::compat::Role:Clone+Copy+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::compat::Seat:Clone+Copy+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f(){let _:bool=<protocol::client::MemberStatus>::is_alive(v::<&protocol::client::MemberStatus>());}}
+{fn f(){let _:bool=<protocol::client::NodeStatus>::is_leader(v::<&protocol::client::NodeStatus>());}}
+{fn f(){let _:bool=<protocol::compat::Fault>::is_in(v::<protocol::compat::Fault>(),v::<&str>());}}
+{fn f(){let _:bool=<protocol::compat::MachineState>::is_normal(v::<protocol::compat::MachineState>());}}
+{fn f(){let _:bool=<protocol::compat::MachineState>::runs(v::<protocol::compat::MachineState>());}}
+{fn f(){let _:protocol::compat::MachineState=<protocol::client::NodeStatus>::machine_state(v::<&protocol::client::NodeStatus>());}}
+{fn f(){let _:protocol::compat::MachineState=<protocol::compat::MachineState>::of(v::<&str>());}}
+{fn f(){let _:protocol::compat::Resignation=<protocol::compat::Resignation>::of(v::<&str>());}}
+{fn f(){let _:protocol::compat::Role=<protocol::compat::Role>::of(v::<&str>());}}
+{fn f(){let _:protocol::compat::Seat=<protocol::client::MemberStatus>::seat(v::<&protocol::client::MemberStatus>());}}
+{fn f(){let _=protocol::compat::Fault::BadSnapshot;}}
+{fn f(){let _=protocol::compat::Fault::CannotStart;}}
+{fn f(){let _=protocol::compat::Fault::Exited;}}
+{fn f(){let _=protocol::compat::Fault::NoCopy;}}
+{fn f(){let _=protocol::compat::Fault::Stuck;}}
+{fn f(){let _=protocol::compat::Fault::WrongMachine;}}
+{fn f(){let _=protocol::compat::MachineState::Attached;}}
+{fn f(){let _=protocol::compat::MachineState::Busy;}}
+{fn f(){let _=protocol::compat::MachineState::CannotStart;}}
+{fn f(){let _=protocol::compat::MachineState::Ended;}}
+{fn f(){let _=protocol::compat::MachineState::Exited;}}
+{fn f(){let _=protocol::compat::MachineState::Failed;}}
+{fn f(){let _=protocol::compat::MachineState::Panicked;}}
+{fn f(){let _=protocol::compat::MachineState::RestoringCluster;}}
+{fn f(){let _=protocol::compat::MachineState::RestoringSnapshot;}}
+{fn f(){let _=protocol::compat::MachineState::Starting;}}
+{fn f(){let _=protocol::compat::MachineState::Switching;}}
+{fn f(){let _=protocol::compat::MachineState::Waiting;}}
+{fn f(){let _=protocol::compat::Resignation::Disk;}}
+{fn f(){let _=protocol::compat::Resignation::NoQuorum;}}
+{fn f(){let _=protocol::compat::Resignation::Other;}}
+{fn f(){let _=protocol::compat::Resignation::Removed;}}
+{fn f(){let _=protocol::compat::Role::Leader;}}
+{fn f(){let _=protocol::compat::Role::Learner;}}
+{fn f(){let _=protocol::compat::Role::Other;}}
+{fn f(){let _=protocol::compat::Role::Refused;}}
+{fn f(){let _=protocol::compat::Seat::Learner;}}
+{fn f(){let _=protocol::compat::Seat::None;}}
+{fn f(){let _=protocol::compat::Seat::Outgoing;}}
+{fn f(){let _=protocol::compat::Seat::Voter;}}
 }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::compat::Worded;
+
 /// A schedule is overdue after this many of its intervals.
 const OVERDUE_INTERVALS: u64 = 2;
 
@@ -21,7 +23,7 @@ pub struct Backups {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupNote {
     /// What was saved where, or why not.
-    pub outcome: Result<String, String>,
+    pub outcome: Worded<String>,
     /// Sets [`Backups::every_s`]; 0 ends the schedule. `None` leaves it as it is.
     pub every_s: Option<u64>,
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::NodeStatus;
 use super::backups::BackupNote;
 use super::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
+use crate::compat::Worded;
 use crate::level::LevelStatus;
 use crate::machine::versions::ProgramStatus;
 use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io, Service};
@@ -37,18 +38,18 @@ pub trait MonitorService {
     async fn program() -> ProgramStatus;
     /// Lets all copies compute a checksum of their state at one entry. Returns when they have, or
     /// shortly before the deadline. Needs the right to write. The error is text for operators.
-    async fn compare() -> Result<Comparison, String>;
+    async fn compare() -> Worded<Comparison>;
     /// Returns what the leader says about effects. `None` if its state machine has no agenda.
     async fn effects_status() -> Option<EffectsStatus>;
     /// Only the leader answers. Changes need the rights of an operator. The error is text.
-    async fn effects(request: EffectsRequest) -> Result<EffectsAnswer, String>;
+    async fn effects(request: EffectsRequest) -> Worded<EffectsAnswer>;
     /// Returns a report in JSON. It is empty if the node is stopping.
     async fn report(topic: Topic) -> Bytes;
     /// Returns a piece of the file of the snapshot that ends at this index; none after its end. Needs
     /// the rights of an operator. The error is text.
-    async fn read_snapshot(index: u64, offset: u64) -> Result<Bytes, String>;
+    async fn read_snapshot(index: u64, offset: u64) -> Worded<Bytes>;
     /// Tells how a backup has ended. Needs the rights of an operator. The error is text.
-    async fn note_backup(note: BackupNote) -> Result<(), String>;
+    async fn note_backup(note: BackupNote) -> Worded<()>;
 }
 
 /// What [`MonitorService::report`] returns.

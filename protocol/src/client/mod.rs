@@ -37,9 +37,10 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::compat::Worded;
 use crate::token::Denied;
 use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io, Service};
-use introduction::{Introduction, MEMBER_NOT_USED};
+use introduction::Introduction;
 use operation::{Operate, OperationError, OperationOutcome};
 
 /// Longest command or query in bytes, without its header.
@@ -67,7 +68,7 @@ pub trait ClientService {
     async fn operate(request: Operate) -> Result<OperationOutcome, OperationError>;
     /// Returns the log filter of this process. `filter` sets a new one first, until the process
     /// restarts or gets SIGHUP. If the new filter is invalid, nothing is changed.
-    async fn log_filter(filter: Option<String>) -> Result<LogFilter, String>;
+    async fn log_filter(filter: Option<String>) -> Worded<LogFilter>;
     /// Renews or closes a session. Costs one log entry. Closing a closed session is no error.
     async fn change_session(request: ChangeSession) -> Result<(), SubmitError>;
     /// Returns committed entries from the log of this node. Waits until there is one, or until
@@ -78,7 +79,7 @@ pub trait ClientService {
     async fn join() -> Result<JoinResponse, Denied>;
     /// Replaces the content of the node's key file. Needs the role
     /// [`Role::Join`](crate::token::Role::Join).
-    async fn set_keys(keys: String) -> Result<(), String>;
+    async fn set_keys(keys: String) -> Worded<()>;
     /// Introduces this node to another node, so that they can form a cluster. `caller` is the raft
     /// address of the other node. With `raft --peers`, this node sends the same request to
     /// `caller`. Needs the role [`Role::Join`](crate::token::Role::Join).
@@ -286,36 +287,8 @@ pub enum SubmitError {
     Denied(#[from] Denied),
 }
 
-const SEQUENCE_REUSED: &str = "was used for another command. This is a bug of the client: use a new \
-    number for each command, and a new session in each process, also after a fork. If this was \
-    meant as a retry, keep the number, and repeat the first attempt byte for byte";
-
 /// Begins the reason of [`SubmitError::no_room`].
 pub const NO_ROOM: &str = "no room for writes: ";
-
-impl SubmitError {
-    /// Refuses a command for a quota or a full disk. An earlier attempt may have been applied. This is
-    /// no variant, because released clients could not decode it.
-    pub fn no_room(reason: &str) -> Self {
-        Self::Refused { reason: format!("{NO_ROOM}{reason}") }
-    }
-
-    /// Whether this is [`SubmitError::no_room`].
-    pub fn is_no_room(&self) -> bool {
-        matches!(self, Self::Refused { reason } if reason.starts_with(NO_ROOM))
-    }
-
-    /// Refuses a command whose number the session has used for another one. This is no variant,
-    /// because released clients could not decode it.
-    pub fn sequence_reused(sequence: u64) -> Self {
-        Self::Refused { reason: format!("sequence {sequence} {SEQUENCE_REUSED}") }
-    }
-
-    /// Whether this is [`SubmitError::sequence_reused`].
-    pub fn is_sequence_reused(&self) -> bool {
-        matches!(self, Self::Refused { reason } if reason.ends_with(SEQUENCE_REUSED))
-    }
-}
 
 /// A read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -566,11 +539,6 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Whether the node knows where its peers are: by gossip, or from a peers file.
-    pub fn finds_peers(&self) -> bool {
-        self.member == "connected" || self.member == MEMBER_NOT_USED
-    }
-
     /// Converts to JSON, with ids in hexadecimal.
     pub fn to_json(&self) -> serde_json::Value {
         let mut value = serde_json::json!(self);

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::backups::BackupNote;
+use crate::compat::Worded;
 use crate::wire::{
     self, ConnectError, Credentials, Endpoint, Hello, HelloError, HelloRefusal, Service,
 };
@@ -21,7 +22,7 @@ pub const VERSION: u8 = 2;
 #[tarpc::service]
 pub trait OperatorService {
     /// Takes a [`Request`] and returns its answer, both in JSON. The error is text for operators.
-    async fn call(request: String) -> Result<String, String>;
+    async fn call(request: String) -> Worded<String>;
 }
 
 /// A call. All except `Describe` need the rights of an operator.

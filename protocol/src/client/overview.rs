@@ -208,7 +208,7 @@ impl Overview {
         self.commands.sort_by_key(|row| std::cmp::Reverse((row.at_ms, row.index)));
         let mut counts = [0, 0];
         self.commands.retain(|row| {
-            let count = &mut counts[usize::from(row.outcome == "applied")];
+            let count = &mut counts[usize::from(row.is_applied())];
             *count += 1;
             *count <= MAX_ROWS
         });

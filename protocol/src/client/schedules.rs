@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::backups::{BackupNote, Backups};
+use crate::compat::Worded;
 use crate::kv::purpose;
 
 /// Most schedules that a node remembers.
@@ -52,7 +53,7 @@ impl Schedules {
     ///
     /// # Errors
     /// There are too many schedules.
-    pub fn note(&mut self, name: &str, note: BackupNote, now_ms: u64) -> Result<(), String> {
+    pub fn note(&mut self, name: &str, note: BackupNote, now_ms: u64) -> Worded<()> {
         let name = safe_name(name);
         if !self.0.contains_key(&name) {
             if self.0.len() >= MAX_SCHEDULES {

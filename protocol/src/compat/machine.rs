@@ -1,7 +1,9 @@
 //! What the status of a state machine means.
 
 use crate::client::NodeStatus;
-use crate::machine::failure::{BUSY, ENDED, PANICKED, STARTING, SWITCHING};
+use crate::machine::failure::{
+    BUSY, ENDED, PANICKED, PANICKED_AT_COMMAND, RAISED, RESTARTS, STARTING, SWITCHING,
+};
 
 /// What a state machine does, as its node says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +52,7 @@ impl MachineState {
             (PANICKED, Self::Panicked),
         ];
         match status {
-            "attached" => Self::Attached,
+            ATTACHED => Self::Attached,
             "" => Self::Waiting,
             STARTING => Self::Starting,
             ENDED => Self::Ended,
@@ -59,6 +61,11 @@ impl MachineState {
                 found.map_or(Self::Failed, |(_, state)| *state)
             }
         }
+    }
+
+    /// Whether a status is that of [`Self::Attached`]. Quicker than [`Self::of`].
+    pub fn is_attached(status: &str) -> bool {
+        status == ATTACHED
     }
 
     /// Whether it gets commands, even if it is slow.
@@ -83,6 +90,7 @@ impl NodeStatus {
     }
 }
 
+const ATTACHED: &str = "attached";
 const EXITED: &str = "the program ended (";
 const CANNOT_START: &str = "cannot start";
 
@@ -102,6 +110,8 @@ pub enum Fault {
     WrongMachine,
     /// The node lacks the version for its next entry.
     NoCopy,
+    /// The program has failed while it applied entries.
+    AtEntries,
 }
 
 impl Fault {
@@ -114,6 +124,30 @@ impl Fault {
             Self::BadSnapshot => "invalid snapshot",
             Self::WrongMachine => "but this node runs",
             Self::NoCopy => "this node has no copy of it",
+            Self::AtEntries => {
+                return text.contains(" (at entry ") || text.contains(" (at entries ");
+            }
         })
     }
+}
+
+/// Returns the error, if a failure blames a command, and not the machine on which the program runs.
+pub fn blamed_error(failure: &str) -> Option<&str> {
+    let is_blamed = failure.starts_with(RAISED) || failure.starts_with(PANICKED_AT_COMMAND);
+    is_blamed.then(|| failure.trim_end_matches(RESTARTS))
+}
+
+/// Whether a line of a program probably names an error.
+pub fn is_error_line(line: &str) -> bool {
+    line.contains("rror") || line.contains("panic")
+}
+
+/// Whether a line of a program names the place of a panic. Rust prints the message below it.
+pub fn is_place_of_panic(line: &str) -> bool {
+    line.contains("panicked at") && line.ends_with(':')
+}
+
+/// Whether a failed operation of a storage is a sync. State machines of users name their own.
+pub fn is_sync(doing: &str) -> bool {
+    doing.starts_with("sync")
 }

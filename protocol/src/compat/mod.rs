@@ -1,10 +1,19 @@
-//! Turns the texts of released messages into types.
+//! Turns the texts and the reused fields of released messages into types.
 //!
 //! Released programs say their state in words, and read ours, so the words cannot change:
 //! `proof/tests/messages/sentences.txt` records them. Decide by the types of this module.
 
+mod capabilities;
 mod machine;
 mod node;
+mod refusals;
+mod requests;
+mod words;
 
-pub use machine::{Fault, MachineState};
-pub use node::{Resignation, Role, Seat};
+pub use capabilities::Capabilities;
+pub use machine::{Fault, MachineState, blamed_error, is_error_line, is_place_of_panic, is_sync};
+pub use node::{MEMBER_CONNECTED, Resignation, Role, Seat, finds_peers};
+pub use requests::MachineRequest;
+pub use words::{ProgramLine, UnsupportedType, VersionRefusal, advice_for_executable, log_message};
+
+pub use crate::worded::Worded;

@@ -1,5 +1,6 @@
 //! What the words for the roles of nodes mean.
 
+use crate::client::introduction::MEMBER_NOT_USED;
 use crate::client::{MemberStatus, NodeStatus};
 
 /// What a node does in Raft, as it says itself.
@@ -33,6 +34,19 @@ impl NodeStatus {
     pub fn is_leader(&self) -> bool {
         Role::of(&self.role) == Role::Leader
     }
+
+    /// Whether the node knows where its peers are: by gossip, or from a peers file.
+    pub fn finds_peers(&self) -> bool {
+        finds_peers(&self.member)
+    }
+}
+
+/// [`NodeStatus::member`] while the member daemon answers.
+pub const MEMBER_CONNECTED: &str = "connected";
+
+/// Reads [`NodeStatus::member`], like [`NodeStatus::finds_peers`].
+pub fn finds_peers(member: &str) -> bool {
+    [MEMBER_CONNECTED, MEMBER_NOT_USED].contains(&member)
 }
 
 /// The place of a node in the configuration.

@@ -3,13 +3,12 @@
 //! The JSON is that of etcd's gateway: 64-bit integers are strings, bytes are base64, enums are
 //! names, and fields with their default value are omitted.
 
-use std::fmt::Display;
-use std::str::FromStr;
-
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use bytes::Bytes;
 use serde_json::{Map, Value};
+
+use crate::worded::Worded;
 
 /// A message, or one of its fields, as JSON. `names` are those of an enum, by number.
 pub trait Json: Default + PartialEq {
@@ -20,7 +19,7 @@ pub trait Json: Default + PartialEq {
     ///
     /// # Errors
     /// Names the field, and what it must be.
-    fn from_json(value: Value, names: &[&str]) -> Result<Self, String>;
+    fn from_json(value: Value, names: &[&str]) -> Worded<Self>;
 }
 
 /// A field is: its number, its name, `as` another name in JSON, its type, its type for prost, and
@@ -49,7 +48,7 @@ macro_rules! messages {
                 members.into()
             }
 
-            fn from_json(value: serde_json::Value, _: &[&str]) -> Result<Self, String> {
+            fn from_json(value: serde_json::Value, _: &[&str]) -> $crate::worded::Worded<Self> {
                 let serde_json::Value::Object(mut members) = value else {
                     return Err("must be an object".to_owned());
                 };
@@ -96,7 +95,7 @@ pub(super) fn take<T: Json>(
     members: &mut Map<String, Value>,
     name: &str,
     names: &[&str],
-) -> Result<T, String> {
+) -> Worded<T> {
     fn letters(name: &str) -> impl Iterator<Item = u8> {
         name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
     }
@@ -107,40 +106,23 @@ pub(super) fn take<T: Json>(
     }
 }
 
-fn integer<T: FromStr + Display>(value: &Value, range: &[T; 2]) -> Result<T, String> {
-    let parsed = value.as_str().map_or_else(|| value.to_string().parse(), str::parse);
-    parsed.map_err(|_other| format!("must be an integer from {} to {}", range[0], range[1]))
+/// Each type with its form in JSON. Both forms are read.
+macro_rules! integers {
+    ($($type:ty => $to_json:expr),*) => {$(
+        impl Json for $type {
+            fn to_json(&self, _: &[&str]) -> Value {
+                $to_json(self).into()
+            }
+
+            fn from_json(value: Value, _: &[&str]) -> Worded<Self> {
+                let parsed = value.as_str().map_or_else(|| value.to_string().parse(), str::parse);
+                parsed.map_err(|_other| format!("must be an integer from {} to {}", Self::MIN, Self::MAX))
+            }
+        }
+    )*};
 }
 
-impl Json for i64 {
-    fn to_json(&self, _: &[&str]) -> Value {
-        self.to_string().into()
-    }
-
-    fn from_json(value: Value, _: &[&str]) -> Result<Self, String> {
-        integer(&value, &[Self::MIN, Self::MAX])
-    }
-}
-
-impl Json for u64 {
-    fn to_json(&self, _: &[&str]) -> Value {
-        self.to_string().into()
-    }
-
-    fn from_json(value: Value, _: &[&str]) -> Result<Self, String> {
-        integer(&value, &[Self::MIN, Self::MAX])
-    }
-}
-
-impl Json for u32 {
-    fn to_json(&self, _: &[&str]) -> Value {
-        (*self).into()
-    }
-
-    fn from_json(value: Value, _: &[&str]) -> Result<Self, String> {
-        integer(&value, &[Self::MIN, Self::MAX])
-    }
-}
+integers!(i64 => i64::to_string, u64 => u64::to_string, u32 => u32::clone);
 
 /// An enum.
 impl Json for i32 {
@@ -149,7 +131,7 @@ impl Json for i32 {
         name.map_or_else(|| (*self).into(), |name| (*name).into())
     }
 
-    fn from_json(value: Value, names: &[&str]) -> Result<Self, String> {
+    fn from_json(value: Value, names: &[&str]) -> Worded<Self> {
         let found = (0..).zip(names).find(|(number, name)| value == **name || value == *number);
         found
             .map(|(number, _)| number)
@@ -162,7 +144,7 @@ impl Json for bool {
         (*self).into()
     }
 
-    fn from_json(value: Value, _: &[&str]) -> Result<Self, String> {
+    fn from_json(value: Value, _: &[&str]) -> Worded<Self> {
         value.as_bool().ok_or_else(|| "must be true or false".to_owned())
     }
 }
@@ -172,7 +154,7 @@ impl Json for String {
         self.as_str().into()
     }
 
-    fn from_json(value: Value, _: &[&str]) -> Result<Self, String> {
+    fn from_json(value: Value, _: &[&str]) -> Worded<Self> {
         if let Value::String(text) = value { Ok(text) } else { Err("must be a string".to_owned()) }
     }
 }
@@ -182,7 +164,7 @@ impl Json for Bytes {
         BASE64_STANDARD.encode(self).into()
     }
 
-    fn from_json(value: Value, names: &[&str]) -> Result<Self, String> {
+    fn from_json(value: Value, names: &[&str]) -> Worded<Self> {
         // The command `base64` breaks its lines.
         let text = String::from_json(value, names)?.replace(['\r', '\n'], "");
         let decoded = BASE64_STANDARD.decode(&text).or_else(|_padding| {
@@ -198,7 +180,7 @@ impl<T: Json> Json for Option<T> {
         self.as_ref().map_or(Value::Null, |it| it.to_json(names))
     }
 
-    fn from_json(value: Value, names: &[&str]) -> Result<Self, String> {
+    fn from_json(value: Value, names: &[&str]) -> Worded<Self> {
         T::from_json(value, names).map(Some)
     }
 }
@@ -208,7 +190,7 @@ impl<T: Json> Json for Box<T> {
         T::to_json(self, names)
     }
 
-    fn from_json(value: Value, names: &[&str]) -> Result<Self, String> {
+    fn from_json(value: Value, names: &[&str]) -> Worded<Self> {
         T::from_json(value, names).map(Box::new)
     }
 }
@@ -218,7 +200,7 @@ impl<T: Json> Json for Vec<T> {
         self.iter().map(|item| item.to_json(names)).collect()
     }
 
-    fn from_json(value: Value, names: &[&str]) -> Result<Self, String> {
+    fn from_json(value: Value, names: &[&str]) -> Worded<Self> {
         let Value::Array(items) = value else { return Err("must be a list".to_owned()) };
         items.into_iter().map(|item| T::from_json(item, names)).collect()
     }

@@ -8,6 +8,7 @@ use super::answer::{MalformedAnswer, decode_value};
 use super::list::{KeyValue, List};
 use super::table::{Command, Reply, Slot, VERBS};
 use crate::hex::{from_hex, to_hex};
+use crate::worded::Worded;
 
 /// Adds `bytes` as the field `name`, or `name_hex` if they are not UTF-8. None becomes `null`.
 pub fn with_bytes(mut object: Value, name: &str, bytes: Option<&[u8]>) -> Value {
@@ -25,7 +26,7 @@ pub fn with_bytes(mut object: Value, name: &str, bytes: Option<&[u8]>) -> Value 
 ///
 /// # Errors
 /// Names the invalid field.
-pub fn take_bytes(object: &mut Map<String, Value>, name: &str) -> Result<Option<Bytes>, String> {
+pub fn take_bytes(object: &mut Map<String, Value>, name: &str) -> Worded<Option<Bytes>> {
     let name_hex = format!("{name}_hex");
     match (object.remove(name), object.remove(&name_hex)) {
         (None, None) => Ok(None),
@@ -43,7 +44,7 @@ pub fn take_bytes(object: &mut Map<String, Value>, name: &str) -> Result<Option<
 ///
 /// # Errors
 /// Names the invalid member.
-pub fn operation(document: Value) -> Result<Command, String> {
+pub fn operation(document: Value) -> Worded<Command> {
     let Value::Object(mut members) = document else {
         return Err("must be an object, such as {\"op\": \"incr\", \"key\": \"n\"}".to_owned());
     };
@@ -81,7 +82,7 @@ pub fn operation(document: Value) -> Result<Command, String> {
     }
 }
 
-fn required(members: &mut Map<String, Value>, name: &str) -> Result<Bytes, String> {
+fn required(members: &mut Map<String, Value>, name: &str) -> Worded<Bytes> {
     take_bytes(members, name)?.ok_or_else(|| format!("{name} is missing"))
 }
 

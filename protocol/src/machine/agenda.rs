@@ -1,17 +1,17 @@
 //! The *agenda* of a state machine: when it wants to be woken, and the effects that wait in it.
 //!
-//! The agenda is part of the replicated state. The leader's `raft` reads it with a [`Review`], and
-//! answers it with [`Event`]s in the log. Only a state machine that [announces](is_announced) an
-//! agenda gets either.
+//! The agenda is part of the replicated state. The leader's `raft` gets it with the answer to each
+//! batch, or with a [`Review`], and answers it with [`Event`]s in the log. Only a state machine that
+//! [announces](is_announced) an agenda gets reviews and events.
 //!
-//! Released programs implement [`StateMachineService`](super::StateMachineService), so it cannot
-//! get new calls. A [`Call`] travels as a query with boot 0, which no `raft` has.
+//! A [`Call`] travels as a query with boot 0, which no `raft` has.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{CommandResult, Query};
+use crate::compat::Worded;
 use crate::level::Level;
 
 /// The cluster writes events from this level on.
@@ -119,7 +119,7 @@ pub struct Event {
 
 impl Event {
     /// The effect with this id has ended.
-    pub fn outcome(id: &str, outcome: Result<String, String>) -> Self {
+    pub fn outcome(id: &str, outcome: Worded<String>) -> Self {
         let (result, error) = outcome.map_or_else(|it| (None, Some(it)), |it| (Some(it), None));
         Self { effect: Some(id.to_owned()), result, error, back_ms: None }
     }
@@ -135,7 +135,7 @@ impl Event {
     }
 }
 
-/// A call for a state machine with an agenda. New calls go at the end.
+/// A call for a state machine with an agenda.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Call {
     /// A query, with the cluster's time in milliseconds.

@@ -27,7 +27,7 @@ const MAX_TEXT_CHARS: usize = 300;
 
 /// Whether a status blames a command, and not the machine on which the program runs.
 pub fn blames_command(status: &str) -> bool {
-    status.starts_with(RAISED) || status.starts_with(PANICKED_AT_COMMAND)
+    crate::compat::blamed_error(status).is_some()
 }
 
 /// Returns the beginning of a program's text, as one line.
@@ -53,5 +53,5 @@ pub fn at_entries(reason: &dyn Display, entries: Option<&RangeInclusive<u64>>) -
 
 /// Whether a status contains entries from [`at_entries`].
 pub fn is_at_entries(status: &str) -> bool {
-    status.contains(" (at entry ") || status.contains(" (at entries ")
+    crate::compat::Fault::AtEntries.is_in(status)
 }

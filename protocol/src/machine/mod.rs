@@ -4,8 +4,8 @@
 //! [`attach`](StateMachineService::attach). The process with the highest boot counter wins; older
 //! ones are fenced ([`AccessError::Fenced`]).
 //!
-//! Messages are encoded with postcard, which is not self-describing. New variants are only added at
-//! the end, and a released struct never changes. Every change increases [`CONTRACT_VERSION`].
+//! These messages are encoded with postcard, which is not self-describing, so they never change.
+//! New ones are in the module `calls`, which says how to add one.
 //!
 //! Hello and frames: [`crate::wire`]. A state machine in Rust implements the trait `Machine` of the
 //! crate `state-machine` instead.
@@ -13,6 +13,8 @@
 //! Indexes and terms refer to the Raft log; 0 means "none yet".
 
 pub mod agenda;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod calls;
 pub mod entries;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod failure;

@@ -3,7 +3,6 @@
 //! Like a [`Call`](super::agenda::Call) of the agenda, it travels as a query with boot 0.
 
 use bytes::Bytes;
-use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 use super::{CommandResult, Query};
@@ -61,8 +60,5 @@ impl Answers {
 }
 
 fn encode(message: &impl Serialize) -> Bytes {
-    // A buffer that grows would copy the answers again.
-    let bytes = postcard::serialize_with_flavor(message, Size::default());
-    let encoded = bytes.and_then(|bytes| postcard::to_io(message, Vec::with_capacity(bytes)));
-    encoded.expect("memory can be written").into()
+    crate::wire::encode(message).expect("memory can be written")
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::compat::Worded;
 use crate::wire::{self, ConnectError, Connection, Endpoint, Hello, Io, ServeError, Service};
 
 /// While `--load` applies the commands of another node, a link to its directory has this name in
@@ -55,10 +56,10 @@ pub trait VersionService {
 
     /// Keeps a copy of the program's files as they are now, and returns their version. Starts the
     /// program beside the running one, if it must be asked for its modules.
-    async fn keep() -> Result<Version, String>;
+    async fn keep() -> Worded<Version>;
 
     /// Asks the cluster to switch to a version that this node has. See [`Offer`].
-    async fn offer(version: Version, recompute: bool) -> Result<Offer, String>;
+    async fn offer(version: Version, recompute: bool) -> Worded<Offer>;
 
     /// Whether a file of the program has changed since the last copy, or the last attempt at one.
     async fn has_changed() -> bool;
@@ -66,7 +67,7 @@ pub trait VersionService {
     /// Serves a version with an empty directory, beside the running program. Returns a socket for
     /// [`connect`](super::connect), relative to the directory of this one. The trial ends with this
     /// connection, which can have one.
-    async fn open_trial(version: Version) -> Result<PathBuf, String>;
+    async fn open_trial(version: Version) -> Worded<PathBuf>;
 }
 
 /// The version that a node wants the cluster to run.

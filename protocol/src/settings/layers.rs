@@ -16,6 +16,7 @@ use clap::{Arg, ArgMatches, Command};
 
 use super::file::File;
 use super::{DaemonSettings, Preset, Retired, SettingError, Source, Sources, environment};
+use crate::compat::Worded;
 
 /// Variable with the file of `outrigger node --config`, for the processes of the node. Each takes
 /// the keys that it knows. `outrigger node` has checked the others.
@@ -40,7 +41,7 @@ pub struct Loaded<S: DaemonSettings> {
 /// type of the field, for example `within::<u32>(1..=9)`.
 pub fn within<T>(
     range: RangeInclusive<T>,
-) -> impl Fn(&str) -> Result<T, String> + Clone + Send + Sync + 'static
+) -> impl Fn(&str) -> Worded<T> + Clone + Send + Sync + 'static
 where
     T: FromStr + PartialOrd + Display + Clone + Send + Sync + 'static,
 {

@@ -6,13 +6,14 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use clap::ValueEnum;
 use serde::Serialize;
 use tracing::{Level, Metadata, Subscriber};
-use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::filter::{ParseError, filter_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
 use super::recent_lines::RecentLines;
 use super::{Common, log_file};
+use crate::compat::Worded;
 
 /// Default log filter. The storage engine logs warnings only. Lines of tarpc are hidden: they name
 /// neither the call nor the peer, and our code logs each error.
@@ -29,6 +30,19 @@ struct Installed {
     handle: reload::Handle<EnvFilter, Registry>,
     /// The text as given. `EnvFilter` would print its parts in another order.
     text: Mutex<String>,
+}
+
+/// Why a text is no filter.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BadFilter {
+    #[error("has {0} bytes, more than the limit of {MAX_FILTER_BYTES}")]
+    TooLong(usize),
+    #[error("is empty; write a level: {}", LEVELS.join(", "))]
+    Empty,
+    #[error("{0:?} is not a level ({levels}); for a module, write {0}=trace", levels = LEVELS.join(", "))]
+    NoLevel(String),
+    #[error(transparent)]
+    Syntax(#[from] ParseError),
 }
 
 /// Format of a log line.
@@ -78,7 +92,7 @@ fn has_no_client_data(line: &Metadata<'_>) -> bool {
 ///
 /// # Errors
 /// The log of this process was not set up, for example in a test.
-pub fn filter() -> Result<String, String> {
+pub fn filter() -> Worded<String> {
     let installed = INSTALLED.get().ok_or("this process has no log")?;
     Ok(installed.text.lock().unwrap_or_else(PoisonError::into_inner).clone())
 }
@@ -87,8 +101,8 @@ pub fn filter() -> Result<String, String> {
 ///
 /// # Errors
 /// The filter is invalid. Nothing is changed.
-pub fn set_filter(text: &str) -> Result<String, String> {
-    let wanted = parse(text)?;
+pub fn set_filter(text: &str) -> Worded<String> {
+    let wanted = parse(text).map_err(|error| error.to_string())?;
     let installed = INSTALLED.get().ok_or("this process has no log")?;
     let mut known = installed.text.lock().unwrap_or_else(PoisonError::into_inner);
     installed.handle.reload(wanted).map_err(|error| error.to_string())?;
@@ -100,30 +114,29 @@ pub fn set_filter(text: &str) -> Result<String, String> {
 ///
 /// # Errors
 /// The filter is invalid.
-pub(super) fn checked(text: &str) -> Result<String, String> {
+pub(super) fn checked(text: &str) -> Result<String, BadFilter> {
     parse(text).map(|_filter| text.to_owned())
 }
 
-fn parse(text: &str) -> Result<EnvFilter, String> {
+fn parse(text: &str) -> Result<EnvFilter, BadFilter> {
     if text.len() > MAX_FILTER_BYTES {
-        return Err(format!("has {} bytes, more than the limit of {MAX_FILTER_BYTES}", text.len()));
+        return Err(BadFilter::TooLong(text.len()));
     }
     if text.trim().is_empty() {
-        return Err(format!("is empty; write a level: {}", LEVELS.join(", ")));
+        return Err(BadFilter::Empty);
     }
     // `EnvFilter` treats an unknown level as a module name. Then "inof" would log nothing.
-    for word in text.split(',').map(str::trim).filter(|word| !word.contains(['=', '['])) {
-        if !LEVELS.contains(&word.to_ascii_lowercase().as_str()) {
-            let levels = LEVELS.join(", ");
-            return Err(format!(
-                "{word:?} is not a level ({levels}); for a module, write {word}=trace"
-            ));
-        }
+    let mut levels = text.split(',').map(str::trim).filter(|word| !word.contains(['=', '[']));
+    if let Some(word) = levels.find(|word| !LEVELS.contains(&&*word.to_ascii_lowercase())) {
+        return Err(BadFilter::NoLevel(word.to_owned()));
     }
     // tarpc logs each call. Only `trace`, or a later part with its name, switches it on.
     let is_everything = text.split(',').any(|part| part.trim().eq_ignore_ascii_case("trace"));
     let quiet = if is_everything { "" } else { "tarpc=off," };
-    EnvFilter::try_new(format!("{quiet}{}", with_level(text))).map_err(|error| error.to_string())
+    // Released filters name one module where there are two now.
+    let [api, peer] =
+        ["raft::api", "raft::peer"].map(|it| with_level(text).replace("raft::network", it));
+    Ok(EnvFilter::try_new(format!("{quiet}{api},{peer}"))?)
 }
 
 /// Adds the default to a filter that only names modules. It would switch all other modules off.
@@ -145,7 +158,17 @@ mod tests {
         let filtered = Registry::default().with(EnvFilter::new(DEFAULT_FILTER));
         tracing::subscriber::with_default(filtered, || {
             assert!(!tracing::enabled!(target: TARPC, Level::ERROR));
-            assert!(tracing::enabled!(target: "raft::network::peers", Level::INFO));
+            assert!(tracing::enabled!(target: "raft::peer::peers", Level::INFO));
+        });
+    }
+
+    #[test]
+    fn filter_with_the_released_name_of_a_module_still_selects_it() {
+        let filtered = Registry::default().with(parse("warn,raft::network=debug").unwrap());
+        tracing::subscriber::with_default(filtered, || {
+            assert!(tracing::enabled!(target: "raft::peer::peers", Level::DEBUG));
+            assert!(tracing::enabled!(target: "raft::api::http", Level::DEBUG));
+            assert!(!tracing::enabled!(target: "raft::wal", Level::INFO));
         });
     }
 
@@ -172,7 +195,7 @@ mod tests {
             ("raft=loud", "expected one of"),
             (&"x=info,".repeat(200), "more than the limit"),
         ] {
-            let error = checked(text).unwrap_err();
+            let error = checked(text).unwrap_err().to_string();
             assert!(error.contains(reason), "{text}: {error}");
         }
     }

@@ -30,37 +30,35 @@ async fn follow<S: DaemonSettings + 'static>(
     running: Table,
 ) {
     while hangups.recv().await.is_some() {
-        let arguments = arguments.clone();
-        // A slow file system must not block the process.
-        let read = task::spawn_blocking(move || reread::<S>(arguments)).await;
-        match read.unwrap_or_else(|panic| Err(panic.to_string())) {
-            Ok((filter, table)) => {
-                report(&filter);
-                warn_of_changes(&running, &table);
-            }
-            Err(error) => error!(%error, "SIGHUP: log filter not changed"),
+        if let Err(error) = reload::<S>(arguments.clone(), &running).await {
+            error!(%error, "SIGHUP: log filter not changed");
         }
     }
 }
 
-/// Returns the log filter with its source, and all settings.
-fn reread<S: DaemonSettings>(
+async fn reload<S: DaemonSettings + 'static>(
     arguments: Vec<OsString>,
-) -> Result<((String, String), Table), String> {
-    if let Err(error) = log_file::reopen() {
-        error!(%error, "SIGHUP: cannot open the log file again; the log continues in this one");
-    }
-    let loaded = load::<S>(arguments).map_err(|error| error.to_string())?;
-    let table = loaded.table().map_err(|error| error.to_string())?;
-    let source = loaded.sources.of("log").to_string();
-    Ok(((loaded.settings.common().log.clone(), source), table))
-}
-
-fn report((filter, source): &(String, String)) {
-    match log::set_filter(filter) {
+    running: &Table,
+) -> io::Result<()> {
+    // A slow file system must not block the process.
+    let read = task::spawn_blocking(move || reread::<S>(arguments)).await;
+    let (filter, source, table) = read.map_err(io::Error::other)??;
+    match log::set_filter(&filter) {
         Ok(in_force) => info!(filter = in_force, source, "SIGHUP: log filter set"),
         Err(error) => error!(%error, "SIGHUP: log filter not changed"),
     }
+    warn_of_changes(running, &table);
+    Ok(())
+}
+
+/// Returns the log filter, its source, and all settings.
+fn reread<S: DaemonSettings>(arguments: Vec<OsString>) -> io::Result<(String, String, Table)> {
+    if let Err(error) = log_file::reopen() {
+        error!(%error, "SIGHUP: cannot open the log file again; the log continues in this one");
+    }
+    let loaded = load::<S>(arguments).map_err(io::Error::other)?;
+    let table = loaded.table().map_err(io::Error::other)?;
+    Ok((loaded.settings.common().log.clone(), loaded.sources.of("log").to_string(), table))
 }
 
 /// The log filter is the only setting that can change at runtime.

@@ -41,6 +41,12 @@ pub(crate) fn malformed(what: impl Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, MalformedMessage(what.to_string()))
 }
 
+/// Allocates once: a buffer that grows would copy a large batch twice.
+pub(crate) fn encode(item: &impl Serialize) -> postcard::Result<Bytes> {
+    let bytes = postcard::serialize_with_flavor(item, Size::default())?;
+    postcard::to_io(item, Vec::with_capacity(bytes)).map(Bytes::from)
+}
+
 /// Ignores bytes after the message: they are fields of a newer release.
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     // tarpc adds the peer's deadline to the clock while decoding, and panics if that overflows.
@@ -82,10 +88,7 @@ impl<T: Serialize> Serializer<T> for Codec {
     type Error = io::Error;
 
     fn serialize(self: Pin<&mut Self>, item: &T) -> io::Result<Bytes> {
-        // A buffer that grows would copy a large batch twice.
-        let bytes = postcard::serialize_with_flavor(item, Size::default());
-        let encoded = bytes.and_then(|bytes| postcard::to_io(item, Vec::with_capacity(bytes)));
-        encoded.map(Bytes::from).map_err(io::Error::other)
+        encode(item).map_err(io::Error::other)
     }
 }
 

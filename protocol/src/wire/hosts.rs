@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::net::lookup_host;
 use super::{ConnectError, Endpoint};
-use crate::shortage;
+use crate::{shortage, text_file};
 
 const FILE: &str = "hosts";
 const MAX_NAMES: usize = 256;
@@ -130,8 +130,7 @@ impl Hosts {
     fn save(&self) {
         let file = lock(&self.file);
         let text: String = lock(&self.state).known.iter().map(Known::line).collect();
-        let new = file.with_extension("new");
-        if let Err(error) = fs::write(&new, text).and_then(|()| fs::rename(&new, &*file)) {
+        if let Err(error) = text_file::replace(&file, &text) {
             tracing::debug!(%error, path = %file.display(), "cannot remember addresses");
             lock(&self.state).is_unsaved = true;
         }

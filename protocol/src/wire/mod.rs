@@ -22,6 +22,7 @@
 //!   [`or_default`]. Any other field needs a new call or variant. So do all fields for clients and
 //!   state machines: their released programs reject extra bytes.
 //! - **A new call of the command line** is a variant of [`Request`](crate::client::operator::Request).
+//! - **A new call to a state machine**: see [`calls`](crate::machine::calls).
 //! - The lowest version rises only when the previous release has a higher one, too.
 
 mod codec;
@@ -37,7 +38,7 @@ pub use codec::{
     Codec, MAX_DEADLINE, MAX_FRAME_BYTES, MAX_REQUESTS_PER_CONNECTION, MalformedMessage, Transport,
     client_transport, closed_by_peer, or_default, serve_connection,
 };
-pub(crate) use codec::{framing, malformed};
+pub(crate) use codec::{encode, framing, malformed};
 pub(crate) use connection::open;
 pub use connection::{ConnectError, Connection, ServeError, connect};
 pub use endpoint::{Endpoint, EndpointError, Listener};

@@ -12,6 +12,7 @@ use std::num::{NonZeroU64, NonZeroU128};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use serde::de::Error;
 use serde::{Deserialize, Serialize};
 
 use crate::consensus::NodeId;
@@ -191,9 +192,14 @@ impl DataDir {
         // A lock file or a prepared segment is no log: both remain if an operator deletes the
         // segments.
         let is_segment = |name: &String| Path::new(name).extension().is_some_and(|e| e == "wal");
-        match self.disk.list(&self.wal()) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            names => Ok(names.map_err(failed(&self.wal()))?.iter().any(is_segment)),
+        Ok(self.list(&self.wal())?.iter().any(is_segment))
+    }
+
+    /// A missing directory has no names.
+    fn list(&self, directory: &Path) -> Result<Vec<String>, IdentityError> {
+        match self.disk.list(directory) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            names => names.map_err(failed(directory)),
         }
     }
 
@@ -207,11 +213,7 @@ impl DataDir {
     pub(crate) fn clear(&self) -> Result<(), IdentityError> {
         assert_eq!(self.identity.boot, 0, "a started node may have voted");
         for directory in [self.wal(), self.snapshots()] {
-            let names = match self.disk.list(&directory) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                names => names.map_err(failed(&directory))?,
-            };
-            for name in names {
+            for name in self.list(&directory)? {
                 let path = directory.join(name);
                 remove(&*self.disk, &path).map_err(failed(&path))?;
             }
@@ -228,7 +230,8 @@ impl DataDir {
         if self.identity.cluster.is_none() && !log_is_blank {
             return Err(IdentityError::LogOfAnother { path: self.path.join("identity") });
         }
-        self.remove_left_mark()?;
+        let mark = self.path.join(LEFT_MARK);
+        remove(&*self.disk, &mark).map_err(failed(&mark))?;
         self.store(Identity { boot: self.identity.boot + 1, ..self.identity })
     }
 
@@ -243,11 +246,6 @@ impl DataDir {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(failed(&path)(error)),
             Ok(_) | Err(_) => Ok(()),
         }
-    }
-
-    fn remove_left_mark(&self) -> Result<(), IdentityError> {
-        let path = self.path.join(LEFT_MARK);
-        remove(&*self.disk, &path).map_err(failed(&path))
     }
 
     /// Creates a new cluster with this node as its first member.
@@ -385,29 +383,29 @@ fn parse(path: &Path, bytes: &[u8]) -> Result<Identity, IdentityError> {
     struct Version {
         format: u32,
     }
-    let damaged = |what| IdentityError::Damaged { path: path.to_owned(), what };
-    let version: Version =
-        serde_json::from_slice(bytes).map_err(|error| damaged(error.to_string()))?;
+    let damaged = |what: &dyn fmt::Display| IdentityError::Damaged {
+        path: path.to_owned(),
+        what: what.to_string(),
+    };
+    let Version { format } = serde_json::from_slice(bytes).map_err(|error| damaged(&error))?;
     match parse_content(bytes) {
-        Ok(_) if version.format != FORMAT => Err(damaged("its format number is wrong".to_owned())),
-        Err(_) if version.format != FORMAT => {
-            Err(IdentityError::OtherFormat { path: path.to_owned(), format: version.format })
+        Ok(_) if format != FORMAT => Err(damaged(&"its format number is wrong")),
+        Err(_) if format != FORMAT => {
+            Err(IdentityError::OtherFormat { path: path.to_owned(), format })
         }
-        identity => identity.map_err(damaged),
+        identity => identity.map_err(|error| damaged(&error)),
     }
 }
 
-fn parse_content(bytes: &[u8]) -> Result<Identity, String> {
-    let stored: Stored = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    let cluster = stored.cluster.map(|hex| u128::from_str_radix(&hex, 16)).transpose();
-    let identity = Identity {
-        node: NodeId(u64::from_str_radix(&stored.node, 16).map_err(|error| error.to_string())?),
-        boot: stored.boot,
-        cluster: cluster.map_err(|error| error.to_string())?,
-        founding: stored.founding,
-    };
-    if checksum(&identity) != stored.checksum || identity.node.0 == 0 {
-        return Err("its checksum does not match".to_owned());
+fn parse_content(bytes: &[u8]) -> serde_json::Result<Identity> {
+    let Stored { node, boot, cluster, founding, checksum: stored, .. } =
+        serde_json::from_slice(bytes)?;
+    let node = NodeId(u64::from_str_radix(&node, 16).map_err(Error::custom)?);
+    let cluster =
+        cluster.map(|hex| u128::from_str_radix(&hex, 16)).transpose().map_err(Error::custom)?;
+    let identity = Identity { node, boot, cluster, founding };
+    if checksum(&identity) != stored || node.0 == 0 {
+        return Err(Error::custom("its checksum does not match"));
     }
     Ok(identity)
 }

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::report::{
     Report, hard_state_text, id_json, membership_json, membership_text, printable,
 };
-use crate::command::{Command, Kind};
-use crate::consensus::{Entry, Payload, SnapshotMeta};
+use crate::command::{Command, Kind, Tagged};
+use crate::consensus::{Entry, Payload};
 use crate::wal::{Item, LogState};
 
 /// Maximum number of bytes to show of a command.
@@ -42,29 +42,21 @@ pub(super) fn print<W: Write>(item: &Item, report: &mut Report<W>) -> io::Result
             || row("", "commit", &format!("up to {index}")),
             || json!({"type": "commit-hint", "index": index.0}),
         ),
-        Item::Base { meta, keeps_suffix } => print_base(meta, *keeps_suffix, report),
+        Item::Base { meta, keeps_suffix } => report.line(
+            || {
+                let rest = if *keeps_suffix { "kept" } else { "dropped" };
+                let (last, members) = (meta.last, membership_text(&meta.membership));
+                row("", "base", &format!("the log starts after {last}, later entries are {rest}; {members}"))
+            },
+            || {
+                json!({
+                    "type": "base", "last": id_json(meta.last), "keeps_suffix": keeps_suffix,
+                    "membership": membership_json(&meta.membership), "membership_index": meta.membership_index.0,
+                })
+            },
+        ),
         Item::Entry(entry) => print_entry(entry, report),
     }
-}
-
-fn print_base<W: Write>(
-    meta: &SnapshotMeta,
-    keeps_suffix: bool,
-    report: &mut Report<W>,
-) -> io::Result<()> {
-    report.line(
-        || {
-            let rest = if keeps_suffix { "later entries are kept" } else { "later entries are dropped" };
-            let members = membership_text(&meta.membership);
-            row("", "base", &format!("the log starts after {}, {rest}; {members}", meta.last))
-        },
-        || {
-            json!({
-                "type": "base", "last": id_json(meta.last), "keeps_suffix": keeps_suffix,
-                "membership": membership_json(&meta.membership), "membership_index": meta.membership_index.0,
-            })
-        },
-    )
 }
 
 fn print_entry<W: Write>(entry: &Entry, report: &mut Report<W>) -> io::Result<()> {
@@ -78,6 +70,8 @@ fn print_entry<W: Write>(entry: &Entry, report: &mut Report<W>) -> io::Result<()
             if let Some(command) = Command::decode(payload) {
                 let (text, json) = describe(&command);
                 ("command", text, json)
+            } else if let Some(tagged) = Tagged::decode(payload) {
+                ("tagged", tagged.to_string(), json!({"body": tagged}))
             } else {
                 let text = format!("{} bytes that are not a raft command", payload.len());
                 ("unknown", text, json!({"bytes": payload.len()}))

@@ -82,23 +82,23 @@ fn note_holder<W: Write>(dir: &Path, report: &mut Report<W>) -> io::Result<()> {
 }
 
 /// The result of an inspection, or the reason why there is none.
-type Found = Result<Inspection, String>;
+type Found = io::Result<Inspection>;
 
 /// Returns the faults as text, so that two results can be compared.
 fn faults_of(found: &Found) -> Vec<String> {
     match found {
         Ok(found) => found.faults.iter().map(OpenError::to_string).collect(),
-        Err(why) => vec![why.clone()],
+        Err(why) => vec![why.to_string()],
     }
 }
 
 fn read(dir: &Path, on_item: &mut dyn FnMut(Item)) -> Found {
-    let found = wal::inspect(&ReadOnlyDisk, dir, on_item).map_err(|error| error.to_string())?;
+    let found = wal::inspect(&ReadOnlyDisk, dir, on_item).map_err(io::Error::other)?;
     if found.segments.is_empty() && found.faults.is_empty() {
-        return Err(format!(
+        return Err(io::Error::other(format!(
             "no log in {}. Give the data directory of a node, or the directory with its .wal files",
             dir.display()
-        ));
+        )));
     }
     Ok(found)
 }
@@ -115,7 +115,7 @@ fn read_until_stable(
     let mut has_changed = false;
     while !faults.is_empty() {
         if started.elapsed() > limit {
-            return (Err(CHANGES_TOO_FAST.to_owned()), has_changed);
+            return (Err(io::Error::other(CHANGES_TOO_FAST)), has_changed);
         }
         std::thread::park_timeout(REREAD_PAUSE);
         found = read();
@@ -142,7 +142,7 @@ fn conclude<W: Write>(
     let found = match found {
         Ok(found) => found,
         Err(why) => {
-            report.error(&why)?;
+            report.error(&why.to_string())?;
             return Ok(Verdict::Unreadable);
         }
     };
@@ -232,7 +232,7 @@ mod tests {
     fn settled(results: &[u32], limit: Duration) -> (Vec<String>, bool, usize) {
         let found = |fault: u32| match fault {
             0 => Ok(Inspection::default()),
-            fault => Err(fault.to_string()),
+            fault => Err(io::Error::other(fault.to_string())),
         };
         let mut later = results[1..].iter();
         let (found, has_changed) =

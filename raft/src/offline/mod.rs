@@ -129,14 +129,10 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCode> {
     }
     Some(match Tools::try_parse_from(arguments) {
         Ok(tools) => exit_code(tools.tool.run()),
-        Err(usage) => print_usage(&usage),
+        // Also the help.
+        Err(usage) if usage.print().is_err() => ExitCode::FAILURE,
+        Err(usage) => ExitCode::from(if usage.use_stderr() { 2 } else { 0 }),
     })
-}
-
-/// Prints a usage error or the help.
-fn print_usage(usage: &clap::Error) -> ExitCode {
-    let code = if usage.use_stderr() { 2 } else { 0 };
-    usage.print().map_or(ExitCode::FAILURE, |()| ExitCode::from(code))
 }
 
 fn exit_code(outcome: io::Result<Verdict>) -> ExitCode {

@@ -5,51 +5,33 @@
 //! the log and the peers, then the rest. It never waits for a full queue. When a limit is reached,
 //! callers get `Busy`, and the timers continue.
 
-mod agenda;
 mod committed;
-mod comparison;
-mod condition;
-mod etcd_ports;
+mod controllers;
 mod events;
 mod freshness;
 mod greetings;
 mod leadership;
-mod level;
 mod log_reads;
-mod orders;
-mod quarantine;
 mod reads;
-mod room;
 mod snapshots;
-mod switch;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bytes::{Bytes, BytesMut};
-use protocol::client::effects::EffectsStatus;
+use bytes::BytesMut;
 use protocol::client::{QueryError, SubmitError};
-use protocol::level::Level;
+use protocol::compat::Capabilities;
 use tokio::sync::oneshot;
 
-pub use self::events::{EntriesActions, EntriesEvent, FetchFor, Submission};
-
-use self::agenda::Duties;
-use self::comparison::Copies;
-pub use self::comparison::Verdicts;
-use self::condition::Pace;
-pub use self::condition::{Condition, Majority};
-use self::etcd_ports::EtcdPorts;
-use self::freshness::Freshness;
+pub use self::events::{EntriesActions, EntriesEvent, ExtraEvent, FetchFor, Submission};
 pub use self::freshness::{AgedMark, CopyAge, Mark};
 pub use self::greetings::{Greeted, Greeting, Heard, Turn};
+pub use crate::control::{Condition, Majority, Verdicts, role_name};
+
+use self::committed::Feed;
+use self::freshness::Freshness;
+use self::leadership::Handover;
 use self::log_reads::LogReads;
-pub(crate) use self::orders::Order;
-use self::orders::Orders;
-use self::quarantine::Exceptions;
 use self::reads::ReadGroups;
-use self::room::Room;
-use self::switch::Programs;
-use super::clock::Clock;
 use super::digest_commits::{DigestCommits, Read};
 use super::leadership_transfer::Transfers;
 use super::outbox::Outbox;
@@ -58,8 +40,9 @@ use super::{HOUSEKEEPING_TICKS, StageError, Tickets};
 use crate::command::{Command, Kind};
 use crate::consensus::{
     Entry, Envelope, Event, Index, Input, MachineState, NodeId, Output, Proposal, ProposalError,
-    ProposalId, Raft, RoleName, SnapshotMeta, Status, Term, Token,
+    ProposalId, Raft, RoleName, SnapshotMeta, Status, Token,
 };
+use crate::control::{self, Clock, Controllers, Reports};
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
 use crate::session::{CommandId, SessionTable, checksum};
@@ -88,12 +71,7 @@ pub struct DigestEntries {
     peers_waiting: BTreeMap<Token, (oneshot::Sender<Envelope>, u64)>,
     outbox: Outbox,
     commits: DigestCommits,
-    /// First of the entries that the log is reading for the second stage.
-    fetching: Option<Index>,
-    /// What the log has read, until the second stage runs.
-    fetched: Vec<Entry>,
-    /// Tick in which the second stage has last taken all entries.
-    caught_up_at: Option<u64>,
+    feed: Feed,
     log_reads: LogReads,
     read_groups: ReadGroups,
     freshness: Freshness,
@@ -104,32 +82,13 @@ pub struct DigestEntries {
     /// Session table of a received snapshot, while the core handles that snapshot.
     received: Option<Box<SessionTable>>,
     clock: Clock,
-    /// The last raise of the level that this node has proposed.
-    raised: Option<(ProposalId, Term, Level)>,
-    programs: Programs,
-    copies: Copies,
-    exceptions: Exceptions,
-    duties: Duties,
-    orders: Orders,
-    effects_of_leader: Option<(NodeId, EffectsStatus)>,
-    etcd_ports: EtcdPorts,
-    room: Room,
-    pace: Pace,
+    controllers: Controllers,
+    reports: Reports,
     starts: Starts,
-    /// Tick since which this node is refused, and has a peer to ask for the majority.
-    refused_at: Option<u64>,
-    may_start_over: bool,
     tick_ms: u64,
-    request_timeout_ms: u64,
     autopilot: Autopilot,
     transfers: Transfers,
-    /// Voters that were asked to take over leadership, but did not.
-    tried_successors: BTreeSet<NodeId>,
-    draining: bool,
-    /// Whether this node was asked to lead after it began to drain.
-    was_asked_while_draining: bool,
-    /// Tick after which a draining node can stop.
-    drained_from: u64,
+    handover: Handover,
 }
 
 impl DigestEntries {
@@ -153,9 +112,7 @@ impl DigestEntries {
             peers_waiting: BTreeMap::new(),
             outbox: Outbox::default(),
             commits,
-            fetching: None,
-            fetched: Vec::new(),
-            caught_up_at: None,
+            feed: Feed::default(),
             log_reads: LogReads::default(),
             read_groups: ReadGroups::default(),
             freshness: Freshness::default(),
@@ -163,27 +120,13 @@ impl DigestEntries {
             taken: None,
             received: None,
             clock: Clock::new(id, membership),
-            raised: None,
-            programs: Programs::default(),
-            copies: Copies::default(),
-            exceptions: Exceptions::default(),
-            duties: Duties::default(),
-            orders: Orders::default(),
-            effects_of_leader: None,
-            etcd_ports: EtcdPorts::default(),
-            room: Room::default(),
-            pace: Pace::default(),
+            controllers: Controllers::default(),
+            reports: Reports::default(),
             starts: Starts::default(),
-            refused_at: None,
-            may_start_over: false,
             tick_ms: 1,
-            request_timeout_ms: 10_000,
             autopilot,
             transfers: Transfers::default(),
-            tried_successors: BTreeSet::new(),
-            draining: false,
-            was_asked_while_draining: false,
-            drained_from: 0,
+            handover: Handover::default(),
         };
         stage.clock.follow_log(None, tail);
         stage
@@ -196,20 +139,10 @@ impl DigestEntries {
         self
     }
 
-    /// Sets what the data directory remembers about starts.
-    pub(crate) fn with_starts(self, starts: Starts) -> Self {
-        Self { starts, ..self }
-    }
-
     /// Sets the length of a tick in milliseconds.
     #[must_use]
     pub fn with_tick_ms(self, tick_ms: u64) -> Self {
         Self { tick_ms, ..self }
-    }
-
-    /// Sets how long after its commit the leader may apply an entry, and still be ready.
-    pub(crate) fn with_request_timeout_ms(self, request_timeout_ms: u64) -> Self {
-        Self { request_timeout_ms, ..self }
     }
 
     /// Handles all events in the queue. `clock_ms` is the wall clock, used only for time stamps.
@@ -233,31 +166,28 @@ impl DigestEntries {
             self.handle_event(event, &mut proposals, &mut actions);
         }
         self.confirm_new_reads(&mut actions);
-        // The last proposal: those before it have the old time.
-        proposals.extend(self.set_time_back());
         if !proposals.is_empty() {
             self.step(Input::Propose(proposals), &mut actions);
         }
         if self.now > tick_before {
-            self.obey_orders();
-            self.follow_agenda(&mut actions);
-            self.tell_commit_index(&mut actions);
-            self.judge_room();
+            // After the commands of clients, so that the time never goes back along the log.
+            let is_housekeeping = self.now / HOUSEKEEPING_TICKS > tick_before / HOUSEKEEPING_TICKS;
+            self.run_controllers(is_housekeeping, &mut actions);
         }
         self.commits.time_ms = self.clock.next_stamp_ms();
         if !self.transfers.is_empty() {
             let status = self.raft().status();
             self.transfers.settle(&status, self.now);
         }
-        if self.draining && self.is_needed() {
-            self.drained_from = self.now + LINGER_TICKS;
+        if self.handover.is_draining && self.is_needed() {
+            self.handover.drained_from = self.now + LINGER_TICKS;
         }
         actions
     }
 
     /// The consensus core, read-only.
     pub fn raft(&self) -> &Raft {
-        self.raft.as_ref().expect("no step is running")
+        core(self.raft.as_ref())
     }
 
     /// Whether a new command would wait for the log: this node leads, and is writing.
@@ -267,7 +197,7 @@ impl DigestEntries {
 
     /// Whether this node can stop: no caller waits, and other nodes know the next leader.
     pub fn is_drained(&self) -> bool {
-        !self.is_needed() && self.now >= self.drained_from
+        !self.is_needed() && self.now >= self.handover.drained_from
     }
 
     /// Whether callers wait here, or this node leads although another node could lead.
@@ -281,7 +211,7 @@ impl DigestEntries {
 
     /// Refuses the requests that are in the queue when this stage has stopped.
     pub fn refuse_remaining(&mut self, rest: impl IntoIterator<Item = EntriesEvent>) {
-        self.draining = true;
+        self.handover.is_draining = true;
         let is_request =
             |event: &_| matches!(event, EntriesEvent::Submit(_) | EntriesEvent::Query { .. });
         // A draining stage proposes nothing, so there are no actions.
@@ -296,22 +226,38 @@ impl DigestEntries {
         actions: &mut EntriesActions,
     ) {
         match event {
-            EntriesEvent::Tick => self.tick(proposals, actions),
+            EntriesEvent::Tick => self.tick(actions),
             // A refused node neither votes nor acknowledges, and it gets no votes.
             EntriesEvent::PeerRequest { .. } | EntriesEvent::PeerMessage(_)
                 if self.is_refused() => {}
             EntriesEvent::Greet { peer, heard, reply } => {
                 drop(reply.send(self.greet(peer, heard.map(|heard| *heard))));
             }
-            EntriesEvent::Condition(reply) => drop(reply.send(self.condition())),
-            EntriesEvent::EtcdUrls(reply) => drop(reply.send(self.etcd_ports.urls.clone())),
-            EntriesEvent::Compare { asks, reply } => drop(reply.send(self.comparison(asks))),
-            EntriesEvent::Effects(request, reply) => {
-                drop(reply.send(self.operate_effects(&request)));
+            EntriesEvent::Condition(reply) => {
+                let (controllers, view) = self.view();
+                drop(reply.send(controllers.condition(&view)));
             }
-            EntriesEvent::EffectDropped(position) => self.forget_effect(position),
-            EntriesEvent::OwnFiles(own) => self.programs.own = own.map(|own| *own),
-            EntriesEvent::LacksRoom(lack) => self.room.note(self.raft().status().id, lack),
+            EntriesEvent::EtcdUrls(reply) => {
+                let urls = self.reports.etcd_urls().map(|(node, url)| (node, url.clone()));
+                drop(reply.send(urls.collect()));
+            }
+            EntriesEvent::Compare { asks, reply } => {
+                self.commits.checksums.is_urgent |= asks;
+                drop(reply.send(control::comparison(&self.view().1)));
+            }
+            EntriesEvent::Effects(request, reply) => {
+                let (controllers, view) = self.view();
+                let answer = controllers.timers.operate(&view, &request);
+                drop(reply.send(answer.map_err(|declined| declined.to_string())));
+            }
+            EntriesEvent::EffectDropped(position) => {
+                self.controllers.timers.forget_effect(position);
+            }
+            EntriesEvent::OwnFiles(own) => self.reports.files = own.map(|own| *own),
+            EntriesEvent::LacksRoom(lack) => {
+                let status = self.raft().status();
+                self.reports.note(status.id, &status).lack_of_room = lack;
+            }
             EntriesEvent::Submit(submission) => self.admit(submission, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
                 let expires = self.now.saturating_add(timeout_ticks);
@@ -328,7 +274,7 @@ impl DigestEntries {
                 self.peers_waiting.insert(token, (reply, self.now + PEER_ANSWER_TICKS));
                 self.step(Input::Message(Envelope { token, ..question }), actions);
             }
-            EntriesEvent::PeerMessage(message) if self.declines_transfer(&message) => {}
+            EntriesEvent::PeerMessage(message) if self.handover.declines(&message) => {}
             EntriesEvent::PeerMessage(message) => self.step(Input::Message(message), actions),
             EntriesEvent::PeerUnreachable(peer) => self.step(Input::PeerUnreachable(peer), actions),
             EntriesEvent::SnapshotFailed(peer) => self.step(Input::SnapshotFailed(peer), actions),
@@ -343,13 +289,15 @@ impl DigestEntries {
                 self.step(Input::Fetched(entries), actions);
             }
             EntriesEvent::Fetched { purpose: FetchFor::Feed, entries } => {
-                (self.fetching, self.fetched) = (None, entries);
+                self.feed.note_fetched(entries);
             }
             EntriesEvent::Fetched { purpose: FetchFor::Client, entries } => {
-                self.end_log_read(entries, actions);
+                self.log_reads.end(core(self.raft.as_ref()), entries, actions);
             }
-            EntriesEvent::ReadLog { from, reply } => self.read_log(from, reply, actions),
-            EntriesEvent::FeedGone => self.end_compacted_fetch(),
+            EntriesEvent::ReadLog { from, reply } => {
+                self.log_reads.add(core(self.raft.as_ref()), from, reply, actions);
+            }
+            EntriesEvent::FeedGone => self.feed.note_gone(&self.commits),
             EntriesEvent::SnapshotTaken { meta, oldest } => {
                 actions.compaction_index = Some(oldest.min(meta.last.index));
                 actions.weigh_after = Some(meta.last.index);
@@ -373,10 +321,12 @@ impl DigestEntries {
             EntriesEvent::Drain => self.drain(actions),
             EntriesEvent::Status(reply) => drop(reply.send(self.raft().status())),
             EntriesEvent::TransferLeadership { target, timeout_ticks, reply } => {
-                self.begin_transfer(self.transfer(target), timeout_ticks, reply, actions);
+                let start = leadership::transfer(&self.raft().status(), &self.autopilot, target);
+                self.begin_transfer(start, timeout_ticks, reply, actions);
             }
             EntriesEvent::Campaign { timeout_ticks, reply } => {
-                self.begin_transfer(self.campaign(), timeout_ticks, reply, actions);
+                let start = leadership::campaign(&self.raft().status());
+                self.begin_transfer(start, timeout_ticks, reply, actions);
             }
             EntriesEvent::Leave { node, reply } => {
                 let status = self.status_as_leader();
@@ -386,7 +336,7 @@ impl DigestEntries {
         }
     }
 
-    fn tick(&mut self, proposals: &mut Vec<Proposal>, actions: &mut EntriesActions) {
+    fn tick(&mut self, actions: &mut EntriesActions) {
         self.now += 1;
         // A refused node only needs time to forget its leader.
         if !self.is_refused() || self.raft().leader().is_some() {
@@ -394,19 +344,11 @@ impl DigestEntries {
         }
         self.commits.tick(self.now);
         if self.now.is_multiple_of(HOUSEKEEPING_TICKS) {
-            let status = self.raft().status();
-            self.pace.observe(&status, self.running_ms(), self.request_timeout_ms);
-            self.note_acknowledged(&status);
+            self.note_acknowledged(&self.raft().status());
             self.expire();
             if !self.is_refused() {
-                self.judge_copy(&status);
                 self.renew_mark(actions);
                 self.run_autopilot(actions);
-                proposals.extend(self.raise_level(&status));
-                proposals.extend(self.switch_program(&status));
-                proposals.extend(self.skip_exception(&status));
-                proposals.extend(self.propose_comparison(&status));
-                self.start_over_if_left_behind(&status);
             }
         }
     }
@@ -422,7 +364,7 @@ impl DigestEntries {
 
     fn expire(&mut self) {
         let now = self.now;
-        let raft = self.raft.as_ref().expect("no step is running");
+        let raft = core(self.raft.as_ref());
         let status = raft.status();
         let leads_elsewhere = status.leader.is_some_and(|leader| leader != status.id);
         let machine_is_broken = matches!(status.machine, MachineState::Broken { .. });
@@ -439,7 +381,7 @@ impl DigestEntries {
         let command_id = CommandId::new(session, sequence).filter(|_| kind == Kind::Apply);
         let ticket = self.commands_waiting.issue();
         let waiting = Waiting { reply, expires, ticket, command_id, checksum: checksum(&body) };
-        if self.draining || self.is_refused() {
+        if self.handover.is_draining || self.is_refused() {
             return waiting.answer(Err(StageError::NotLeader { leader: self.other_leader() }));
         }
         if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS {
@@ -447,8 +389,11 @@ impl DigestEntries {
         }
         let time_ms = self.clock.next_stamp_ms();
         if self.raft().role() == RoleName::Leader {
-            if let Some(refusal) = self.lack_of_room_for(&body).filter(|_| kind == Kind::Apply) {
-                return waiting.answer(Err(refusal.into()));
+            if let Some(reason) = &self.controllers.quota.refusal
+                && kind == Kind::Apply
+                && Capabilities::of_type(self.commits.sessions().machine()).needs_room(&body)
+            {
+                return waiting.answer(Err(SubmitError::no_room(reason).into()));
             }
             // Not only at the append: a greeting in the same batch can move the clock back a little.
             self.clock.note_stamp(time_ms);
@@ -473,48 +418,6 @@ impl DigestEntries {
     fn fresh_id(&mut self) -> u64 {
         self.next_id += 1;
         self.next_id
-    }
-
-    /// Whether this node leads, and has seen all entries of earlier terms.
-    fn leads_and_is_current(&self, status: &Status) -> bool {
-        status.role == RoleName::Leader
-            && self.raft().term_at(self.commits.last_seen()) == Some(status.term)
-    }
-
-    /// Returns an entry that the leader writes by itself.
-    fn own_command(&mut self, kind: Kind, body: Bytes) -> Proposal {
-        let command = self.stamped(kind, body);
-        self.proposal(&command)
-    }
-
-    fn stamped(&mut self, kind: Kind, body: Bytes) -> Command {
-        let time_ms = self.clock.next_stamp_ms();
-        self.clock.note_stamp(time_ms);
-        Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body }
-    }
-
-    fn proposal(&mut self, command: &Command) -> Proposal {
-        Proposal { id: ProposalId(self.fresh_id()), command: command.encode() }
-    }
-
-    /// Returns the entry that sets the time back, if this node leads a log that is far ahead.
-    fn set_time_back(&mut self) -> Option<Proposal> {
-        let time_ms = self.clock.due_set_back_ms()?;
-        if self.raft().role() != RoleName::Leader || self.draining || self.is_refused() {
-            return None;
-        }
-        let (kind, body) = (Kind::SetTime, Bytes::new());
-        self.duties.note_set_back();
-        let back_ms = self.clock.next_stamp_ms().saturating_sub(time_ms);
-        let sequence = if self.has_events() { back_ms } else { 0 };
-        let command = Command { kind, time_ms, session: 0, sequence, acked_below: 0, body };
-        Some(self.proposal(&command))
-    }
-
-    /// Takes the log time of a snapshot that the core has installed.
-    fn note_time(&mut self, time_ms: u64) {
-        let log_continues = self.raft().last().index >= self.raft().first_index();
-        self.clock.follow_snapshot(time_ms, log_continues);
     }
 
     fn step(&mut self, input: Input, actions: &mut EntriesActions) {
@@ -550,28 +453,25 @@ impl DigestEntries {
             }
         }
         for (id, refusal) in output.refused {
-            self.raised.take_if(|(raise, ..)| *raise == id);
-            self.programs.proposed.take_if(|(switch, ..)| *switch == id);
-            self.copies.proposed.take_if(|(comparison, ..)| *comparison == id);
-            self.exceptions.proposed.take_if(|(quarantine, ..)| *quarantine == id);
             if let Some(waiting) = self.take_proposed(id) {
                 waiting.answer(Err(stage_error(refusal, SubmitError::Busy)));
             }
         }
         for (id, read_index) in output.reads {
-            self.duties.confirm(id);
+            self.controllers.timers.end_round(id, true);
             self.freshness.end_read(id, Some(read_index), self.commits.applied());
-            self.confirm_reads(id, read_index);
+            self.read_groups.remove(id).for_each(|id| self.commits.reads.confirm(id, read_index));
         }
         for (id, refusal) in output.refused_reads {
-            self.duties.refuse(id);
+            self.controllers.timers.end_round(id, false);
             self.freshness.end_read(id, None, self.commits.applied());
-            self.refuse_reads(id, &stage_error(refusal, QueryError::Busy));
+            let error = stage_error(refusal, QueryError::Busy);
+            self.read_groups.remove(id).for_each(|id| self.commits.reads.refuse(id, error.clone()));
         }
         let core_reads = |fetch| (FetchFor::Core, fetch, MAX_FETCH_BYTES);
         actions.fetch.extend(output.fetch.into_iter().map(core_reads));
         if output.events.iter().any(|event| matches!(event, Event::LeaderChanged { .. })) {
-            self.pace.forget_leader();
+            self.reports.of_leader = None;
             self.commits.set_other_leader(self.other_leader());
         }
         for event in &output.events {
@@ -604,6 +504,11 @@ impl DigestEntries {
     }
 }
 
+/// Borrows the core alone, and not the whole stage.
+fn core(raft: Option<&Raft>) -> &Raft {
+    raft.expect("no step is running")
+}
+
 fn stage_error<E>(refusal: ProposalError, busy: E) -> StageError<E> {
     match refusal {
         ProposalError::NotLeader { leader } => StageError::NotLeader { leader },
@@ -612,16 +517,5 @@ fn stage_error<E>(refusal: ProposalError, busy: E) -> StageError<E> {
         | ProposalError::ChangeInProgress
         | ProposalError::StaleChange
         | ProposalError::InvalidChange => StageError::Final(busy),
-    }
-}
-
-/// Name of the role, for operators and clients.
-pub fn role_name(status: &Status) -> &'static str {
-    match status.role {
-        RoleName::Leader => "leader",
-        RoleName::Candidate => "candidate",
-        RoleName::PreCandidate => "pre-candidate",
-        RoleName::Follower if status.membership.learners.contains(&status.id) => "learner",
-        RoleName::Follower => "follower",
     }
 }

@@ -15,12 +15,12 @@
 //! 1. [`handle`](digest_entries::DigestEntries::handle): new entries, for the log and the peers.
 //! 2. [`digest_commits`](digest_entries::DigestEntries::digest_commits): committed entries, for the
 //!    state machine, and its results, for the callers. The disk is already writing meanwhile.
+//!
+//! The stages only move commands. What watches the cluster and decides is in `control`.
 
 pub mod backlog;
-mod clock;
 pub mod digest_commits;
 pub mod digest_entries;
-mod effects;
 pub mod entries;
 pub mod leadership_transfer;
 mod levels;
@@ -29,10 +29,14 @@ pub mod machine_link;
 mod outbox;
 pub mod pending;
 pub mod snapshot_capture;
-pub mod switches;
+
+/// What nodes tell each other about the versions of their program.
+pub mod switches {
+    pub use crate::control::{Standing, Wish};
+}
 
 use protocol::client::{Answer, Outcome, QueryError, SubmitError};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::consensus::{Index, NodeId};
 pub use crate::counters::{Ticket, Tickets};
@@ -70,4 +74,15 @@ impl<E> From<E> for StageError<E> {
     fn from(error: E) -> Self {
         Self::Final(error)
     }
+}
+
+/// Sends an event to a task of this node, and waits for its answer. `None` if the task has ended, or
+/// has dropped the question.
+pub(crate) async fn ask<E, T>(
+    queue: &mpsc::Sender<E>,
+    event: impl FnOnce(oneshot::Sender<T>) -> E,
+) -> Option<T> {
+    let (reply, answer) = oneshot::channel();
+    queue.send(event(reply)).await.ok()?;
+    answer.await.ok()
 }

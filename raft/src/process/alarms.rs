@@ -5,15 +5,16 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use protocol::client::decisions::What;
+use protocol::compat::Worded;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
 use super::AUTHOR;
 use super::tasks::FatalError;
+use crate::api::server::{ClientServer, Readiness};
 use crate::consensus::Index;
 use crate::counters::Metrics;
 use crate::membership::start_over;
-use crate::network::server::{ClientServer, Readiness};
 use crate::pipeline::digest_entries::{Condition, Verdicts};
 use crate::process::other_cluster;
 use crate::settings::Config;
@@ -35,11 +36,11 @@ const WITHOUT_MAJORITY: &str = "start the missing nodes, or check the network an
 
 /// Runs until the first stage ends, or this node must start over.
 pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) {
-    let (mut writes, mut clocks) = (Alarm::new(REPEAT_ERROR), Alarm::new(REPEAT_WARNING));
-    let mut voters = Alarm::new(REPEAT_WARNING);
+    let mut writes = Alarm::new(REPEAT_ERROR);
+    let (mut clocks, mut voters) = (Alarm::default(), Alarm::default());
     let mut set_back_at = server.condition().await.and_then(|first| first.time_set_back_at);
     let (mut logged_halt, mut logged_version) = (None, None);
-    let (mut program, mut history) = (ProgramNews::new(), HealthHistory::default());
+    let (mut program, mut history) = (ProgramNews::default(), HealthHistory::default());
     while let Some(Readiness { condition, health, .. }) = server.readiness().await {
         let (node, now) = (&server.shared.node, Instant::now());
         node.is_refused.store(condition.refusal.is_some(), Ordering::Relaxed);
@@ -132,6 +133,7 @@ impl HealthHistory {
 }
 
 /// Logs what the author of the program must know. `outrigger dev` shows the lines of [`AUTHOR`].
+#[derive(Default)]
 struct ProgramNews {
     skipped: Option<String>,
     /// The logged warnings about timers and effects, and when new ones may follow.
@@ -140,21 +142,10 @@ struct ProgramNews {
     is_difference_stored: bool,
     split: Alarm,
     /// The snapshot for a copy that is rebuilt. Without a receiver, it would not be taken.
-    snapshot: Option<(Index, oneshot::Receiver<Result<StoredSnapshot, String>>)>,
+    snapshot: Option<(Index, oneshot::Receiver<Worded<StoredSnapshot>>)>,
 }
 
 impl ProgramNews {
-    fn new() -> Self {
-        Self {
-            skipped: None,
-            effects: (Vec::new(), None),
-            is_difference_logged: false,
-            is_difference_stored: false,
-            split: Alarm::new(REPEAT_WARNING),
-            snapshot: None,
-        }
-    }
-
     fn observe(&mut self, condition: &Condition, server: &ClientServer, now: Instant) {
         let (node, Verdicts { difference, split, outvoted_at, .. }) =
             (&server.shared.node, &condition.copies);
@@ -231,6 +222,12 @@ struct Alarm {
     repeat: Duration,
     since: Option<Instant>,
     logged: Option<Instant>,
+}
+
+impl Default for Alarm {
+    fn default() -> Self {
+        Self::new(REPEAT_WARNING)
+    }
 }
 
 impl Alarm {

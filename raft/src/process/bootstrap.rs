@@ -9,7 +9,7 @@ use super::tasks::{FatalError, Synced};
 use crate::consensus::{Membership, NodeInfo};
 use crate::membership::identity::IdentityError;
 use crate::membership::node::Node;
-use crate::network::gossip_link::GossipView;
+use crate::peer::gossip_link::GossipView;
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::settings::{Bootstrap, Config};
 

@@ -14,9 +14,9 @@ mod main;
 mod next_batch;
 pub mod other_cluster;
 mod own_files;
+mod quota;
 mod replay;
 mod report;
-mod room;
 mod start;
 mod stored;
 pub mod tasks;
@@ -38,10 +38,10 @@ pub use self::stored::{StorageOptions, Stored};
 pub use crate::counters;
 
 use self::start::Opened;
+use crate::api::http;
 use crate::counters::Metrics;
 use crate::fatal::FatalError;
-use crate::network::http;
-use crate::network::leaving::Leaving;
+use crate::peer::leaving::Leaving;
 use crate::settings::Config;
 
 /// Longest time to stop after a signal, besides the wait for running effects.
@@ -239,7 +239,7 @@ mod tests {
     use crate::consensus::{BatchNo, Entry, HardState, Index, LogId, Payload, Persist, Term};
     use crate::membership::identity::{DataDir, IdentityError};
     use crate::membership::node::Node;
-    use crate::network::gossip_link::GossipView;
+    use crate::peer::gossip_link::GossipView;
     use crate::settings::{Bootstrap, Settings};
     use crate::snapshots::continuity::LogSnapshotMismatch;
     use crate::wal::{Damage, Disk, DiskError, ReadError, RealDisk, WriteError};

@@ -13,7 +13,7 @@ use std::time::Duration;
 use protocol::client::{QueryError, SubmitError};
 use protocol::keys::ClusterKeys;
 use protocol::machine::versions::{ProgramStatus, Stage};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -22,6 +22,7 @@ use super::{RunError, RunMode, Spawner, panic_text};
 use crate::backoff::Backoff;
 use crate::command::Kind;
 use crate::consensus::Index;
+use crate::pipeline::ask;
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::snapshot_capture::SnapshotRequest;
@@ -96,14 +97,12 @@ impl Replay {
                 sleep(SWITCH_INTERVAL).await;
                 continue;
             }
-            let (request, taken) = oneshot::channel();
-            drop(self.snapshot_requests.send(request).await);
-            match taken.await {
-                Ok(Ok(taken)) if taken.meta.last.index >= self.last => {
+            match ask(&self.snapshot_requests, |request| request).await {
+                Some(Ok(taken)) if taken.meta.last.index >= self.last => {
                     self.stop.send_replace(true);
                     return;
                 }
-                Ok(Err(error)) => {
+                Some(Err(error)) => {
                     let advice = "The load continues when a snapshot works. Fix the program, and \
                                   restart the node. If the program has versions, also run \
                                   `outrigger upgrade --recompute`";
@@ -111,7 +110,7 @@ impl Replay {
                         format!("cannot save the loaded state: {error}. {advice}").into(),
                     );
                 }
-                Ok(Ok(_)) | Err(_) => {}
+                Some(Ok(_)) | None => {}
             }
             sleep(backoff.next()).await;
         }
@@ -119,9 +118,7 @@ impl Replay {
 
     /// Whether no further switch will come. Refused files leave the old version in force.
     async fn has_last_version(&self) -> bool {
-        let (reply, condition) = oneshot::channel();
-        drop(self.inbox.send(EntriesEvent::Condition(reply)).await);
-        let Ok(condition) = condition.await else { return false };
+        let Some(condition) = ask(&self.inbox, EntriesEvent::Condition).await else { return false };
         let ProgramStatus { cluster, running, stage, .. } = condition.program;
         match stage {
             _ if cluster.is_none() => true,

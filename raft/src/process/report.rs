@@ -182,7 +182,7 @@ fn is_transfer(message: &Envelope) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::server::Shared;
+    use crate::api::server::Shared;
 
     /// Node 1 leads term 1. Returns the log of later changes to `(leader, term)`.
     fn log_of(cause: Option<Cause>, changes: &[(Option<u64>, u64)]) -> String {

@@ -1,14 +1,14 @@
 //! Opens the files and ports of the process, and starts its tasks.
 
-use std::fs;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures_util::future::OptionFuture;
 use protocol::client::decisions::What;
 use protocol::keys::ClusterKeys;
+use protocol::text_file;
 use protocol::wire::{Endpoint, Listener};
 use tokio::sync::{Semaphore, mpsc, watch};
 
@@ -17,8 +17,11 @@ use super::own_files::OwnFiles;
 use super::replay::Replay;
 use super::{
     RunError, RunMode, Spawner, StorageOptions, Stored, Tasks, alarms, bootstrap, level_hold, load,
-    room, wait_for_stop,
+    quota, wait_for_stop,
 };
+use crate::api::connection_limits::ConnectionLimits;
+use crate::api::server::{self, ClientServer, MAX_SESSION_OPENINGS, Shared};
+use crate::api::{etcd, http};
 use crate::consensus::{self, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
 use crate::counters::Metrics;
 use crate::in_ticks;
@@ -27,26 +30,23 @@ use crate::membership::identity::DataDir;
 use crate::membership::node::Node;
 use crate::membership::start_over;
 use crate::membership::starts::{self, Proof, Remembered, Starts};
-use crate::network::connection_limits::ConnectionLimits;
-use crate::network::gossip_link::{self, GossipView};
-use crate::network::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
-use crate::network::peer_search::{Introductions, PeerSearch};
-use crate::network::peers::Peers;
-use crate::network::server::{self, ClientServer, MAX_SESSION_OPENINGS, Shared};
-use crate::network::snapshot_transfer::{Receiver, Senders, SendersContext};
-use crate::network::{etcd, http};
+use crate::peer::gossip_link::{self, GossipView};
+use crate::peer::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
+use crate::peer::peer_search::{Introductions, PeerSearch};
+use crate::peer::peers::Peers;
+use crate::peer::snapshot_transfer::{Receiver, Senders, SendersContext};
 use crate::pipeline::digest_commits::{self, CommitsEvent, DigestCommits, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::machine_link::versions::VersionLink;
-use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices, record};
+use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices};
 use crate::pipeline::snapshot_capture::{MAX_SNAPSHOT_REQUESTS, Snapshotter};
 use crate::process::other_cluster;
-use crate::process::tasks::{PipelineTask, QUEUE_EVENTS, Synced, log_events};
+use crate::process::tasks::{Extras, PipelineTask, QUEUE_EVENTS, Synced, in_ms, log_events};
 use crate::session::SessionTable;
 use crate::settings::{Config, Discovery};
 use crate::snapshots::storage::Store;
-use crate::wal::{Disk, Wal, Writer};
+use crate::wal::{Disk, Writer};
 
 /// Calls that wait for the connection to the state machine.
 const QUEUE_CALLS: usize = 64;
@@ -59,6 +59,27 @@ pub(super) struct Ports {
     etcd: Option<u16>,
 }
 
+struct Listeners {
+    raft: Listener,
+    http: Listener,
+    etcd: Option<Listener>,
+    /// Socket for clients in the same program.
+    local: Option<Listener>,
+    ports: Ports,
+}
+
+impl Listeners {
+    async fn open(config: &Config) -> io::Result<Self> {
+        let (raft, raft_port) = listen(config, config.raft_port).await?;
+        let (http, http_port) = listen(config, config.http_port).await?;
+        let etcd = OptionFuture::from(config.etcd_port.map(|port| listen(config, port)));
+        let (etcd, etcd_port) = etcd.await.transpose()?.unzip();
+        let local = OptionFuture::from(config.client_socket.as_deref().map(Listener::unix));
+        let ports = Ports { raft: raft_port, http: http_port, etcd: etcd_port };
+        Ok(Self { raft, http, etcd, local: local.await.transpose()?, ports })
+    }
+}
+
 /// A process whose files and ports are open, but whose tasks have not started.
 pub(super) struct Opened {
     pub(super) config: Config,
@@ -67,17 +88,8 @@ pub(super) struct Opened {
     founding: bool,
     remembered: Remembered,
     files: Arc<OwnFiles>,
-    wal: Wal,
-    restored: Restored,
-    store: Store,
-    /// Session table of the newest snapshot.
-    session_table: Option<SessionTable>,
-    listener: Listener,
-    http_listener: Listener,
-    etcd_listener: Option<Listener>,
-    /// Socket for clients in the same program.
-    local_listener: Option<Listener>,
-    ports: Ports,
+    stored: Stored,
+    listeners: Listeners,
     /// Set if the node must first apply the entries that `--load` has copied.
     pub(super) jump: Option<Jump>,
 }
@@ -100,26 +112,16 @@ impl Opened {
             load::check_finished(&data_dir)?;
         }
         let jump = jump::attempt(&config, &data_dir, &disk)?;
-        let Stored { wal, restored, store, session_table } =
-            Stored::open(&disk, &StorageOptions::of(&config, &data_dir))?;
+        let stored = Stored::open(&disk, &StorageOptions::of(&config, &data_dir))?;
         if let Some(jump) = jump {
-            store.set_origin(jump.origin);
+            stored.store.set_origin(jump.origin);
         }
+        let restored = &stored.restored;
         let is_blank =
             restored.last == LogId::default() && restored.hard_state == HardState::default();
         data_dir.begin_boot(is_blank)?;
-        let (listener, raft) = listen(&config, config.raft_port).await?;
-        let (http_listener, http) = listen(&config, config.http_port).await?;
-        let (etcd_listener, etcd) = match config.etcd_port {
-            Some(port) => Some(listen(&config, port).await?).unzip(),
-            None => (None, None),
-        };
-        let ports = Ports { raft, http, etcd };
-        let local_listener = match &config.client_socket {
-            Some(path) => Some(Listener::unix(path).await.map_err(RunError::Listen)?),
-            None => None,
-        };
-        let (raft_address, http_address) = advertised(&config, ports);
+        let listeners = Listeners::open(&config).await.map_err(RunError::Listen)?;
+        let (raft_address, http_address) = advertised(&config, listeners.ports);
         let founding = data_dir.identity().founding;
         let remembered = starts::file::begin(&data_dir)?;
         let name = config.name.clone();
@@ -129,7 +131,7 @@ impl Opened {
             snapshot = restored.snapshot.as_ref().map_or(0, |meta| meta.last.index.0),
             term = restored.hard_state.term.0, fsync = config.fsync, "starting"
         );
-        let membership = newest_membership(&restored);
+        let membership = newest_membership(restored);
         let is_alone = membership.is_some_and(|newest| newest.nodes.keys().eq([&node.id]));
         other_cluster::check(&config, &node, is_alone).await?;
         let is_sole_voter = membership.is_some_and(|newest| newest.is_sole_voter(node.id));
@@ -137,28 +139,12 @@ impl Opened {
             start_over::mark(&node)?;
             return Err(RunError::Refused(Proof::RunsTwice));
         }
-        Ok(Self {
-            config,
-            node,
-            founding,
-            remembered,
-            files,
-            wal,
-            restored,
-            store,
-            session_table,
-            listener,
-            http_listener,
-            etcd_listener,
-            local_listener,
-            ports,
-            jump,
-        })
+        Ok(Self { config, node, founding, remembered, files, stored, listeners, jump })
     }
 
     /// Starts the tasks, and announces the ports.
     pub(super) fn serve(self, mode: watch::Receiver<RunMode>) -> Result<Tasks, RunError> {
-        let (config, ports) = (self.config.clone(), self.ports);
+        let (config, ports) = (self.config.clone(), self.listeners.ports);
         let tasks = self.start(mode)?;
         announce(&config, ports)?;
         Ok(tasks)
@@ -166,8 +152,8 @@ impl Opened {
 
     /// Starts the tasks and connects them as in the diagram of the crate documentation.
     pub(super) fn start(self, mode: watch::Receiver<RunMode>) -> io::Result<Tasks> {
-        let Self { config, node, founding, wal, restored, store, session_table, .. } = self;
-        let Self { listener, http_listener, etcd_listener, local_listener, .. } = self;
+        let Self { config, node, founding, stored, listeners, .. } = self;
+        let Stored { wal, restored, store, session_table } = stored;
         let (failed, failures) = mpsc::channel(1);
         let metrics = Arc::<Metrics>::default();
         let known = restored.snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
@@ -214,13 +200,13 @@ impl Opened {
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick))
             .with_compare_interval(config.compare_interval.map(|time| in_ticks(time, config.tick)));
         let (holds_level, watch_hold) = level_hold::watch(config.data_dir.clone());
-        let mut stage = entries_stage(&config, &node, restored, second_stage)
+        let stage = entries_stage(&config, &node, restored, second_stage)
             .with_level_hold(holds_level)
-            .with_starts(Starts::new(remembered))
-            .with_differences(start_over::differences(&config.data_dir))
-            .with_etcd_url(etcd_url(&config, self.ports))
+            .with_memory(Starts::new(remembered), start_over::differences(&config.data_dir))
+            .with_ports(in_ms(config.request_timeout), etcd_url(&config, listeners.ports))
             .after_time(log_time_ms);
-        let leaving = Arc::new(Leaving::new(stage.take_orders()));
+        let (extra_events, extras) = Extras::new(known_machine.clone());
+        let leaving = Arc::new(Leaving::new(extra_events));
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let (mut tasks, real_status) = (Spawner::default(), commits_status.clone());
         if let Some(Jump { after: last, .. }) = self.jump {
@@ -298,7 +284,7 @@ impl Opened {
             metrics: Arc::clone(&metrics),
         };
 
-        let draining = tasks.spawn(pipeline.run(stopping.clone()));
+        let draining = tasks.spawn(pipeline.run_with(extras, stopping.clone()));
         tasks.spawn(wait_for_stop(mode, Arc::clone(&leaving), stop));
         tasks.spawn(
             Leaver {
@@ -320,13 +306,6 @@ impl Opened {
             machine_info,
             commits,
             calls_queue,
-        ));
-        tasks.spawn(record::run(
-            node.id,
-            inbox.clone(),
-            shared.machine.clone(),
-            shared.leader.clone(),
-            shared.commits.clone(),
         ));
         tasks.spawn(notices::run(
             node.id,
@@ -352,26 +331,21 @@ impl Opened {
         tasks.spawn(alarms::run(observer(), failed.clone()));
         tasks.spawn(alarms::ask_for_other_cluster(config.clone(), observer(), failed.clone()));
         tasks.spawn(observer().count_keys());
-        tasks.spawn(room::watch(shared.clone(), config.min_free_bytes));
+        tasks.spawn(quota::watch(shared.clone(), config.min_free_bytes));
         let mut limits = ConnectionLimits::make();
-        if let Some(listener) = etcd_listener {
+        if let Some(listener) = listeners.etcd {
             let most;
             (limits, most) = limits.with_etcd();
-            tasks.spawn(etcd::run(
-                listener,
-                shared.clone(),
-                most,
-                config.http_idle_timeout,
-                stopping,
-            ));
+            let idle_timeout = config.http_idle_timeout;
+            tasks.spawn(etcd::run(listener, shared.clone(), most, idle_timeout, stopping));
         }
         let receiver = Arc::clone(&shared.receiver);
         tasks.spawn(async move { receiver.drop_stalled_transfers().await });
-        tasks.spawn(http::run(http_listener, shared.clone(), limits.http, connections.clone()));
-        if let Some(local) = local_listener {
+        tasks.spawn(http::run(listeners.http, shared.clone(), limits.http, connections.clone()));
+        if let Some(local) = listeners.local {
             tasks.spawn(server::run(local, shared.clone(), limits));
         }
-        tasks.spawn(server::run(listener, shared, limits));
+        tasks.spawn(server::run(listeners.raft, shared, limits));
         if empty && (founding || config.bootstrap.is_some()) {
             let (gossip_view, synced) = (gossip_view_seen, synced_seen);
             let creation =
@@ -399,9 +373,9 @@ async fn find_peers(
 }
 
 /// Listens on a port. Returns the port that the system chose if `port` is 0.
-async fn listen(config: &Config, port: u16) -> Result<(Listener, u16), RunError> {
+async fn listen(config: &Config, port: u16) -> io::Result<(Listener, u16)> {
     let address = SocketAddr::new(config.bind, port).to_string();
-    let listener = Listener::tcp(&address).await.map_err(RunError::Listen)?;
+    let listener = Listener::tcp(&address).await?;
     let port = listener.local_address().map_or(port, |address| address.port());
     Ok((listener, port))
 }
@@ -469,8 +443,7 @@ fn entries_stage(
         silent_ticks: config.election_ticks_min,
     };
     DigestEntries::new(raft, &tail, commits, Autopilot::new(policy))
-        .with_tick_ms(u64::try_from(config.tick.as_millis()).unwrap_or(u64::MAX))
-        .with_request_timeout_ms(config.request_timeout.as_millis().try_into().unwrap_or(u64::MAX))
+        .with_tick_ms(in_ms(config.tick))
 }
 
 /// Connects to the state machine once this node knows the [origin](Store::origin) of the state,
@@ -527,14 +500,8 @@ fn announce(config: &Config, ports: Ports) -> Result<(), RunError> {
     let ready = serde_json::json!({
         "pid": std::process::id(), "raft": address.to_string(), "http": http.to_string(), "etcd": etcd,
     });
-    write_whole(path, &format!("{ready}\n"))
+    text_file::replace(path, &format!("{ready}\n"))
         .map_err(|source| RunError::ReadyFile { path: path.display().to_string(), source })
-}
-
-fn write_whole(path: &Path, text: &str) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    fs::write(&temporary, text)?;
-    fs::rename(temporary, path)
 }
 
 fn bracketed(host: &str) -> String {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use protocol::client::decisions::What;
@@ -14,10 +15,11 @@ use crate::consensus::{Envelope, Event, Index, MachineState, Message, NodeId, Ro
 use crate::counters::Metrics;
 pub use crate::fatal::FatalError;
 use crate::membership::autopilot::GossipMember;
-use crate::network::peers::Peers;
-use crate::network::snapshot_transfer::Senders;
+use crate::peer::peers::Peers;
+use crate::peer::snapshot_transfer::Senders;
 use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, MachineCall};
-use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
+use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, ExtraEvent};
+use crate::pipeline::machine_link::KnownMachine;
 use crate::process::drain::{Drain, Unfinished};
 pub use crate::process::log_events::{Synced, log_events, token};
 use crate::process::next_batch::NextBatch;
@@ -29,6 +31,7 @@ use crate::wal::Writer;
 pub const QUEUE_EVENTS: usize = 4096;
 /// Maximum number of events that a stage handles at once.
 const BATCH_EVENTS: usize = 1024;
+const QUEUE_EXTRA_EVENTS: usize = 64;
 
 /// Runs both stages.
 pub struct PipelineTask {
@@ -63,9 +66,34 @@ pub struct PipelineTask {
     pub metrics: Arc<Metrics>,
 }
 
+/// Where the task finds [`ExtraEvent`]s, once a tick.
+pub(super) struct Extras {
+    queue: mpsc::Receiver<ExtraEvent>,
+    machine: watch::Receiver<KnownMachine>,
+}
+
+impl Extras {
+    pub(super) fn new(machine: watch::Receiver<KnownMachine>) -> (mpsc::Sender<ExtraEvent>, Self) {
+        let (sender, queue) = mpsc::channel(QUEUE_EXTRA_EVENTS);
+        (sender, Self { queue, machine })
+    }
+
+    fn take(&mut self, leads: bool) -> impl Iterator<Item = ExtraEvent> {
+        self.machine.borrow().is_agenda_wanted.store(leads, Ordering::Relaxed);
+        let agenda = self.machine.borrow().agenda.clone();
+        let agenda = agenda.map(|(index, agenda)| ExtraEvent::Agenda(index, agenda));
+        std::iter::from_fn(|| self.queue.try_recv().ok()).chain(agenda)
+    }
+}
+
 impl PipelineTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
-    pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
+    pub async fn run(self, stop: watch::Receiver<bool>) {
+        let (_, none) = Extras::new(watch::Sender::default().subscribe());
+        self.run_with(none, stop).await;
+    }
+
+    pub(super) async fn run_with(mut self, mut extras: Extras, mut stop: watch::Receiver<bool>) {
         let mut drain: Option<Drain> = None;
         let began = std::time::Instant::now();
         let mut ticks = interval(self.tick);
@@ -93,6 +121,8 @@ impl PipelineTask {
                 }
                 _ = ticks.tick() => {
                     events.push(EntriesEvent::Tick);
+                    let leads = self.stage.raft().role() == RoleName::Leader;
+                    extras.take(leads).for_each(|event| self.stage.handle_extra(event));
                     self.peers.close_removed();
                     self.announce_committed();
                 }
@@ -156,7 +186,7 @@ impl PipelineTask {
             events.push(event);
         }
         if synced || self.synced.has_changed().unwrap_or(false) {
-            events.push(self.newly_synced());
+            events.push((*self.synced.borrow_and_update()).into());
         }
     }
 
@@ -165,10 +195,6 @@ impl PipelineTask {
     fn announce_committed(&self) {
         let committed = self.stage.raft().ready_index();
         self.committed.send_if_modified(|known| std::mem::replace(known, committed) != committed);
-    }
-
-    fn newly_synced(&mut self) -> EntriesEvent {
-        (*self.synced.borrow_and_update()).into()
     }
 
     fn note_gossip(&mut self, events: &[EntriesEvent]) {
@@ -276,6 +302,6 @@ fn addresses(gossip_members: &[GossipMember]) -> BTreeMap<NodeId, String> {
     alive.map(|member| (member.node, member.info.raft_address.clone())).collect()
 }
 
-fn in_ms(time: Duration) -> u64 {
+pub(super) fn in_ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

@@ -31,8 +31,8 @@ use std::sync::Arc;
 
 pub use protocol::client::CommandId;
 use protocol::client::{Outcome, SubmitError};
+use protocol::compat::Capabilities;
 use protocol::level::Level;
-use protocol::machine::KV_TYPE;
 use protocol::machine::versions::Version;
 use ring::digest;
 
@@ -209,9 +209,9 @@ impl Sessions {
         self.table.holds_effects
     }
 
-    /// Holds all effects until an entry resumes them. The key-value store has none.
+    /// Holds all effects until an entry resumes them, if there can be any.
     pub(crate) fn hold_effects(&mut self) {
-        self.table.holds_effects = &*self.table.machine != KV_TYPE;
+        self.table.holds_effects = Capabilities::of_type(&self.table.machine).has_user_code();
     }
 
     /// The first session expires at an entry with a later time.

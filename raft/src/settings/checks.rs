@@ -14,8 +14,8 @@ use protocol::wire::Endpoint;
 use rustls::ServerConfig;
 
 use super::{Bootstrap, ClientAccess, ELECTION_TIMEOUT_MAX_MS, HEARTBEAT_MS, ORIGINAL, Settings};
+use crate::api::http::{cors, https};
 use crate::membership::peer_list::{PeerList, PeerListError};
-use crate::network::http::{cors, https};
 use crate::pipeline::snapshot_capture::Schedule;
 
 /// The longest host name fits.

@@ -5,9 +5,9 @@ use protocol::level::{self, KNOWN, Level};
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Agenda, Attempt, Event, MARK, Position, Report, Review, Summary};
 use raft::command::{Command, Kind};
-use raft::consensus::{LogId, NodeId, Restored};
+use raft::consensus::{Index, LogId, NodeId, Restored};
 use raft::pipeline::digest_commits::{MachineEvent, MachineTask};
-use raft::pipeline::digest_entries::EntriesEvent;
+use raft::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
 
 use super::fixture::{self, Machine, attached, commits, run, three};
 use crate::support::membership;
@@ -29,6 +29,8 @@ struct Program {
     events: Vec<(u64, Event)>,
     started: Vec<(Position, u32)>,
     reviews: usize,
+    /// Whether its answers to batches have the agenda.
+    tells: bool,
 }
 
 impl Machine for Program {
@@ -54,9 +56,17 @@ impl Machine for Program {
         }
         Some(MachineEvent::Applied { results: vec![CommandResult::Skipped; entries.len()] })
     }
+
+    fn told(&self) -> Option<ExtraEvent> {
+        self.tells.then(|| ExtraEvent::Agenda(Index(self.applied_index), self.agenda()))
+    }
 }
 
 impl Program {
+    fn agenda(&self) -> Agenda {
+        Agenda { wake_at_ms: self.wake_at_ms, effects: self.effects.len() as u64, warning: None }
+    }
+
     fn review(&mut self, Review { list_from, start, running }: Review) -> Report {
         self.reviews += 1;
         self.started.extend(start);
@@ -67,10 +77,9 @@ impl Program {
             let (id, name) = (format!("{index}-0-c"), "mail".to_owned());
             Summary { id, name, time_ms: 0, data: String::new() }
         };
-        let (wake_at_ms, effects) = (self.wake_at_ms, self.effects.len() as u64);
         Report {
             applied_index: self.applied_index,
-            agenda: Agenda { wake_at_ms, effects, warning: None },
+            agenda: self.agenda(),
             listed: new.map(|it| (*it, summary(*it))).collect(),
             problem,
             ended: running.into_iter().filter_map(|it| Some((it, self.outcome.clone()?))).collect(),
@@ -116,6 +125,25 @@ fn one_event_comes_at_the_wanted_time_and_an_idle_leader_does_nothing() {
         let before = (node.stage.raft().last(), node.machine.reviews);
         node.pass_ms(10_000);
         assert_eq!((node.stage.raft().last(), node.machine.reviews), before);
+    }
+}
+
+#[test]
+fn timers_are_polled_only_where_the_answers_have_no_agenda() {
+    for (tells, polls) in [(false, 21), (true, 0)] {
+        let mut node = Node::alone(KNOWN, MARK);
+        let before = node.machine.reviews;
+        (node.machine.tells, node.machine.wake_at_ms) = (tells, Some(5_005));
+        for _ in 0..20 {
+            node.submit(Kind::Apply, "");
+            node.pass_ms(50);
+        }
+        node.pass_ms(4_000);
+        assert_eq!(node.machine.events, [(5_010, Event::default())]);
+        assert_eq!(node.machine.reviews - before, polls);
+        node.submit(Kind::Apply, "an effect");
+        node.pass_ms(100);
+        assert_eq!(node.machine.started.len(), 1);
     }
 }
 

@@ -12,7 +12,7 @@ use raft::consensus::{
 };
 use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{
-    Condition, DigestEntries, EntriesActions, EntriesEvent, Greeting, Heard, Turn,
+    Condition, DigestEntries, EntriesActions, EntriesEvent, ExtraEvent, Greeting, Heard, Turn,
 };
 use raft::pipeline::{Reply, SubmitOutcome};
 use tokio::sync::oneshot;
@@ -36,6 +36,11 @@ pub(crate) trait Machine {
     }
 
     fn execute(&mut self, task: MachineTask) -> Option<MachineEvent>;
+
+    /// Returns the agenda from its last answer to a batch.
+    fn told(&self) -> Option<ExtraEvent> {
+        None
+    }
 }
 
 pub(crate) struct Node<M> {
@@ -110,6 +115,7 @@ impl<M: Machine> Node<M> {
     /// Returns the messages for the peers.
     fn tick(&mut self) -> Vec<Envelope> {
         self.answers.extend(self.machine.tick());
+        self.machine.told().into_iter().for_each(|agenda| self.stage.handle_extra(agenda));
         self.inbox.push(EntriesEvent::Tick);
         let inbox = std::mem::take(&mut self.inbox);
         let mut sent = settle_at(&mut self.stage, inbox, self.clock_ms).send;

@@ -85,10 +85,10 @@ fn level_rises_once_when_the_last_program_is_upgraded() {
         assert_eq!((levels(&mut nodes), nodes[0].condition().level_warning()), ([NEXT; 3], None));
         nodes.iter_mut().for_each(Node::upgrade);
         run(&mut nodes, 300);
-        let entries = Index(3 + u64::from(NEXT));
+        let entries = Index(4 + u64::from(NEXT));
         assert_eq!(
             nodes[0].machine.applied.index, entries,
-            "the membership, two no-ops, the raises"
+            "the membership, two no-ops, the type, the raises"
         );
     }
 }
@@ -202,10 +202,12 @@ fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
 /// Found by review. The leader's state machine needs 600 ms for each of 30 commands.
 #[test]
 fn all_nodes_know_when_a_sluggish_leader_is_behind_by_the_request_timeout() {
-    let (mut nodes, mut answers) = (cluster((NEXT, NEXT)), Vec::new());
-    let slow = attached(1, nodes[0].machine.applied, "slow", "");
-    nodes[0].answers.push(slow);
-    run(&mut nodes, 1);
+    let slow = |id| {
+        let mut node = Node::new(id, Restored::default(), commits(), Store::default());
+        node.answers.push(attached(0, LogId::default(), "slow", ""));
+        node
+    };
+    let (mut nodes, mut answers) = (three(slow, 200), Vec::new());
     (0..30).for_each(|_| drop(nodes[0].submit(Kind::Apply, "x")));
     for (commands, is_behind) in [(16, false), (4, true), (11, false)] {
         for _ in 0..commands {

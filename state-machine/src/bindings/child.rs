@@ -6,7 +6,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use protocol::settings::SUPERVISOR_VARIABLE;
@@ -20,6 +20,7 @@ use super::error::{ProgramError, SOCKET_VARIABLE};
 use super::processes::{spawn, wait_for};
 use super::stderr::LastError;
 use super::{executable, lock};
+use crate::mutex::locked;
 
 /// Set in the environment of a program.
 pub(crate) const PROGRAM_VARIABLE: &str = "STARTED_AS_OUTRIGGER_PROGRAM";
@@ -42,7 +43,7 @@ impl CommandLine {
     pub(super) fn start(&self, socket: Option<&Path>) -> Result<ChildProcess, ProgramError> {
         /// Otherwise a program could inherit the lock of another one.
         static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-        let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = locked(&ONE_AT_A_TIME);
         let lock = lock::acquire(&self.lock)?;
         let process = ChildProcess::start(&self.command, socket, lock::mark(&self.lock))?;
         let pid = process.child.id().to_string();

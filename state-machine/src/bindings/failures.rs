@@ -28,6 +28,8 @@ pub(super) struct Failures {
     next_start: Option<Instant>,
     /// Whether `waits` has given the last reason.
     is_told: bool,
+    /// Whether the last restore has failed. Its answer had no reason.
+    pub(super) is_of_restore: bool,
     reason: String,
 }
 
@@ -119,9 +121,10 @@ impl Failures {
     }
 
     /// Returns why the program must not start yet. Only this answer tells `raft` which entry breaks
-    /// the program, so it is given once even after the pause.
+    /// the program, or why it cannot load a state. So it is given once even after the pause.
     pub(super) fn waits(&mut self, now: Instant) -> Option<String> {
-        let is_told = std::mem::replace(&mut self.is_told, true) || self.poison().is_none();
+        let is_needed = self.is_of_restore || self.poison().is_some();
+        let is_told = std::mem::replace(&mut self.is_told, true) || !is_needed;
         let is_over = is_told && self.next_start.is_none_or(|next_start| next_start <= now);
         (!is_over).then(|| format!("{}{RESTARTS}", self.reason))
     }
@@ -152,6 +155,15 @@ mod tests {
         failures.add(start, None, "it ended");
         assert_eq!(failures.waits(start).unwrap(), "it ended. The program restarts within 3 s");
         assert_eq!(failures.waits(start + FIRST_PAUSE), None);
+    }
+
+    #[test]
+    fn reason_of_a_failed_restore_is_told_once_even_after_the_pause() {
+        let (now, mut failures) = (Instant::now(), Failures::default());
+        failures.is_of_restore = true;
+        failures.add(now, Some(now), "a bug");
+        let waits = [(); 2].map(|()| failures.waits(now + LONGEST_PAUSE));
+        assert_eq!(waits, [Some(format!("a bug{RESTARTS}")), None]);
     }
 
     #[test]

@@ -26,15 +26,13 @@ use protocol::machine::{CommandResult, LogId};
 use tracing::warn;
 
 use super::error::ProgramError;
-use super::message::{Answer, Message};
+use super::message::{Answer, Malformed, Message};
 
 /// Longest header (64 KiB).
 const MAX_HEADER_BYTES: usize = 64 << 10;
 /// Longest body (16 MiB).
 pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
 
-/// Size of the fields before the content of a result: its length and its kind.
-const RESULT_HEADER_BYTES: usize = 5;
 const DONE: u8 = 0;
 const REFUSED: u8 = 1;
 
@@ -79,23 +77,19 @@ impl ApplyFrame {
 }
 
 /// Decodes the results in the body of an answer.
-pub(super) fn results(mut body: Bytes) -> Result<Vec<CommandResult>, String> {
+pub(super) fn results(mut body: Bytes) -> Result<Vec<CommandResult>, Malformed> {
     let mut results = Vec::new();
     while !body.is_empty() {
         let number = results.len() + 1;
-        let incomplete = || format!("the record of result {number} is incomplete");
-        if body.len() < RESULT_HEADER_BYTES {
-            return Err(incomplete());
-        }
-        let (bytes, kind) = (body.get_u32_le() as usize, body.get_u8());
-        if body.len() < bytes {
-            return Err(incomplete());
-        }
+        let (bytes, kind) = match (body.try_get_u32_le(), body.try_get_u8()) {
+            (Ok(bytes), Ok(kind)) if bytes as usize <= body.len() => (bytes as usize, kind),
+            _ => return Err(Malformed::Incomplete(number)),
+        };
         let content = body.split_to(bytes);
         results.push(match kind {
             DONE => CommandResult::Done(content),
             REFUSED => CommandResult::Refused(content),
-            _ => return Err(format!("result {number} has the unknown kind {kind}")),
+            _ => return Err(Malformed::UnknownKind { number, kind }),
         });
     }
     Ok(results)
@@ -174,7 +168,7 @@ mod tests {
             (&[0, 0, 0, 0, 2], "result 1 has the unknown kind 2"),
         ];
         for (body, expected) in cases {
-            let error = results(Bytes::from_static(body)).unwrap_err();
+            let error = results(Bytes::from_static(body)).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
     }

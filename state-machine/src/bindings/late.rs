@@ -1,13 +1,14 @@
 //! Requests that a program may answer after newer ones.
 
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::error::ProgramError;
 use super::message::Answer;
 use super::processes::spawn;
 use super::progress::Deadline;
 use super::timing::CHECK_INTERVAL;
+use crate::mutex::locked;
 
 /// Maximum number of unanswered requests whose answers are still recognised.
 const MAX_UNANSWERED: usize = 64;
@@ -33,7 +34,7 @@ impl Late {
         mut deadline: Deadline,
     ) -> Result<Receiver<Answer>, ProgramError> {
         let ((deliver, delivered), (send, answer)) = (mpsc::sync_channel(1), mpsc::sync_channel(1));
-        let mut requests = self.requests();
+        let mut requests = locked(&self.0);
         if requests.unanswered.len() >= MAX_UNANSWERED {
             requests.unanswered.remove(0);
         }
@@ -48,7 +49,7 @@ impl Late {
                     Err(RecvTimeoutError::Timeout) => {}
                 }
             }
-            late.requests().awaited.take_if(|(awaited, _)| *awaited == id);
+            locked(&late.0).awaited.take_if(|(awaited, _)| *awaited == id);
             let silent = ProgramError::Silent { op, limit: deadline.limit() };
             drop(send.send(Answer::failed(silent.to_string())));
         })?;
@@ -57,12 +58,12 @@ impl Late {
 
     /// Whether the program may be busy with such a request.
     pub(super) fn is_awaited(&self) -> bool {
-        self.requests().awaited.is_some()
+        locked(&self.0).awaited.is_some()
     }
 
     /// Delivers a late answer. Returns any other one.
     pub(super) fn deliver(&self, answer: Answer) -> Option<Answer> {
-        let mut requests = self.requests();
+        let mut requests = locked(&self.0);
         let Some(place) = requests.unanswered.iter().position(|id| Some(*id) == answer.id) else {
             return Some(answer);
         };
@@ -75,13 +76,9 @@ impl Late {
 
     /// Tells the receiver why the program will not answer.
     pub(super) fn close(&self, reason: impl FnOnce() -> String) {
-        let awaited = self.requests().awaited.take();
+        let awaited = locked(&self.0).awaited.take();
         if let Some((_, reader)) = awaited {
             drop(reader.send(Answer::failed(reason())));
         }
-    }
-
-    fn requests(&self) -> MutexGuard<'_, Requests> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -49,8 +49,6 @@ impl Message {
     }
 }
 
-const NO_ID: &str = "the field \"id\" is missing";
-
 /// Bytes as JSON: a string if they are UTF-8, else `{"base64": "…"}`.
 #[derive(Clone, Copy)]
 pub(super) struct Text<'a>(pub(super) &'a [u8]);
@@ -382,6 +380,21 @@ impl<'de> Deserialize<'de> for ProgramResult {
     }
 }
 
+/// What is wrong with an answer. Results are counted from 1.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Malformed {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("the field \"id\" is missing")]
+    NoId,
+    #[error("\"state\" must be true; write the state itself into the body")]
+    StateInHeader,
+    #[error("the record of result {0} is incomplete")]
+    Incomplete(usize),
+    #[error("result {number} has the unknown kind {kind}")]
+    UnknownKind { number: usize, kind: u8 },
+}
+
 /// Why a line is not an answer.
 #[derive(Debug, PartialEq, Eq)]
 pub enum NoAnswer {
@@ -416,20 +429,18 @@ impl Answer {
         }
         match serde_json::from_slice::<Answer>(line) {
             Ok(answer) if answer.id.is_some() => Ok(answer),
-            Ok(_) => Err(NoAnswer::Invalid(NO_ID.to_owned())),
+            Ok(_) => Err(NoAnswer::Invalid(Malformed::NoId.to_string())),
             Err(error) => Err(NoAnswer::Invalid(error.to_string())),
         }
     }
 
     /// Reads an answer from the header and the body of a frame.
-    pub(super) fn from_frame(header: &[u8], body: Bytes) -> Result<Answer, String> {
-        let answer: Answer = serde_json::from_slice(header).map_err(|error| error.to_string())?;
+    pub(super) fn from_frame(header: &[u8], body: Bytes) -> Result<Answer, Malformed> {
+        let answer: Answer = serde_json::from_slice(header)?;
         let has_state_in_body = answer.state.as_ref().is_none_or(|state| state.get() == "true");
         match answer.id {
-            None => Err(NO_ID.to_owned()),
-            Some(_) if !has_state_in_body => {
-                Err("\"state\" must be true; write the state itself into the body".to_owned())
-            }
+            None => Err(Malformed::NoId),
+            Some(_) if !has_state_in_body => Err(Malformed::StateInHeader),
             Some(_) => Ok(Answer { body: Some(body), ..answer }),
         }
     }
@@ -453,7 +464,7 @@ impl Answer {
     }
 
     /// Returns the results of `apply`, or the result of `query`.
-    pub(super) fn into_results(mut self) -> Result<Vec<CommandResult>, String> {
+    pub(super) fn into_results(mut self) -> Result<Vec<CommandResult>, Malformed> {
         if let Some(body) = self.body {
             return frame::results(body);
         }

@@ -11,7 +11,7 @@
 //! | [`program`] | the program as a `Machine`: sends it entries, starts it again when it fails |
 //! | [`process`] | the conversation with a running program: requests, answers, deadlines |
 //! | [`socket`] | waits for a program to connect to the Unix socket |
-//! | `performers` | further processes of the program, which perform its effects |
+//! | `effect_workers` | further processes of the program, which perform its effects |
 //! | `child` | the child process: its start and its end |
 //! | [`executable`], `stderr` | why a file cannot run; what the program prints |
 //! | `lock`, `processes` | ends an earlier copy of the program; the processes of the system |
@@ -32,12 +32,12 @@ pub mod program;
 pub mod socket;
 
 mod child;
+pub(crate) mod effect_workers;
 mod failures;
 mod frame;
 mod late;
 mod lock;
 mod message;
-pub(crate) mod performers;
 mod processes;
 mod progress;
 mod running;

@@ -41,7 +41,7 @@ const ENVELOPE_BYTES: usize = 256;
 /// Longest JSON text of one byte: `\u0000`.
 const MAX_ESCAPE_BYTES: usize = 6;
 
-/// Performs the effects of a program. Simulations have a scripted one.
+/// An effect worker: it performs the effects of a program. Simulations have a scripted one.
 pub trait Performer: Send + 'static {
     /// Begins an attempt with this version of the program, and returns at once.
     fn begin(
@@ -100,7 +100,7 @@ pub struct Program<L: Launcher> {
     /// From the agenda of the last process. A snapshot does not bring it back.
     warning: Option<(String, u64)>,
     /// `None` in trials and checks, so they cannot carry out an effect.
-    performer: Option<Box<dyn Performer>>,
+    effect_worker: Option<Box<dyn Performer>>,
 }
 
 impl<L: Launcher> Program<L> {
@@ -131,7 +131,7 @@ impl<L: Launcher> Program<L> {
             versions: None,
             last_needed: None,
             warning: None,
-            performer: None,
+            effect_worker: None,
         })
     }
 
@@ -141,8 +141,12 @@ impl<L: Launcher> Program<L> {
 
     /// Sets who performs the effects.
     #[must_use]
-    pub fn with_performer(self, performer: impl Performer) -> Self {
-        Self { performer: Some(Box::new(performer)), ..self }
+    pub fn with_performer(self, worker: impl Performer) -> Self {
+        Self { effect_worker: Some(Box::new(worker)), ..self }
+    }
+
+    fn running(&self) -> Result<&Running<L::Running>, MachineError> {
+        self.running.as_ref().ok_or_else(not_running)
     }
 
     fn needed(&self) -> Option<Version> {
@@ -269,7 +273,7 @@ impl<L: Launcher> Program<L> {
 
     /// Asks the program for its state. `has_kind`: see [`SnapshotStream`].
     fn save(&self, has_kind: bool) -> Result<Box<dyn std::io::Read + Send>, MachineError> {
-        let running = self.running.as_ref().ok_or_else(not_running)?;
+        let running = self.running()?;
         remove_temporary(&self.directory);
         let id = running.new_id();
         let file = self.directory.join(format!("snapshot-{id}.tmp"));
@@ -294,7 +298,7 @@ impl<L: Launcher> Program<L> {
         query: &Bytes,
         time_ms: Option<u64>,
     ) -> Result<CommandResult, MachineError> {
-        let running = self.running.as_ref().ok_or_else(not_running)?;
+        let running = self.running()?;
         let id = running.new_id();
         let message = Request::Query { query, time_ms }.encode(running.encoding, id);
         if message.len() > running.max_line_bytes {
@@ -305,7 +309,7 @@ impl<L: Launcher> Program<L> {
 
     /// Makes this process perform an effect. After an error, it must not be used again.
     pub(super) fn attempt(&self, effect: &Effect, attempt: u32) -> Result<Attempt, MachineError> {
-        let running = self.running.as_ref().ok_or_else(not_running)?;
+        let running = self.running()?;
         let mut attempt = running.perform(effect, attempt, EFFECT_FACTOR * self.answer_limit)?;
         // All copies must be able to read the outcome. The second envelope is for the id.
         let most_bytes = (running.max_line_bytes - 2 * ENVELOPE_BYTES) / MAX_ESCAPE_BYTES;
@@ -403,6 +407,10 @@ fn remove_temporary(directory: &Path) {
     }
 }
 
+fn no_restore() -> RestoreFailure {
+    RestoreFailure::BadSnapshot("no restore was started".to_owned())
+}
+
 fn not_running() -> MachineError {
     MachineError::Program("the program does not run".to_owned())
 }
@@ -493,17 +501,13 @@ impl<L: Launcher> Machine for Program<L> {
     }
 
     fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
-        Ok(self.running.as_ref().ok_or_else(not_running)?.effects(
-            from,
-            limit,
-            self.answer_limit,
-        )?)
+        Ok(self.running()?.effects(from, limit, self.answer_limit)?)
     }
 
     fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
-        match self.performer.as_mut().zip(self.running.as_ref()) {
-            Some((performer, running)) => {
-                performer.begin(effect, attempt, running.owner, running.version)
+        match self.effect_worker.as_mut().zip(self.running.as_ref()) {
+            Some((worker, running)) => {
+                worker.begin(effect, attempt, running.owner, running.version)
             }
             None => failed_attempt("only a program that Outrigger starts can perform".to_owned()),
         }
@@ -527,7 +531,7 @@ impl<L: Launcher> Machine for Program<L> {
     }
 
     fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
-        let equality = self.running.as_ref().ok_or_else(not_running)?.equality;
+        let equality = self.running()?.equality;
         equality.map(|equality| Ok(Comparable { saved: self.save(false)?, equality })).transpose()
     }
 
@@ -543,16 +547,11 @@ impl<L: Launcher> Machine for Program<L> {
     }
 
     fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
-        match &mut self.restoring {
-            Some(restoring) => restoring.write(bytes),
-            None => Err(RestoreFailure::BadSnapshot("no restore was started".to_owned())),
-        }
+        self.restoring.as_mut().ok_or_else(no_restore)?.write(bytes)
     }
 
     fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
-        let Some(received) = self.restoring.take() else {
-            return Err(RestoreFailure::BadSnapshot("no restore was started".to_owned()));
-        };
+        let received = self.restoring.take().ok_or_else(no_restore)?;
         let running = self.running.as_mut().ok_or_else(not_running)?;
         let restored = received.finish(running.encoding)?;
         let (state, path) = match &restored {
@@ -567,6 +566,7 @@ impl<L: Launcher> Machine for Program<L> {
         let answer = running.ask("restore", &request, self.timing.state_limit());
         self.timing.restore_ended(self.launcher.now() - began);
         self.versions.iter().for_each(|choice| choice.restored(answer.is_ok()));
+        self.failures.is_of_restore = answer.is_err();
         let answer = answer.map_err(MachineError::from)?;
         running.agenda.iter_mut().for_each(|agenda| answer.update(agenda, 0));
         if let RestoredState::File(path) = restored {
@@ -595,7 +595,7 @@ impl<L: Launcher> Machine for Program<L> {
     }
 
     fn validate(&self, command: &Bytes) -> Result<ValidationResult, MachineError> {
-        let running = self.running.as_ref().ok_or_else(not_running)?;
+        let running = self.running()?;
         let id = running.new_id();
         let message = Request::Validate { command }.encode(running.encoding, id);
         if message.len() + ENVELOPE_BYTES > running.max_line_bytes {

@@ -130,11 +130,8 @@ impl<C: Conversation> Running<C> {
         let mut json = serde_json::to_vec(effect).expect("strings and numbers can be encoded");
         // In JSON, they can only be white space. A list in a frame may have them.
         json.retain(|byte| *byte != b'\n' && *byte != b'\r');
-        let answer = match self.ask(
-            "perform",
-            &Request::Perform { effect: &Bytes::from(json), attempt },
-            time,
-        ) {
+        let request = Request::Perform { effect: &Bytes::from(json), attempt };
+        let answer = match self.ask("perform", &request, time) {
             Err(ProgramError::Reported(reason)) => return Ok(Attempt::Failed(reason)),
             answer => answer?,
         };
@@ -170,10 +167,10 @@ pub(super) fn check_results(
     if answer.is_too_long {
         return Ok(vec![CommandResult::Skipped; expected]);
     }
-    let results = answer.into_results().map_err(|reason| ProgramError::Mismatch { op, reason })?;
+    let mismatch = |reason| ProgramError::Mismatch { op, reason };
+    let results = answer.into_results().map_err(|error| mismatch(error.to_string()))?;
     if results.len() != expected {
-        let reason = format!("{} results instead of {expected}", results.len());
-        return Err(ProgramError::Mismatch { op, reason });
+        return Err(mismatch(format!("{} results instead of {expected}", results.len())));
     }
     Ok(results)
 }

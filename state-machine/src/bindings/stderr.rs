@@ -4,7 +4,10 @@ use std::io::{BufRead, BufReader, Read};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use protocol::compat::{is_error_line, is_place_of_panic};
 use tracing::info;
+
+use crate::mutex::locked;
 
 /// Length of a bad line in an error message.
 pub(super) const SHOWN_BYTES: usize = 200;
@@ -27,15 +30,13 @@ impl LastError {
     /// Logs text until its end.
     pub(super) fn log_lines(&self, text: impl Read) {
         let (mut text, mut line) = (BufReader::new(text), Vec::new());
-        let is_error = |text: &str| text.contains("rror") || text.contains("panic");
         while read_line(&mut text, &mut line, MAX_LOG_LINE_BYTES) {
             let text = String::from_utf8_lossy(&line);
             info!(target: "program", "{text}");
             let (text, last) = (text.trim(), &mut self.heard().line);
-            if last.contains("panicked at") && last.ends_with(':') {
-                // Rust prints the message below the place.
+            if is_place_of_panic(last) {
                 *last = start_of(format!("{last} {text}").as_bytes(), SHOWN_BYTES);
-            } else if !text.is_empty() && (is_error(text) || !is_error(last)) {
+            } else if !text.is_empty() && (is_error_line(text) || !is_error_line(last)) {
                 *last = start_of(text.as_bytes(), SHOWN_BYTES);
             }
         }
@@ -50,7 +51,7 @@ impl LastError {
     }
 
     fn heard(&self) -> MutexGuard<'_, Heard> {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0.0)
     }
 }
 

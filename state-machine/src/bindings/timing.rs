@@ -1,10 +1,12 @@
 //! What follows from the speed of a program: its time limits, and when it needs a snapshot.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
 use protocol::wire::MAX_DEADLINE;
+
+use crate::mutex::locked;
 
 /// Interval at which a silent program is checked.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -50,11 +52,11 @@ impl Timing {
 
     /// Time for `hello`. It is short at first, because the usual cause of silence is a missing flush.
     pub(super) fn hello_limit(&self) -> Duration {
-        self.answer_limit * if self.measured().is_hello_slow { START_FACTOR } else { 1 }
+        self.answer_limit * if locked(&self.measured).is_hello_slow { START_FACTOR } else { 1 }
     }
 
     pub(super) fn hello_timed_out(&self) {
-        self.measured().is_hello_slow = true;
+        locked(&self.measured).is_hello_slow = true;
     }
 
     /// Time for a request with this number of commands.
@@ -67,52 +69,48 @@ impl Timing {
     /// Time that `snapshot` and `restore` may be without progress. It doubles after a timeout, so
     /// a program whose progress cannot be seen succeeds in the end.
     pub(super) fn state_limit(&self) -> Duration {
-        let measured = self.measured();
+        let measured = locked(&self.measured);
         let learned = (2 * measured.snapshot.max(measured.restore)).min(MAX_DEADLINE);
         learned.max(STATE_FACTOR * self.answer_limit)
     }
 
     pub(super) fn most_commands(&self) -> usize {
-        self.measured().most_commands.unwrap_or(usize::MAX)
+        locked(&self.measured).most_commands.unwrap_or(usize::MAX)
     }
 
     pub(crate) fn is_snapshot_due(&self) -> bool {
-        let measured = self.measured();
+        let measured = locked(&self.measured);
         measured.commands >= SNAPSHOT_AFTER.max(COMMANDS_PER_SNAPSHOT_TIME * measured.snapshot)
     }
 
     pub(crate) fn started(&self) {
-        self.measured().commands = Duration::ZERO;
+        locked(&self.measured).commands = Duration::ZERO;
     }
 
     pub(crate) fn applied(&self, took: Duration) {
-        self.measured().commands += took;
+        locked(&self.measured).commands += took;
     }
 
     /// Keeps requests smaller until the next snapshot, because each restart repeats these commands.
     pub(super) fn apply_timed_out(&self, commands: usize) {
         if commands > 1 {
-            self.measured().most_commands = Some(commands.div_ceil(4));
+            locked(&self.measured).most_commands = Some(commands.div_ceil(4));
         }
     }
 
     /// Raft repeats a snapshot that fails, so the program need not ask again.
     pub(crate) fn snapshot_began(&self) {
-        let mut measured = self.measured();
+        let mut measured = locked(&self.measured);
         (measured.commands, measured.most_commands) = (Duration::ZERO, None);
     }
 
     pub(crate) fn snapshot_ended(&self, took: Duration) {
-        self.measured().snapshot = took;
+        locked(&self.measured).snapshot = took;
     }
 
     pub(super) fn restore_ended(&self, took: Duration) {
-        let mut measured = self.measured();
+        let mut measured = locked(&self.measured);
         (measured.commands, measured.restore) = (Duration::ZERO, took);
-    }
-
-    fn measured(&self) -> MutexGuard<'_, Measured> {
-        self.measured.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -84,7 +84,7 @@ impl<M: Machine, T> Host<M, T> {
         if let Some(from) = list_from.filter(|_| report.agenda.effects > 0) {
             match self.effects(from, MAX_LISTED_EFFECTS)? {
                 Ok(all) => report.listed = all.iter().map(|(at, it)| (*at, summary(it))).collect(),
-                Err(reason) => report.problem = Some(reason),
+                Err(error) => report.problem = Some(error.to_string()),
             }
         }
         self.attempts.collect();
@@ -103,7 +103,7 @@ impl<M: Machine, T> Host<M, T> {
         let effect = match self.effects(position, 1)?.map(|mut first| first.pop()) {
             Ok(Some((at, effect))) if at == position => effect,
             Ok(_) => return Ok(Some(Attempt::Gone)),
-            Err(reason) => return Ok(Some(Attempt::Failed(reason))),
+            Err(error) => return Ok(Some(Attempt::Failed(error.to_string()))),
         };
         Ok(match self.attempts.end_of(position) {
             Some(Attempt::Failed(_)) if self.attempts.running.len() >= MAX_RUNNING_EFFECTS => {
@@ -124,24 +124,29 @@ impl<M: Machine, T> Host<M, T> {
             let is_short = effect.id.len() <= MAX_ID_BYTES && one_line(&effect.id) == effect.id;
             let position =
                 Position::of(&effect.id).filter(|position| is_short && *position >= from);
-            let position = position.ok_or_else(|| {
-                format!(
-                    "the id {:?} must begin with INDEX-NUMBER, in rising order, and have at most \
-                     {MAX_ID_BYTES} bytes",
-                    one_line(&effect.id)
-                )
-            })?;
+            let position = position.ok_or_else(|| Unlisted::BadId(one_line(&effect.id)))?;
             from = position.next();
             Ok((position, effect))
         };
         Ok(match listed {
             Ok(effects) => effects.into_iter().take(limit).map(check).collect(),
-            Err(reason) => Err(one_line(&reason)),
+            Err(reason) => Err(Unlisted::Reported(one_line(&reason))),
         })
     }
 }
 
-type Checked = Result<Vec<(Position, Effect)>, String>;
+type Checked = Result<Vec<(Position, Effect)>, Unlisted>;
+
+/// Why the effects of a state machine cannot be listed. The texts are one line.
+#[derive(Debug, thiserror::Error)]
+enum Unlisted {
+    #[error("{0}")]
+    Reported(String),
+    #[error(
+        "the id {0:?} must begin with INDEX-NUMBER, in rising order, and have at most {MAX_ID_BYTES} bytes"
+    )]
+    BadId(String),
+}
 
 fn summary(Effect { id, name, time_ms, data }: &Effect) -> Summary {
     let mut shown: String = one_line(data.get()).chars().take(SHOWN_CHARS).collect();

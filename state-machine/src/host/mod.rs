@@ -15,13 +15,12 @@ mod waiting;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use protocol::level;
+use protocol::compat::Capabilities;
 use protocol::machine::entries::Entry;
-use protocol::machine::queries::{self, Answers, Queries};
+use protocol::machine::queries::{Answers, Queries};
 use protocol::machine::{
     AccessError, Applied, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION, CommandResult,
-    Discard, Info, KV_TYPE, MAX_RESULT_BYTES, Notify, PROGRAM_TYPE, Query, QueryError, Validate,
-    ValidationResult, agenda,
+    Discard, Info, MAX_RESULT_BYTES, Notify, Query, QueryError, Validate, ValidationResult,
 };
 
 use crate::attachment::{Attachment, AttachmentStore};
@@ -170,17 +169,12 @@ impl<M: Machine, T> Host<M, T> {
     }
 
     fn info(&self) -> Info {
-        let (applied, mut version) = (self.machine.applied(), self.machine.version().to_owned());
-        if self.machine.name() == PROGRAM_TYPE {
-            version = level::added_to(&version);
-        }
-        // The queries of other state machines can be slow, and must not wait for each other.
-        version.extend((self.machine.name() == KV_TYPE).then_some(queries::MARK));
-        version.extend(self.machine.agenda().map(|_| agenda::MARK));
-        let program = self.machine.program_version();
+        let (applied, name) = (self.machine.applied(), self.machine.name());
+        let (has_agenda, program) =
+            (self.machine.agenda().is_some(), self.machine.program_version());
         Info {
-            name: self.machine.name().to_owned(),
-            version: program.map(|it| it.added_to(&version)).unwrap_or(version),
+            name: name.to_owned(),
+            version: Capabilities::announce(name, self.machine.version(), has_agenda, program),
             contract: CONTRACT_VERSION,
             applied_term: applied.term,
             applied_index: applied.index,

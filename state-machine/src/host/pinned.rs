@@ -1,7 +1,7 @@
 //! A snapshot that is being read. Any thread can read it while the state machine applies entries.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -9,6 +9,7 @@ use protocol::machine::snapshot::SnapshotReader;
 use protocol::machine::{MAX_CHUNK_BYTES, SnapshotChunk, SnapshotError};
 
 use crate::machine::{MachineError, NoSnapshot};
+use crate::mutex::locked;
 
 /// A pinned state and the read position. The state is released when this is dropped, after the last
 /// piece was read, or by [`PinnedSnapshot::release`].
@@ -42,12 +43,12 @@ impl PinnedSnapshot {
 
     /// Records that a reader still needs the snapshot. Returns false if it was released.
     pub(crate) fn keep(&self, now: Instant) -> bool {
-        *self.used.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
+        *locked(&self.used) = Some(now);
         !self.is_released.load(Ordering::SeqCst)
     }
 
     pub(super) fn used(&self) -> Option<Instant> {
-        *self.used.lock().unwrap_or_else(PoisonError::into_inner)
+        *locked(&self.used)
     }
 
     /// Reads the piece at `offset`: the next one, or the last one again. Blocks for the disk and
@@ -56,11 +57,11 @@ impl PinnedSnapshot {
     /// # Errors
     /// The state machine is broken.
     pub fn read(&self, offset: u64) -> Result<Result<SnapshotChunk, SnapshotError>, MachineError> {
-        let piece = self.lock().as_mut().map(|reading| reading.read(offset));
+        let piece = locked(&self.reading).as_mut().map(|reading| reading.read(offset));
         // `release` may have been called during the read. Then the store may be gone, and the
         // result of the read does not matter.
         if self.is_released.load(Ordering::SeqCst) || self.failure.get().is_some() {
-            self.lock().take();
+            locked(&self.reading).take();
             return Ok(Err(self.why_released()));
         }
         piece.unwrap_or_else(|| Ok(Err(self.why_released())))
@@ -72,10 +73,6 @@ impl PinnedSnapshot {
         if let Ok(mut reading) = self.reading.try_lock() {
             reading.take();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Reading>> {
-        self.reading.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn why_released(&self) -> SnapshotError {

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use protocol::compat::Worded;
 use protocol::machine::snapshot::{ParseError, SnapshotParser, SnapshotReader};
 use protocol::machine::{
     BeginRestore, BeginSnapshot, FinishRestore, Info, MAX_CHUNK_BYTES, ReadSnapshot, RestoreError,
@@ -91,7 +92,7 @@ impl<M: Machine, T> Host<M, T> {
 
     /// Saves the state after the entry `index` for a comparison. The inner error says why not.
     #[doc(hidden)]
-    pub fn comparable(&self, index: u64) -> Result<Result<Comparable, String>, MachineError> {
+    pub fn comparable(&self, index: u64) -> Result<Worded<Comparable>, MachineError> {
         let applied = self.machine.applied().index;
         if applied != index {
             return Ok(Err(format!("the state machine is at entry {applied}")));

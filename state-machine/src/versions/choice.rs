@@ -9,14 +9,14 @@ use std::sync::Arc;
 use protocol::machine::versions::Version;
 use tokio::sync::watch;
 
-use super::shelf::{Introduction, Shelf, ShelfError};
+use super::store::{Introduction, VersionError, VersionStore};
 
 /// What the program's thread and the service tell each other.
 #[derive(Debug, Default)]
 pub(super) struct Situation {
     pub(super) needed: Option<Version>,
     /// What became of the files, when they last ran without a needed version.
-    pub(super) first: Option<Result<Version, String>>,
+    pub(super) first: Option<Result<Version, VersionError>>,
     /// Starts of the needed version that have failed in a row.
     pub(super) failed_starts: u32,
     /// The same for restores.
@@ -28,7 +28,7 @@ pub(super) struct Situation {
 /// Chooses the version for each start.
 #[derive(Clone, Debug)]
 pub(crate) struct Choice {
-    pub(super) shelf: Arc<Shelf>,
+    pub(super) store: Arc<VersionStore>,
     pub(super) situation: watch::Sender<Situation>,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Choice {
 #[derive(Debug)]
 pub(crate) enum Plan {
     /// The files run, and are copied then. Has the checksum of those that the command names.
-    Unknown(Result<Version, ShelfError>),
+    Unknown(Result<Version, VersionError>),
     /// The files have the needed version.
     Present(Version),
     /// The copy of the needed version runs.
@@ -44,13 +44,13 @@ pub(crate) enum Plan {
 }
 
 impl Choice {
-    pub(super) fn new(shelf: Arc<Shelf>, needed: Option<Version>) -> Self {
-        Self { shelf, situation: watch::Sender::new(Situation { needed, ..Situation::default() }) }
+    pub(super) fn new(store: Arc<VersionStore>, needed: Option<Version>) -> Self {
+        Self { store, situation: watch::Sender::new(Situation { needed, ..Situation::default() }) }
     }
 
     /// Returns the choice for another process, whose failures are not those of this node.
     pub(crate) fn apart(&self, version: Version) -> Self {
-        Self::new(Arc::clone(&self.shelf), Some(version))
+        Self::new(Arc::clone(&self.store), Some(version))
     }
 
     pub(crate) fn needed(&self) -> Option<Version> {
@@ -65,18 +65,18 @@ impl Choice {
     }
 
     /// Returns the command for the next start.
-    pub(crate) fn plan(&self) -> Result<(Vec<OsString>, Plan), ShelfError> {
+    pub(crate) fn plan(&self) -> Result<(Vec<OsString>, Plan), VersionError> {
         let plan = match self.needed() {
-            Some(needed) if self.shelf.is_present(needed) && self.shelf.is_intact(needed) => {
+            Some(needed) if self.store.is_present(needed) && self.store.is_intact(needed) => {
                 Plan::Present(needed)
             }
             // Other files must not open the data of a durable program. A new node has none.
-            Some(needed) if !self.shelf.is_present(needed) && !self.shelf.versions().is_empty() => {
-                return Ok((self.shelf.command_of_copy(needed)?, Plan::Copy(needed)));
+            Some(needed) if !self.store.is_present(needed) && !self.store.versions().is_empty() => {
+                return Ok((self.store.command_of_copy(needed)?, Plan::Copy(needed)));
             }
-            Some(_) | None => Plan::Unknown(self.shelf.named_checksum()),
+            Some(_) | None => Plan::Unknown(self.store.named_checksum()),
         };
-        Ok((self.shelf.command.clone(), plan))
+        Ok((self.store.command.clone(), plan))
     }
 
     /// Returns the version that has answered `hello`. `None` if it cannot have one, and need not.
@@ -84,17 +84,18 @@ impl Choice {
         &self,
         plan: Plan,
         it: &Introduction,
-    ) -> Result<Option<Version>, ShelfError> {
+    ) -> Result<Option<Version>, VersionError> {
         let version = match plan {
-            Plan::Present(version) if !self.shelf.is_present(version) => Err(ShelfError::Changed),
-            Plan::Present(version) => Ok(self.shelf.note_command(version).map(|()| version)?),
-            Plan::Copy(version) => self.shelf.check_copy(version, it).map(|()| version),
+            Plan::Present(version) if !self.store.is_present(version) => Err(VersionError::Changed),
+            Plan::Present(version) => Ok(self.store.note_command(version).map(|()| version)?),
+            Plan::Copy(version) => self.store.check_copy(version, it).map(|()| version),
             Plan::Unknown(before) => {
-                let kept = before.and_then(|before| self.shelf.keep(before, it));
-                let first = kept.as_ref().copied().map_err(ToString::to_string);
-                self.situation.send_modify(|now| now.first = Some(first));
+                let kept = before.and_then(|before| self.store.keep(before, it));
+                self.situation.send_modify(|now| now.first = Some(kept.clone()));
                 match (kept, self.needed()) {
-                    (Ok(kept), Some(needed)) if kept != needed => Err(ShelfError::Missing(needed)),
+                    (Ok(kept), Some(needed)) if kept != needed => {
+                        Err(VersionError::Missing(needed))
+                    }
                     (Err(_), None) => return Ok(None),
                     (kept, _) => kept,
                 }

@@ -25,7 +25,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use protocol::machine::versions::Version;
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use rustix::process::{Pid, Signal, kill_process};
@@ -39,8 +38,8 @@ use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
 use super::choice::{Choice, Plan};
-use super::service::{Keeper, READY_FILE, Starter};
-use super::shelf::{DIRECTORY, Introduction, Shelf, ShelfError};
+use super::service::{Keeper, READY_FILE, Starter, TrialEnd};
+use super::store::{DIRECTORY, Introduction, VersionError, VersionStore};
 use crate::daemon::{self, DaemonError};
 use crate::files::{create_directory, replace_file};
 use crate::machine::{MachineError, OWN_VERSION};
@@ -73,7 +72,8 @@ const CANNOT_OPEN: [i32; 2] = [11, 13];
 
 /// Returns whether the node in this directory has a copy of the executable that it must run.
 pub fn has_versions(data_dir: &Path, executable: &Path) -> bool {
-    Shelf::of_executable(&data_dir.join("machine"), executable.into()).has_needed_of_command()
+    VersionStore::of_executable(&data_dir.join("machine"), executable.into())
+        .has_needed_of_command()
 }
 
 /// Called by an executable before it opens its data. Returns when it may serve.
@@ -112,7 +112,6 @@ pub(crate) async fn keep(
     has_versions: bool,
     stop: impl Future<Output = ()>,
 ) -> Result<u8, DaemonError> {
-    let failed = |reason: String| DaemonError::Machine(MachineError::Program(reason));
     let flags = without(env::args_os().skip(1), &["--versions"]);
     if !has_versions {
         let mut command = process::Command::new(&file);
@@ -123,8 +122,7 @@ pub(crate) async fn keep(
     let _lock = daemon::lock(&config.data_dir.join("machine").join(DIRECTORY))?;
     let flags = without(flags, &["--data-dir", "--ready-file"]);
     let executable = Arc::new(Executable { file, flags, runtime: Handle::current() });
-    let keeper = Keeper::new(Arc::<Executable>::clone(&executable), &config)
-        .map_err(|source| DaemonError::Directory { path: config.data_dir.clone(), source })?
+    let keeper = Keeper::new(Arc::<Executable>::clone(&executable), &config)?
         .ok_or_else(|| failed(format!("cannot find {}", executable.file.display())))?;
     let choice = keeper.choice.clone();
     tokio::select! {
@@ -132,6 +130,10 @@ pub(crate) async fn keep(
         Err(error) = keeper.run() => Err(DaemonError::Listen(error)),
         code = executable.follow(&config, &choice, stop) => Ok(code),
     }
+}
+
+fn failed(reason: String) -> DaemonError {
+    MachineError::Program(reason).into()
 }
 
 /// Removes flags with their values. The value of `--versions` is always in the same word.
@@ -153,7 +155,7 @@ enum Failure {
     #[error("the executable ended ({0})")]
     Ended(ExitStatus),
     #[error(transparent)]
-    Version(#[from] ShelfError),
+    Version(#[from] VersionError),
     #[error("cannot start the executable: {0}")]
     Io(#[from] io::Error),
 }
@@ -259,7 +261,7 @@ impl Executable {
             let mut name = String::new();
             let plan = tokio::select! {
                 Ok(1..) = keeper.read_line(&mut name) => plan,
-                () = until_exists(&ready) => Plan::Unknown(Err(ShelfError::EarlierRelease)),
+                () = until_exists(&ready) => Plan::Unknown(Err(VersionError::EarlierRelease)),
             };
             let name = Some(name.trim().to_owned()).filter(|name| !name.is_empty());
             let it = Introduction { name, modules: Vec::new() };
@@ -291,7 +293,7 @@ impl Executable {
         directory: &Path,
         choice: &Choice,
         stop: impl Future<Output = ()>,
-    ) -> Result<(), String> {
+    ) -> Result<(), DaemonError> {
         let (log, mut child) = (directory.join(LOG_FILE), None);
         let running = async {
             create_directory(directory)?;
@@ -308,17 +310,18 @@ impl Executable {
             let output = fs::read(&log).unwrap_or_default();
             let output = String::from_utf8_lossy(&output);
             let lines: Vec<_> = output.lines().filter(|line| !line.is_empty()).collect();
-            format!("{failure}\n{}", lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n"))
+            let last_lines = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
+            failed(format!("{failure}\n{last_lines}"))
         })
     }
 }
 
 impl Starter for Executable {
-    fn shelf(&self, machine: &Path) -> Shelf {
-        Shelf::of_executable(machine, self.file.clone())
+    fn store(&self, machine: &Path) -> VersionStore {
+        VersionStore::of_executable(machine, self.file.clone())
     }
 
-    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), String> {
+    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), DaemonError> {
         self.runtime.block_on(self.run_beside(directory, &choice, async {}))
     }
 
@@ -327,7 +330,7 @@ impl Starter for Executable {
         config: ProcessConfig,
         choice: Choice,
         stop: oneshot::Receiver<()>,
-    ) -> BoxFuture<'static, Result<(), String>> {
+    ) -> TrialEnd {
         async move { self.run_beside(&config.data_dir, &choice, stop.map(drop)).await }.boxed()
     }
 }

@@ -3,7 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `own_files` | which files belong to the program, and their checksum |
-//! | `shelf` | a copy of each version, and the command that runs it |
+//! | `store` | a copy of each version, and the command that runs it |
 //! | `choice` | the version that the next start of the program gets |
 //! | `service` | the calls of `raft` and `outrigger upgrade`; trials beside the running program |
 //! | `executable` | a state machine in Rust as the program |
@@ -12,6 +12,6 @@ pub(crate) mod choice;
 pub(crate) mod executable;
 mod own_files;
 pub(crate) mod service;
-mod shelf;
+mod store;
 
-pub(crate) use shelf::{DIRECTORY, Introduction};
+pub(crate) use store::{DIRECTORY, Introduction};

@@ -7,11 +7,12 @@ use std::convert::Infallible;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use protocol::compat::Worded;
 use protocol::machine::versions::{self, Offer, Report, Version, VersionService};
 use protocol::wire::Listener;
 use tarpc::context::Context;
@@ -20,11 +21,12 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{info, warn};
 
 use super::choice::Choice;
-use super::shelf::Shelf;
+use super::store::{VersionError, VersionStore};
 use crate::attachment::{ATTACHMENT_FILE, Attachment};
 use crate::bindings::program::Launcher;
-use crate::daemon::{Runner, run_machine};
+use crate::daemon::{DaemonError, Runner, run_machine};
 use crate::machine::Machine;
+use crate::mutex::locked;
 use crate::settings::ProcessConfig;
 
 /// For `state-machine`: the source of `--load`, until `raft` has read it.
@@ -42,13 +44,16 @@ const FAILED_STARTS: u32 = 3;
 /// A program that is only asked for its modules belongs to no cluster.
 const NO_OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
 
+/// Resolves when a trial has ended.
+pub(crate) type TrialEnd = BoxFuture<'static, Result<(), DaemonError>>;
+
 /// Starts a program beside the running one.
 pub(crate) trait Starter: Send + Sync + 'static {
     /// `machine` is the absolute directory of the state machine.
-    fn shelf(&self, machine: &Path) -> Shelf;
+    fn store(&self, machine: &Path) -> VersionStore;
 
     /// Starts the program for a node in `directory`, and ends it. Blocks.
-    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), String>;
+    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), DaemonError>;
 
     /// Serves `machine.sock` until the sender of `stop` is dropped.
     fn serve_trial(
@@ -56,18 +61,16 @@ pub(crate) trait Starter: Send + Sync + 'static {
         config: ProcessConfig,
         choice: Choice,
         stop: oneshot::Receiver<()>,
-    ) -> BoxFuture<'static, Result<(), String>>;
+    ) -> TrialEnd;
 }
 
 impl<L: Launcher> Starter for Runner<L> {
-    fn shelf(&self, machine: &Path) -> Shelf {
-        Shelf::new(machine, self.command.clone())
+    fn store(&self, machine: &Path) -> VersionStore {
+        VersionStore::new(machine, self.command.clone())
     }
 
-    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), String> {
-        let opened = self.open(&directory.join("machine"), Some(choice));
-        let started = opened.and_then(|mut program| Ok(program.start(&NO_OWNER)?));
-        started.map_err(|error| error.to_string())
+    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), DaemonError> {
+        Ok(self.open(&directory.join("machine"), Some(choice))?.start(&NO_OWNER)?)
     }
 
     fn serve_trial(
@@ -75,10 +78,10 @@ impl<L: Launcher> Starter for Runner<L> {
         config: ProcessConfig,
         choice: Choice,
         stop: oneshot::Receiver<()>,
-    ) -> BoxFuture<'static, Result<(), String>> {
+    ) -> TrialEnd {
         Box::pin(async move {
             let open = |directory: &Path| self.open(directory, Some(choice));
-            run_machine(config, open, stop.map(drop)).await.map_err(|error| error.explain())
+            run_machine(config, open, stop.map(drop)).await
         })
     }
 }
@@ -99,7 +102,7 @@ pub(crate) struct Keeper {
 #[derive(Debug, Default)]
 struct Files {
     /// `None` until they were read.
-    offer: Option<Result<Offer, String>>,
+    offer: Option<Result<Offer, VersionError>>,
     /// The version that they last had, and their stamp when they were last read.
     kept: Option<Version>,
     stamp: u64,
@@ -110,30 +113,25 @@ impl Keeper {
     pub(crate) fn new(
         runner: Arc<dyn Starter>,
         node: &ProcessConfig,
-    ) -> io::Result<Option<Arc<Self>>> {
-        let machine = std::path::absolute(node.data_dir.join("machine"))?;
-        let shelf = Arc::new(runner.shelf(&machine));
+    ) -> Result<Option<Arc<Self>>, DaemonError> {
+        let machine = std::path::absolute(node.data_dir.join("machine"))
+            .map_err(|source| DaemonError::Directory { path: node.data_dir.clone(), source })?;
+        let store = Arc::new(runner.store(&machine));
         let process = ProcessConfig { listen: None, ready_file: None, ..node.clone() };
         if let Some(loaded) = std::env::var_os(LOAD_VARIABLE)
             && !machine.join(ATTACHMENT_FILE).exists()
-            && let Err(error) = shelf.begin_like(Path::new(&loaded))
+            && let Err(error) = store.begin_like(Path::new(&loaded))
         {
             warn!(%error, "cannot take a version from the loaded directory");
         }
-        let needed = shelf.needed();
-        if needed.is_none() && shelf.named().files.is_empty() {
+        let needed = store.needed();
+        if needed.is_none() && store.named().files.is_empty() {
             return Ok(None);
         }
-        let (choice, reading) = (Choice::new(shelf, needed), AsyncMutex::default());
+        let (choice, reading) = (Choice::new(store, needed), AsyncMutex::default());
         let trials = std::array::from_fn(|_| Arc::new(Semaphore::new(1)));
-        Ok(Some(Arc::new(Self {
-            runner,
-            process,
-            choice,
-            files: Mutex::default(),
-            reading,
-            trials,
-        })))
+        let keeper = Self { runner, process, choice, files: Mutex::default(), reading, trials };
+        Ok(Some(Arc::new(keeper)))
     }
 
     /// Call it once this process has locked its directory. Ends only with an error.
@@ -188,7 +186,7 @@ impl Keeper {
             if let Some(needed) = self.choice.needed().filter(|_| !had_needed) {
                 had_needed = true;
                 // Only now can the names be compared.
-                let offer = self.files().offer.clone().and_then(Result::ok);
+                let offer = locked(&self.files).offer.clone().and_then(Result::ok);
                 if let Some(other) = offer.filter(|it| it.version != needed && !it.by_operator) {
                     self.offer(Ok(other.version));
                 }
@@ -198,89 +196,83 @@ impl Keeper {
 
     /// Whether there is a copy before the files were read: it is from a loaded directory.
     fn has_unread_files(&self) -> bool {
-        self.files().offer.is_none() && !self.choice.shelf.versions().is_empty()
+        locked(&self.files).offer.is_none() && !self.choice.store.versions().is_empty()
     }
 
     /// Only an operator may replace the program by one with another name.
-    fn offer(&self, kept: Result<Version, String>) {
-        let shelf = &self.choice.shelf;
+    fn offer(&self, kept: Result<Version, VersionError>) {
+        let store = &self.choice.store;
         let offer = kept.and_then(|version| {
-            let names = self.choice.needed().and_then(|old| shelf.name(old).zip(shelf.name(version)));
+            let names =
+                self.choice.needed().and_then(|old| store.name(old).zip(store.name(version)));
             match names.filter(|(old, new)| old != new) {
-                Some((old, new)) => Err(format!(
-                    "the cluster runs the program {old:?}, but this is {new:?}. Start the right \
-                     program, or use another data directory. If it was only renamed: outrigger upgrade"
-                )),
+                Some((old, new)) => Err(VersionError::OtherProgram { old, new }),
                 None => Ok(new_offer(version)),
             }
         });
-        if let Err(reason) = &offer {
-            warn!(reason, "the program's files are not used");
+        if let Err(error) = &offer {
+            warn!(reason = error.to_string(), "the program's files are not used");
         }
-        self.files().offer = Some(offer);
+        locked(&self.files).offer = Some(offer);
     }
 
-    async fn keep(&self) -> Result<Version, String> {
+    async fn keep(&self) -> Result<Version, VersionError> {
         let _reading = self.reading.lock().await;
         self.note_kept(None);
-        let (shelf, runner) = (Arc::clone(&self.choice.shelf), Arc::clone(&self.runner));
+        let (store, runner) = (Arc::clone(&self.choice.store), Arc::clone(&self.runner));
         let (directory, slot) = self.begin_trial()?;
         let (answer, kept) = oneshot::channel();
         // Not a blocking task: the process would wait for it at its end.
         let thread = std::thread::Builder::new().spawn(move || {
-            let kept = keep_files(shelf, &*runner, &directory);
+            let kept = keep_files(store, &*runner, &directory);
             drop((fs::remove_dir_all(directory), slot, answer.send(kept)));
         });
-        thread.map_err(|error| format!("cannot start a thread: {error}"))?;
-        let version = kept.await.map_err(|_panic| "the copy has failed".to_owned())??;
-        if self.choice.shelf.is_present(version) {
+        thread.map_err(|error| VersionError::NoThread(error.into()))?;
+        let version = kept.await.map_err(|_panic| VersionError::Panicked)??;
+        if self.choice.store.is_present(version) {
             self.note_kept(Some(version));
         }
         Ok(version)
     }
 
     fn note_kept(&self, version: Option<Version>) {
-        let mut files = self.files();
+        let mut files = locked(&self.files);
         files.kept = version.or(files.kept).or(self.choice.needed());
-        files.stamp = self.choice.shelf.stamp(files.kept);
+        files.stamp = self.choice.store.stamp(files.kept);
     }
 
     fn has_changed(&self) -> bool {
-        let files = self.files();
-        files.stamp != self.choice.shelf.stamp(files.kept)
+        let files = locked(&self.files);
+        files.stamp != self.choice.store.stamp(files.kept)
     }
 
     /// Returns an empty directory, which is free again when the permit is dropped.
-    fn begin_trial(&self) -> Result<(PathBuf, OwnedSemaphorePermit), String> {
+    fn begin_trial(&self) -> Result<(PathBuf, OwnedSemaphorePermit), VersionError> {
         let mut slots = self.trials.iter().enumerate();
         let free =
             slots.find_map(|(at, slot)| Some((at, Arc::clone(slot).try_acquire_owned().ok()?)));
-        let (number, slot) = free.ok_or(format!("{MAX_TRIALS} trials are running; try again"))?;
+        let (number, slot) = free.ok_or(VersionError::TooManyTrials(MAX_TRIALS))?;
         let directory = self.process.data_dir.join(format!("trial{number}"));
         // An earlier process may have left it.
         drop(fs::remove_dir_all(&directory));
         Ok((directory, slot))
     }
-
-    fn files(&self) -> MutexGuard<'_, Files> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Returns the version of the files. If they are new, the program must list its modules.
 fn keep_files(
-    shelf: Arc<Shelf>,
+    store: Arc<VersionStore>,
     runner: &dyn Starter,
     directory: &Path,
-) -> Result<Version, String> {
-    let mut known = shelf.needed().into_iter().chain(shelf.versions());
-    if let Some(version) = known.find(|known| shelf.is_present(*known) && shelf.is_intact(*known)) {
+) -> Result<Version, VersionError> {
+    let mut known = store.needed().into_iter().chain(store.versions());
+    if let Some(version) = known.find(|known| store.is_present(*known) && store.is_intact(*known)) {
         return Ok(version);
     }
     info!("the program's files have changed; starting them beside the running version");
-    let choice = Choice::new(shelf, None);
+    let choice = Choice::new(store, None);
     let started = runner.probe(directory, choice.clone());
-    started.map_err(|error| format!("the new version does not start: {error}"))?;
+    started.map_err(|error| VersionError::DoesNotStart(error.to_string()))?;
     choice.situation.borrow().first.clone().expect("a start without a needed version copies")
 }
 
@@ -303,41 +295,41 @@ impl VersionService for Caller {
         let Keeper { choice, .. } = &*self.keeper;
         if let Some(version) = needed.filter(|needed| choice.needed() != Some(*needed)) {
             info!(%version, "raft needs this version of the program");
-            let shelf = Arc::clone(&choice.shelf);
-            let store = move || {
-                if let Err(error) = shelf.take_from_loaded(version) {
+            let store = Arc::clone(&choice.store);
+            let note = move || {
+                if let Err(error) = store.take_from_loaded(version) {
                     warn!(%version, %error, "cannot take this version from the loaded directory");
                 }
-                shelf.set_needed(version)
+                store.set_needed(version)
             };
-            if let Ok(Err(error)) = spawn_blocking(store).await {
+            if let Ok(Err(error)) = spawn_blocking(note).await {
                 warn!(%error, "cannot store the needed version; raft names it again after a restart");
             }
             choice.situation.send_modify(|now| {
                 (now.needed, now.failed_starts, now.failed_restores) = (needed, 0, 0);
             });
         }
-        let offer = self.keeper.files().offer.clone();
+        let offer = locked(&self.keeper.files).offer.clone();
         let now = choice.situation.borrow();
         Report {
             cannot_run: now
                 .needed
                 .filter(|_| now.failed_starts.max(now.failed_restores) >= FAILED_STARTS),
-            problem: offer.clone().and_then(Result::err),
+            problem: offer.clone().and_then(Result::err).map(|error| error.to_string()),
             offer: offer.and_then(Result::ok),
         }
     }
 
-    async fn keep(self, _: Context) -> Result<Version, String> {
-        self.keeper.keep().await
+    async fn keep(self, _: Context) -> Worded<Version> {
+        self.keeper.keep().await.map_err(|error| error.to_string())
     }
 
-    async fn offer(self, _: Context, version: Version, recompute: bool) -> Result<Offer, String> {
-        if !self.keeper.choice.shelf.versions().contains(&version) {
+    async fn offer(self, _: Context, version: Version, recompute: bool) -> Worded<Offer> {
+        if !self.keeper.choice.store.versions().contains(&version) {
             return Err(format!("this node has no copy of version {version}"));
         }
         let offer = Offer { recompute, by_operator: true, ..new_offer(version) };
-        self.keeper.files().offer = Some(Ok(offer));
+        locked(&self.keeper.files).offer = Some(Ok(offer));
         Ok(offer)
     }
 
@@ -345,12 +337,12 @@ impl VersionService for Caller {
         spawn_blocking(move || self.keeper.has_changed()).await.unwrap_or_default()
     }
 
-    async fn open_trial(self, _: Context, version: Version) -> Result<PathBuf, String> {
-        let (directory, slot) = self.keeper.begin_trial()?;
+    async fn open_trial(self, _: Context, version: Version) -> Worded<PathBuf> {
+        let (directory, slot) = self.keeper.begin_trial().map_err(|error| error.to_string())?;
         let runner = Arc::clone(&self.keeper.runner);
         info!(%version, path = %directory.display(), "starting a trial");
         let (stop, stopped) = oneshot::channel();
-        *self.trial.lock().unwrap_or_else(PoisonError::into_inner) = Some(stop);
+        *locked(&self.trial) = Some(stop);
         let choice = self.keeper.choice.apart(version);
         let socket = directory.join("machine.sock");
         // The socket exists a moment before it accepts connections.
@@ -364,7 +356,7 @@ impl VersionService for Caller {
         });
         while !ready.exists() {
             if trial.is_finished() {
-                let reason = trial.await.ok().and_then(Result::err);
+                let reason = trial.await.ok().and_then(Result::err).map(|error| error.explain());
                 return Err(format!("cannot start a trial: {}", reason.unwrap_or_default()));
             }
             tokio::time::sleep(TRIAL_INTERVAL).await;

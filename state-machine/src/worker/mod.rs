@@ -16,7 +16,7 @@ mod sync_timer;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender, TrySendError};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -28,6 +28,7 @@ pub use self::sync_timer::SyncPolicy;
 use self::sync_timer::SyncTimer;
 use crate::host::{ApplyAnswers, Host};
 use crate::machine::{Machine, MachineError};
+use crate::mutex::locked;
 
 /// Maximum number of queued calls.
 pub const MAX_QUEUED_CALLS: usize = 1024;
@@ -256,7 +257,7 @@ fn run_and_record_panic<M: Machine>(
     messages: Receiver<Message<M>>,
 ) -> Result<(), MachineError> {
     let ended = catch_unwind(AssertUnwindSafe(|| run(slot, &messages)));
-    let worker = lock(slot).take();
+    let worker = locked(slot).take();
     ended.unwrap_or_else(|payload| {
         if let Some(Worker { host, shared, .. }) = &worker {
             shared.panic.get_or_init(|| Panic::new(payload.as_ref(), host));
@@ -276,8 +277,8 @@ fn run<M: Machine>(
     loop {
         let pause = wakes_at.map_or(IDLE_CHECK, |at| at.saturating_duration_since(Instant::now()));
         let message = messages.recv_timeout(pause);
-        let mut locked = lock(slot);
-        let Some(worker) = locked.as_mut() else { return Ok(()) };
+        let mut guard = locked(slot);
+        let Some(worker) = guard.as_mut() else { return Ok(()) };
         let goes_on = worker.handle(message);
         if !matches!(goes_on, Ok(true)) {
             worker.shared.is_stopping.store(true, Ordering::Release);
@@ -285,10 +286,6 @@ fn run<M: Machine>(
         }
         wakes_at = worker.wakes_at;
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<M: Machine> Worker<M> {

@@ -35,9 +35,11 @@ async fn eventually<T>(step: impl AsyncFn() -> Option<T>) -> T {
     }
 }
 
-/// Returns the marks that follow the number of a version. The level may rise.
+/// Returns the marks that follow the number of a version. The level may rise, and calls may be added
+/// anywhere but after the program.
 fn marks(version: &str) -> Vec<&str> {
-    version.split('+').skip(1).filter_map(|mark| mark.split('.').next()).collect()
+    let marks = version.split('+').skip(1).filter_map(|mark| mark.split('.').next());
+    marks.filter(|mark| *mark != "call").collect()
 }
 
 #[tokio::test]

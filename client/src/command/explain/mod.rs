@@ -2,6 +2,7 @@
 
 mod causes;
 
+use std::slice::from_ref;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
@@ -14,9 +15,11 @@ use serde_json::{Value, json};
 
 use self::causes::{Election, Evidence, History, elections};
 use super::error::CliError;
+use super::health::{self, Details};
+use super::nodes;
 use super::output::{Report, row, table, utc};
-use super::{health, reports};
-use crate::{Client, Endpoint, NodeStatus, Options};
+use crate::retry::Attempted;
+use crate::{Client, NodeStatus};
 
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
 /// So many decisions are shown for a node that is not ready.
@@ -43,8 +46,8 @@ struct Told {
 }
 
 impl Explain {
-    pub(super) async fn run(self, client: &Client, options: &Options) -> Result<Report, CliError> {
-        let mut nodes = ask_all(client, options).await?;
+    pub(super) async fn run(self, client: &Client) -> Result<Report, CliError> {
+        let mut nodes = ask_all(client).await?;
         let histories =
             nodes.iter().filter_map(|told| Some((&*told.name, told.decisions.as_deref()?)));
         let histories: Vec<History<'_>> = histories.collect();
@@ -83,18 +86,15 @@ impl Explain {
     }
 }
 
-async fn ask_all(client: &Client, options: &Options) -> Result<Vec<Told>, CliError> {
-    let statuses = client.status_of_all().await;
-    if statuses.iter().all(|(_, status)| status.is_err()) {
-        return Err(CliError::no_node_answers(statuses));
-    }
+async fn ask_all(client: &Client) -> Result<Vec<Told>, CliError> {
+    let (statuses, options) = (nodes::statuses(client).await?, client.options());
     let members = client.members().await.unwrap_or_default();
-    let ask = async |(endpoint, status): (Endpoint, Result<NodeStatus, String>)| match status {
+    let ask = async |(endpoint, status): Attempted<NodeStatus>| match status {
         Ok(status) => {
-            let health =
-                health::ask(options, std::slice::from_ref(&endpoint), &status).await.health;
+            let Details { status, health, .. } =
+                health::ask(options, from_ref(&endpoint), status).await;
             let failure = health.map_or(Some(health::UNKNOWN.to_owned()), |health| health.failure);
-            let decisions = reports::ask(options, &endpoint, Topic::Decisions).await.ok();
+            let decisions = nodes::report(options, &endpoint, Topic::Decisions).await.ok();
             Told { name: status.name, failure, decisions }
         }
         Err(reason) => {
@@ -150,7 +150,7 @@ fn evidence_text(evidence: &[Evidence<'_>]) -> String {
 }
 
 /// A time of the day is the last such time.
-fn moment_ms(given: &str, now_ms: u64) -> Result<u64, String> {
+fn moment_ms(given: &str, now_ms: u64) -> Result<u64, &'static str> {
     let in_ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let given = given.trim();
     if let Ok(age) = humantime::parse_duration(given.trim_end_matches(" ago")) {
@@ -167,7 +167,7 @@ fn moment_ms(given: &str, now_ms: u64) -> Result<u64, String> {
     let of_day = parse(format!("1970-01-01T{zero}{given}"));
     let last = of_day.map(|ms| now_ms.saturating_sub((now_ms + DAY_MS - ms) % DAY_MS));
     last.or_else(|| parse(given.to_owned()))
-        .ok_or_else(|| "write 03:12 or 2026-01-02T03:12 in UTC, or an age such as 2h".to_owned())
+        .ok_or("write 03:12 or 2026-01-02T03:12 in UTC, or an age such as 2h")
 }
 
 #[cfg(test)]

@@ -16,9 +16,8 @@ mod recent_reads;
 mod room;
 
 use bytes::Bytes;
-use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
 use raft::command::{Command, Kind};
-use raft::consensus::{Index, RoleName};
+use raft::consensus::Index;
 use rand::RngExt;
 
 pub use self::comparisons::{COMPARE_TICKS, REBUILT_COPIES};
@@ -113,19 +112,10 @@ impl World {
         self.leader().filter(|_| self.features.rng.random_bool(0.5)).unwrap_or(any)
     }
 
-    /// Models the tasks `machine_link::record` and `process::room`.
+    /// Models the task `process::quota`.
     pub fn poll(&mut self, slot: usize) {
         self.at(100 * MS, Event::Poll(self.raft_of(slot)));
         self.tell_room(slot);
-        let Some(raft) = &self.slots[slot].raft else { return };
-        let status = raft.entries.commits().status();
-        if raft.entries.raft().role() == RoleName::Leader
-            && status.is_attached()
-            && status.cluster_machine.is_empty()
-        {
-            let name = if self.plan.has_programs { PROGRAM_TYPE } else { KV_TYPE };
-            self.submit_and_forget(slot, Kind::Machine, name.into());
-        }
     }
 
     /// Submits a command without a session. Only the log shows what becomes of it.

@@ -17,7 +17,7 @@
 
 use std::sync::Arc;
 
-use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
+use protocol::compat::Capabilities;
 
 use super::DigestCommits;
 use super::events::{ATTACHED, MachineTask};
@@ -61,8 +61,7 @@ impl DigestCommits {
         self.maybe_applied.clear();
         self.discarded_at = None;
         self.switching.has_withheld = false;
-        self.batches
-            .begin(applied.index, Pace::new(&self.machine_name, self.health.timeout_ticks()));
+        self.batches.begin(applied.index, Pace::new(self.can, self.health.timeout_ticks()));
         self.caught_up_at = self.sessions.last_index();
         self.health.attached(self.now);
         self.applied = applied;
@@ -97,8 +96,8 @@ impl DigestCommits {
             let reason = format!(
                 "the cluster runs {}, but this node runs {}. Start it with the same program as the \
                  others, or begin a new cluster with an empty directory",
-                machine_text(cluster),
-                machine_text(ours)
+                Capabilities::describe(cluster),
+                Capabilities::describe(ours)
             );
             self.refuse(&reason);
         }
@@ -136,13 +135,5 @@ impl DigestCommits {
         self.reviews.abandon();
         self.checksums.answered(Index(0), Err(reason.to_owned()), self.now);
         self.health.detached();
-    }
-}
-
-fn machine_text(name: &str) -> String {
-    match name {
-        KV_TYPE => "the key-value store".to_owned(),
-        PROGRAM_TYPE => "an external program (-- PROGRAM)".to_owned(),
-        other => format!("the state machine \"{other}\""),
     }
 }

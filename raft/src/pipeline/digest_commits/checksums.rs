@@ -4,10 +4,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use protocol::machine::KV_TYPE;
-use serde::{Deserialize, Serialize};
+use protocol::compat::{Capabilities, Worded};
 
-use super::{DigestCommits, MachineTask};
+use super::{DigestCommits, Findings, MachineTask};
 use crate::consensus::Index;
 
 /// A slow peer can still be compared at this many entries.
@@ -17,28 +16,13 @@ const PAUSE_FACTOR: u64 = 10;
 /// The pause doubles with each attempt that gives no checksum, at most this often.
 const MAX_DOUBLINGS: u32 = 5;
 
-/// What a node tells its peers about the comparisons.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Findings {
-    /// The node knows of the comparisons up to this entry.
-    pub seen: Index,
-    /// Whether it wants another one.
-    pub is_due: bool,
-    /// Whether it will have another checksum.
-    pub is_busy: bool,
-    /// Whether its copy is known to differ.
-    pub differs: bool,
-    /// The newest checksums, each with its entry, oldest first.
-    pub checksums: Vec<(Index, u64)>,
-}
-
 /// Times are in ticks.
 #[derive(Debug, Default)]
 pub(in crate::pipeline) struct Checksums {
     /// `None`: only when an operator asks.
     pub(super) interval: Option<u64>,
     /// The newest comparison in the log.
-    pub(in crate::pipeline) newest: Index,
+    pub(super) newest: Index,
     newest_at: u64,
     /// The same, until the state machine is asked. A replay computes no older checksum.
     pub(super) wanted: Option<Index>,
@@ -52,7 +36,7 @@ pub(in crate::pipeline) struct Checksums {
     pub(in crate::pipeline) is_urgent: bool,
     found: VecDeque<(Index, u64)>,
     /// Why the last attempt gave no checksum.
-    pub(in crate::pipeline) problem: Option<String>,
+    pub(super) problem: Option<String>,
     /// Why the state machine must not be used any more.
     pub(in crate::pipeline) difference: Option<Arc<str>>,
 }
@@ -68,7 +52,7 @@ impl Checksums {
         self.failures = 0;
     }
 
-    pub(super) fn answered(&mut self, index: Index, checksum: Result<u64, String>, now: u64) {
+    pub(super) fn answered(&mut self, index: Index, checksum: Worded<u64>, now: u64) {
         let Some(asked_at) = self.asked_at.take() else { return };
         self.took = now - asked_at;
         match checksum {
@@ -90,7 +74,7 @@ impl Checksums {
     }
 
     /// Whether the last comparison has taken a small part of the time since it began.
-    fn is_rested(&self, now: u64) -> bool {
+    pub(super) fn is_rested(&self, now: u64) -> bool {
         !self.is_awaited() && (self.is_urgent || now >= self.newest_at + PAUSE_FACTOR * self.took)
     }
 
@@ -125,16 +109,11 @@ impl DigestCommits {
         }
     }
 
-    pub(in crate::pipeline) fn may_compare(&self) -> bool {
-        self.checksums.is_rested(self.now)
-    }
-
-    pub(in crate::pipeline) fn findings(&self) -> Findings {
+    pub(super) fn findings(&self) -> Findings {
         let Checksums { wanted, asked_at, found, is_urgent, .. } = &self.checksums;
         let will_reach = |at| self.applied.index < at && !self.health.is_broken();
-        // The key-value store has no checksum.
-        let may_have_one =
-            *is_urgent || self.is_attached() && **self.sessions.machine() != *KV_TYPE;
+        let has_checksum = Capabilities::of_type(self.sessions.machine()).has_user_code();
+        let may_have_one = *is_urgent || self.is_attached() && has_checksum;
         Findings {
             seen: self.sessions.last_index(),
             is_due: may_have_one && self.checksums.is_due(self.now),
@@ -150,7 +129,7 @@ mod tests {
     use super::*;
 
     /// Returns the pause after a comparison that took this long, if the program runs again.
-    fn pause(checksums: &mut Checksums, took: u64, checksum: Result<u64, String>) -> Option<u64> {
+    fn pause(checksums: &mut Checksums, took: u64, checksum: Worded<u64>) -> Option<u64> {
         checksums.note_comparison(Index(7), 0);
         (checksums.asked_at, checksums.is_touched) = (Some(0), true);
         checksums.answered(Index(7), checksum, took);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use protocol::compat::{MachineState, Worded};
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Report, Review};
 use protocol::machine::entries::EntryBlob;
@@ -96,7 +97,7 @@ pub enum MachineEvent {
         /// As in the task.
         index: Index,
         /// The error says why there is none.
-        checksum: Result<u64, String>,
+        checksum: Worded<u64>,
     },
     /// The state machine has answered [`MachineTask::Review`].
     Reviewed(Box<Report>),
@@ -190,6 +191,6 @@ impl CommitsStatus {
 
     /// Whether the state machine is connected.
     pub fn is_attached(&self) -> bool {
-        &*self.machine == ATTACHED
+        MachineState::is_attached(&self.machine)
     }
 }

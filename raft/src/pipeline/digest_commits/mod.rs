@@ -25,20 +25,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
+use protocol::compat::Capabilities;
 use protocol::level::{self, Level};
+use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
 use protocol::machine::versions::Version;
-use protocol::machine::{CommandResult, agenda, queries};
 
 pub use self::batches::MAX_QUEUED_BYTES;
-pub use self::checksums::Findings;
 pub use self::events::{
     Capture, CaptureRefused, CommitsEvent, CommitsStatus, MachineCall, MachineEvent, MachineTask,
 };
 pub use self::health::MACHINE_TIMEOUT;
-pub use self::quarantine::Raised;
 pub use self::reads::{Read, Reads};
-pub use self::switch::Versions;
+pub use crate::control::{Findings, Raised, Versions};
 
 use self::answers::CallerAnswer;
 use self::attachment::Machine;
@@ -56,6 +55,7 @@ use super::levels::Levels;
 use super::pending::{NO_RESPONSE, Waiting};
 use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload};
+use crate::control::OwnCopy;
 use crate::session::{SessionTable, Sessions};
 
 /// Default of [`DigestCommits::with_machine_timeout`].
@@ -76,6 +76,8 @@ pub struct DigestCommits {
     machine: Machine,
     /// Type of the attached state machine.
     machine_name: String,
+    /// Of the last attached state machine.
+    can: Capabilities,
     attachment: u64,
     /// `attached`, or the reason why the state machine gets no entries.
     reason: Arc<str>,
@@ -85,9 +87,9 @@ pub struct DigestCommits {
     /// The first stage adds reads, and tells whether a quorum confirms them.
     pub reads: Reads,
     captures: Captures,
-    /// The first stage compares them with those of the peers.
+    /// A controller compares them with those of the peers.
     pub(super) checksums: Checksums,
-    /// The first stage asks for them, and takes their reports.
+    /// A controller asks for them, and takes their reports.
     pub(super) reviews: Reviews,
     health: Health,
     switching: Switching,
@@ -106,9 +108,9 @@ pub struct DigestCommits {
     /// When the state was discarded, until a state machine gets entries again.
     discarded_at: Option<u64>,
     /// End of the log at the start. This process does not know which of these entries were applied.
-    pub(super) inherited: Index,
+    inherited: Index,
     /// Whether this node still has the indexes of the cluster that it has loaded.
-    pub(super) is_loading: bool,
+    is_loading: bool,
     unanswered: Option<Unanswered>,
     /// Highest entry that a state machine has applied since the start of this process. `applied`
     /// can be lower: a program that keeps its state in memory loses it at each restart.
@@ -141,6 +143,7 @@ impl DigestCommits {
             has_answered: false,
             machine: Machine::Detached,
             machine_name: String::new(),
+            can: Capabilities::default(),
             attachment: 0,
             reason: Arc::from("not connected yet"),
             applied: LogId::default(),
@@ -228,12 +231,12 @@ impl DigestCommits {
             }
         }
         if self.is_attached() && index > self.last_given() && self.is_before_switch(index) {
-            let mut prepared = self.sessions.prepare(entry.id, command, self.reviews.has_agenda);
+            let mut prepared = self.sessions.prepare(entry.id, command, self.can.has_agenda);
             if prepared.header.kind == EntryKind::Command
                 && let Some(reason) =
-                    self.levels.refusal(&prepared.command, self.sessions.level_at(index))
+                    self.can.refusal(&prepared.command, self.sessions.level_at(index))
             {
-                // Every store refuses an empty command.
+                // A state machine that has such rules refuses an empty command.
                 (prepared.command, prepared.refusal) = (Bytes::new(), Some(reason));
             }
             self.batches.push(prepared);
@@ -247,9 +250,9 @@ impl DigestCommits {
             Some(it) if it.is_comparison() => self.checksums.note_comparison(index, self.now),
             Some(it) if it.kind == Kind::Apply => self.checksums.is_touched = true,
             Some(it) if it.kind == Kind::Event => {
-                self.checksums.is_touched |= self.reviews.has_agenda;
+                self.checksums.is_touched |= self.can.has_agenda;
             }
-            Some(it) if it.kind == Kind::Switch && self.newest_switch().is_some() => {
+            Some(it) if it.kind == Kind::Switch && self.sessions.switches().newest().is_some() => {
                 self.checksums.note_switch();
                 let corrected =
                     switch::corrected_entry(it).filter(|at| self.batches.has_taken(*at));
@@ -323,18 +326,42 @@ impl DigestCommits {
         self.check_behind_log(base);
     }
 
-    /// Last entry in the session table.
-    pub(super) fn last_seen(&self) -> Index {
-        self.sessions.last_index()
-    }
-
     pub(super) fn sessions(&self) -> &Sessions {
         &self.sessions
     }
 
-    /// Type of the cluster's state machine; empty until it is recorded.
-    pub(super) fn cluster_machine(&self) -> &str {
-        self.sessions.machine()
+    /// Returns what the controllers see of this stage.
+    pub(super) fn own_copy(&self) -> OwnCopy<'_> {
+        let is_current = self.is_attached() && self.applied.index >= self.caught_up_at;
+        let is_reviewable = is_current && self.can.has_agenda && !self.reviews.is_open;
+        OwnCopy {
+            attached: self.is_attached().then_some(&self.machine_name),
+            applied: self.applied.index,
+            ever_applied: self.ever_applied(),
+            inherited: self.inherited,
+            given: self.batches.given(),
+            in_flight: self.batches.last_in_flight(),
+            is_loading: self.is_loading,
+            level: self.levels.status(),
+            logged_level: self.levels.own,
+            halt: self.levels.halt(),
+            running: self.running(),
+            versions: self.versions(),
+            poison: self.poison(),
+            is_poison_corrected: self.is_poison_corrected(),
+            raised: self.raised().filter(|(raised, _)| raised.entry > self.inherited),
+            skipped: self.last_skipped(),
+            is_beyond_repair: self.is_beyond_repair(),
+            findings: self.findings(),
+            compared: self.checksums.newest,
+            no_checksum: self.checksums.problem.as_deref(),
+            is_comparison_urgent: self.checksums.is_urgent,
+            is_rested: self.checksums.is_rested(self.now),
+            has_agenda: self.can.has_agenda,
+            reviewable: is_reviewable.then_some(self.attachment),
+            report: self.reviews.report.as_ref(),
+            agenda: self.reviews.agenda.as_ref(),
+        }
     }
 
     /// Last entry that the state machine has applied.
@@ -373,12 +400,12 @@ impl DigestCommits {
         );
         match event {
             MachineEvent::Attached { attachment, applied, name, version } => {
-                self.levels.note_machine(&name, &version);
+                self.can = Capabilities::of(&name, &version);
+                self.levels.note_machine(self.can.level);
                 self.detach("attaching");
                 self.machine_name = name;
-                self.switching.running = Version::named_in(&version);
-                self.reviews.has_agenda = agenda::is_announced(&version);
-                self.reads.are_batched = queries::is_announced(&version);
+                self.switching.running = self.can.program;
+                self.reads.are_batched = self.can.takes_many_reads;
                 self.attachment = attachment;
                 self.machine = Machine::Attaching { applied };
             }
@@ -494,7 +521,7 @@ impl DigestCommits {
     }
 
     fn ask_ready_reads(&mut self) {
-        let time_ms = self.reviews.has_agenda.then_some(self.time_ms);
+        let time_ms = self.can.has_agenda.then_some(self.time_ms);
         while self.is_attached()
             && let Some(task) =
                 self.reads.next_ready(self.applied.index, self.batches.given(), time_ms)

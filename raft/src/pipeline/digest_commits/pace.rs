@@ -5,7 +5,8 @@
 
 use std::collections::VecDeque;
 
-use protocol::machine::{KV_TYPE, MAX_PROGRAM_BATCH_COMMANDS, PROGRAM_TYPE};
+use protocol::compat::Capabilities;
+use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
 
 /// Most commands in a batch for a user's state machine in Rust.
 const MAX_BATCH_COMMANDS: usize = 4096;
@@ -25,11 +26,14 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Begins with one command, except for the key-value store, whose commands are all fast.
-    pub(super) fn new(machine: &str, timeout_ticks: u64) -> Self {
-        let max_commands =
-            if machine == PROGRAM_TYPE { MAX_PROGRAM_BATCH_COMMANDS } else { MAX_BATCH_COMMANDS };
-        let commands = (machine != KV_TYPE).then_some(1);
+    /// Begins with one command, if a user's rules can make it slow.
+    pub(super) fn new(machine: Capabilities, timeout_ticks: u64) -> Self {
+        let max_commands = if machine.has_child_process() {
+            MAX_PROGRAM_BATCH_COMMANDS
+        } else {
+            MAX_BATCH_COMMANDS
+        };
+        let commands = machine.has_user_code().then_some(1);
         Self { commands, max_commands, timeout_ticks, ..Self::default() }
     }
 
@@ -75,7 +79,7 @@ mod tests {
 
     #[test]
     fn batches_follow_the_speed_of_the_program() {
-        let pace = &mut Pace::new(PROGRAM_TYPE, 100);
+        let pace = &mut Pace::new(Capabilities::of_type("program"), 100);
         assert_eq!(sizes(pace, |_| 0), [1, 2, 4, 8, 16, 32, 64, 128, 256, 256]);
         assert_eq!(sizes(pace, |commands| commands)[1..], [50; 9]);
         assert_eq!(sizes(pace, |commands| 300 * commands)[1..], [1; 9]);
@@ -83,14 +87,14 @@ mod tests {
 
     #[test]
     fn sluggish_sync_does_not_keep_batches_small() {
-        let pace = &mut Pace::new(PROGRAM_TYPE, 100);
+        let pace = &mut Pace::new(Capabilities::of_type("program"), 100);
         assert_eq!(sizes(pace, |_| 25)[9], 256);
         assert_eq!(sizes(pace, |_| 90), [256; 10]);
     }
 
     #[test]
     fn time_behind_another_batch_does_not_count() {
-        let mut pace = Pace::new(PROGRAM_TYPE, 100);
+        let mut pace = Pace::new(Capabilities::of_type("program"), 100);
         (0..4).for_each(|_| pace.sent(50, 0));
         (1..=4).for_each(|batch| pace.returned(50 * batch));
         assert_eq!(pace.commands(), 50);

@@ -8,26 +8,15 @@
 use std::sync::Arc;
 
 use protocol::client::Outcome;
-use protocol::machine::failure::{RESTARTS, blames_command};
-use protocol::machine::versions::Version;
-use serde::{Deserialize, Serialize};
+use protocol::compat::blamed_error;
 
-use super::{DigestCommits, Machine, MachineTask};
+use super::{DigestCommits, Machine, MachineTask, Raised};
 use crate::consensus::Index;
 use crate::session::quarantined_outcome;
 
 /// After an exception, the command and its caller wait for the quarantine for this many timeouts of
 /// the state machine. After a discard, a new state machine has as long.
 const SKIP_PATIENCE: u64 = 5;
-
-/// A command that a version of the program has named as the cause of its failure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Raised {
-    /// The command.
-    pub entry: Index,
-    /// `None` if the node keeps no versions.
-    pub version: Option<Version>,
-}
 
 #[derive(Debug)]
 pub(super) struct Exception {
@@ -47,8 +36,8 @@ impl DigestCommits {
             return self.detach(&skipped(entry, reason));
         }
         let raised = Raised { entry, version: self.switching.running };
-        if blames_command(reason) {
-            self.note_exception(raised, reason.trim_end_matches(RESTARTS), true);
+        if let Some(error) = blamed_error(reason) {
+            self.note_exception(raised, error, true);
             if self.expects_skip() && self.held().is_none() {
                 self.hold(raised);
             }
@@ -66,20 +55,22 @@ impl DigestCommits {
     }
 
     /// Returns the entry that breaks the state machine each time, if it was never applied.
-    pub(in crate::pipeline) fn poison(&self) -> Option<Index> {
+    pub(super) fn poison(&self) -> Option<Index> {
         let is_open = |entry: &Index| *entry > self.ever_applied() && !self.sessions.skips(*entry);
         self.poison.filter(is_open)
     }
 
     /// Whether a switch has given [that entry](Self::poison) to a version that has not failed at it.
-    pub(in crate::pipeline) fn is_poison_corrected(&self) -> bool {
+    pub(super) fn is_poison_corrected(&self) -> bool {
         let named = self.poison().and_then(|entry| self.sessions.version_at(entry));
         named.zip(self.poisoned).is_some_and(|(named, failed)| named != failed)
     }
 
     pub(in crate::pipeline) fn note_exception(&mut self, raised: Raised, text: &str, is_own: bool) {
         let known = self.exception.as_ref().filter(|it| it.raised == raised);
-        if is_own || known.is_none() && self.raised().is_none() && self.is_unresolved(raised) {
+        if is_own
+            || known.is_none() && self.raised().is_none() && raised.is_unresolved(&self.sessions)
+        {
             let since = known.map_or(self.now, |it| it.since);
             self.exception = Some(Exception { raised, text: text.into(), is_own, since });
         }
@@ -87,18 +78,10 @@ impl DigestCommits {
 
     /// Like [`Self::poison`], if the program has blamed the entry, and no other version has it now.
     /// Also returns the error.
-    pub(in crate::pipeline) fn raised(&self) -> Option<(Raised, &str)> {
+    pub(super) fn raised(&self) -> Option<(Raised, &str)> {
         let Exception { raised, text, is_own, .. } = self.exception.as_ref()?;
-        (*is_own && self.poison() == Some(raised.entry) && self.is_unresolved(*raised))
+        (*is_own && self.poison() == Some(raised.entry) && raised.is_unresolved(&self.sessions))
             .then_some((*raised, text))
-    }
-
-    /// Whether neither a quarantine nor a switch has dealt with this exception.
-    pub(in crate::pipeline) fn is_unresolved(&self, Raised { entry, version }: Raised) -> bool {
-        let named = self.sessions.version_at(entry);
-        entry <= self.sessions.last_index()
-            && !self.skips(entry)
-            && version.zip(named).is_none_or(|(version, named)| version == named)
     }
 
     pub(super) fn skips(&self, entry: Index) -> bool {
@@ -111,12 +94,6 @@ impl DigestCommits {
         self.raised().and(self.exception.as_ref()).is_some_and(|it| self.now < it.since + patience)
     }
 
-    /// Whether the state machine has not applied this entry, and will not without a new call.
-    pub(in crate::pipeline) fn can_hold(&self, entry: Index) -> bool {
-        self.batches.last_in_flight() < Some(entry)
-            && (self.poison() == Some(entry) || self.batches.given() < entry)
-    }
-
     /// Does not repeat this entry for some seconds. It might succeed, and be acknowledged, just
     /// before it is skipped.
     pub(in crate::pipeline) fn hold(&mut self, raised: Raised) {
@@ -125,17 +102,17 @@ impl DigestCommits {
 
     pub(super) fn held(&self) -> Option<Index> {
         let (raised, until) = self.held?;
-        (self.now < until && self.is_unresolved(raised)).then_some(raised.entry)
+        (self.now < until && raised.is_unresolved(&self.sessions)).then_some(raised.entry)
     }
 
     /// Whether a discarded state does not come back: it is durable, or the snapshot is wrong, too.
-    pub(in crate::pipeline) fn is_beyond_repair(&self) -> bool {
+    pub(super) fn is_beyond_repair(&self) -> bool {
         let patience = SKIP_PATIENCE * self.health.timeout_ticks();
         self.discarded_at.is_some_and(|at| self.now >= at + patience)
     }
 
     /// Returns the last command that was skipped after an exception, the error, and its tick.
-    pub(in crate::pipeline) fn last_skipped(&self) -> Option<(Index, &str, u64)> {
+    pub(super) fn last_skipped(&self) -> Option<(Index, &str, u64)> {
         let Exception { raised, text, since, .. } = self.exception.as_ref()?;
         self.skips(raised.entry).then_some((raised.entry, text, *since))
     }

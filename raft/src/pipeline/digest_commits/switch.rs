@@ -11,8 +11,8 @@ use protocol::compat::MachineState;
 use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::Version;
 
-use super::DigestCommits;
 use super::attachment::Machine;
+use super::{DigestCommits, Versions};
 use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Index, Payload};
 use crate::session::Switch;
@@ -38,18 +38,6 @@ pub(super) struct Switching {
 /// Returns the entry at which this command lets a corrected version continue.
 pub(super) fn corrected_entry(command: &Command) -> Option<Index> {
     (command.kind == Kind::Switch).then(|| command.switch().1)?.filter(|from| *from > Index(1))
-}
-
-/// The versions of the program on this node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Versions {
-    /// The version that must run now.
-    pub needed: Option<Version>,
-    /// The version that a new one would replace: that of an entry that breaks the program, or the
-    /// newest.
-    pub current: Option<Version>,
-    /// The running version has applied its last entry. A snapshot lets the next one begin.
-    pub needs_snapshot: bool,
 }
 
 impl DigestCommits {
@@ -85,26 +73,18 @@ impl DigestCommits {
         self.switching.saved = last;
     }
 
-    pub(in crate::pipeline) fn versions(&self) -> Versions {
+    pub(super) fn versions(&self) -> Versions {
         let current = self.sessions.version_at(self.poison().unwrap_or(Index(u64::MAX)));
         Versions { needed: self.needed(), current, needs_snapshot: self.needs_snapshot() }
     }
 
-    pub(in crate::pipeline) fn newest_switch(&self) -> Option<Switch> {
-        self.sessions.switches().newest()
-    }
-
-    pub(in crate::pipeline) fn version_at(&self, index: Index) -> Option<Version> {
-        self.sessions.version_at(index)
-    }
-
     /// The version that gets entries.
-    pub(in crate::pipeline) fn running(&self) -> Option<Version> {
+    pub(super) fn running(&self) -> Option<Version> {
         self.switching.running.filter(|_| self.is_attached() && self.wrong_version().is_none())
     }
 
     /// No state machine of this node is known to have applied a later entry.
-    pub(in crate::pipeline) fn ever_applied(&self) -> Index {
+    pub(super) fn ever_applied(&self) -> Index {
         self.highest_applied.max(self.switching.saved)
     }
 

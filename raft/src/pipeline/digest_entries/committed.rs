@@ -1,11 +1,65 @@
 //! Gives the committed entries to the second stage, from memory or from disk, as it has room.
 
-use super::{DigestEntries, EntriesActions, FetchFor};
-use crate::consensus::{Entry, Fetch, Input, LogId, MachineState, RoleName};
+use super::{DigestEntries, EntriesActions, FetchFor, core};
+use crate::consensus::{Entry, Fetch, Index, Input, LogId, MachineState, Raft, RoleName};
 use crate::pipeline::digest_commits::{CommitsEvent, DigestCommits, MAX_QUEUED_BYTES, MachineCall};
 
 /// A follower gives this many entries to its state machine without waiting for the next tick.
 const BULK_ENTRIES: u64 = 256;
+
+/// Where the entries for the second stage come from.
+#[derive(Debug, Default)]
+pub(super) struct Feed {
+    /// First of the entries that the log is reading.
+    fetching: Option<Index>,
+    /// What the log has read, until the second stage runs.
+    fetched: Vec<Entry>,
+    /// Tick in which the second stage has last taken all entries.
+    caught_up_at: Option<u64>,
+}
+
+impl Feed {
+    pub(super) fn note_fetched(&mut self, entries: Vec<Entry>) {
+        (self.fetching, self.fetched) = (None, entries);
+    }
+
+    /// Returns the committed, durable entries in memory that the second stage wants now.
+    fn next_entries(&mut self, core: &Raft, commits: &DigestCommits) -> Vec<Entry> {
+        let (next, room_bytes) = commits.wanted();
+        // During the read, another state machine or a snapshot may have arrived.
+        let fetched = std::mem::take(&mut self.fetched);
+        if room_bytes == 0 {
+            Vec::new()
+        } else if fetched.first().is_some_and(|entry| entry.id.index == next) {
+            fetched
+        } else {
+            core.cached_entries(next, core.ready_index(), room_bytes)
+        }
+    }
+
+    /// Asks the log for entries that are no longer in memory. Waits until half of the queue is
+    /// free: a slow state machine would otherwise cause a read for each small batch.
+    fn begin_fetch(&mut self, core: &Raft, commits: &DigestCommits, actions: &mut EntriesActions) {
+        let ((from, room_bytes), to) = (commits.wanted(), core.ready_index());
+        if from <= to
+            && self.fetching.is_none()
+            && room_bytes >= MAX_QUEUED_BYTES / 2
+            && core.cached_entries(from, from, 0).is_empty()
+        {
+            self.fetching = Some(from);
+            actions.fetch.push((FetchFor::Feed, Fetch { from, to }, room_bytes));
+        }
+    }
+
+    /// Handles a read of entries that the log no longer has, because a snapshot has replaced them.
+    ///
+    /// # Panics
+    /// If the state machine still needs the entries: the log has lost them.
+    pub(super) fn note_gone(&mut self, commits: &DigestCommits) {
+        let is_needed = self.fetching.take() == Some(commits.wanted().0);
+        assert!(!is_needed, "the log has lost entries that the state machine needs");
+    }
+}
 
 impl DigestEntries {
     /// Runs the second stage on its events and on the committed entries. Call it after each
@@ -22,11 +76,11 @@ impl DigestEntries {
     pub fn digest_commits_in_bulk(&mut self, events: &mut Vec<CommitsEvent>) -> EntriesActions {
         let ready = self.raft().ready_index();
         let is_due = self.raft().role() == RoleName::Leader
-            || self.caught_up_at != Some(self.now)
+            || self.feed.caught_up_at != Some(self.now)
             || ready.0 >= self.commits.wanted().0.0 + BULK_ENTRIES;
         let actions = self.run_second_stage(events, is_due);
         if is_due {
-            self.caught_up_at = (self.commits.wanted().0 > ready).then_some(self.now);
+            self.feed.caught_up_at = (self.commits.wanted().0 > ready).then_some(self.now);
         }
         actions
     }
@@ -40,7 +94,8 @@ impl DigestEntries {
         if let Some(applied) = self.commits.attaching() {
             self.attach(applied);
         }
-        let taken = if takes { self.next_entries() } else { Vec::new() };
+        let raft = core(self.raft.as_ref());
+        let taken = if takes { self.feed.next_entries(raft, &self.commits) } else { Vec::new() };
         let mut actions = EntriesActions { taken, ..Default::default() };
         let leader = self.raft().leader();
         for entry in &actions.taken {
@@ -53,7 +108,7 @@ impl DigestEntries {
             self.step(Input::Applied(self.commits.applied()), &mut actions);
         }
         if takes {
-            self.begin_fetch(&mut actions);
+            self.feed.begin_fetch(core(self.raft.as_ref()), &self.commits, &mut actions);
         }
         actions
     }
@@ -74,47 +129,10 @@ impl DigestEntries {
         self.step(Input::Machine(state), actions);
     }
 
-    /// Returns the committed, durable entries in memory that the second stage wants now.
-    fn next_entries(&mut self) -> Vec<Entry> {
-        let (next, room_bytes) = self.commits.wanted();
-        // During the read, another state machine or a snapshot may have arrived.
-        let fetched = std::mem::take(&mut self.fetched);
-        if room_bytes == 0 {
-            Vec::new()
-        } else if fetched.first().is_some_and(|entry| entry.id.index == next) {
-            fetched
-        } else {
-            self.raft().cached_entries(next, self.raft().ready_index(), room_bytes)
-        }
-    }
-
-    /// Asks the log for entries that are no longer in memory. Waits until half of the queue is
-    /// free: a slow state machine would otherwise cause a read for each small batch.
-    fn begin_fetch(&mut self, actions: &mut EntriesActions) {
-        let ((from, room_bytes), to) = (self.commits.wanted(), self.raft().ready_index());
-        if from <= to
-            && self.fetching.is_none()
-            && room_bytes >= MAX_QUEUED_BYTES / 2
-            && self.raft().cached_entries(from, from, 0).is_empty()
-        {
-            self.fetching = Some(from);
-            actions.fetch.push((FetchFor::Feed, Fetch { from, to }, room_bytes));
-        }
-    }
-
-    /// Handles a read of entries that the log no longer has, because a snapshot has replaced them.
-    ///
-    /// # Panics
-    /// If the state machine still needs the entries: the log has lost them.
-    pub(super) fn end_compacted_fetch(&mut self) {
-        let is_needed = self.fetching.take() == Some(self.commits.wanted().0);
-        assert!(!is_needed, "the log has lost entries that the state machine needs");
-    }
-
     /// Decides what a state machine that has applied `applied` gets: a refusal, a snapshot, or
     /// entries.
     fn attach(&mut self, applied: LogId) {
-        if let Some(reason) = self.mismatch_reason(applied) {
+        if let Some(reason) = mismatch_reason(self.raft(), applied) {
             return self.commits.refuse(&reason);
         }
         if self.commits.awaits_switch(applied.index, self.raft().last().index)
@@ -132,27 +150,27 @@ impl DigestEntries {
             self.commits.begin_feeding(applied);
         }
     }
+}
 
-    /// Returns why a state machine that has applied `applied` does not fit this log. A state
-    /// machine gets only entries that are durable in the log. So its entries come from another log
-    /// if its last entry is after the end of this log, or has another term.
-    fn mismatch_reason(&self, applied: LogId) -> Option<String> {
-        let last = self.raft().last();
-        if applied.index > last.index {
-            return Some(format!(
-                "the state machine has applied entry {}, but the log ends at {}: it was fed from \
+/// Returns why a state machine that has applied `applied` does not fit this log. A state
+/// machine gets only entries that are durable in the log. So its entries come from another log
+/// if its last entry is after the end of this log, or has another term.
+fn mismatch_reason(core: &Raft, applied: LogId) -> Option<String> {
+    let last = core.last();
+    if applied.index > last.index {
+        return Some(format!(
+            "the state machine has applied entry {}, but the log ends at {}: it was fed from \
                  another log. Give each raft its own state machine, or empty the directory of the \
                  state machine to rebuild it",
-                applied.index, last.index
-            ));
-        }
-        let term = self.raft().term_at(applied.index).filter(|_| applied.index.0 > 0)?;
-        (term != applied.term).then(|| {
-            format!(
-                "entry {} of the state machine has term {}, but the log has term {term}: it was \
-                 fed from another log. Empty the directory of the state machine to rebuild it",
-                applied.index, applied.term
-            )
-        })
+            applied.index, last.index
+        ));
     }
+    let term = core.term_at(applied.index).filter(|_| applied.index.0 > 0)?;
+    (term != applied.term).then(|| {
+        format!(
+            "entry {} of the state machine has term {}, but the log has term {term}: it was \
+                 fed from another log. Empty the directory of the state machine to rebuild it",
+            applied.index, applied.term
+        )
+    })
 }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::client::effects::{EffectsAnswer, EffectsRequest};
 use protocol::client::health::Comparison;
-use protocol::machine::agenda::Position;
-use tokio::sync::oneshot;
+use protocol::compat::Worded;
+use protocol::machine::agenda::{Agenda, Position};
+use tokio::sync::{oneshot, watch};
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
 use super::{Condition, CopyAge, Greeted, Heard, Mark};
@@ -15,10 +16,10 @@ use crate::consensus::{
     BatchNo, Entry, Envelope, Event, Fetch, HardState, Index, LogId, MachineState, Membership,
     NodeId, Persist, SnapshotMeta, Status,
 };
+use crate::control::OwnFiles;
 use crate::membership::autopilot::{GossipMember, LeaveAnswer};
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::leadership_transfer::TransferOutcome;
-use crate::pipeline::machine_link::versions::OwnFiles;
 use crate::session::SessionTable;
 
 /// A client's command, or a request to open, renew or close its session.
@@ -40,7 +41,7 @@ pub struct Submission {
     pub reply: Reply<SubmitOutcome>,
 }
 
-/// An event for this stage.
+/// An event for this stage. Released programs match on it, so a new one is an [`ExtraEvent`].
 #[derive(Debug)]
 pub enum EntriesEvent {
     /// A tick of time has passed.
@@ -191,13 +192,34 @@ pub enum EntriesEvent {
         reply: Reply<(Comparison, bool)>,
     },
     /// An operator asks about effects.
-    Effects(EffectsRequest, Reply<Result<EffectsAnswer, String>>),
+    Effects(EffectsRequest, Reply<Worded<EffectsAnswer>>),
     /// The entry that drops this effect is committed.
     EffectDropped(Position),
     /// The files of the program on this node; `None` if it keeps no versions.
     OwnFiles(Option<Box<OwnFiles>>),
     /// Why this node has no room for more data; `None` if it has room again.
     LacksRoom(Option<String>),
+}
+
+/// An event that came after [`EntriesEvent`] was released.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum ExtraEvent {
+    /// The newest answer to a batch has named this entry, and the agenda after it.
+    Agenda(Index, Agenda),
+    /// No effect starts while the receiver lives. It gets whether all that ran have their outcome in
+    /// the log.
+    FinishEffects(watch::Sender<bool>),
+    /// Removes a node that does not answer. Repeat it until the node is out.
+    #[non_exhaustive]
+    Remove {
+        /// The node.
+        node: NodeId,
+        /// Also below the minimum of voters.
+        is_forced: bool,
+        /// As for [`EntriesEvent::Leave`].
+        reply: Reply<Result<LeaveAnswer, Option<NodeId>>>,
+    },
 }
 
 /// Purpose of a read from the log.

@@ -6,16 +6,10 @@ use protocol::wire::or_default;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
-use super::condition::Majority;
 use super::{AgedMark, DigestEntries};
-use crate::consensus::{Index, LogId, NodeId, Status};
+use crate::consensus::{Index, LogId, NodeId, Raft, Status};
+use crate::control::{self, Findings, Majority, Raised, Said, Standing};
 use crate::membership::starts::{Opener, Start, Testimony};
-use crate::pipeline::digest_commits::{Findings, Raised};
-use crate::pipeline::switches::Standing;
-
-/// A leader that needed a refused node has resigned, and its followers know it, after this many
-/// shortest election timeouts.
-const RESIGNED_TIMEOUTS: u64 = 4;
 
 /// What two nodes tell each other several times a second, whatever their roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,23 +90,28 @@ impl DigestEntries {
         let status = self.raft().status();
         self.note_acknowledged(&status);
         let is_trusted = heard.is_some_and(|heard| self.hear(peer, heard, &status));
-        let members = status.membership.nodes.keys();
+        let (members, mark) = (status.membership.nodes.keys(), self.freshness.for_peer());
+        let (controllers, view) = self.view();
+        let (starts, own) = (view.starts, view.reports.of(status.id));
         let greeting = Greeting {
-            start: self.starts.own(),
-            is_refused: self.starts.refusal().is_some(),
-            acknowledged: self.id_at(self.raft().ready_index()),
-            about_you: self.starts.testimony(peer),
-            starts: members.filter_map(|node| Some((*node, self.starts.of(*node)?))).collect(),
-            clock_ms: self.clock.wall_ms(),
-            majority: self.majority(&status),
-            level: self.commits.levels.for_greeting(),
-            program: self.standing(&status),
-            findings: Some(self.commits.findings()),
-            raised: self.raised().map(|(raised, text)| (raised, text.to_owned())),
-            effects: self.effects_status().filter(|_| status.leader == Some(status.id)),
-            mark: self.freshness.for_peer(),
-            etcd_url: self.etcd_ports.urls.get(&status.id).cloned(),
-            lack_of_room: self.room.lack_of(status.id),
+            start: starts.own(),
+            is_refused: starts.refusal().is_some(),
+            acknowledged: id_at(view.core, view.core.ready_index()),
+            about_you: starts.testimony(peer),
+            starts: members.filter_map(|node| Some((*node, starts.of(*node)?))).collect(),
+            clock_ms: view.clock.wall_ms(),
+            majority: controllers.health.majority(&view),
+            level: LevelStatus {
+                cluster: view.copy.logged_level,
+                known: controllers.level.offered(&view),
+            },
+            program: control::standing(&view),
+            raised: view.copy.raised.map(|(raised, text)| (raised, text.to_owned())),
+            effects: controllers.timers.status(&view).filter(|_| status.leader == Some(status.id)),
+            mark,
+            etcd_url: own.and_then(|own| own.etcd_url.clone()),
+            lack_of_room: own.and_then(|own| own.lack_of_room.clone()),
+            findings: Some(view.copy.findings),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
     }
@@ -129,7 +128,7 @@ impl DigestEntries {
             self.starts.judge(greeting.about_you, status.last, term_there);
             // Also from a refused peer: its checksum may be the reason.
             if let Some(findings) = greeting.findings.take() {
-                self.copies.note_peer(peer, findings, &status.membership);
+                self.reports.note(peer, status).findings = Some(findings);
             }
         }
         if greeting.is_refused {
@@ -145,15 +144,20 @@ impl DigestEntries {
             return false;
         }
         self.autopilot.note_refused(peer, false);
-        self.commits.levels.note_peer(peer, greeting.level, &status.membership);
-        self.programs.note_peer(peer, greeting.program, &status.membership);
-        self.etcd_ports.note_peer(peer, greeting.etcd_url.take(), status.id, &status.membership);
-        self.room.note(peer, greeting.lack_of_room.take());
+        self.commits.levels.note_of_peer(greeting.level.cluster);
         if let Some((raised, text)) = &greeting.raised {
             self.commits.note_exception(*raised, text, false);
         }
-        let progress = (greeting.raised.map(|(raised, _)| raised), greeting.program.applied);
-        self.exceptions.note_peer(peer, progress, &status.membership);
+        self.reports.highest_applied = self.reports.highest_applied.max(greeting.program.applied);
+        let said = self.reports.note(peer, status);
+        *said = Said {
+            known_level: greeting.level.known,
+            program: Some(greeting.program),
+            raised: greeting.raised.map(|(raised, _)| raised),
+            findings: said.findings.take(),
+            etcd_url: greeting.etcd_url,
+            lack_of_room: greeting.lack_of_room,
+        };
         self.starts.note_acknowledged(peer, greeting.acknowledged);
         for (node, start) in greeting.starts {
             if node != status.id && status.membership.contains(node) {
@@ -167,14 +171,12 @@ impl DigestEntries {
             }
         }
         if self.starts.refusal().is_some() {
-            let waited = self.now - *self.refused_at.get_or_insert(self.now);
-            let is_late = waited >= RESIGNED_TIMEOUTS * u64::from(self.autopilot.silent_ticks());
-            self.may_start_over |= is_late && greeting.majority.commits();
+            let (controllers, view) = self.view();
+            controllers.health.note_while_refused(&view, &greeting.majority);
             return false;
         }
         if status.leader == Some(peer) && greeting.majority.leader == Some(peer) {
-            self.pace.of_leader = greeting.majority;
-            self.effects_of_leader = greeting.effects.map(|effects| (peer, effects));
+            self.reports.of_leader = Some((greeting.majority, greeting.effects));
         }
         greeting.about_you.start == Some(self.starts.own())
     }
@@ -192,13 +194,13 @@ impl DigestEntries {
     /// A leader knows earlier than by greetings what its followers have acknowledged.
     pub(super) fn note_acknowledged(&mut self, status: &Status) {
         for (peer, progress) in &status.peers {
-            let entry = self.id_at(progress.match_index.min(status.commit_index));
+            let entry = id_at(self.raft(), progress.match_index.min(status.commit_index));
             self.starts.note_acknowledged(*peer, entry);
         }
     }
+}
 
-    /// The term of a compacted entry is 0, which proves nothing.
-    fn id_at(&self, index: Index) -> LogId {
-        LogId::new(self.raft().term_at(index).unwrap_or_default(), index)
-    }
+/// The term of a compacted entry is 0, which proves nothing.
+fn id_at(core: &Raft, index: Index) -> LogId {
+    LogId::new(core.term_at(index).unwrap_or_default(), index)
 }

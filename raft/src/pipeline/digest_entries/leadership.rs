@@ -10,11 +10,34 @@ use crate::consensus::{
     Envelope, Index, Input, MachineState, MembershipChange, Message, NodeId, ProposalId, RoleName,
     Status,
 };
+use crate::membership::autopilot::Autopilot;
 use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::pipeline::{Reply, StageError};
 
 /// An operator's election or transfer: the node that should lead, and the event for the core.
 pub(super) type TransferStart = Result<(NodeId, Input), StageError<OperationError>>;
+
+/// How far this node is with giving up the leadership, and with its stop.
+#[derive(Debug, Default)]
+pub(super) struct Handover {
+    /// Voters that were asked to take over, but did not.
+    tried: BTreeSet<NodeId>,
+    pub(super) is_draining: bool,
+    /// Whether this node was asked to lead after it began to drain.
+    was_asked: bool,
+    /// Tick after which a draining node can stop.
+    pub(super) drained_from: u64,
+}
+
+impl Handover {
+    /// A node that stops takes over once, and hands over at once. If it did so again, nodes that all
+    /// stop would pass leadership around until their time is up.
+    pub(super) fn declines(&mut self, message: &Envelope) -> bool {
+        self.is_draining
+            && message.body == Message::TimeoutNow
+            && std::mem::replace(&mut self.was_asked, true)
+    }
+}
 
 impl DigestEntries {
     /// Lets the autopilot propose the next configuration change. Before that, the leader transfers
@@ -22,17 +45,18 @@ impl DigestEntries {
     pub(super) fn run_autopilot(&mut self, actions: &mut EntriesActions) {
         let status = self.raft().status();
         let target = self.autopilot.next_change(&status, self.now);
-        let must_hand_over =
-            self.draining || self.autopilot.is_leaving(status.id) || self.differs();
+        let must_hand_over = self.handover.is_draining
+            || self.autopilot.is_leaving(status.id)
+            || self.commits.checksums.difference.is_some();
         let required = match status.machine {
             MachineState::Broken { given } => Some(given).filter(|_| !must_hand_over),
             MachineState::Works | MachineState::Recovering => None,
         };
-        if self.draining && is_reconfiguring(&status) {
+        if self.handover.is_draining && is_reconfiguring(&status) {
             return;
         }
         if status.role != RoleName::Leader || !must_hand_over && required.is_none() {
-            self.tried_successors.clear();
+            self.handover.tried.clear();
         } else if self.hand_over(&status, required, actions) {
             return;
         }
@@ -48,25 +72,17 @@ impl DigestEntries {
 
     /// Stops accepting requests, and transfers leadership.
     pub(super) fn drain(&mut self, actions: &mut EntriesActions) {
-        self.draining = true;
+        self.handover.is_draining = true;
         let status = self.raft().status();
         if status.role == RoleName::Leader && !is_reconfiguring(&status) {
             self.hand_over(&status, None, actions);
         }
     }
 
-    /// A node that stops takes over once, and hands over at once. If it did so again, nodes that all
-    /// stop would pass leadership around until their time is up.
-    pub(super) fn declines_transfer(&mut self, message: &Envelope) -> bool {
-        self.draining
-            && message.body == Message::TimeoutNow
-            && std::mem::replace(&mut self.was_asked_while_draining, true)
-    }
-
     /// Transfers leadership to the best successor, so that clients do not wait for an election
     /// timeout. If a successor does not take over in time, asks the next one. After the last one,
     /// starts again with the first. Returns false if there is no successor. For `required`, see
-    /// [`Autopilot::successor`](crate::membership::autopilot::Autopilot::successor).
+    /// [`Autopilot::successor`].
     fn hand_over(
         &mut self,
         status: &Status,
@@ -76,13 +92,12 @@ impl DigestEntries {
         if status.transferring_to.is_some() {
             return true;
         }
-        let next =
-            self.autopilot.successor(status, &self.tried_successors, required).or_else(|| {
-                self.tried_successors.clear();
-                self.autopilot.successor(status, &self.tried_successors, required)
-            });
+        let next = self.autopilot.successor(status, &self.handover.tried, required).or_else(|| {
+            self.handover.tried.clear();
+            self.autopilot.successor(status, &self.handover.tried, required)
+        });
         let Some(successor) = next else { return false };
-        self.tried_successors.insert(successor);
+        self.handover.tried.insert(successor);
         self.step(Input::Transfer(successor), actions);
         true
     }
@@ -108,32 +123,37 @@ impl DigestEntries {
             }
         }
     }
+}
 
-    /// Prepares a transfer to `target`, or to the best successor.
-    pub(super) fn transfer(&self, target: Option<NodeId>) -> TransferStart {
-        let status = self.status_as_leader().map_err(|leader| StageError::NotLeader { leader })?;
-        let target = match target {
-            None => {
-                let best = self.autopilot.successor(&status, &BTreeSet::new(), None);
-                best.ok_or(OperationError::NoSuccessor)?
-            }
-            Some(target) => {
-                check_candidate(target, &status)?;
-                if status.transferring_to.is_some_and(|running| running != target) {
-                    return Err(OperationError::Busy.into());
-                }
-                target
-            }
-        };
-        Ok((target, Input::Transfer(target)))
+/// Prepares a transfer to `target`, or to the best successor.
+pub(super) fn transfer(
+    status: &Status,
+    autopilot: &Autopilot,
+    target: Option<NodeId>,
+) -> TransferStart {
+    if status.role != RoleName::Leader {
+        return Err(StageError::NotLeader { leader: status.leader });
     }
+    let target = match target {
+        None => {
+            let best = autopilot.successor(status, &BTreeSet::new(), None);
+            best.ok_or(OperationError::NoSuccessor)?
+        }
+        Some(target) => {
+            check_candidate(target, status)?;
+            if status.transferring_to.is_some_and(|running| running != target) {
+                return Err(OperationError::Busy.into());
+            }
+            target
+        }
+    };
+    Ok((target, Input::Transfer(target)))
+}
 
-    /// Prepares an election on this node.
-    pub(super) fn campaign(&self) -> TransferStart {
-        let status = self.raft().status();
-        check_candidate(status.id, &status)?;
-        Ok((status.id, Input::Campaign))
-    }
+/// Prepares an election on this node.
+pub(super) fn campaign(status: &Status) -> TransferStart {
+    check_candidate(status.id, status)?;
+    Ok((status.id, Input::Campaign))
 }
 
 /// Whether a configuration change is in progress. It may need the vote of the old leader, so a

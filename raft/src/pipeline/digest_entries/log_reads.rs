@@ -3,54 +3,58 @@
 
 use std::collections::VecDeque;
 
-use super::{DigestEntries, EntriesActions, FetchFor, MAX_WAITING_CALLERS};
-use crate::consensus::{Entry, Fetch, Index};
+use super::{EntriesActions, FetchFor, MAX_WAITING_CALLERS};
+use crate::consensus::{Entry, Fetch, Index, Raft};
 use crate::pipeline::Reply;
 
 /// Maximum size of one answer, in bytes. A larger entry is sent alone.
 const MAX_READ_BYTES: usize = 64 * 1024;
 
 /// Clients that wait for the log thread. The first one is being served.
-pub(super) type LogReads = VecDeque<(Index, Reply<Result<Vec<Entry>, Index>>)>;
+#[derive(Debug, Default)]
+pub(super) struct LogReads(VecDeque<(Index, LogReply)>);
 
-impl DigestEntries {
-    pub(super) fn read_log(
+type LogReply = Reply<Result<Vec<Entry>, Index>>;
+
+impl LogReads {
+    pub(super) fn add(
         &mut self,
+        core: &Raft,
         from: Index,
-        reply: Reply<Result<Vec<Entry>, Index>>,
+        reply: LogReply,
         actions: &mut EntriesActions,
     ) {
-        let (first, ready) = (self.raft().first_index(), self.raft().ready_index());
-        let cached = self.raft().cached_entries(from, ready, MAX_READ_BYTES);
+        let (first, ready) = (core.first_index(), core.ready_index());
+        let cached = core.cached_entries(from, ready, MAX_READ_BYTES);
         if from < first {
             drop(reply.send(Err(first)));
         } else if from > ready || !cached.is_empty() {
             drop(reply.send(Ok(cached)));
-        } else if self.log_reads.len() < MAX_WAITING_CALLERS {
-            self.log_reads.push_back((from, reply));
-            if self.log_reads.len() == 1 {
-                self.begin_log_read(actions);
+        } else if self.0.len() < MAX_WAITING_CALLERS {
+            self.0.push_back((from, reply));
+            if self.0.len() == 1 {
+                self.begin(core, actions);
             }
         }
     }
 
     /// Answers the first client, and continues with the next one.
-    pub(super) fn end_log_read(&mut self, entries: Vec<Entry>, actions: &mut EntriesActions) {
-        let first = self.raft().first_index();
-        if let Some((from, reply)) = self.log_reads.pop_front() {
+    pub(super) fn end(&mut self, core: &Raft, entries: Vec<Entry>, actions: &mut EntriesActions) {
+        let first = core.first_index();
+        if let Some((from, reply)) = self.0.pop_front() {
             if from < first {
                 drop(reply.send(Err(first)));
             } else if !entries.is_empty() {
                 drop(reply.send(Ok(entries)));
             }
         }
-        self.begin_log_read(actions);
+        self.begin(core, actions);
     }
 
-    fn begin_log_read(&mut self, actions: &mut EntriesActions) {
-        while self.log_reads.pop_front_if(|(_, reply)| reply.is_closed()).is_some() {}
-        if let Some((from, _)) = self.log_reads.front() {
-            let range = Fetch { from: *from, to: self.raft().ready_index() };
+    fn begin(&mut self, core: &Raft, actions: &mut EntriesActions) {
+        while self.0.pop_front_if(|(_, reply)| reply.is_closed()).is_some() {}
+        if let Some((from, _)) = self.0.front() {
+            let range = Fetch { from: *from, to: core.ready_index() };
             actions.fetch.push((FetchFor::Client, range, MAX_READ_BYTES));
         }
     }

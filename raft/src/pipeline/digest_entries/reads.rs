@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use protocol::client::QueryError;
 
 use super::{DigestEntries, EntriesActions, MAX_WAITING_CALLERS};
-use crate::consensus::{Index, Input, ReadId};
+use crate::consensus::{Input, ReadId};
 use crate::pipeline::StageError;
 use crate::pipeline::digest_commits::Read;
 
@@ -19,7 +19,7 @@ pub(super) struct ReadGroups {
 }
 
 impl ReadGroups {
-    fn remove(&mut self, last: ReadId) -> impl Iterator<Item = ReadId> + use<> {
+    pub(super) fn remove(&mut self, last: ReadId) -> impl Iterator<Item = ReadId> + use<> {
         let first = self.first_ids.remove(&last);
         first.into_iter().flat_map(move |first| (first.0..=last.0).map(ReadId))
     }
@@ -34,7 +34,7 @@ impl DigestEntries {
     }
 
     pub(super) fn read_refusal(&self) -> Option<StageError<QueryError>> {
-        if self.draining || self.is_refused() {
+        if self.handover.is_draining || self.is_refused() {
             return Some(StageError::NotLeader { leader: self.other_leader() });
         }
         let waiting = self.commits.reads.waiting() + self.read_groups.new.len();
@@ -53,18 +53,6 @@ impl DigestEntries {
         if let Some((first, last)) = group {
             self.read_groups.first_ids.insert(last, first);
             self.step(Input::Read(last), actions);
-        }
-    }
-
-    pub(super) fn confirm_reads(&mut self, last: ReadId, read_index: Index) {
-        for id in self.read_groups.remove(last) {
-            self.commits.reads.confirm(id, read_index);
-        }
-    }
-
-    pub(super) fn refuse_reads(&mut self, last: ReadId, error: &StageError<QueryError>) {
-        for id in self.read_groups.remove(last) {
-            self.commits.reads.refuse(id, error.clone());
         }
     }
 }

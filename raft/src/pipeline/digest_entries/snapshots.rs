@@ -35,7 +35,8 @@ impl DigestEntries {
     pub(super) fn install(&mut self, last: Index, actions: &mut EntriesActions) {
         let session_table =
             self.received.take().expect("the core installs only the snapshot of this step");
-        self.note_time(session_table.time_ms());
+        let log_continues = self.raft().last().index >= self.raft().first_index();
+        self.clock.follow_snapshot(session_table.time_ms(), log_continues);
         let callers = self.pending.take_replaced(last);
         actions.weigh_after = Some(last);
         actions.installed += 1;

@@ -1,11 +1,16 @@
 //! What the state machine reported about itself when it was last attached.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::client::SubmitError;
-use protocol::machine::{Info, KV_TYPE, StateMachineServiceClient, Validate, ValidationResult};
+use protocol::compat::{Capabilities, Worded};
+use protocol::machine::agenda::Agenda;
+use protocol::machine::{Info, StateMachineServiceClient, Validate, ValidationResult};
 
+use crate::consensus::Index;
 use crate::deadline;
 
 /// Time for the check of a command.
@@ -20,6 +25,11 @@ pub struct KnownMachine {
     pub wants_snapshot: bool,
     /// Commands of at least this length must be validated.
     pub(crate) validate_from_bytes: Option<u64>,
+    pub(super) can: Capabilities,
+    /// Only the leader needs the agenda.
+    pub(crate) is_agenda_wanted: Arc<AtomicBool>,
+    /// From the last answer to a batch: an entry, and the agenda after it.
+    pub(crate) agenda: Option<(Index, Agenda)>,
     /// The newest connection, and the boot number for its calls.
     pub(super) connection: Option<(StateMachineServiceClient, u64)>,
 }
@@ -30,8 +40,18 @@ impl KnownMachine {
             name: Some(info.name.clone()),
             wants_snapshot: info.wants_snapshot,
             validate_from_bytes: Some(info.validate_from_bytes),
+            can: Capabilities::of(&info.name, &info.version),
+            is_agenda_wanted: Arc::default(),
+            agenda: None,
             connection: Some((client.clone(), boot)),
         }
+    }
+
+    /// Whether the answer to the next batch shall have the agenda. That costs a copy of the batch.
+    pub(super) fn tells_agenda(&self) -> bool {
+        self.can.takes_apply_call
+            && self.can.has_agenda
+            && self.is_agenda_wanted.load(Ordering::Relaxed)
     }
 
     /// Refuses requests for the key-value store if this is another state machine. `cluster`: type
@@ -39,10 +59,10 @@ impl KnownMachine {
     ///
     /// # Errors
     /// The reason, for the client.
-    pub fn check_type(&self, for_kv: bool, cluster: &str) -> Result<(), String> {
+    pub fn check_type(&self, for_kv: bool, cluster: &str) -> Worded<()> {
         let name = if cluster.is_empty() { self.name.as_deref() } else { Some(cluster) };
         match name {
-            Some(name) if for_kv && name != KV_TYPE => Err(format!(
+            Some(name) if for_kv && !Capabilities::of_type(name).has_keys() => Err(format!(
                 "the cluster runs the state machine \"{name}\", not the key-value store; use submit \
                  and query"
             )),

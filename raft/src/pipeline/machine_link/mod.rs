@@ -6,11 +6,30 @@ mod absence;
 mod known;
 pub mod notices;
 mod ping;
-pub mod record;
 mod restore;
 pub mod versions;
 
+/// For released programs.
+pub mod record {
+    use tokio::sync::{mpsc, watch::Receiver};
+
+    use crate::consensus::NodeId;
+    use crate::pipeline::{digest_commits::CommitsStatus, digest_entries::EntriesEvent};
+
+    /// Has nothing to do: the first stage records the type of the state machine by itself.
+    #[allow(clippy::unused_async, reason = "the signature is released")]
+    pub async fn run(
+        _: NodeId,
+        _: mpsc::Sender<EntriesEvent>,
+        _: Receiver<super::KnownMachine>,
+        _: Receiver<Option<NodeId>>,
+        _: Receiver<CommitsStatus>,
+    ) {
+    }
+}
+
 use std::convert::Infallible;
+use std::fmt::Display;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +37,14 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
-use protocol::compat::MachineState;
-use protocol::machine::agenda::{self, Report};
+use protocol::compat::{MachineRequest, MachineState};
+use protocol::machine::agenda::Report;
+use protocol::machine::calls::{self, ApplyAnswer};
 use protocol::machine::failure::{ENDED, STARTING};
 use protocol::machine::queries::{Answers, Queries};
 use protocol::machine::{
     self as contract, AccessError, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION,
-    CommandResult, Discard, PROGRAM_TYPE, Query, StateMachineServiceClient,
+    CommandResult, Discard, Query, StateMachineServiceClient,
 };
 use protocol::wire::{ConnectError, Connection, Endpoint, MAX_DEADLINE};
 use tarpc::client::RpcError;
@@ -304,7 +324,7 @@ impl Link {
     ) -> Result<(), Down> {
         let (client, boot) = (client.clone(), self.identity.boot);
         // The process of the state machine knows whether a program hangs or saves its state.
-        let is_watched = self.known.borrow().name.as_deref() == Some(PROGRAM_TYPE);
+        let is_watched = self.known.borrow().can.has_child_process();
         let limit = |timeout| if is_watched { MAX_DEADLINE } else { timeout };
         match task {
             MachineTask::Apply { first, entries } => {
@@ -315,10 +335,8 @@ impl Link {
                 batches.push_back(call);
             }
             MachineTask::Query { query, read_index, bytes, time_ms } => {
-                let mut request = Query { boot, min_applied_index: read_index.0, query: bytes };
-                if let Some(time_ms) = time_ms {
-                    request = agenda::Call::QueryAt(request, time_ms).into_query();
-                }
+                let request = Query { boot, min_applied_index: read_index.0, query: bytes };
+                let request = MachineRequest::Read(request, time_ms).into_query();
                 let call = send_now(ask(client, query, request, limit(QUERY_TIMEOUT))).await;
                 others.push(call);
             }
@@ -328,7 +346,7 @@ impl Link {
                 others.push(call);
             }
             MachineTask::Review(request) => {
-                let request = agenda::Call::Review(boot, request).into_query();
+                let request = MachineRequest::Review(boot, request).into_query();
                 others.push(review(client, request).boxed());
             }
             MachineTask::Checksum(index) => {
@@ -361,20 +379,44 @@ async fn apply(
     limit: Duration,
     known: watch::Sender<KnownMachine>,
 ) -> CallResult {
-    let first = request.first_index;
-    let broken = match client.apply(deadline(limit), request).await {
-        Ok(Ok(applied)) if applied.first_index == first => {
-            set_wants_snapshot(&known, applied.wants_snapshot);
-            return Ok(MachineEvent::Applied { results: applied.results });
-        }
-        Ok(Ok(applied)) => {
-            format!("answered for entry {} instead of {first}", applied.first_index)
-        }
-        Ok(Err(ApplyError::Access(AccessError::Stopping))) => return Err(Down::Ended),
-        Ok(Err(error)) => format!("did not apply entry {first}: {error}"),
-        Err(error) => format!("no answer to entry {first}: {error}"),
+    let (first, has_call) = (request.first_index, known.borrow().tells_agenda());
+    let stopping_or = |error, what: &dyn Display| match error {
+        Some(AccessError::Stopping) => Down::Ended,
+        Some(_) | None => Down::Broken(format!("did not apply entry {first}: {what}")),
     };
-    Err(Down::Broken(broken))
+    let silent = |error| Down::Broken(format!("no answer to entry {first}: {error}"));
+    let ApplyAnswer { applied, agenda, .. } = if has_call {
+        let request = MachineRequest::Call(calls::Call::Apply(request)).into_query();
+        match client.query(deadline(limit), request).await.map_err(silent)? {
+            Ok(CommandResult::Done(it)) if let Some(answer) = ApplyAnswer::decode(it.clone()) => {
+                answer
+            }
+            Ok(CommandResult::Refused(why)) => {
+                return Err(stopping_or(None, &String::from_utf8_lossy(&why)));
+            }
+            Err(contract::QueryError::Access(error)) => {
+                return Err(stopping_or(Some(error), &error));
+            }
+            Ok(_) | Err(_) => return Err(stopping_or(None, &"its answer is invalid")),
+        }
+    } else {
+        match client.apply(deadline(limit), request).await.map_err(silent)? {
+            Ok(applied) => ApplyAnswer::new(applied, None),
+            Err(ApplyError::Access(error)) => return Err(stopping_or(Some(error), &error)),
+            Err(error) => return Err(stopping_or(None, &error)),
+        }
+    };
+    if applied.first_index != first {
+        let other = applied.first_index;
+        return Err(Down::Broken(format!("answered for entry {other} instead of {first}")));
+    }
+    known.send_if_modified(|known| {
+        known.wants_snapshot = applied.wants_snapshot;
+        known.agenda = agenda.map(|(index, agenda)| (Index(index), agenda));
+        // Its readers look by themselves. A change would make `notices` repeat its notices.
+        false
+    });
+    Ok(MachineEvent::Applied { results: applied.results })
 }
 
 /// Reports regularly that the process of the state machine answers.
@@ -398,14 +440,6 @@ async fn report_pings(
     }
 }
 
-fn set_wants_snapshot(known: &watch::Sender<KnownMachine>, wants_snapshot: bool) {
-    known.send_if_modified(|known| {
-        known.wants_snapshot = wants_snapshot;
-        // The snapshotter polls. A change would make `notices` repeat its notices.
-        false
-    });
-}
-
 /// Makes the state machine discard its state. If the call is lost, `digest_commits` repeats it
 /// after the next attach.
 async fn discard(client: StateMachineServiceClient, boot: u64, reason: String) -> CallResult {
@@ -416,7 +450,10 @@ async fn discard(client: StateMachineServiceClient, boot: u64, reason: String) -
 
 /// No failure ends the connection: the other calls notice a broken one.
 async fn checksum(client: StateMachineServiceClient, index: Index) -> CallResult {
-    let checksum = match client.query(deadline(MAX_DEADLINE), Query::for_checksum(index.0)).await {
+    let checksum = match client
+        .query(deadline(MAX_DEADLINE), MachineRequest::Checksum(index.0).into_query())
+        .await
+    {
         Ok(Ok(CommandResult::Done(sum))) if let Ok(sum) = sum[..].try_into() => {
             Ok(u64::from_be_bytes(sum))
         }
@@ -464,7 +501,7 @@ async fn ask(
 }
 
 async fn ask_many(client: StateMachineServiceClient, call: u64, queries: Queries) -> CallResult {
-    let request = queries.into_query();
+    let request = MachineRequest::ReadMany(queries).into_query();
     if let MachineEvent::Answered { result, .. } = ask(client, call, request, QUERY_TIMEOUT).await?
         && let Some(Answers(results)) = Answers::of(&result).filter(|some| !some.0.is_empty())
     {

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use protocol::machine::{Notice, Notify};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 
 use super::KnownMachine;
 use crate::consensus::{NodeId, Status};
 use crate::deadline;
+use crate::pipeline::ask;
 use crate::pipeline::digest_entries::EntriesEvent;
 
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,11 +25,7 @@ pub async fn run(
     // Current notices that the state machine has got.
     let mut sent: Vec<Notice> = Vec::new();
     loop {
-        let (reply, status) = oneshot::channel();
-        if inbox.send(EntriesEvent::Status(reply)).await.is_err() {
-            return;
-        }
-        let Ok(status) = status.await else { return };
+        let Some(status) = ask(&inbox, EntriesEvent::Status).await else { return };
         let known = machine.borrow_and_update().clone();
         let notices = notices(node, &status);
         sent.retain(|notice| notices.contains(notice));

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::machine::{
-    AccessError, BeginRestore, FinishRestore, Info, RestoreError, Restoring,
-    StateMachineServiceClient, WriteRestore,
+    AccessError, BeginRestore, FinishRestore, RestoreError, Restoring, StateMachineServiceClient,
+    WriteRestore,
 };
 use protocol::wire::MAX_DEADLINE;
 use tarpc::client::RpcError;
@@ -65,14 +65,20 @@ pub(super) async fn restore(
     let last = meta.last;
     tracing::info!(snapshot = %last, "restoring the state machine");
     let pieces = blocking(move || source.open(&meta)).await?;
-    let mut transfer = Transfer { client, boot, last, restore: 0, offset: 0 };
-    transfer.begin().await?;
+    let request = BeginRestore { boot, applied_term: last.term.0, applied_index: last.index.0 };
+    let begun = checked(client.begin_restore(deadline(MAX_DEADLINE), request).await)?;
+    let (restore, mut offset) = (begun.restore, 0);
+    expect(begun, restore, offset)?;
     let mut next = read(pieces).await?;
     while let (pieces, Some(bytes)) = next {
-        transfer.write(bytes).await?;
-        next = read(pieces).await?;
+        let (end, checksum) = (offset + bytes.len() as u64, crc32c::crc32c(&bytes));
+        let request = WriteRestore { boot, restore, offset, bytes, checksum };
+        let written = checked(client.write_restore(deadline(MAX_DEADLINE), request).await)?;
+        expect(written, restore, end)?;
+        (offset, next) = (end, read(pieces).await?);
     }
-    let info = transfer.finish().await?;
+    let request = FinishRestore { boot, restore, snapshot_bytes: offset };
+    let info = checked(client.finish_restore(deadline(MAX_DEADLINE), request).await)?;
     let applied = LogId::new(Term(info.applied_term), Index(info.applied_index));
     if applied != last {
         let reason = format!(
@@ -81,7 +87,7 @@ pub(super) async fn restore(
         );
         return Err(Down::Refused(reason));
     }
-    tracing::info!(snapshot = %last, bytes = transfer.offset, "state machine restored");
+    tracing::info!(snapshot = %last, bytes = offset, "state machine restored");
     Ok(MachineEvent::Restored { applied })
 }
 
@@ -98,52 +104,12 @@ async fn blocking<T: Send + 'static>(
     }
 }
 
-struct Transfer {
-    client: StateMachineServiceClient,
-    boot: u64,
-    last: LogId,
-    /// Id that the state machine gave to this restore.
-    restore: u64,
-    /// Bytes that the state machine has received.
-    offset: u64,
-}
-
-impl Transfer {
-    async fn begin(&mut self) -> Result<(), Down> {
-        let LogId { term: Term(applied_term), index: Index(applied_index) } = self.last;
-        let request = BeginRestore { boot: self.boot, applied_term, applied_index };
-        let answer = self.client.begin_restore(deadline(MAX_DEADLINE), request).await;
-        let begun = checked(answer)?;
-        self.restore = begun.restore;
-        self.expect(begun, 0)
+/// Checks that the state machine has received all bytes up to `offset`.
+fn expect(answer: Restoring, restore: u64, offset: u64) -> Result<(), Down> {
+    if answer == (Restoring { restore, offset }) {
+        return Ok(());
     }
-
-    async fn write(&mut self, bytes: Bytes) -> Result<(), Down> {
-        let (boot, restore, offset) = (self.boot, self.restore, self.offset);
-        let end = offset + bytes.len() as u64;
-        let checksum = crc32c::crc32c(&bytes);
-        let request = WriteRestore { boot, restore, offset, bytes, checksum };
-        let answer = self.client.write_restore(deadline(MAX_DEADLINE), request).await;
-        self.expect(checked(answer)?, end)
-    }
-
-    async fn finish(&mut self) -> Result<Info, Down> {
-        let (boot, restore, snapshot_bytes) = (self.boot, self.restore, self.offset);
-        let request = FinishRestore { boot, restore, snapshot_bytes };
-        let answer = self.client.finish_restore(deadline(MAX_DEADLINE), request).await;
-        checked(answer)
-    }
-
-    /// Checks that the state machine has received all bytes up to `offset`.
-    fn expect(&mut self, answer: Restoring, offset: u64) -> Result<(), Down> {
-        if answer != (Restoring { restore: self.restore, offset }) {
-            let Restoring { offset: got, .. } = answer;
-            let reason = format!("the state machine got {got} instead of {offset} bytes");
-            return Err(Down::Refused(reason));
-        }
-        self.offset = offset;
-        Ok(())
-    }
+    Err(Down::Refused(format!("the state machine got {} instead of {offset} bytes", answer.offset)))
 }
 
 fn checked<T>(answer: Result<Result<T, RestoreError>, RpcError>) -> Result<T, Down> {

@@ -8,6 +8,7 @@ use protocol::machine::versions::{Offer, Report, Version};
 use protocol::wire::Listener;
 use state_machine::attachment::MemoryAttachment;
 use state_machine::host::Host;
+use state_machine::kv::{Kv, MemoryEngine};
 use state_machine::machine;
 use state_machine::register::Register;
 use state_machine::server;
@@ -223,6 +224,44 @@ async fn restored_machine_applies_the_following_entries() {
     let applied = world.next().await;
     let MachineEvent::Applied { results } = applied else { panic!("{applied:?}") };
     assert_eq!(results, [CommandResult::Done(Bytes::from_static(VALUE))]);
+}
+
+#[tokio::test]
+async fn only_a_machine_that_announces_the_call_tells_its_agenda_with_a_batch() {
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("machine.sock");
+    let listener = Listener::unix(&socket).await.unwrap();
+    let store = Kv::new(MemoryEngine::new());
+    let host = Host::new(store, Box::new(MemoryAttachment::default())).unwrap();
+    let policy = SyncPolicy { interval: Duration::from_secs(1), entries: 1 };
+    let (machine, _ended) = worker::spawn(host, policy).unwrap();
+    tokio::spawn(async move {
+        let io = listener.accept().await.unwrap();
+        drop(contract::serve(io, true, server::Connection::new(machine)).await);
+    });
+    let connection = contract::connect(&Endpoint::Unix(socket), 1, 2, 3, TIMEOUT).await.unwrap();
+    let client = connection.client.clone();
+    let attach = Attach { contract: CONTRACT_VERSION, cluster: 1, node: 2, boot: 3 };
+    let new = client.attach(deadline(TIMEOUT), attach).await.unwrap().unwrap();
+    let released = contract::Info { version: "0.1.0+level.3+agenda".to_owned(), ..new.clone() };
+
+    let send = async |info, first_index| {
+        let known = watch::Sender::new(KnownMachine::new(info, &client, 3));
+        known
+            .borrow()
+            .is_agenda_wanted
+            .store(first_index != 3, std::sync::atomic::Ordering::Relaxed);
+        let request = Apply { boot: 3, first_index, entries: batch(b"no command of the store") };
+        let answer = apply(client.clone(), request, TIMEOUT, known.clone()).await;
+        (format!("{answer:?}"), known.borrow().agenda.as_ref().map(|(index, _)| *index))
+    };
+    let (old_way, call) = (send(&released, 1).await, send(&new, 2).await);
+    assert!(call.0.starts_with("Ok(Applied { results: [Refused("), "{call:?}");
+    assert_eq!((old_way.0, old_way.1, call.1), (call.0, None, Some(Index(2))));
+    assert_eq!(send(&new, 3).await.1, None, "a follower needs no agenda");
+    let gap = send(&new, 9).await;
+    assert!(gap.0.contains("did not apply entry 9"), "{gap:?}");
+    assert_eq!(gap, send(&released, 9).await);
 }
 
 #[tokio::test]

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::machine::versions::{self, Offer, Report, Version};
+use protocol::compat::Worded;
+use protocol::machine::versions::{self, Offer, Version};
 use protocol::machine::{self as contract, Attach, AttachError, CONTRACT_VERSION, PROGRAM_TYPE};
-use protocol::wire::{Endpoint, MAX_DEADLINE};
+use protocol::wire::{ConnectError, Endpoint, MAX_DEADLINE};
+use tarpc::client::RpcError;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep;
 use tracing::Instrument;
@@ -16,6 +18,7 @@ use tracing::Instrument;
 use super::{CONNECT_TIMEOUT, Down, RaftIdentity, SnapshotSource, restore};
 use crate::backoff::Backoff;
 use crate::consensus::SnapshotMeta;
+pub use crate::control::{OwnFiles, Trial};
 use crate::deadline;
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::snapshots::storage::StoredSnapshot;
@@ -29,27 +32,28 @@ const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_mins(1);
 const RECOMPUTE: &str = "If the new version gives old commands the same answers, let it run them: \
                          outrigger upgrade --recompute";
-const FOREIGN_FILES: &str = "it has data although its directory is empty. Keep its files in that \
-                             directory, or use --state-machine-flags=--versions=false";
 
-/// What this node knows about the files of its program.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OwnFiles {
-    /// From `state-machine`.
-    pub report: Report,
-    /// The last trial that has ended.
-    pub trial: Option<Trial>,
-}
-
-/// An attempt of a new version to load the state of the old one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trial {
-    /// The new version.
-    pub offer: Offer,
-    /// The old version.
-    pub replaces: Version,
-    /// The error is text for operators.
-    pub outcome: Result<(), String>,
+/// Why a new version has not passed its trial.
+#[derive(Debug, thiserror::Error)]
+enum TrialError {
+    #[error("the old version does not run: {0}")]
+    OldIsDown(Arc<str>),
+    #[error("the old version cannot save its state: {0}")]
+    Unsaved(String),
+    #[error("it is the state machine {ours:?}, but the cluster runs {cluster:?}")]
+    OtherMachine { ours: String, cluster: Arc<str> },
+    #[error(
+        "it has data although its directory is empty. Keep its files in that directory, or use \
+         --state-machine-flags=--versions=false"
+    )]
+    ForeignFiles,
+    /// As `state-machine` says it.
+    #[error("{0}")]
+    Failed(String),
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error(transparent)]
+    Call(#[from] RpcError),
 }
 
 /// What the tasks use.
@@ -59,7 +63,7 @@ pub(crate) struct VersionLink {
     pub(crate) identity: RaftIdentity,
     pub(crate) snapshots: Arc<dyn SnapshotSource>,
     pub(crate) newest_snapshot: Box<dyn Fn() -> Option<StoredSnapshot> + Send + Sync>,
-    pub(crate) snapshot_requests: mpsc::Sender<oneshot::Sender<Result<StoredSnapshot, String>>>,
+    pub(crate) snapshot_requests: mpsc::Sender<oneshot::Sender<Worded<StoredSnapshot>>>,
     pub(crate) status: watch::Receiver<CommitsStatus>,
     /// `None` while `state-machine` keeps no versions, or does not run.
     pub(crate) own: watch::Sender<Option<OwnFiles>>,
@@ -111,11 +115,11 @@ impl VersionLink {
         }
     }
 
-    async fn take_snapshot(&self) -> Result<SnapshotMeta, String> {
+    async fn take_snapshot(&self) -> Result<SnapshotMeta, TrialError> {
         let (request, taken) = oneshot::channel();
         drop(self.snapshot_requests.send(request).await);
         let taken = taken.await.unwrap_or_else(|_| Err("this process is stopping".to_owned()));
-        Ok(taken?.meta)
+        Ok(taken.map_err(TrialError::Unsaved)?.meta)
     }
 
     async fn save_at_switches(&self) -> Infallible {
@@ -194,22 +198,24 @@ impl VersionLink {
         let outcome = loading.instrument(tracing::info_span!("trial", %version)).await;
         match &outcome {
             Ok(()) => tracing::info!(%version, "the new version has passed its trial"),
-            Err(reason) => tracing::warn!(%version, reason, "the new version has failed its trial"),
+            Err(error) => {
+                let reason = error.to_string();
+                tracing::warn!(%version, reason, "the new version has failed its trial");
+            }
         }
         report(
             outcome.map_err(|reason| format!("version {version} cannot load the state: {reason}")),
         );
     }
 
-    async fn save_state(&self) -> Result<SnapshotMeta, String> {
+    async fn save_state(&self) -> Result<SnapshotMeta, TrialError> {
         let cannot_run =
             || self.own.borrow().as_ref().is_some_and(|own| own.report.cannot_run.is_some());
         self.until(|now| now.is_attached() && now.applied.0 > 0 || cannot_run()).await;
         if cannot_run() {
-            return Err(format!("the old version does not run: {}", self.status.borrow().machine));
+            return Err(TrialError::OldIsDown(Arc::clone(&self.status.borrow().machine)));
         }
-        let taken = self.take_snapshot().await;
-        taken.map_err(|reason| format!("the old version cannot save its state: {reason}"))
+        self.take_snapshot().await
     }
 
     async fn load(
@@ -217,34 +223,35 @@ impl VersionLink {
         socket: &Path,
         version: Version,
         snapshot: Option<SnapshotMeta>,
-    ) -> Result<(), String> {
-        let text = |error: &dyn std::fmt::Display| error.to_string();
+    ) -> Result<(), TrialError> {
         let RaftIdentity { cluster, node, boot } = self.identity;
-        let owner = versions::connect(socket, CONNECT_TIMEOUT).await.map_err(|it| text(&it))?;
-        let opened = owner.client.open_trial(deadline(MAX_DEADLINE), version).await;
-        let endpoint = Endpoint::Unix(socket.with_file_name(opened.map_err(|it| text(&it))??));
+        let owner = versions::connect(socket, CONNECT_TIMEOUT).await?;
+        let opened = owner.client.open_trial(deadline(MAX_DEADLINE), version).await?;
+        let endpoint = Endpoint::Unix(socket.with_file_name(opened.map_err(TrialError::Failed)?));
         let trial = contract::connect(&endpoint, cluster, node.0, boot, CONNECT_TIMEOUT).await;
-        let client = trial.map_err(|it| text(&it))?.client;
+        let client = trial?.client;
         let cluster_machine = Arc::clone(&self.status.borrow().cluster_machine);
         let attach = async || {
             let request = Attach { contract: CONTRACT_VERSION, cluster, node: node.0, boot };
-            match client.attach(deadline(MAX_DEADLINE), request).await.map_err(|it| text(&it))? {
+            match client.attach(deadline(MAX_DEADLINE), request).await? {
                 Ok(info) if cluster_machine.is_empty() || info.name == *cluster_machine => Ok(()),
-                Ok(info) => Err(format!(
-                    "it is the state machine {:?}, but the cluster runs {cluster_machine:?}",
-                    info.name
-                )),
-                Err(AttachError::NotRunning { reason, .. }) => Err(reason),
-                Err(AttachError::NoRecord { .. }) => Err(FOREIGN_FILES.to_owned()),
-                Err(refused) => Err(text(&refused)),
+                Ok(info) => Err(TrialError::OtherMachine {
+                    ours: info.name,
+                    cluster: Arc::clone(&cluster_machine),
+                }),
+                Err(AttachError::NotRunning { reason, .. }) => Err(TrialError::Failed(reason)),
+                Err(AttachError::NoRecord { .. }) => Err(TrialError::ForeignFiles),
+                Err(refused) => Err(TrialError::Failed(refused.to_string())),
             }
         };
         attach().await?;
         let Some(meta) = snapshot else { return Ok(()) };
-        match restore::restore(client.clone(), boot, meta, Arc::clone(&self.snapshots)).await {
-            Ok(_) => Ok(()),
-            Err(Down::Broken(reason) | Down::Refused(reason)) => Err(reason),
-            Err(_ended) => attach().await.and(Err(contract::failure::ENDED.to_owned())),
-        }
+        let reason =
+            match restore::restore(client.clone(), boot, meta, Arc::clone(&self.snapshots)).await {
+                Ok(_) => return Ok(()),
+                Err(Down::Broken(reason) | Down::Refused(reason)) => reason,
+                Err(_ended) => attach().await.map(|()| contract::failure::ENDED.to_owned())?,
+            };
+        Err(TrialError::Failed(reason))
     }
 }

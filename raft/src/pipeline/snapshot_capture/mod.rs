@@ -17,14 +17,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
+use protocol::compat::Worded;
 use protocol::wire::Endpoint;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
 use crate::backoff::Backoff;
-use crate::consensus::{NodeId, Status};
+use crate::consensus::NodeId;
 use crate::counters::Metrics;
 use crate::membership::node::Node;
+use crate::pipeline::ask;
 use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::KnownMachine;
@@ -44,7 +46,7 @@ const MAX_BACKOFF: Duration = Duration::from_mins(2);
 const MAX_PAUSE: Duration = Duration::from_mins(40);
 
 /// An operator's request, answered when the snapshot is durable. The error is text for operators.
-pub type SnapshotRequest = oneshot::Sender<Result<StoredSnapshot, String>>;
+pub type SnapshotRequest = oneshot::Sender<Worded<StoredSnapshot>>;
 
 /// The task that takes snapshots.
 #[derive(Debug)]
@@ -142,15 +144,9 @@ impl Snapshotter {
         }
     }
 
-    async fn core_status(&self) -> Option<Status> {
-        let (reply, status) = oneshot::channel();
-        self.inbox.send(EntriesEvent::Status(reply)).await.ok()?;
-        status.await.ok()
-    }
-
     /// After a restart without a leader, this node may not know that its applied entries are committed.
     async fn knows_its_entries(&self) -> bool {
-        let status = self.core_status().await;
+        let status = ask(&self.inbox, EntriesEvent::Status).await;
         status.is_some_and(|core| self.status.borrow().is_known_as_committed(core.commit_index))
     }
 
@@ -172,7 +168,7 @@ impl Snapshotter {
     /// Returns how long a due snapshot waits, if the last one `took` this long. A learner need not
     /// wait: no quorum depends on it.
     async fn offset(&self, took: Option<Duration>) -> Option<Duration> {
-        let voters = self.core_status().await?.membership.voters;
+        let voters = ask(&self.inbox, EntriesEvent::Status).await?.membership.voters;
         let place = voters.iter().position(|voter| *voter == self.node.id)?;
         let bytes = self.store.newest().map_or(0, |snapshot| snapshot.bytes);
         let bytes = bytes.max(self.metrics.log_grown_bytes.load(Ordering::Relaxed));

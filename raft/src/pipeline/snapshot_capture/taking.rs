@@ -10,12 +10,12 @@ use protocol::machine::{
 };
 use protocol::wire::MAX_DEADLINE;
 use tarpc::client::RpcError;
-use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
 use super::Snapshotter;
 use crate::consensus::{Index, LogId, SnapshotMeta, Term};
 use crate::deadline;
+use crate::pipeline::ask;
 use crate::pipeline::digest_commits::{Capture, CaptureRefused, CommitsEvent};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::while_alive;
@@ -120,26 +120,21 @@ impl Snapshotter {
     }
 
     async fn capture(&self, at_least: Index) -> Result<SessionTable, TakeError> {
-        let (reply, session_table) = oneshot::channel();
-        let event = CommitsEvent::Capture(Capture { at_least, reply });
-        self.commits.send(event).await.map_err(|_closed| STOPPING)?;
-        Ok(session_table.await.map_err(|_gone| STOPPING)??)
+        let event = |reply| CommitsEvent::Capture(Capture { at_least, reply });
+        Ok(ask(&self.commits, event).await.ok_or(STOPPING)??)
     }
 
     async fn describe(&self, pinned: LogId) -> Result<SnapshotMeta, TakeError> {
-        let (reply, meta) = oneshot::channel();
-        let event = EntriesEvent::Describe { index: pinned.index, reply };
-        self.inbox.send(event).await.map_err(|_closed| STOPPING)?;
-        match meta.await {
-            Ok(Some(meta)) if meta.last == pinned => Ok(meta),
-            Ok(Some(meta)) => Err(TakeError::Invalid(format!(
+        let event = |reply| EntriesEvent::Describe { index: pinned.index, reply };
+        match ask(&self.inbox, event).await.ok_or(STOPPING)? {
+            Some(meta) if meta.last == pinned => Ok(meta),
+            Some(meta) => Err(TakeError::Invalid(format!(
                 "its entry {} has term {}, but the log has term {}",
                 pinned.index, pinned.term, meta.last.term
             ))),
-            Ok(None) => Err(TakeError::Stage(
+            None => Err(TakeError::Stage(
                 "the last entry of the snapshot is not committed, or no longer in the log",
             )),
-            Err(_gone) => Err(STOPPING),
         }
     }
 

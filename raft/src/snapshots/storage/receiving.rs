@@ -31,25 +31,19 @@ impl Store {
         offered: &StoredSnapshot,
         cluster: u128,
     ) -> Result<IncomingSnapshot, SnapshotError> {
-        IncomingSnapshot::start(self.clone(), offered, cluster)
-    }
-}
-
-impl IncomingSnapshot {
-    fn start(store: Store, offered: &StoredSnapshot, cluster: u128) -> Result<Self, SnapshotError> {
-        let guard = BusyGuard::receiving(&store)?;
+        let guard = BusyGuard::receiving(self)?;
         let wanted = (offered.id, cluster, &offered.meta);
         let is_wanted = |head: &Head| (head.id, head.cluster, &head.meta) == wanted;
-        let found = store.open_part()?.filter(|part| is_wanted(&part.head));
+        let found = self.open_part()?.filter(|part| is_wanted(&part.head));
         if let Some(part) = &found {
-            store.note_origin(&part.head);
+            self.note_origin(&part.head);
         }
         let (output, progress) = match found {
-            Some(part) => resume(part).inspect_err(|_| store.discard(&store.part_path()))?,
-            None => (store.begin_receiving()?, Progress::default()),
+            Some(part) => resume(part).inspect_err(|_| self.discard(&self.part_path()))?,
+            None => (self.begin_receiving()?, Progress::default()),
         };
-        let mut receiving = Self {
-            store,
+        let mut receiving = IncomingSnapshot {
+            store: self.clone(),
             output,
             offered: offered.clone(),
             cluster,
@@ -60,10 +54,12 @@ impl IncomingSnapshot {
         };
         receiving.check_length()?;
         let rest = receiving.offered.bytes - receiving.offset();
-        receiving.store.check_room(rest)?;
+        self.check_room(rest)?;
         Ok(receiving)
     }
+}
 
+impl IncomingSnapshot {
     /// Returns the number of received bytes: the next chunk must start there.
     pub fn offset(&self) -> u64 {
         self.progress.offset + self.partial.len() as u64

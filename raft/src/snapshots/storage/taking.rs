@@ -39,7 +39,29 @@ impl Store {
         cluster: u128,
         session_table: &[u8],
     ) -> Result<NewSnapshot, SnapshotError> {
-        NewSnapshot::start(self.clone(), meta, cluster, session_table)
+        let guard = BusyGuard::taking(self)?;
+        let origin = self.origin().unwrap_or(cluster);
+        let head = Head { id: self.fresh_id(), cluster, origin, meta: meta.clone() };
+        let payload = head.encode();
+        limited("the head", payload.len() as u64, MAX_HEAD_BYTES as u64)?;
+        limited("the session table", session_table.len() as u64, MAX_SESSION_TABLE_BYTES)?;
+        let mut taking = NewSnapshot {
+            output: self.begin_taking()?,
+            store: self.clone(),
+            id: head.id,
+            meta: head.meta,
+            progress: Progress::default(),
+            frame: Vec::with_capacity(HEADER_BYTES + PIECE_BYTES),
+            settled: false,
+            given_up: false,
+            _guard: guard,
+        };
+        taking.write(Kind::Head, &payload)?;
+        for piece in session_table.chunks(PIECE_BYTES) {
+            taking.write(Kind::SessionTable, piece)?;
+        }
+        taking.frame.resize(HEADER_BYTES, 0);
+        Ok(taking)
     }
 
     /// Writes a snapshot with another head and session table. Copies the state machine's data from
@@ -66,37 +88,6 @@ impl Store {
 }
 
 impl NewSnapshot {
-    fn start(
-        store: Store,
-        meta: &SnapshotMeta,
-        cluster: u128,
-        session_table: &[u8],
-    ) -> Result<Self, SnapshotError> {
-        let guard = BusyGuard::taking(&store)?;
-        let origin = store.origin().unwrap_or(cluster);
-        let head = Head { id: store.fresh_id(), cluster, origin, meta: meta.clone() };
-        let payload = head.encode();
-        limited("the head", payload.len() as u64, MAX_HEAD_BYTES as u64)?;
-        limited("the session table", session_table.len() as u64, MAX_SESSION_TABLE_BYTES)?;
-        let mut taking = Self {
-            output: store.begin_taking()?,
-            store,
-            id: head.id,
-            meta: head.meta,
-            progress: Progress::default(),
-            frame: Vec::with_capacity(HEADER_BYTES + PIECE_BYTES),
-            settled: false,
-            given_up: false,
-            _guard: guard,
-        };
-        taking.write(Kind::Head, &payload)?;
-        for piece in session_table.chunks(PIECE_BYTES) {
-            taking.write(Kind::SessionTable, piece)?;
-        }
-        taking.frame.resize(HEADER_BYTES, 0);
-        Ok(taking)
-    }
-
     /// Appends data of the state machine, of any length.
     ///
     /// # Errors

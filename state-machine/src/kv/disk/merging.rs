@@ -11,6 +11,8 @@ use fjall::compaction::Leveled;
 use fjall::{Database, Keyspace};
 use lsm_tree::AbstractTree;
 
+use crate::mutex::locked;
+
 /// New tables are merged when there are this many. With fjall's defaults, each 12 MiB of changes
 /// would rewrite up to 256 MiB.
 const NEW_TABLES: u8 = 12;
@@ -42,7 +44,7 @@ pub(super) struct EarlyMerges(Mutex<(u64, Option<JoinHandle<()>>)>);
 
 impl EarlyMerges {
     pub(super) fn note_iterator(&self, database: &Database, keyspace: &Keyspace) {
-        let (searches, thread) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (searches, thread) = &mut *locked(&self.0);
         let tables = keyspace.l0_table_count();
         let is_large = keyspace.tree.active_memtable().size() >= LARGE_MEMTABLE_BYTES;
         let new = tables as u64 + u64::from(is_large);

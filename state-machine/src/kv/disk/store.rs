@@ -1,7 +1,9 @@
 //! One fjall database with its key-value pairs.
 
+use std::error::Error;
 use std::fs;
 use std::io;
+use std::iter::successors;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -308,23 +310,18 @@ fn io_error_kind(error: &fjall::Error) -> Option<io::ErrorKind> {
     if matches!(error, fjall::Error::Poisoned | fjall::Error::Locked) {
         return Some(io::ErrorKind::Other);
     }
-    let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
-    while let Some(this) = cause {
-        if let Some(error) = this.downcast_ref::<io::Error>() {
-            // A damaged name or offset causes the last two.
-            let bad_content = [
-                io::ErrorKind::UnexpectedEof,
-                io::ErrorKind::InvalidData,
-                // Without its file `version`, fjall tries to create the store again.
-                io::ErrorKind::AlreadyExists,
-                io::ErrorKind::NotFound,
-                io::ErrorKind::InvalidInput,
-            ];
-            return Some(error.kind()).filter(|kind| !bad_content.contains(kind));
-        }
-        cause = this.source();
-    }
-    None
+    // A damaged name or offset causes the last two.
+    let bad_content = [
+        io::ErrorKind::UnexpectedEof,
+        io::ErrorKind::InvalidData,
+        // Without its file `version`, fjall tries to create the store again.
+        io::ErrorKind::AlreadyExists,
+        io::ErrorKind::NotFound,
+        io::ErrorKind::InvalidInput,
+    ];
+    let mut causes = successors(Some::<&(dyn Error + 'static)>(error), |&error| error.source());
+    let kind = causes.find_map(|error| error.downcast_ref().map(io::Error::kind));
+    kind.filter(|kind| !bad_content.contains(kind))
 }
 
 #[cfg(test)]

@@ -1,0 +1,29 @@
+//! Refusals that are no variants of [`SubmitError`], because released clients could not decode them.
+
+use crate::client::{NO_ROOM, SubmitError};
+
+const SEQUENCE_REUSED: &str = "was used for another command. This is a bug of the client: use a new \
+    number for each command, and a new session in each process, also after a fork. If this was \
+    meant as a retry, keep the number, and repeat the first attempt byte for byte";
+
+impl SubmitError {
+    /// Refuses a command for a quota or a full disk. An earlier attempt may have been applied.
+    pub fn no_room(reason: &str) -> Self {
+        Self::Refused { reason: format!("{NO_ROOM}{reason}") }
+    }
+
+    /// Whether this is [`SubmitError::no_room`].
+    pub fn is_no_room(&self) -> bool {
+        matches!(self, Self::Refused { reason } if reason.starts_with(NO_ROOM))
+    }
+
+    /// Refuses a command whose number the session has used for another one.
+    pub fn sequence_reused(sequence: u64) -> Self {
+        Self::Refused { reason: format!("sequence {sequence} {SEQUENCE_REUSED}") }
+    }
+
+    /// Whether this is [`SubmitError::sequence_reused`].
+    pub fn is_sequence_reused(&self) -> bool {
+        matches!(self, Self::Refused { reason } if reason.ends_with(SEQUENCE_REUSED))
+    }
+}

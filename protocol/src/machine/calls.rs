@@ -1,0 +1,163 @@
+//! The calls from `raft` to a state machine that can grow. They are encoded with protobuf: each field
+//! has a number, and each release reads those that it knows.
+//! CONTRIBUTING.md says how to add one.
+
+use bytes::Bytes;
+use prost::Message;
+
+use super::agenda::Agenda;
+use super::entries::EntryBlob;
+use super::{Applied, Apply, CommandResult};
+
+/// A call. Its answer is the `Done` of a query; `Refused` says why it was not executed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Call {
+    /// Like [`apply`](super::StateMachineService::apply). Returns an [`ApplyAnswer`].
+    Apply(Apply),
+}
+
+/// The answer to [`Call::Apply`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ApplyAnswer {
+    /// The results.
+    pub applied: Applied,
+    /// An entry, usually the last one of the batch, and the agenda after it.
+    pub agenda: Option<(u64, Agenda)>,
+}
+
+impl Call {
+    pub(crate) fn encode_after(self, first_byte: u8) -> Vec<u8> {
+        let Self::Apply(Apply { boot, first_index, entries }) = self;
+        let apply = Some(Batch { boot, first_index, entries: entries.as_bytes().clone() });
+        let request = Request { apply };
+        let mut bytes = Vec::with_capacity(1 + request.encoded_len());
+        bytes.push(first_byte);
+        request.encode(&mut bytes).expect("a vector grows");
+        bytes
+    }
+
+    pub(crate) fn decode(bytes: Bytes) -> Option<Self> {
+        let Batch { boot, first_index, entries } = Request::decode(bytes).ok()?.apply?;
+        Some(Self::Apply(Apply { boot, first_index, entries: EntryBlob::from_bytes(entries) }))
+    }
+}
+
+impl ApplyAnswer {
+    /// Joins the parts.
+    pub fn new(applied: Applied, agenda: Option<(u64, Agenda)>) -> Self {
+        Self { applied, agenda }
+    }
+
+    /// Returns its bytes.
+    pub fn encode(self) -> Bytes {
+        let Applied { first_index, results, durable_index, wants_snapshot } = self.applied;
+        let results = results.into_iter().map(|result| match result {
+            CommandResult::Done(it) => Outcome { done: Some(it), refused: None },
+            CommandResult::Refused(it) => Outcome { done: None, refused: Some(it) },
+            CommandResult::Skipped => Outcome::default(),
+        });
+        let agenda = self.agenda.map(|(index, Agenda { wake_at_ms, effects, warning })| {
+            let (warning, warned_at_ms) = warning.unzip();
+            Plans { index, wake_at_ms, effects, warning, warned_at_ms }
+        });
+        let results = results.collect();
+        Outcomes { first_index, results, durable_index, wants_snapshot, agenda }
+            .encode_to_vec()
+            .into()
+    }
+
+    /// Returns `None` for bytes that are no such answer.
+    pub fn decode(bytes: Bytes) -> Option<Self> {
+        let Outcomes { first_index, results, durable_index, wants_snapshot, agenda } =
+            Outcomes::decode(bytes).ok()?;
+        let results = results.into_iter().map(|Outcome { done, refused }| {
+            let result = done.map(CommandResult::Done).or(refused.map(CommandResult::Refused));
+            result.unwrap_or(CommandResult::Skipped)
+        });
+        let agenda = agenda.map(|Plans { index, wake_at_ms, effects, warning, warned_at_ms }| {
+            (index, Agenda { wake_at_ms, effects, warning: warning.zip(warned_at_ms) })
+        });
+        let results = results.collect();
+        Some(Self::new(Applied { first_index, results, durable_index, wants_snapshot }, agenda))
+    }
+}
+
+/// Has one field.
+#[derive(Message)]
+struct Request {
+    #[prost(message, optional, tag = 1)]
+    apply: Option<Batch>,
+}
+
+#[derive(Message)]
+struct Batch {
+    #[prost(uint64, tag = 1)]
+    boot: u64,
+    #[prost(uint64, tag = 2)]
+    first_index: u64,
+    #[prost(bytes = "bytes", tag = 3)]
+    entries: Bytes,
+}
+
+#[derive(Message)]
+struct Outcomes {
+    #[prost(uint64, tag = 1)]
+    first_index: u64,
+    #[prost(message, repeated, tag = 2)]
+    results: Vec<Outcome>,
+    #[prost(uint64, tag = 3)]
+    durable_index: u64,
+    #[prost(bool, tag = 4)]
+    wants_snapshot: bool,
+    #[prost(message, optional, tag = 5)]
+    agenda: Option<Plans>,
+}
+
+#[derive(Message)]
+struct Outcome {
+    #[prost(bytes = "bytes", optional, tag = 1)]
+    done: Option<Bytes>,
+    #[prost(bytes = "bytes", optional, tag = 2)]
+    refused: Option<Bytes>,
+}
+
+#[derive(Message)]
+struct Plans {
+    #[prost(uint64, tag = 1)]
+    index: u64,
+    #[prost(uint64, optional, tag = 2)]
+    wake_at_ms: Option<u64>,
+    #[prost(uint64, tag = 3)]
+    effects: u64,
+    #[prost(string, optional, tag = 4)]
+    warning: Option<String>,
+    #[prost(uint64, optional, tag = 5)]
+    warned_at_ms: Option<u64>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Released programs send and read these bytes. Never change them.
+    #[test]
+    fn recorded_bytes_stay_and_later_fields_are_ignored() {
+        let entries = EntryBlob::from_bytes("e".into());
+        let call = Call::Apply(Apply { boot: 2, first_index: 7, entries });
+        assert_eq!(call.encode_after(0), b"\0\x0a\x07\x08\x02\x10\x07\x1a\x01e");
+
+        let (done, refused) = (CommandResult::Done("".into()), CommandResult::Refused("n".into()));
+        let results = vec![done, refused, CommandResult::Skipped];
+        let applied = Applied { first_index: 7, results, durable_index: 6, wants_snapshot: true };
+        let agenda = Agenda { wake_at_ms: Some(0), effects: 1, warning: Some(("w".into(), 3)) };
+        let answer = ApplyAnswer::new(applied, Some((9, agenda)));
+        let recorded = b"\x08\x07\x12\x02\x0a\0\x12\x03\x12\x01n\x12\0\x18\x06\x20\x01\
+                         \x2a\x0b\x08\x09\x10\0\x18\x01\x22\x01w\x28\x03";
+        assert_eq!(answer.clone().encode(), recorded[..]);
+        let later = [&recorded[..], b"\x32\x01x"].concat();
+        assert_eq!(ApplyAnswer::decode(later.into()), Some(answer));
+        assert_eq!(ApplyAnswer::decode(recorded[..9].into()), None);
+    }
+}

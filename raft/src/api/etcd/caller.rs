@@ -1,0 +1,214 @@
+//! What a handler knows about its call, and the errors that it answers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+use prost::Message;
+use protocol::etcd::messages::{Done, ResponseHeader};
+use protocol::etcd::{Call, HistoryRequest, Json};
+use protocol::token::{Role, Token};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tonic::Status;
+
+use crate::api::http::parse_json;
+use crate::api::server::{ClientServer, Shared, Source, StoreError};
+
+/// Time between two looks at the token and the leader of a stream.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Most bytes of a request. JSON needs a third more than a command.
+const MAX_REQUEST_BYTES: usize = 2 << 20;
+/// The same for a client without a role. A token fits.
+pub(super) const MAX_OPEN_REQUEST_BYTES: usize = 8 << 10;
+
+/// The messages of one direction. An error is the last one.
+pub(super) type Messages<T> = BoxStream<'static, Result<T, Status>>;
+
+/// Serves a call. Messages are in the encoding of the caller.
+#[derive(Clone, Copy)]
+pub(super) enum Handler {
+    Unary(UnaryHandler),
+    Stream(StreamHandler),
+}
+
+pub(super) type UnaryHandler = fn(Caller, Bytes) -> BoxFuture<'static, Result<Bytes, Status>>;
+pub(super) type StreamHandler = fn(Caller, Messages<Bytes>) -> Messages<Bytes>;
+
+/// The client of a connection.
+#[derive(Debug)]
+pub(super) struct Peer {
+    pub(super) server: ClientServer,
+    pub(super) address: String,
+    /// Its role without a token.
+    pub(super) role: Option<Role>,
+    /// Whether it has made a call that needs a role. Otherwise its connection is closed soon.
+    pub(super) has_had_a_role: AtomicBool,
+    pub(super) is_encrypted: bool,
+    pub(super) stopping: watch::Receiver<bool>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Encoding {
+    Protobuf,
+    Json,
+}
+
+impl Encoding {
+    pub(super) fn decode<T: Message + Json>(self, bytes: Bytes) -> Result<T, Status> {
+        match self {
+            Self::Protobuf => T::decode(bytes).map_err(invalid_request),
+            Self::Json if bytes.trim_ascii().is_empty() => Ok(T::default()),
+            Self::Json => {
+                let value = parse_json(&bytes).map_err(invalid_request)?;
+                T::from_json(value, &[]).map_err(invalid_request)
+            }
+        }
+    }
+
+    pub(super) fn encode(self, message: &(impl Message + Json)) -> Bytes {
+        match self {
+            Self::Protobuf => message.encode_to_vec().into(),
+            Self::Json => message.to_json(&[]).to_string().into(),
+        }
+    }
+}
+
+/// One call of a client.
+#[derive(Clone, Debug)]
+pub(super) struct Caller {
+    pub(super) peer: Arc<Peer>,
+    pub(super) encoding: Encoding,
+    /// `None` in the calls that anybody may make.
+    pub(super) role: Option<Role>,
+    pub(super) token: Option<Arc<Token>>,
+    /// Whether a stream must end while no leader is known.
+    pub(super) needs_leader: bool,
+}
+
+impl Caller {
+    pub(super) fn server(&self) -> &ClientServer {
+        &self.peer.server
+    }
+
+    pub(super) fn shared(&self) -> &Shared {
+        &self.peer.server.shared
+    }
+
+    /// A client with less patience cancels its call.
+    pub(super) fn deadline(&self) -> Instant {
+        Instant::now() + self.shared().request_timeout
+    }
+
+    pub(super) fn max_request_bytes(&self) -> usize {
+        if self.role.is_some() { MAX_REQUEST_BYTES } else { MAX_OPEN_REQUEST_BYTES }
+    }
+
+    pub(super) fn require(&self, needed: Role) -> Result<(), Status> {
+        let is_allowed = self.role >= Some(needed);
+        is_allowed
+            .then_some(())
+            .ok_or_else(|| Status::permission_denied("etcdserver: permission denied"))
+    }
+
+    /// Clients would repeat the call after the text of etcd.
+    pub(super) fn require_admin(&self) -> Result<(), Status> {
+        let text = "permission denied: the password must be a token of `outrigger token admin`";
+        self.require(Role::Admin).map_err(|_too_low| Status::permission_denied(text))
+    }
+
+    /// Sends a write, or a linearizable read.
+    pub(super) async fn ask<C: Call>(&self, call: C) -> Result<C::Answer, Status> {
+        self.read(Source::Leader, call).await
+    }
+
+    pub(super) async fn read<C: Call>(&self, source: Source, call: C) -> Result<C::Answer, Status> {
+        Ok(self.server().ask_store(self.deadline(), source, call).await?)
+    }
+
+    pub(super) async fn revision(&self, source: Source) -> Result<i64, Status> {
+        Ok(self.read(source, HistoryRequest::default()).await?.revision)
+    }
+
+    /// No later answer of this node has a lower revision, except with the events of a watch.
+    pub(super) fn told_revision(&self) -> i64 {
+        self.shared().metrics.told_revision.load(Ordering::Relaxed).cast_signed()
+    }
+
+    pub(super) fn header(&self, revision: i64) -> Option<ResponseHeader> {
+        let Shared { node, metrics, .. } = self.shared();
+        metrics.told_revision.fetch_max(revision.try_into().unwrap_or(0), Ordering::Relaxed);
+        // Some clients have no unsigned numbers.
+        let cluster_id = u64::try_from(node.cluster().unwrap_or_default() >> 65).ok()?.max(1);
+        let raft_term = metrics.leader_term.load(Ordering::Relaxed).max(1);
+        Some(ResponseHeader { cluster_id, member_id: node.id.0, revision, raft_term })
+    }
+
+    /// Completes the header of an answer of the store.
+    pub(super) fn complete(&self, header: Option<&ResponseHeader>) -> Option<ResponseHeader> {
+        self.header(ResponseHeader::revision(header))
+    }
+
+    pub(super) fn done(&self, header: Option<&ResponseHeader>) -> Done {
+        Done { header: self.complete(header) }
+    }
+
+    pub(super) fn has_leader(&self) -> bool {
+        self.shared().leader.borrow().is_some()
+    }
+
+    /// Waits until a call that has no end of its own must end. Its client tries another node.
+    pub(super) async fn interruption(self) -> Status {
+        let (mut stopping, mut had_leader) = (self.peer.stopping.clone(), true);
+        loop {
+            tokio::select! {
+                _ = stopping.wait_for(|stop| *stop) => return Status::unavailable("etcdserver: server stopped"),
+                () = sleep(CHECK_INTERVAL) => {}
+            }
+            // An election is no reason.
+            if !std::mem::replace(&mut had_leader, self.has_leader())
+                && !had_leader
+                && self.needs_leader
+            {
+                return StoreError::NoLeader.into();
+            }
+            if self
+                .token
+                .as_ref()
+                .is_some_and(|token| token.check(&self.shared().node.keys()).is_none())
+            {
+                return invalid_token();
+            }
+        }
+    }
+}
+
+/// Clients know these texts.
+impl From<StoreError> for Status {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Refused(refusal) => Self::new(refusal.code().into(), refusal.text()),
+            StoreError::Unsupported(reason) => Self::failed_precondition(reason),
+            StoreError::OverQuota(_) => {
+                Self::resource_exhausted("etcdserver: mvcc: database space exceeded")
+            }
+            StoreError::NoLeader => Self::unavailable("etcdserver: no leader"),
+            StoreError::Busy => Self::resource_exhausted("etcdserver: too many requests"),
+            StoreError::NoAnswer(reason) => {
+                tracing::debug!(reason, "a request of the etcd port has no answer");
+                Self::unavailable("etcdserver: request timed out")
+            }
+        }
+    }
+}
+
+pub(super) fn invalid_token() -> Status {
+    Status::unauthenticated("etcdserver: invalid auth token")
+}
+
+pub(super) fn invalid_request(reason: impl std::fmt::Display) -> Status {
+    Status::invalid_argument(format!("invalid request: {reason}"))
+}

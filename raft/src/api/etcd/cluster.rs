@@ -1,0 +1,102 @@
+//! Members, status and maintenance.
+
+use protocol::client::ClientService;
+use protocol::client::operation::{Operate, Operation, OperationError, OperationOutcome};
+use protocol::compat;
+use protocol::etcd::messages::{
+    AlarmAction, AlarmRequest, Done, Empty, Member, MemberListResponse, MoveLeaderRequest,
+    StatusResponse,
+};
+use protocol::token::Role;
+use tarpc::context::Context;
+use tonic::Status;
+
+use super::caller::Caller;
+use crate::api::server::{Source, StoreError};
+use crate::pipeline::ask;
+use crate::pipeline::digest_entries::EntriesEvent;
+
+/// The release of etcd whose API this is. Clients choose their calls by it.
+pub(super) const VERSION: &str = "3.4.23";
+
+fn stopping() -> Status {
+    Status::unavailable("etcdserver: server stopped")
+}
+
+/// Needs no leader. A member has a client URL once it has greeted this node.
+pub(super) async fn members(caller: &Caller, _: Empty) -> Result<MemberListResponse, Status> {
+    let membership = caller.server().core_status().await.ok_or_else(stopping)?.membership;
+    if membership.nodes.is_empty() {
+        return Err(StoreError::NoLeader.into());
+    }
+    let mut urls =
+        ask(&caller.shared().inbox, EntriesEvent::EtcdUrls).await.ok_or_else(stopping)?;
+    let members = membership.nodes.iter().map(|(id, info)| Member {
+        id: id.0,
+        name: info.name.clone(),
+        peer_urls: vec![format!("outrigger://{}", info.raft_address)],
+        client_urls: urls.remove(id).into_iter().collect(),
+        is_learner: membership.learners.contains(id),
+    });
+    Ok(MemberListResponse { header: caller.header(0), members: members.collect() })
+}
+
+pub(super) async fn status(caller: &Caller, _: Empty) -> Result<StatusResponse, Status> {
+    let failure = caller.server().readiness().await.ok_or_else(stopping)?.health.failure;
+    let status = caller.server().clone().status(tarpc::context::current()).await;
+    // The status is needed most when the store does not answer.
+    let is_attached = caller.shared().commits.borrow().is_attached();
+    let revision = if is_attached { caller.revision(Source::ThisNode).await.ok() } else { None };
+    let db_size = (status.snapshot_bytes + status.log_bytes).cast_signed();
+    Ok(StatusResponse {
+        header: caller.header(revision.unwrap_or_default().max(caller.told_revision())),
+        version: VERSION.to_owned(),
+        db_size,
+        leader: status.leader.map_or(0, |leader| leader.node),
+        raft_index: status.commit_index,
+        raft_term: status.term,
+        raft_applied_index: status.applied_index,
+        errors: failure.into_iter().collect(),
+        db_size_in_use: db_size,
+        is_learner: compat::Role::of(&status.role) == compat::Role::Learner,
+    })
+}
+
+/// There is never an alarm.
+pub(super) async fn alarm(caller: &Caller, request: AlarmRequest) -> Result<Done, Status> {
+    if request.action() == AlarmAction::Activate {
+        return Err(Status::unimplemented("Outrigger has no alarms: see `outrigger status --all`"));
+    }
+    Ok(Done { header: caller.header(caller.revision(Source::Leader).await?) })
+}
+
+/// The store frees its space by itself.
+#[allow(clippy::unused_async, reason = "the form of all handlers")]
+pub(super) async fn defragment(_: &Caller, _: Empty) -> Result<Empty, Status> {
+    Ok(Empty {})
+}
+
+pub(super) async fn move_leader(
+    caller: &Caller,
+    request: MoveLeaderRequest,
+) -> Result<Done, Status> {
+    caller.require_admin()?;
+    let operation = Operation::Transfer { node: request.target_id };
+    operate(caller, crate::deadline(caller.shared().request_timeout), operation).await?;
+    Ok(Done { header: caller.header(0) })
+}
+
+/// The caller has checked the role.
+pub(super) async fn operate(
+    caller: &Caller,
+    context: Context,
+    operation: Operation,
+) -> Result<OperationOutcome, Status> {
+    let server = caller.server().clone().for_client(Role::Admin, caller.peer.address.clone());
+    server.operate(context, Operate { operation, forward: true }).await.map_err(|error| {
+        if matches!(error, OperationError::UnknownNode { .. } | OperationError::Learner { .. }) {
+            return Status::failed_precondition("etcdserver: bad leader transferee");
+        }
+        Status::unavailable(error.to_string())
+    })
+}

@@ -1,0 +1,53 @@
+//! `POST /request` and `GET /log`, for clients of the program `httpraft`.
+
+use std::num::NonZeroU64;
+
+use axum::extract::{Request, State};
+use axum::http::request::Parts;
+use axum::response::Response;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::api::{Api, Applied, parameters};
+use super::problem::Problem;
+use super::{body, conditions, log};
+
+#[derive(Deserialize)]
+struct Submission {
+    entry: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Position {
+    index: NonZeroU64,
+}
+
+/// Submits a command. Clients of `httpraft` read the result from `success`.
+pub(super) async fn submit(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+    let submitted = submit_entry(&api, request).await;
+    let Applied { index, .. } = submitted.map_err(|problem| problem.with("success", false))?;
+    let leader = *api.shared().leader.borrow();
+    let leader = leader.and_then(|leader| api.http_address(leader.0));
+    let document = json!({ "success": true, "leader": leader.unwrap_or_default(), "index": index });
+    Ok(body::json(index, &document))
+}
+
+async fn submit_entry(api: &Api, request: Request) -> Result<Applied, Problem> {
+    let (head, body) = request.into_parts();
+    let options = api.options(&head)?;
+    conditions::refuse(&head.headers)?;
+    let body = options.body(body, body::MAX_JSON_BYTES).await?;
+    let Submission { entry } = body::parse_json(&body).map_err(|error| {
+        Problem::bad_request(format!("the body must be JSON, {{\"entry\": \"TEXT\"}}: {error}"))
+    })?;
+    api.submit(options, entry.into()).await
+}
+
+/// Returns one entry of the log.
+pub(super) async fn entry(State(api): State<Api>, head: Parts) -> Result<Response, Problem> {
+    let Position { index } = parameters(&head)?;
+    let page = log::read(&api, Some(index)).await?;
+    let entry = page.entries.first().ok_or_else(|| log::no_such_entry(&api))?;
+    Ok(body::json(entry.index, &entry.to_json()))
+}

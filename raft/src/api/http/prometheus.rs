@@ -1,0 +1,361 @@
+//! Metrics for Prometheus: the state of the pipeline stages, and the counters of the process.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Display};
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{
+    DescriptorEncoder, EncodeGaugeValue, EncodeLabelSet, EncodeMetric, text,
+};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+use protocol::client::backups::Backups;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::api::Api;
+use super::problem::Problem;
+use super::resources::{Resources, resident_bytes};
+use super::status::{core_status, readiness};
+use crate::api::server::Readiness;
+use crate::consensus::{RoleName, Status};
+use crate::counters::Metrics;
+use crate::peer::gossip_link::GossipView;
+use crate::pipeline::digest_commits::CommitsStatus;
+use crate::snapshots::storage::StoredSnapshot;
+
+const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// With a disk that hangs, the other metrics are needed most.
+const DISK_WAIT: Duration = Duration::from_secs(1);
+const ROLES: [&str; 6] = ["follower", "pre-candidate", "candidate", "leader", "learner", "refused"];
+const STATES: [&str; 4] = ["alive", "suspect", "dead", "left"];
+
+pub(super) async fn metrics(State(api): State<Api>) -> Result<Response, Problem> {
+    let scrape = Scrape {
+        resources: timeout(DISK_WAIT, resources(&api)).await.ok().flatten().unwrap_or_default(),
+        cluster: api.shared().node.cluster(),
+        status: core_status(&api).await?,
+        readiness: readiness(&api).await?,
+        commits: api.shared().commits.borrow().clone(),
+        gossip_view: api.shared().gossip_view.borrow().clone(),
+        metrics: Arc::clone(&api.shared().metrics),
+        name: api.shared().node.name.clone(),
+        boot: api.shared().node.boot,
+        fsync: api.shared().fsync,
+        quota_bytes: api.shared().quota_bytes,
+        snapshot: api.shared().receiver.local_snapshots().store().newest(),
+    };
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(scrape));
+    let mut page = String::new();
+    text::encode(&mut page, &registry).expect("writing to a String cannot fail");
+    Ok(([(CONTENT_TYPE, TYPE)], page).into_response())
+}
+
+async fn resources(api: &Api) -> Option<Resources> {
+    /// A disk that hangs holds up only one thread.
+    static TURN: Semaphore = Semaphore::const_new(1);
+    let (turn, directory) = (TURN.acquire().await, api.shared().node.directory.clone());
+    let measure = move || {
+        let _turn = turn;
+        Resources::measure(&directory)
+    };
+    spawn_blocking(measure).await.ok()
+}
+
+/// All values, read at the same time.
+#[derive(Debug)]
+struct Scrape {
+    resources: Resources,
+    cluster: Option<u128>,
+    status: Status,
+    readiness: Readiness,
+    commits: CommitsStatus,
+    gossip_view: GossipView,
+    metrics: Arc<Metrics>,
+    name: String,
+    boot: u64,
+    fsync: bool,
+    quota_bytes: Option<u64>,
+    snapshot: Option<StoredSnapshot>,
+}
+
+impl Collector for Scrape {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut page = Page(encoder);
+        self.encode_node(&mut page)?;
+        self.encode_health(&mut page)?;
+        self.encode_level(&mut page)?;
+        self.encode_effects(&mut page)?;
+        self.encode_raft(&mut page)?;
+        self.encode_requests(&mut page)?;
+        self.encode_log(&mut page)?;
+        self.encode_snapshots(&mut page)?;
+        self.encode_connections(&mut page)?;
+        self.encode_resources(&mut page)?;
+        self.encode_store(&mut page)?;
+        self.encode_backups(&mut page)?;
+        self.encode_failures(&mut page)?;
+        encode_process(&mut page)
+    }
+}
+
+/// A line for each metric, in the order of the page.
+#[rustfmt::skip]
+impl Scrape {
+    fn encode_node(&self, page: &mut Page<'_>) -> fmt::Result {
+        let labels = [
+            ("node", self.status.id.to_string()),
+            ("name", self.name.clone()),
+            ("version", protocol::release::NUMBER.to_owned()),
+            ("commit", protocol::release::commit().unwrap_or_default().to_owned()),
+            ("cluster", self.cluster.map(|id| format!("{id:032x}")).unwrap_or_default()),
+        ];
+        let running = self.readiness.condition.program.running;
+        page.labelled("outrigger_node_info", "Identity of this node", [(labels, 1_u64)])?;
+        page.flags("outrigger_program_info", "1 for the version of the program that this node runs", "version", running)?;
+        page.flag("outrigger_fsync", "0: acknowledged writes can be lost in a power failure", self.fsync)
+    }
+
+    fn encode_health(&self, page: &mut Page<'_>) -> fmt::Result {
+        let Readiness { condition, health, .. } = &self.readiness;
+        #[allow(clippy::cast_precision_loss, reason = "exact up to 285,000 years")]
+        let offsets = condition.clocks.iter().map(|(node, name, offset_ms)| {
+            ([("node", node.to_string()), ("name", name.clone())], *offset_ms as f64 / 1_000.0)
+        });
+        page.flag("outrigger_ready", "1 if writes through this node work", health.failure.is_none())?;
+        page.count("outrigger_voters_working", "Voters that can store new entries", health.working_voters)?;
+        page.flags("outrigger_voter_missing", "1 for a voter that cannot store new entries", "name", &health.missing_voters)?;
+        page.flag("outrigger_clocks_agree", "1 if a majority of the voters' clocks agrees", condition.clocks_agree)?;
+        page.labelled("outrigger_clock_offset_seconds", "How far the clock of a node is ahead of the cluster's time", offsets)
+    }
+
+    fn encode_level(&self, page: &mut Page<'_>) -> fmt::Result {
+        let condition = &self.readiness.condition;
+        let (known, late) = (condition.level.known.unwrap_or_default(), condition.not_upgraded().map(|(name, _)| name));
+        page.count("outrigger_level", "Level of the cluster", condition.level.cluster.into())?;
+        page.count("outrigger_level_known", "Highest level that this node knows", known.into())?;
+        page.flag("outrigger_upgrade_needed", "1 if this node is too old to apply the log", condition.halt.is_some())?;
+        page.flags("outrigger_level_held", "1 for a node on which an operator holds the level", "name", condition.holders())?;
+        page.flags("outrigger_level_waits_for", "1 for a member that holds back the next level", "name", late)
+    }
+
+    fn encode_effects(&self, page: &mut Page<'_>) -> fmt::Result {
+        // Without the word of a leader, a 0 could be untrue.
+        let Some(effects) = &self.readiness.condition.effects else { return Ok(()) };
+        page.gauge("outrigger_effects_waiting", "Effects that are not done yet", effects.waiting)?;
+        page.count("outrigger_effects_warnings", "Warnings about timers and effects", effects.warnings.len())?;
+        page.flag("outrigger_effects_held", "1 if a loaded cluster performs no effects", effects.is_held)
+    }
+
+    fn encode_raft(&self, page: &mut Page<'_>) -> fmt::Result {
+        let (Status { term, leader, commit_index, last, membership, .. }, metrics) = (&self.status, &self.metrics);
+        let role = self.readiness.condition.role(&self.status);
+        let roles = ROLES.map(|name| (name, u64::from(name == role)));
+        page.gauges("outrigger_role", "1 for the present role of this node", "role", roles)?;
+        page.flag("outrigger_leader_known", "1 if this node knows a leader", leader.is_some())?;
+        page.gauge("outrigger_term", "Current term", term.0)?;
+        page.gauge("outrigger_commit_index", "Highest committed index that this node knows", commit_index.0)?;
+        page.gauge("outrigger_applied_index", "Highest index that the state machine applied", self.commits.applied.0)?;
+        page.gauge("outrigger_last_index", "Last index in the log", last.index.0)?;
+        page.count("outrigger_voters", "Voters in the present configuration", membership.voters.len())?;
+        page.count("outrigger_learners", "Learners in the present configuration", membership.learners.len())?;
+        page.metric("outrigger_leader_changes", "How often this node learned of a new leader", &metrics.leader_changes)?;
+        page.metric("outrigger_elections", "How often this node became a candidate", &metrics.elections)?;
+        page.metric("outrigger_dropped_messages", "Invalid messages from peers", &metrics.dropped_messages)?;
+        if self.status.role == RoleName::Leader { self.encode_peers(page) } else { Ok(()) }
+    }
+
+    fn encode_peers(&self, page: &mut Page<'_>) -> fmt::Result {
+        let Status { first_index, last, membership, peers, .. } = &self.status;
+        // A snapshot counts as one entry: after `--load`, most of its indexes never existed.
+        let floor = first_index.0.saturating_sub(2);
+        let lags = peers.iter().map(|(id, peer)| {
+            let name = membership.nodes.get(id).map_or("", |info| &info.name);
+            let lag = last.index.0.saturating_sub(peer.match_index.0.max(floor));
+            ([("peer", id.to_string()), ("name", name.to_owned())], lag)
+        });
+        page.labelled("outrigger_peer_lag_entries", "Entries that a peer has not acknowledged yet; only on the leader", lags)
+    }
+
+    fn encode_requests(&self, page: &mut Page<'_>) -> fmt::Result {
+        let Metrics { submits, queries, submit_seconds, query_seconds, .. } = &*self.metrics;
+        let submits = [
+            ("applied", &submits.applied),
+            ("refused-by-machine", &submits.refused_by_machine),
+            ("refused", &submits.refused),
+            ("committed", &submits.committed),
+            ("unknown", &submits.unknown),
+        ];
+        let queries = [("answered", &queries.answered), ("failed", &queries.failed)];
+        page.counters("outrigger_submits", "Commands from clients of this node, by outcome", &submits)?;
+        page.counters("outrigger_queries", "Reads from clients of this node, by outcome", &queries)?;
+        page.metric("outrigger_submit_seconds", "Latency of commands at this node", submit_seconds)?;
+        page.metric("outrigger_query_seconds", "Latency of reads at this node", query_seconds)
+    }
+
+    fn encode_log(&self, page: &mut Page<'_>) -> fmt::Result {
+        let (metrics, stalled_s) = (&self.metrics, self.metrics.log_stalled().as_secs_f64());
+        page.metric("outrigger_log_sync_seconds", "Time of a write to the log, with its sync", &metrics.sync_seconds)?;
+        page.metric("outrigger_log_sync_entries", "Entries in a write to the log", &metrics.sync_entries)?;
+        page.gauge("outrigger_log_bytes", "Size of the log's files", metrics.log_bytes.load(Ordering::Relaxed))?;
+        page.gauge("outrigger_log_first_index", "First index in the log", self.status.first_index.0)?;
+        page.gauge("outrigger_log_stalled_seconds", "Time without progress of the log; 0 if idle", stalled_s)
+    }
+
+    fn encode_snapshots(&self, page: &mut Page<'_>) -> fmt::Result {
+        let metrics = &self.metrics;
+        let (index, bytes) = self.snapshot.as_ref().map_or((0, 0), |it| (it.meta.last.index.0, it.bytes));
+        let outcomes = [
+            ("taken", &metrics.snapshots_taken),
+            ("failed", &metrics.snapshots_failed),
+            ("installed", &metrics.snapshots_installed),
+        ];
+        page.gauge("outrigger_snapshot_index", "Last index in the newest snapshot", index)?;
+        page.gauge("outrigger_snapshot_bytes", "Size of the newest snapshot", bytes)?;
+        page.counters("outrigger_snapshots", "Snapshots, by outcome", &outcomes)?;
+        page.metric("outrigger_snapshot_sent_bytes", "Bytes of snapshots sent to peers", &metrics.snapshot_bytes_sent)?;
+        page.metric("outrigger_snapshot_received_bytes", "Bytes of snapshots received from leaders", &metrics.snapshot_bytes_received)
+    }
+
+    fn encode_connections(&self, page: &mut Page<'_>) -> fmt::Result {
+        let (metrics, view) = (&self.metrics, &self.gossip_view);
+        let states = STATES.map(|state| (state, view.members.iter().filter(|it| it.state == state).count() as u64));
+        page.count("outrigger_peers_connected", "Open connections to peers", metrics.peers_connected.outstanding())?;
+        page.flag("outrigger_machine_attached", "1 if the state machine is connected", self.commits.is_attached())?;
+        page.flag("outrigger_member_connected", "1 if the member daemon is connected, or not used", view.is_connected())?;
+        page.gauges("outrigger_gossip_members", "Cluster members by gossip state", "state", states)?;
+        page.count("outrigger_requests_waiting", "Requests that wait, forwarded or not", metrics.requests_waiting.outstanding())?;
+        page.count("outrigger_backlog_bytes", "Memory for large requests and unread answers", metrics.backlog_bytes.load(Ordering::Relaxed))?;
+        page.count("outrigger_http_connections", "Open HTTP connections", metrics.http_connections.outstanding())?;
+        page.metric("outrigger_http_turned_away", "HTTP connections over the limit, which only serve health checks", &metrics.http_turned_away)
+    }
+
+    fn encode_resources(&self, page: &mut Page<'_>) -> fmt::Result {
+        let Resources { disk, machine_files, memory } = &self.resources;
+        let (free, size) = disk.unzip();
+        page.if_known("outrigger_disk_free_bytes", "Free space for the data directory", free)?;
+        page.if_known("outrigger_disk_size_bytes", "Size of its file system", size)?;
+        page.if_known("outrigger_machine_bytes", "Disk space of the state machine's files", *machine_files)?;
+        page.gauges("outrigger_memory_bytes", "Resident memory of a process of this node, with its children", "process", memory.clone())
+    }
+
+    fn encode_store(&self, page: &mut Page<'_>) -> fmt::Result {
+        let (keys, bytes) = self.metrics.ask_store_size().map(|size| (size.keys, size.bytes)).unzip();
+        page.if_known("outrigger_store_keys", "Keys in the store at its last count", keys)?;
+        page.if_known("outrigger_store_bytes", "Size of these keys and values", bytes)?;
+        page.if_known("outrigger_quota_bytes", "Limit for the size of keys and values", self.quota_bytes)?;
+        page.flag("outrigger_no_room", "1 if writes are refused for a quota or a disk", self.readiness.condition.no_room.is_some())
+    }
+
+    fn encode_backups(&self, page: &mut Page<'_>) -> fmt::Result {
+        let schedules = self.metrics.backups.borrow().clone();
+        let values = |value: fn(&Backups) -> Option<u64>| -> Vec<_> {
+            schedules.each().filter_map(|(name, it)| Some((name, value(it)?))).collect()
+        };
+        let times = values(|it| Some(it.good.as_ref()?.0 / 1_000));
+        page.gauges("outrigger_backup_good_timestamp_seconds", "Time of the last backup that has passed its trial", "schedule", times)?;
+        page.gauges("outrigger_backup_interval_seconds", "Time between two backups", "schedule", values(|it| it.every_s))?;
+        let (name, help) = ("outrigger_backup_failed", "1 if the last backup has failed");
+        match values(|it| Some(it.failed.is_some().into())) {
+            none if none.is_empty() => page.flag(name, help, false),
+            failed => page.gauges(name, help, "schedule", failed),
+        }
+    }
+
+    fn encode_failures(&self, page: &mut Page<'_>) -> fmt::Result {
+        let (metrics, expiry_s) = (&self.metrics, self.metrics.certificate_expiry_s.get().copied());
+        page.metric("outrigger_starts", "How often raft has started with this directory", &ConstCounter::new(self.boot))?;
+        page.metric("outrigger_leader_losses", "How often this node has lost a leader that did not hand over", &metrics.leader_losses)?;
+        page.metric("outrigger_machine_failures", "How often the state machine has ended, or stopped answering", &metrics.machine_failures)?;
+        page.if_known("outrigger_certificate_expiry_timestamp_seconds", "When the certificate for HTTPS expires", expiry_s)
+    }
+}
+
+/// Adds the metrics of the operating system that are available.
+fn encode_process(page: &mut Page<'_>) -> fmt::Result {
+    // One of the files is the directory that is being read.
+    let open = fs::read_dir("/proc/self/fd").map(|files| files.count().saturating_sub(1) as u64);
+    page.if_known("process_resident_memory_bytes", "Resident memory", resident_bytes("self"))?;
+    page.if_known("process_open_fds", "Open files", open.ok())?;
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    page.gauge("process_max_fds", "Maximum number of open files", limit.unwrap_or(u64::MAX))
+}
+
+/// Writes metrics for Prometheus. The encoder appends `_total` to the name of a counter.
+struct Page<'e>(DescriptorEncoder<'e>);
+
+impl Page<'_> {
+    /// Writes one value, or a histogram.
+    fn metric(&mut self, name: &str, help: &str, metric: &impl EncodeMetric) -> fmt::Result {
+        metric.encode(self.0.encode_descriptor(name, help, None, metric.metric_type())?)
+    }
+
+    fn gauge(&mut self, name: &str, help: &str, value: impl EncodeGaugeValue) -> fmt::Result {
+        self.metric(name, help, &ConstGauge::new(value))
+    }
+
+    fn if_known(&mut self, name: &str, help: &str, value: Option<u64>) -> fmt::Result {
+        value.map_or(Ok(()), |value| self.gauge(name, help, value))
+    }
+
+    fn count(&mut self, name: &str, help: &str, count: usize) -> fmt::Result {
+        self.gauge(name, help, count as u64)
+    }
+
+    fn flag(&mut self, name: &str, help: &str, is_set: bool) -> fmt::Result {
+        self.gauge(name, help, u64::from(is_set))
+    }
+
+    /// Writes 1 for each value of a label, once and in order.
+    fn flags(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &'static str,
+        values: impl IntoIterator<Item: Display>,
+    ) -> fmt::Result {
+        let values: BTreeSet<_> = values.into_iter().map(|value| value.to_string()).collect();
+        self.gauges(name, help, label, values.into_iter().map(|value| (value, 1)))
+    }
+
+    /// Writes a gauge for each value of one label.
+    fn gauges(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &'static str,
+        rows: impl IntoIterator<Item = (impl Into<String>, u64)>,
+    ) -> fmt::Result {
+        self.labelled(name, help, rows.into_iter().map(|(of, value)| ([(label, of.into())], value)))
+    }
+
+    /// Writes a gauge for each set of labels.
+    fn labelled(
+        &mut self,
+        name: &str,
+        help: &str,
+        rows: impl IntoIterator<Item = (impl EncodeLabelSet, impl EncodeGaugeValue)>,
+    ) -> fmt::Result {
+        let mut family = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        rows.into_iter()
+            .try_for_each(|(labels, value)| family.encode_family(&labels)?.encode_gauge(&value))
+    }
+
+    fn counters(&mut self, name: &str, help: &str, outcomes: &[(&str, &Counter)]) -> fmt::Result {
+        let mut family = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
+        outcomes.iter().try_for_each(|(outcome, counter)| {
+            counter.encode(family.encode_family(&[("outcome", *outcome)])?)
+        })
+    }
+}

@@ -1,0 +1,56 @@
+//! Routes for any state machine: commands and queries as bytes, and sessions.
+
+use axum::Json;
+use axum::extract::{Path, Request, State};
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use protocol::client::{MAX_COMMAND_BYTES, SessionChange};
+use serde_json::json;
+
+use super::api::{Answered, Api, Applied};
+use super::headers::{SESSION, session_number};
+use super::problem::Problem;
+use super::{body, conditions};
+
+pub(super) async fn submit(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+    let (head, body) = request.into_parts();
+    let options = api.options(&head)?;
+    conditions::refuse(&head.headers)?;
+    let command = options.body(body, MAX_COMMAND_BYTES).await?;
+    let Applied { index, result } = api.submit(options, command).await?;
+    Ok(match result {
+        Some(result) => body::raw(index, result),
+        None => body::no_content(index, false),
+    })
+}
+
+pub(super) async fn query(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+    let (head, body) = request.into_parts();
+    let options = api.read_options(&head)?;
+    let query = body::read(body, MAX_COMMAND_BYTES).await?;
+    let Answered { index, result, stale } = api.query(options, query).await?;
+    Ok(stale.mark(body::raw(index, result)))
+}
+
+pub(super) async fn open_session(State(api): State<Api>, head: Parts) -> Result<Response, Problem> {
+    let opened = api.open_session(&head).await?;
+    let session = format!("{:016x}", opened.session);
+    let document = json!({ "session": session, "ttl_ms": opened.ttl_ms });
+    Ok((StatusCode::CREATED, [(SESSION, session)], Json(document)).into_response())
+}
+
+/// `DELETE` closes a session, and `PUT` renews it.
+pub(super) async fn change_session(
+    State(api): State<Api>,
+    Path(session): Path<String>,
+    head: Parts,
+) -> Result<StatusCode, Problem> {
+    let session = session_number(&session).ok_or_else(|| {
+        Problem::bad_request("the path must end with a session, 16 hexadecimal digits")
+    })?;
+    let change =
+        if head.method == Method::DELETE { SessionChange::Close } else { SessionChange::Renew };
+    api.change_session(&head, session, change).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,105 @@
+//! The routes of the HTTP port.
+
+use std::io;
+
+use axum::Router;
+use axum::middleware;
+use axum::routing::{get, post, put};
+use protocol::wire::Io;
+
+use super::api::Api;
+use super::problem::{Kind, Problem};
+use super::{
+    access, body, cors, health, httpraft, https, kv, kv_json, log, page, prometheus, raw, status,
+    watch,
+};
+use crate::api::server::Shared;
+
+fn router(api: Api) -> Router {
+    let hold_document = || middleware::map_response_with_state(api.clone(), body::hold_document);
+    let with_file = |router: Router<Api>, (path, kind, text): (_, &'static str, &'static str)| {
+        router.route(path, get(move || std::future::ready(page::answer(kind, text))))
+    };
+    page::FILES
+        .into_iter()
+        .fold(Router::new(), with_file)
+        .route("/v1/overview", get(page::overview))
+        .route("/v1/submit", post(raw::submit))
+        .route("/v1/query", post(raw::query))
+        .route("/v1/sessions", post(raw::open_session))
+        .route("/v1/sessions/{session}", put(raw::change_session).delete(raw::change_session))
+        .route("/v1/kv", get(kv_json::list).post(kv_json::apply).route_layer(hold_document()))
+        .route("/v1/kv/", get(kv::no_key).put(kv::no_key).delete(kv::no_key))
+        .route("/v1/kv/{*key}", put(kv::put).get(kv::get).delete(kv::delete))
+        .route("/v1/log", get(log::list).route_layer(hold_document()))
+        .route("/v1/watch", get(watch::watch))
+        .route("/v1/status", get(status::status))
+        .route("/v1/members", get(status::members))
+        .route("/request", post(httpraft::submit))
+        .route("/log", get(httpraft::entry).route_layer(hold_document()))
+        .route("/livez", get(health::livez))
+        .route("/readyz", get(health::readyz))
+        .route("/metrics", get(prometheus::metrics))
+        .fallback(no_such_route)
+        .method_not_allowed_fallback(method_not_allowed)
+        .with_state(api)
+}
+
+/// The routes for each kind of client.
+#[derive(Debug)]
+pub(super) struct Routers {
+    shared: Shared,
+    https: Routes,
+    http: Routes,
+}
+
+#[derive(Debug)]
+struct Routes {
+    /// For clients that need no token.
+    open: Router,
+    /// For clients on other machines.
+    with_token: Router,
+}
+
+impl Routes {
+    fn new(shared: Shared, is_encrypted: bool) -> Self {
+        let api = Api::new(shared, is_encrypted);
+        let refuse = middleware::from_fn_with_state(api.clone(), access::refuse_other_sites);
+        let require = middleware::from_fn_with_state(api.clone(), access::require_token);
+        let cors = middleware::from_fn_with_state(api.clone(), cors::answer);
+        Self {
+            open: router(api.clone()).layer(refuse).layer(cors.clone()),
+            with_token: router(api).layer(require).layer(cors),
+        }
+    }
+}
+
+impl Routers {
+    pub(super) fn new(shared: Shared) -> Self {
+        let https = Routes::new(shared.clone(), true);
+        Self { https, http: Routes::new(shared.clone(), false), shared }
+    }
+
+    /// Encrypts the connection if the client asks for it, and returns the routes for the client.
+    pub(super) async fn accept(&self, io: Io) -> io::Result<(Io, Router)> {
+        let needs_no_token = self.shared.role_without_credentials(&io).is_some();
+        let io = https::accept(self.shared.access.https.clone(), io).await?;
+        let routes = if matches!(io, Io::Tls(_)) { &self.https } else { &self.http };
+        let router = if needs_no_token { &routes.open } else { &routes.with_token };
+        Ok((io, router.clone()))
+    }
+}
+
+async fn no_such_route() -> Problem {
+    let detail = "the routes are /v1/submit, /v1/query, /v1/sessions, /v1/sessions/ID, /v1/kv, \
+                  /v1/kv/KEY, /v1/log, /v1/watch, /v1/status, /v1/members, /v1/overview, /request, \
+                  /log, /livez, /readyz, /metrics, and / for people";
+    Problem::new(Kind::NoSuchRoute, detail)
+}
+
+async fn method_not_allowed() -> Problem {
+    Problem::new(
+        Kind::MethodNotAllowed,
+        "this route needs another method, see the header Allow. `curl -d TEXT` sends a POST",
+    )
+}

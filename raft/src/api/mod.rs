@@ -1,0 +1,8 @@
+//! The ways in: the raft port, the HTTP port and the etcd port. Handlers translate and queue.
+
+pub mod client_access;
+pub mod connection_limits;
+pub(crate) mod etcd;
+pub mod http;
+pub mod inbound;
+pub mod server;

@@ -1,0 +1,114 @@
+//! Answers the [calls of the command line](protocol::client::operator).
+
+use std::time::Instant;
+
+use protocol::client::operation::{Operation, OperationOutcome};
+use protocol::client::operator::{Described, OperatorService, Request};
+use protocol::compat::Worded;
+use protocol::machine::agenda::Event;
+use protocol::token::Role;
+use serde_json::{Value, json};
+use tarpc::context::Context;
+
+use super::audit;
+use super::client_service::{ClientServer, answer_deadline};
+use super::error::CallError;
+use crate::command::{Command, Kind, Tagged};
+use crate::consensus::{Entry, Membership, NodeId, Payload};
+
+const UNKNOWN: &str = "the node has an older release, which does not know this call. Upgrade it";
+
+impl OperatorService for ClientServer {
+    async fn call(self, context: Context, request: String) -> Worded<String> {
+        let request =
+            serde_json::from_str(&request).map_err(|error| format!("{UNKNOWN} ({error})"))?;
+        let needed =
+            if matches!(request, Request::Describe { .. }) { Role::Read } else { Role::Admin };
+        self.role.require(needed).map_err(|denied| denied.to_string())?;
+        Ok(Box::pin(self.execute(answer_deadline(context), request)).await?.to_string())
+    }
+}
+
+impl ClientServer {
+    async fn execute(&self, due: Instant, request: Request) -> Result<Value, CallError> {
+        Ok(match request {
+            Request::Describe { from } => json!(self.describe(due, from).await?),
+            Request::Remove { node } => {
+                let operation = Operation::Leave { node };
+                audit::request(&self.shared, &self.client, operation);
+                let outcome = self.remove_silent(due, NodeId(node), true).await;
+                let outcome = outcome.map(|()| OperationOutcome::Left { node });
+                audit::operation(&self.shared.node, &self.client, operation, &outcome);
+                outcome.map(|_| Value::Null)?
+            }
+            Request::NoteBackup { schedule, note } => {
+                json!(self.remember_backup(&schedule, note).await?)
+            }
+            Request::ForgetBackups { schedule } => json!(self.forget_backups(&schedule).await?),
+            Request::StaleSnapshot => json!(self.stale_snapshot(due).await?),
+            _ => return Err(CallError::Refused(UNKNOWN.to_owned())),
+        })
+    }
+
+    async fn describe(&self, due: Instant, from: u64) -> Result<Described, CallError> {
+        let entries = self.committed_from(due, from).await?;
+        let mut described = Described::default();
+        described.next = entries.last().map_or(from, |entry| entry.id.index.next().0);
+        described.entries.extend(entries.iter().filter_map(|it| Some((it.id.index.0, words(it)?))));
+        Ok(described)
+    }
+}
+
+/// `None` for the command of a client.
+fn words(entry: &Entry) -> Option<String> {
+    let command = match &entry.payload {
+        Payload::Noop => return Some("a new leader begins".to_owned()),
+        Payload::Membership(membership) => return Some(members(membership)),
+        Payload::Command(payload) => match Command::decode(payload) {
+            Some(command) => command,
+            None => return Tagged::decode(payload).map(|it| it.to_string()),
+        },
+    };
+    Some(match command.kind {
+        Kind::Apply => return None,
+        Kind::OpenSession => "a session is opened".to_owned(),
+        Kind::RenewSession => "the session is renewed".to_owned(),
+        Kind::CloseSession => "the session is closed".to_owned(),
+        Kind::Quarantine => format!("entry {} is skipped", command.quarantined()),
+        Kind::Machine if command.is_comparison() => "the copies are compared".to_owned(),
+        Kind::Machine => format!("the state machine is {}", String::from_utf8_lossy(&command.body)),
+        Kind::SetTime => "the cluster's time is set back".to_owned(),
+        Kind::Level => format!("the level rises to {}", command.level()),
+        Kind::Switch => match command.switch() {
+            (version, None) => format!("version {version} of the program begins"),
+            (version, Some(from)) => {
+                format!("version {version} of the program begins at entry {from}")
+            }
+        },
+        Kind::Event => match serde_json::from_slice(&command.body).ok()? {
+            Event { effect: Some(id), error: Some(error), .. } => {
+                format!("the effect {id} is given up: {error}")
+            }
+            Event { effect: Some(id), result: Some(result), .. } if !result.is_empty() => {
+                format!("the effect {id} is done: {result}")
+            }
+            Event { effect: Some(id), .. } => format!("the effect {id} is done"),
+            Event { .. } => "time passes: timers, leases and sessions that are due end".to_owned(),
+        },
+        Kind::Resume => "effects are resumed".to_owned(),
+    })
+}
+
+fn members(Membership { voters, outgoing, learners, nodes }: &Membership) -> String {
+    let name = |id: &NodeId| {
+        let info = nodes.get(id).filter(|info| !info.name.is_empty());
+        info.map_or_else(|| id.to_string(), |info| info.name.clone())
+    };
+    let groups = [("voters", voters), ("voters before", outgoing), ("learners", learners)];
+    let lists = groups.into_iter().filter(|(_, ids)| !ids.is_empty()).map(|(what, ids)| {
+        let mut names: Vec<_> = ids.iter().map(name).collect();
+        names.sort();
+        format!("{what}: {}", names.join(", "))
+    });
+    lists.collect::<Vec<_>>().join("; ")
+}

@@ -1,0 +1,273 @@
+//! Serves the requests of peers as messages for the core.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures_util::future::poll_immediate;
+use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt};
+use protocol::client::operation::Operate;
+use protocol::client::{ChangeSession, OpenSession, Query, Submit};
+use tarpc::context::Context;
+use tokio::sync::oneshot;
+
+use super::client_service::ClientServer;
+use super::shared::Shared;
+use crate::consensus::{AppendRequest, Envelope, Index, Message, NodeId, Term, Token};
+use crate::peer::forward;
+use crate::peer::greeter::Greeter;
+use crate::peer::peer_contract::{
+    Answers, AppendEntries, AppendReply, Ballot, BallotReply, Forward, ForwardResponse, Greeting,
+    InstallReply, InstallSnapshot, PeerService, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
+};
+use crate::pipeline::digest_entries::{EntriesEvent, Turn};
+use crate::pipeline::entries;
+
+/// Maximum number of partly answered batches of one peer. Beyond it, a batch is answered when all
+/// its requests are done.
+const MAX_PARKED_BATCHES: usize = 1024;
+
+/// Serves one peer.
+#[derive(Clone, Debug)]
+pub(super) struct PeerServer {
+    shared: Arc<Shared>,
+    peer: NodeId,
+    local: ClientServer,
+    parked: Arc<Mutex<Parked>>,
+    pub(super) greeter: Arc<Greeter>,
+    was_greeted: Arc<AtomicBool>,
+}
+
+/// The future answers of a batch, each with the position of its request.
+type Unanswered = BoxStream<'static, (usize, ForwardResponse)>;
+
+/// Partly answered batches. They are dropped with their connection.
+#[derive(Default)]
+struct Parked {
+    batches: BTreeMap<u64, Unanswered>,
+    newest: u64,
+}
+
+impl std::fmt::Debug for Parked {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Parked").field("batches", &self.batches.len()).finish_non_exhaustive()
+    }
+}
+
+impl PeerServer {
+    pub(super) fn new(shared: Shared, peer: NodeId) -> Self {
+        let shared = Arc::new(shared);
+        let local = ClientServer::of_connection(Arc::clone(&shared));
+        let greeter = Arc::new(Greeter::new(shared.inbox.clone(), peer));
+        Self { shared, peer, local, parked: Arc::default(), greeter, was_greeted: Arc::default() }
+    }
+
+    fn envelope(&self, term: Term, body: Message) -> Envelope {
+        Envelope { from: self.peer, to: self.shared.node.id, term, token: Token::default(), body }
+    }
+
+    /// Returns the core's answer. The core ignores some requests, for example from outside the
+    /// configuration. Then this call waits until the caller gives up.
+    async fn ask_core(&self, question: Envelope) -> Envelope {
+        let (reply, answer) = oneshot::channel();
+        let sent = self.shared.inbox.send(EntriesEvent::PeerRequest { question, reply }).await;
+        match (sent, answer.await) {
+            (Ok(()), Ok(answer)) => answer,
+            _ => std::future::pending().await,
+        }
+    }
+
+    async fn ask_for_vote(&self, term: Term, question: Message) -> BallotReply {
+        let answer = self.ask_core(self.envelope(term, question)).await;
+        let (Message::VoteResponse(response) | Message::PreVoteResponse(response)) = answer.body
+        else {
+            unreachable!("the core answers a vote by {:?}", answer.body);
+        };
+        BallotReply { term: answer.term, response }
+    }
+
+    async fn forward_one(&self, request: Forward, remaining_ms: u32) -> ForwardResponse {
+        let (now, remaining) = (Instant::now(), Duration::from_millis(remaining_ms.into()));
+        let due = now + remaining.min(self.shared.request_timeout);
+        // The sender has checked the type of the state machine.
+        let (forward, for_kv) = (false, false);
+        match request {
+            Forward::Submit(request) => {
+                let request = Submit { forward, for_kv, ..request };
+                ForwardResponse::Submit(self.local.submit_until(due, request).await)
+            }
+            Forward::OpenSession { nonce, ttl_ms } => {
+                let request = OpenSession { forward, ttl_ms };
+                ForwardResponse::Submit(self.local.open_session_until(due, nonce, request).await)
+            }
+            Forward::ChangeSession(request) => {
+                let request = ChangeSession { forward, ..request };
+                ForwardResponse::Submit(self.local.change_session_until(due, request).await)
+            }
+            Forward::Query(request) => {
+                let request = Query { forward, for_kv, ..request };
+                ForwardResponse::Query(self.local.query_until(due, request).await)
+            }
+            Forward::Operate(operation) => {
+                let request = Operate { operation, forward };
+                // An operation can take longer than the request timeout.
+                ForwardResponse::Operate(self.local.operate_until(now + remaining, request).await)
+            }
+            Forward::Leave => ForwardResponse::Leave(self.local.may_leave(self.peer).await),
+        }
+    }
+
+    /// Waits for the first answer. Adds all other answers that are ready.
+    async fn answer(&self, mut unanswered: Unanswered) -> Answers {
+        let mut answers = Answers::default();
+        let mut next = unanswered.next().await;
+        while let Some(outcome) = next {
+            answers.outcomes.push(outcome);
+            next = match poll_immediate(unanswered.next()).await {
+                Some(next) => next,
+                None => match self.park(unanswered) {
+                    Ok(ticket) => {
+                        answers.rest = Some(ticket);
+                        break;
+                    }
+                    Err(no_room) => {
+                        unanswered = no_room;
+                        unanswered.next().await
+                    }
+                },
+            };
+        }
+        forward::bound_answer(answers.outcomes.iter_mut().map(|(_, response)| response));
+        answers
+    }
+
+    fn park(&self, unanswered: Unanswered) -> Result<u64, Unanswered> {
+        let mut parked = self.parked.lock().unwrap_or_else(PoisonError::into_inner);
+        if parked.batches.len() >= MAX_PARKED_BATCHES {
+            return Err(unanswered);
+        }
+        parked.newest += 1;
+        let ticket = parked.newest;
+        parked.batches.insert(ticket, unanswered);
+        Ok(ticket)
+    }
+}
+
+/// Runs a write to disk in its own task. If the call is cancelled, the task still holds the lock of
+/// the receiver until the write ends. So the next call cannot write at the same time.
+async fn uncancelled(
+    write: impl Future<Output = Result<u64, SnapshotRefusal>> + Send + 'static,
+) -> Result<u64, SnapshotRefusal> {
+    let written = tokio::spawn(write).await;
+    written.unwrap_or_else(|panic| Err(SnapshotRefusal::Storage { reason: panic.to_string() }))
+}
+
+impl PeerService for PeerServer {
+    async fn greet(self, _: Context, greeting: Greeting) -> Greeting {
+        let turn =
+            if self.was_greeted.swap(true, Ordering::Relaxed) { Turn::Later } else { Turn::First };
+        match self.greeter.hear(greeting, turn).await {
+            Some(ours) => ours.greeting,
+            // The process is about to end.
+            None => std::future::pending().await,
+        }
+    }
+
+    async fn append_entries(self, _: Context, request: AppendEntries) -> AppendReply {
+        let entries = match entries::decode(request.prev, &request.entries) {
+            Ok(entries) => entries,
+            Err(error) => {
+                tracing::warn!(peer = %self.shared.node.named(self.peer), %error, "append from peer dropped");
+                return std::future::pending().await;
+            }
+        };
+        let body = Message::Append(AppendRequest {
+            prev: request.prev,
+            entries,
+            commit_index: Index(request.commit_index),
+            read_seq: request.read_seq,
+            serves: request.serves,
+        });
+        let answer = self.ask_core(self.envelope(request.term, body)).await;
+        let Message::AppendResponse(response) = answer.body else {
+            unreachable!("the core answers an append by {:?}", answer.body);
+        };
+        AppendReply { term: answer.term, response }
+    }
+
+    async fn pre_vote(self, _: Context, Ballot { term, request }: Ballot) -> BallotReply {
+        self.ask_for_vote(term, Message::PreVote(request)).await
+    }
+
+    async fn request_vote(self, _: Context, Ballot { term, request }: Ballot) -> BallotReply {
+        self.ask_for_vote(term, Message::Vote(request)).await
+    }
+
+    async fn timeout_now(self, _: Context, term: Term) {
+        let message = self.envelope(term, Message::TimeoutNow);
+        drop(self.shared.inbox.send(EntriesEvent::PeerMessage(message)).await);
+    }
+
+    async fn forward(self, _: Context, batch: Vec<(Forward, u32)>) -> Answers {
+        if batch.len() > forward::BATCH_ITEMS {
+            tracing::warn!(peer = %self.shared.node.named(self.peer), requests = batch.len(), "forwarded batch dropped: too long");
+            return Answers::default();
+        }
+        // The requests must not own the parked batches that contain them. Otherwise the requests
+        // would continue after the connection ends.
+        let server = Self { parked: Arc::default(), ..self.clone() };
+        let unanswered: FuturesUnordered<_> = (0..)
+            .zip(batch)
+            .map(|(place, (request, remaining_ms))| {
+                let server = server.clone();
+                async move { (place, server.forward_one(request, remaining_ms).await) }
+            })
+            .collect();
+        self.answer(unanswered.boxed()).await
+    }
+
+    async fn forward_rest(self, _: Context, ticket: u64) -> Answers {
+        let parked = {
+            let mut parked = self.parked.lock().unwrap_or_else(PoisonError::into_inner);
+            parked.batches.remove(&ticket)
+        };
+        match parked {
+            Some(unanswered) => self.answer(unanswered).await,
+            None => Answers::default(),
+        }
+    }
+
+    async fn offer_snapshot(
+        self,
+        _: Context,
+        offer: SnapshotOffer,
+    ) -> Result<u64, SnapshotRefusal> {
+        // The leader would otherwise send the whole file again and again.
+        let level = self.local.condition().await.unwrap_or_default().level.cluster;
+        if level > protocol::level::KNOWN {
+            let reason = format!("the node does not know level {level}: upgrade it");
+            return Err(SnapshotRefusal::Storage { reason });
+        }
+        let (receiver, from) = (Arc::clone(&self.shared.receiver), self.peer);
+        uncancelled(async move { Box::pin(receiver.offer(from, offer)).await }).await
+    }
+
+    async fn write_snapshot(
+        self,
+        _: Context,
+        piece: SnapshotPiece,
+    ) -> Result<u64, SnapshotRefusal> {
+        let (receiver, from) = (Arc::clone(&self.shared.receiver), self.peer);
+        uncancelled(async move { Box::pin(receiver.write(from, piece)).await }).await
+    }
+
+    async fn install_snapshot(self, _: Context, request: InstallSnapshot) -> InstallReply {
+        let question = Message::InstallSnapshot(request.meta);
+        let answer = self.ask_core(self.envelope(request.term, question)).await;
+        let Message::SnapshotResponse(response) = answer.body else {
+            unreachable!("the core answers an install by {:?}", answer.body);
+        };
+        InstallReply { term: answer.term, response }
+    }
+}

@@ -1,0 +1,98 @@
+//! What the controllers can do.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use protocol::level::Level;
+use protocol::machine::agenda::{self, Event, Position, Review};
+use protocol::machine::versions::Version;
+
+use super::own_copy::Raised;
+use crate::command::{Command, Kind, Tagged};
+use crate::consensus::Index;
+use crate::membership::starts::Proof;
+
+/// The first stage carries these out in the turn in which they were decided.
+#[derive(Debug, Default)]
+pub(crate) struct Actions {
+    /// Append these. A controller repeats an entry as long as it is due: the proposer drops what
+    /// this node must not write, or has written.
+    pub(crate) propose: Vec<OwnEntry>,
+    /// Ask the state machine for its agenda, and let it start effects.
+    pub(crate) review: Option<Review>,
+    /// Begin a round of heartbeats. It confirms the leadership, and tells the commit index.
+    pub(crate) heartbeats: bool,
+    /// Give the state machine nothing more, for this reason.
+    pub(crate) stop_copy: Option<Arc<str>>,
+    /// Refuse the directory of this node, so that it starts over as a new one.
+    pub(crate) start_over: Option<Proof>,
+}
+
+/// An entry that the leader writes by itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum OwnEntry {
+    /// The type of the state machine, and the index that its keys without one get.
+    RecordType(String, Index),
+    Level(Level),
+    /// The version, and its first entry if that is not the next one.
+    Switch(Version, Option<Index>),
+    Quarantine(Raised),
+    /// All copies compute a checksum. Contains the type of the state machine.
+    Compare(String),
+    /// Time has passed.
+    Wake,
+    /// An effect has ended.
+    Outcome(Position, Event),
+    /// `back_ms` is what a state machine with an agenda is told, or 0.
+    SetTime {
+        to_ms: u64,
+        back_ms: u64,
+    },
+    Tagged(Tagged),
+}
+
+impl From<Tagged> for OwnEntry {
+    fn from(entry: Tagged) -> Self {
+        Self::Tagged(entry)
+    }
+}
+
+impl OwnEntry {
+    /// The first level that has this entry.
+    pub(super) fn level(&self) -> Level {
+        match self {
+            Self::RecordType(..)
+            | Self::Level(_)
+            | Self::Quarantine(_)
+            | Self::Compare(_)
+            | Self::SetTime { .. } => 0,
+            Self::Switch(..) => 1,
+            Self::Wake | Self::Outcome(..) => agenda::LEVEL,
+            Self::Tagged(entry) => entry.level(),
+        }
+    }
+
+    /// Encodes the payload, with this stamp.
+    pub(crate) fn encode(&self, time_ms: u64) -> Bytes {
+        let of =
+            |kind, body| Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body };
+        let command = match self {
+            Self::Tagged(entry) => return entry.encode(),
+            Self::RecordType(name, floor) => {
+                Command { sequence: floor.0, ..of(Kind::Machine, name.clone().into()) }
+            }
+            Self::Level(level) => of(Kind::Level, Command::level_body(*level)),
+            Self::Switch(version, from) => of(Kind::Switch, Command::switch_body(*version, *from)),
+            Self::Quarantine(raised) => {
+                of(Kind::Quarantine, Command::quarantine_body(raised.entry))
+            }
+            Self::Compare(name) => of(Kind::Machine, name.clone().into()).into_comparison(),
+            Self::Wake => of(Kind::Event, Event::default().encode()),
+            Self::Outcome(_, event) => of(Kind::Event, event.encode()),
+            Self::SetTime { to_ms, back_ms } => {
+                Command { time_ms: *to_ms, sequence: *back_ms, ..of(Kind::SetTime, Bytes::new()) }
+            }
+        };
+        command.encode()
+    }
+}

@@ -1,0 +1,128 @@
+//! The controllers: everything that watches the cluster and decides. No I/O.
+//!
+//! ```text
+//!  greetings ─▶ Reports ─┐           ┌─ level, upgrade, quarantine,  ─┐            ┌─▶ Proposer ─▶ log
+//!  the core, the clock ──┼─▶ View ─▶ │  divergence, record, timers,   ├─▶ Actions ─┤
+//!  the state machine ────┘           └─ quota, health                ─┘            └─▶ the stages
+//! ```
+//!
+//! A controller has its own state, reads the [`View`], and adds to the [`Actions`]. It sees neither
+//! the stages nor another controller. The first stage runs the controllers after the commands of a
+//! tick, and carries out their actions in the same turn. Between ticks, it hands `timers` what the
+//! state machine answers, and asks `quota` whether a write is refused.
+//!
+//! To add one: a file here, and its lines in [`Controllers`]. If it writes a new entry, that is a
+//! variant in `command/tagged.rs`, and the next level in `protocol::level`. The proposer writes it
+//! only when the cluster has that level.
+
+mod actions;
+mod clock;
+mod condition;
+mod divergence;
+mod effects;
+mod health;
+mod level;
+mod own_copy;
+mod proposer;
+mod quarantine;
+mod quota;
+mod record;
+mod reports;
+mod switches;
+mod timers;
+mod upgrade;
+mod view;
+
+pub(crate) use self::actions::{Actions, OwnEntry};
+pub(crate) use self::clock::Clock;
+pub use self::condition::{Condition, Verdicts, role_name};
+pub(crate) use self::divergence::comparison;
+pub(crate) use self::own_copy::OwnCopy;
+pub use self::own_copy::{Findings, OwnFiles, Raised, Trial, Versions};
+pub use self::reports::Majority;
+pub(crate) use self::reports::{Reports, Said};
+pub use self::switches::{Standing, Wish};
+pub(crate) use self::upgrade::standing;
+pub(crate) use self::view::View;
+
+use self::proposer::Proposer;
+use crate::consensus::{Index, LogId};
+
+/// All controllers. Those without state are functions.
+#[derive(Debug, Default)]
+pub(crate) struct Controllers {
+    pub(crate) health: health::Health,
+    pub(crate) level: level::Levels,
+    pub(crate) divergence: divergence::Divergence,
+    pub(crate) timers: timers::Timers,
+    pub(crate) quota: quota::Quota,
+    pub(crate) proposer: Proposer,
+    /// The commit index that the followers were told last.
+    told: Index,
+}
+
+impl Controllers {
+    /// Call it once a tick. Most controllers only need to run at a tick of housekeeping.
+    pub(crate) fn run(&mut self, view: &View<'_>, is_housekeeping: bool) -> Actions {
+        let mut actions = Actions::default();
+        if is_housekeeping {
+            self.health.run(view);
+        }
+        if is_housekeeping && !view.is_refused() {
+            record::run(view, &mut actions);
+            self.level.run(view, &mut actions);
+            upgrade::run(view, &mut actions);
+            quarantine::run(view, &mut actions);
+            self.divergence.run(view, &mut actions);
+        }
+        self.quota.run(view);
+        self.timers.run(view, &mut actions);
+        timers::set_time_back(view, &mut actions);
+        self.tell_commit_index(view, &mut actions);
+        self.proposer.select(view, &mut actions.propose);
+        actions
+    }
+
+    /// The core has given this place to an entry that [`Self::run`] has returned.
+    pub(crate) fn note_written(&mut self, entry: OwnEntry, place: LogId) {
+        self.timers.note_written(&entry, place.index);
+        self.proposer.note_written(entry, place);
+    }
+
+    /// Followers learn the commit index with the next append. After the last write, the watchers on
+    /// their etcd ports would wait for a heartbeat.
+    fn tell_commit_index(&mut self, view: &View<'_>, actions: &mut Actions) {
+        let committed = view.status.commit_index;
+        actions.heartbeats |= view.leads()
+            && view.reports.etcd_urls().next().is_some()
+            && std::mem::replace(&mut self.told, committed) != committed;
+    }
+
+    /// Gathers what the controllers know, for operators.
+    pub(crate) fn condition(&self, view: &View<'_>) -> Condition {
+        let majority = self.health.majority(view);
+        let voters = view.status.membership.voters.iter();
+        let clocks = view.clock.offsets_ms().map(|(node, ms)| (node, view.name(node), ms));
+        let missing = view.names(&majority.missing);
+        Condition {
+            level: view.copy.level,
+            level_waits_for: self.level.waits_for(view),
+            halt: view.copy.halt.clone(),
+            program: upgrade::program_status(view),
+            copies: self.divergence.verdicts(view),
+            skipped: quarantine::skipped(view),
+            effects: self.timers.status(view),
+            wake_at_ms: self.timers.wake_at_ms(),
+            no_room: self.quota.refusal.clone(),
+            failure: health::failure(view, &majority, &missing.join(", ")),
+            is_leader_behind: majority.is_behind,
+            refusal: view.starts.refusal(),
+            may_start_over: self.health.may_start_over,
+            working_voters: voters.filter(|voter| !majority.missing.contains(voter)).count(),
+            missing,
+            clocks_agree: view.clock.is_agreed(),
+            clocks: clocks.collect(),
+            time_set_back_at: view.clock.set_back_at(),
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Switches the cluster to another version of the program: which one this node is ready for, the
+//! entry that switches, and what a node does that cannot follow.
+
+use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
+
+use super::actions::{Actions, OwnEntry};
+use super::own_copy::{OwnFiles, Trial, Versions};
+use super::switches::{self, Begin, Standing, Wish};
+use super::view::View;
+use crate::consensus::{Index, NodeId};
+use crate::membership::starts::Proof;
+
+pub(super) fn run(view: &View<'_>, actions: &mut Actions) {
+    actions.propose.extend(switch(view));
+    if is_left_behind(view) {
+        actions.start_over = Some(Proof::LeftBehind);
+    }
+}
+
+/// What this node tells its peers.
+pub(crate) fn standing(view: &View<'_>) -> Standing {
+    Standing {
+        running: view.copy.running,
+        wish: candidate(view).ok(),
+        poison: view.copy.poison.or_else(|| stuck_with_others(view)),
+        applied: view.copy.ever_applied,
+    }
+}
+
+pub(super) fn program_status(view: &View<'_>) -> ProgramStatus {
+    let waits = |wish| {
+        let shares = |voter: &&NodeId| said(view, **voter).is_some_and(|it| it.shares(wish));
+        let (ready, missing): (Vec<_>, Vec<_>) =
+            view.status.membership.voters.iter().partition(shares);
+        Stage::Waits { ready: ready.len(), missing: view.names(missing) }
+    };
+    ProgramStatus {
+        cluster: newest(view),
+        running: view.copy.running,
+        offer: view.reports.files.as_ref().and_then(|own| own.report.offer),
+        stage: candidate(view).map_or_else(|stage| stage, waits),
+    }
+}
+
+fn switch(view: &View<'_>) -> Option<OwnEntry> {
+    let wish = candidate(view).ok()?;
+    let (said, is_dead) = (|node| said(view, node), |node| view.is_dead(node));
+    let begin = switches::due(wish, newest(view), &view.status.membership, said, is_dead)?;
+    let from = if let Begin::At(index) = begin { Some(index) } else { None };
+    Some(OwnEntry::Switch(wish.version, from))
+}
+
+/// The version that this node is ready for. The error says why there is none.
+fn candidate(view: &View<'_>) -> Result<Wish, Stage> {
+    let OwnFiles { report, trial } = view.reports.files.as_ref().ok_or(Stage::Unversioned)?;
+    let refused = || report.problem.clone().map_or(Stage::Trying, Stage::Refused);
+    let Offer { version, recompute, by_operator, .. } = report.offer.ok_or_else(refused)?;
+    let Versions { needed, current, .. } = view.copy.versions;
+    let stuck = stuck_with_others(view);
+    let replaces = stuck.map_or(current, |entry| view.sessions.version_at(entry));
+    // An operator can also end a switch that the old version cannot finish.
+    if replaces == Some(version) && (!recompute || needed == replaces) {
+        return Err(Stage::Current);
+    }
+    // The corrected version is about to apply the entry to which a switch would reach back.
+    if view.copy.is_poison_corrected && !recompute && !is_out(view) {
+        return Err(Stage::Trying);
+    }
+    if let Some(entry) = view.copy.poison.or(stuck).filter(|at| *at <= view.copy.inherited)
+        && replaces.is_some()
+        && !by_operator
+        && !others_run(view, replaces)
+    {
+        return Err(Stage::Refused(format!(
+            "entry {entry} breaks the old version, but may have been applied before this node was \
+             restarted. If so, repair what the old version needs. If not, let the new one continue \
+             there: outrigger upgrade"
+        )));
+    }
+    // Such a node must not hold up the others. It starts over after their switch.
+    let is_left_out = is_out(view) && others_run(view, replaces);
+    if replaces.is_some() && !recompute && !is_left_out && stuck.is_none() {
+        let is_ours = |it: &&Trial| (Some(it.offer), Some(it.replaces)) == (report.offer, replaces);
+        let trial = trial.as_ref().filter(is_ours).ok_or(Stage::Trying)?;
+        trial.outcome.clone().map_err(Stage::Refused)?;
+    }
+    Ok(Wish { version, replaces, recompute })
+}
+
+/// The newest version in the log.
+fn newest(view: &View<'_>) -> Option<Version> {
+    view.sessions.switches().newest().map(|switch| switch.version)
+}
+
+/// Whether this node cannot start the version that it needs, or must not use its copy.
+fn is_out(view: &View<'_>) -> bool {
+    view.copy.findings.differs
+        || view.reports.files.as_ref().is_some_and(|own| own.report.cannot_run.is_some())
+}
+
+/// Whether the leader runs this version, and a majority without this node.
+fn others_run(view: &View<'_>, version: Option<Version>) -> bool {
+    let runs = |node| of_peer(view, node).is_some_and(|it| it.running == version);
+    view.status.leader.is_some_and(runs) && view.status.membership.is_quorum(runs)
+}
+
+/// The entry that breaks the program on a majority, if this node [is out](is_out). It will not
+/// apply that entry either, so it must not hold up a corrected version.
+fn stuck_with_others(view: &View<'_>) -> Option<Index> {
+    is_out(view).then_some(())?;
+    let (members, poison) = (&view.status.membership, |node| of_peer(view, node)?.poison);
+    let entries = members.voters.iter().filter_map(|voter| poison(*voter));
+    entries
+        .filter(|entry| *entry > view.copy.ever_applied)
+        .find(|entry| members.is_quorum(|voter| poison(voter) == Some(*entry)))
+}
+
+fn of_peer(view: &View<'_>, node: NodeId) -> Option<Standing> {
+    view.says(node)?.program
+}
+
+fn said(view: &View<'_>, node: NodeId) -> Option<Standing> {
+    if node == view.status.id { Some(standing(view)) } else { of_peer(view, node) }
+}
+
+/// A node that cannot get to the newest switch starts over, and so gets a snapshot from after it.
+/// Only a minority can do so, because a majority must have passed the switch.
+fn is_left_behind(view: &View<'_>) -> bool {
+    let (Some(own), newest @ Some(_)) = (&view.reports.files, newest(view)) else { return false };
+    let Versions { needed, current, .. } = view.copy.versions;
+    let cannot_run = needed != newest && own.report.cannot_run == needed;
+    (cannot_run || current != newest)
+        && own.report.offer.map(|offer| offer.version) == newest
+        && others_run(view, newest)
+}

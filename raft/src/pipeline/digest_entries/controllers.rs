@@ -1,0 +1,112 @@
+//! Shows the controllers their view, and carries out their actions.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use super::{DigestEntries, EntriesActions, ExtraEvent, core};
+use crate::consensus::{Input, Proposal, ProposalId, ReadId};
+use crate::control::{Actions, Controllers, OwnEntry, View};
+use crate::membership::start_over::Differences;
+use crate::membership::starts::Starts;
+
+impl DigestEntries {
+    /// Sets what tells whether an operator holds the level on this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_level_hold(mut self, holds: Arc<AtomicBool>) -> Self {
+        self.controllers.level.holds = holds;
+        self
+    }
+
+    /// Sets what the data directory remembers.
+    pub(crate) fn with_memory(mut self, starts: Starts, differences: Differences) -> Self {
+        self.commits.checksums.difference = self.controllers.divergence.remember(differences);
+        Self { starts, ..self }
+    }
+
+    /// Sets what the ports promise to clients.
+    pub(crate) fn with_ports(mut self, request_timeout_ms: u64, etcd_url: Option<String>) -> Self {
+        let status = self.raft().status();
+        self.reports.note(status.id, &status).etcd_url = etcd_url;
+        self.controllers.health.request_timeout_ms = Some(request_timeout_ms);
+        self
+    }
+
+    /// Handles an event whose actions can wait for the next tick.
+    #[doc(hidden)]
+    pub fn handle_extra(&mut self, event: ExtraEvent) {
+        match event {
+            ExtraEvent::Agenda(index, agenda) => {
+                self.commits.reviews.agenda = Some((index, agenda));
+            }
+            ExtraEvent::FinishEffects(caller) => self.controllers.timers.finish_effects(caller),
+            ExtraEvent::Remove { node, is_forced, reply } => {
+                let status = self.status_as_leader();
+                let answer = status.map(|it| self.autopilot.remove(node, is_forced, &it, self.now));
+                drop(reply.send(answer));
+            }
+        }
+    }
+
+    pub(super) fn view(&mut self) -> (&mut Controllers, View<'_>) {
+        let core = core(self.raft.as_ref());
+        let view = View {
+            core,
+            status: core.status(),
+            sessions: self.commits.sessions(),
+            copy: self.commits.own_copy(),
+            reports: &self.reports,
+            clock: &self.clock,
+            starts: &self.starts,
+            autopilot: &self.autopilot,
+            ticks: self.now,
+            tick_ms: self.tick_ms,
+            is_draining: self.handover.is_draining,
+        };
+        (&mut self.controllers, view)
+    }
+
+    pub(super) fn run_controllers(&mut self, is_housekeeping: bool, actions: &mut EntriesActions) {
+        let (controllers, view) = self.view();
+        let Actions { propose, review, heartbeats, stop_copy, start_over } =
+            controllers.run(&view, is_housekeeping);
+        self.commits.reviews.report = None;
+        if !propose.is_empty() {
+            self.propose(propose, actions);
+        }
+        if let Some(raised) = self.controllers.proposer.held() {
+            self.commits.hold(raised);
+        }
+        if let Some(review) = review {
+            self.commits.review(review);
+        }
+        if heartbeats {
+            let id = ReadId(self.fresh_id());
+            self.controllers.timers.note_round(id);
+            self.step(Input::Read(id), actions);
+        }
+        if stop_copy.is_some() {
+            self.commits.checksums.difference = stop_copy;
+        }
+        if let Some(proof) = start_over {
+            self.starts.refuse(proof);
+        }
+    }
+
+    /// What the core refuses is still due at the next run.
+    fn propose(&mut self, entries: Vec<OwnEntry>, actions: &mut EntriesActions) {
+        let time_ms = self.clock.next_stamp_ms();
+        self.clock.note_stamp(time_ms);
+        let entries: Vec<_> =
+            entries.into_iter().map(|it| (ProposalId(self.fresh_id()), it)).collect();
+        let proposals =
+            entries.iter().map(|(id, it)| Proposal { id: *id, command: it.encode(time_ms) });
+        let output = self.step_core(Input::Propose(proposals.collect()));
+        for (id, entry) in entries {
+            if let Some((_, place)) = output.accepted.iter().find(|(accepted, _)| *accepted == id) {
+                self.controllers.note_written(entry, *place);
+            }
+        }
+        self.handle_output(output, actions);
+    }
+}

@@ -1,0 +1,447 @@
+//! The copies of a program's versions, in `machine/versions`.
+//!
+//! | path | content |
+//! |---|---|
+//! | `needed` | the version that `raft` has named last |
+//! | `VERSION/manifest.json` | command and files; written last |
+//! | `VERSION/0/…`, `VERSION/1/…` | each directory of the program with its parents, and its files in their layout |
+//!
+//! A copy runs only while the files differ from it. It then gets links to everything else in these
+//! directories and their parents, so that the program finds its packages and data files.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use protocol::machine::versions::{LOADED_LINK, Version};
+use serde::{Deserialize, Serialize};
+
+use super::own_files::{Named, Place, checksum, stamp};
+use crate::files::{create_directory, replace_file, sync_directory};
+use crate::mutex::locked;
+
+/// Name of the version store in the directory of the state machine.
+pub(crate) const DIRECTORY: &str = "versions";
+const NEEDED: &str = "needed";
+const MANIFEST: &str = "manifest.json";
+const UNFINISHED: &str = "new";
+/// Number of copies that stay, besides the needed one.
+const KEPT_VERSIONS: usize = 16;
+/// Number of directories above that of the program which a copy has, too.
+const PARENTS: usize = 3;
+/// Most links in one directory of a copy.
+const MAX_LINKS: usize = 10_000;
+
+/// What a program says about itself in `hello`.
+#[derive(Debug, Default)]
+pub(crate) struct Introduction {
+    pub(crate) name: Option<String>,
+    pub(crate) modules: Vec<PathBuf>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Manifest {
+    /// From `hello`, or the name of the first file.
+    name: String,
+    /// The last command that has named these files.
+    command: Vec<OsString>,
+    named: Named,
+    files: BTreeSet<Place>,
+    /// The end of the path of each directory, as the copy has it.
+    tails: Vec<PathBuf>,
+}
+
+/// Why a version cannot be kept, or run.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum VersionError {
+    #[error(
+        "the cluster runs version {0} of the program, and this node has no copy of it. Install the \
+         same files as on the other nodes"
+    )]
+    Missing(Version),
+    #[error(
+        "version {version} cannot run from its copy: it has loaded {}, which has changed. Put the \
+         old file back, or let the new one run old commands: outrigger upgrade --recompute",
+        file.display()
+    )]
+    Mixed { version: Version, file: PathBuf },
+    #[error("a file of the program was changed while it started")]
+    Changed,
+    #[error(
+        "the command names no file of the program. To run it without versions: \
+         --state-machine-flags=--versions=false"
+    )]
+    NoFiles,
+    #[error(
+        "it was built with a release of Outrigger that has no versions. Build it with this one"
+    )]
+    EarlierRelease,
+    #[error("cannot keep a copy of the program: {0}")]
+    Io(Arc<io::Error>),
+    #[error(
+        "the cluster runs the program {old:?}, but this is {new:?}. Start the right program, or use \
+         another data directory. If it was only renamed: outrigger upgrade"
+    )]
+    OtherProgram { old: String, new: String },
+    #[error("{0} trials are running; try again")]
+    TooManyTrials(usize),
+    #[error("cannot start a thread: {0}")]
+    NoThread(Arc<io::Error>),
+    #[error("the copy has failed")]
+    Panicked,
+    #[error("the new version does not start: {0}")]
+    DoesNotStart(String),
+}
+
+impl From<io::Error> for VersionError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(Arc::new(error))
+    }
+}
+
+/// The versions that a node has.
+#[derive(Debug)]
+pub(crate) struct VersionStore {
+    directory: PathBuf,
+    /// The command of this process.
+    pub(super) command: Vec<OsString>,
+    /// The command is a state machine in Rust. It counts wherever it is installed.
+    is_executable: bool,
+    writing: Mutex<()>,
+}
+
+impl VersionStore {
+    /// `machine` is the absolute directory of the state machine.
+    pub(super) fn new(machine: &Path, command: Vec<OsString>) -> Self {
+        let (directory, writing) = (machine.join(DIRECTORY), Mutex::default());
+        Self { directory, command, is_executable: false, writing }
+    }
+
+    pub(super) fn of_executable(machine: &Path, file: OsString) -> Self {
+        Self { is_executable: true, ..Self::new(machine, vec![file]) }
+    }
+
+    pub(super) fn named(&self) -> Named {
+        if self.is_executable {
+            Named::except(&self.command, |_| false)
+        } else {
+            Named::by(&self.command)
+        }
+    }
+
+    /// Whether there is a copy of the needed version, and this command has started that.
+    pub(super) fn has_needed_of_command(&self) -> bool {
+        let kept = self.needed().and_then(|needed| self.manifest(needed));
+        kept.is_some_and(|kept| kept.command == self.command)
+    }
+
+    pub(super) fn needed(&self) -> Option<Version> {
+        Version::parse(fs::read_to_string(self.directory.join(NEEDED)).ok()?.trim())
+    }
+
+    pub(super) fn set_needed(&self, version: Version) -> io::Result<()> {
+        create_directory(&self.directory)?;
+        replace_file(&self.directory.join(NEEDED), format!("{version}\n").as_bytes())
+    }
+
+    pub(super) fn versions(&self) -> Vec<Version> {
+        let items = fs::read_dir(&self.directory).into_iter().flatten().flatten();
+        items.filter_map(|item| Version::parse(item.file_name().to_str()?)).collect()
+    }
+
+    pub(super) fn name(&self, version: Version) -> Option<String> {
+        Some(self.manifest(version)?.name)
+    }
+
+    /// Whether the program's files have this version now.
+    pub(super) fn is_present(&self, version: Version) -> bool {
+        let named = self.named();
+        self.manifest(version).is_some_and(|kept| {
+            kept.named.places() == named.places()
+                && checksum(&named.roots, &kept.files).ok() == Some(version)
+        })
+    }
+
+    /// Returns the checksum of the files that the command names, if it names any.
+    pub(super) fn named_checksum(&self) -> Result<Version, VersionError> {
+        let named = self.named();
+        if named.files.is_empty() {
+            return Err(VersionError::NoFiles);
+        }
+        Ok(checksum(&named.roots, &named.with_modules(&[])?)?)
+    }
+
+    /// See [`stamp`]. It also covers the files that `version` has.
+    pub(super) fn stamp(&self, version: Option<Version>) -> u64 {
+        let named = self.named();
+        let kept = version.and_then(|version| self.manifest(version));
+        let mut places = kept.map(|kept| kept.files).unwrap_or_default();
+        places.extend(named.places().into_iter().cloned());
+        stamp(&named.roots, &places)
+    }
+
+    /// Copies the files of a program that has just started. `before`: [`Self::named_checksum`] from
+    /// before its start.
+    pub(super) fn keep(&self, before: Version, it: &Introduction) -> Result<Version, VersionError> {
+        let _writing = locked(&self.writing);
+        let named = self.named();
+        let files = named.with_modules(&it.modules)?;
+        let version = checksum(&named.roots, &files)?;
+        if self.named_checksum()? != before {
+            return Err(VersionError::Changed);
+        }
+        let first_file = || named.files[0].1.1.to_string_lossy().into_owned();
+        let name = it.name.clone().unwrap_or_else(first_file);
+        let intact = self.manifest(version).filter(|_| self.is_intact(version));
+        let is_new = intact.is_none();
+        let tails = intact
+            .map_or_else(|| named.roots.iter().map(|root| tail(root)).collect(), |it| it.tails);
+        let manifest = Manifest { name, command: self.command.clone(), named, files, tails };
+        if is_new {
+            self.copy_in(version, &manifest, &manifest.named.roots)?;
+        }
+        self.write_manifest(version, &manifest)?;
+        self.remove_oldest();
+        Ok(version)
+    }
+
+    /// Takes a missing version from the node that `--load` has read, if that has it.
+    pub(super) fn take_from_loaded(&self, version: Version) -> Result<(), VersionError> {
+        let node = self.directory.ancestors().nth(2).unwrap_or(&self.directory);
+        self.take(version, &Self::of_node(&node.join("raft").join(LOADED_LINK)))
+    }
+
+    /// Begins with the version that the loaded node has run last. Other files could otherwise
+    /// create the data of a durable program in their own way, before `raft` names a version.
+    pub(super) fn begin_like(&self, node: &Path) -> Result<(), VersionError> {
+        let loaded = Self::of_node(node);
+        let Some(version) = loaded.needed().filter(|_| self.needed().is_none()) else {
+            return Ok(());
+        };
+        self.take(version, &loaded)?;
+        Ok(self.set_needed(version)?)
+    }
+
+    fn of_node(node: &Path) -> Self {
+        Self::new(&node.join("machine"), Vec::new())
+    }
+
+    fn take(&self, version: Version, loaded: &Self) -> Result<(), VersionError> {
+        let _writing = locked(&self.writing);
+        let Some(kept) = loaded.manifest(version).filter(|_| !self.is_intact(version)) else {
+            return Ok(());
+        };
+        self.copy_in(version, &kept, &copy_roots(&kept, &loaded.path(version)))?;
+        Ok(self.write_manifest(version, &kept)?)
+    }
+
+    /// Copies the files of a version from these directories.
+    fn copy_in(
+        &self,
+        version: Version,
+        it: &Manifest,
+        from: &[PathBuf],
+    ) -> Result<(), VersionError> {
+        let unfinished = self.directory.join(UNFINISHED);
+        drop(fs::remove_dir_all(&unfinished));
+        copy(it, from, &unfinished)?;
+        if checksum(&copy_roots(it, &unfinished), &it.files)? != version {
+            return Err(VersionError::Changed);
+        }
+        drop(fs::remove_dir_all(self.path(version)));
+        fs::rename(unfinished, self.path(version))?;
+        sync_directory(&self.directory)?;
+        tracing::info!(%version, files = it.files.len(), "kept a copy of the program");
+        Ok(())
+    }
+
+    /// Records the present command for a version that [is present](Self::is_present).
+    pub(super) fn note_command(&self, version: Version) -> io::Result<()> {
+        let _writing = locked(&self.writing);
+        let (command, named) = (self.command.clone(), self.named());
+        match self.manifest(version) {
+            Some(kept) if (&kept.command, &kept.named) != (&command, &named) => {
+                self.write_manifest(version, &Manifest { command, named, ..kept })
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Returns the command that runs a version from its copy.
+    pub(super) fn command_of_copy(&self, version: Version) -> Result<Vec<OsString>, VersionError> {
+        let kept = self.manifest(version).filter(|_| self.is_intact(version));
+        let kept = kept.ok_or(VersionError::Missing(version))?;
+        let (roots, mut command) = (copy_roots(&kept, &self.path(version)), kept.command.clone());
+        for (number, path) in directories(&kept) {
+            link_all(&kept.named.roots[number].join(path), &roots[number].join(path));
+        }
+        for ((original, copy), tail) in kept.named.roots.iter().zip(&roots).zip(&kept.tails) {
+            let parents = original.ancestors().zip(copy.ancestors()).take(tail.iter().count());
+            parents.skip(1).for_each(|(original, copy)| link_all(original, copy));
+        }
+        for (position, (number, path)) in &kept.named.files {
+            command[*position] = roots[*number].join(path).into();
+        }
+        Ok(command)
+    }
+
+    /// Checks that a copy has not loaded changed files from their old place, as a wrapper script
+    /// makes it do.
+    pub(super) fn check_copy(
+        &self,
+        version: Version,
+        it: &Introduction,
+    ) -> Result<(), VersionError> {
+        let kept = self.manifest(version).ok_or(VersionError::Missing(version))?;
+        let copies = copy_roots(&kept, &self.path(version));
+        let differs = |module: &&PathBuf| {
+            let place = kept.named.place_of(module).filter(|place| kept.files.contains(place));
+            let place = place.into_iter().collect();
+            checksum(&kept.named.roots, &place).ok() != checksum(&copies, &place).ok()
+        };
+        let file = it.modules.iter().find(differs);
+        file.map_or(Ok(()), |file| Err(VersionError::Mixed { version, file: file.clone() }))
+    }
+
+    pub(super) fn is_intact(&self, version: Version) -> bool {
+        self.manifest(version).is_some_and(|kept| {
+            checksum(&copy_roots(&kept, &self.path(version)), &kept.files).ok() == Some(version)
+        })
+    }
+
+    fn path(&self, version: Version) -> PathBuf {
+        self.directory.join(version.to_string())
+    }
+
+    fn manifest(&self, version: Version) -> Option<Manifest> {
+        let kept = fs::read(self.path(version).join(MANIFEST)).ok()?;
+        let kept: Manifest = serde_json::from_slice(&kept).ok()?;
+        let Named { roots, files } = &kept.named;
+        let fits =
+            files.iter().all(|(at, place)| *at < kept.command.len() && kept.files.contains(place))
+                && kept.files.iter().all(|(number, _)| *number < roots.len());
+        (fits && kept.tails.len() == roots.len()).then_some(kept)
+    }
+
+    fn write_manifest(&self, version: Version, manifest: &Manifest) -> io::Result<()> {
+        replace_file(&self.path(version).join(MANIFEST), &serde_json::to_vec(manifest)?)
+    }
+
+    fn remove_oldest(&self) {
+        let (mut versions, needed) = (self.versions(), self.needed());
+        versions.retain(|version| Some(*version) != needed);
+        versions.sort_by_cached_key(|version| {
+            self.path(*version).join(MANIFEST).metadata().and_then(|found| found.modified()).ok()
+        });
+        for version in versions.iter().rev().skip(KEPT_VERSIONS) {
+            // The next copy tries again.
+            drop(fs::remove_dir_all(self.path(*version)));
+        }
+    }
+}
+
+fn copy_roots(manifest: &Manifest, copy: &Path) -> Vec<PathBuf> {
+    let tails = manifest.tails.iter().enumerate();
+    tails.map(|(number, tail)| copy.join(number.to_string()).join(tail)).collect()
+}
+
+/// Returns the names of an absolute directory and of its [`PARENTS`].
+fn tail(root: &Path) -> PathBuf {
+    root.iter().skip(root.iter().count().saturating_sub(PARENTS + 1).max(1)).collect()
+}
+
+fn link_all(original: &Path, copy: &Path) {
+    for item in fs::read_dir(original).into_iter().flatten().flatten().take(MAX_LINKS) {
+        // Python would take the cached code of the changed files.
+        if item.file_name() != "__pycache__" {
+            // Fails where the copy has its own file.
+            drop(symlink(item.path(), copy.join(item.file_name())));
+        }
+    }
+}
+
+/// Returns all directories of a copy.
+fn directories(manifest: &Manifest) -> BTreeSet<(usize, &Path)> {
+    let files = manifest.files.iter();
+    files.flat_map(|(number, path)| path.ancestors().skip(1).map(|up| (*number, up))).collect()
+}
+
+/// Copies the files durably. Nothing must write to the copies.
+fn copy(manifest: &Manifest, from: &[PathBuf], to: &Path) -> io::Result<()> {
+    let roots = copy_roots(manifest, to);
+    let directories = directories(manifest);
+    let directories = || directories.iter().map(|(number, path)| roots[*number].join(path));
+    directories().try_for_each(|directory| create_directory(&directory))?;
+    for (number, path) in &manifest.files {
+        let mut original = File::open(from[*number].join(path))?;
+        let mut copy = File::create_new(roots[*number].join(path))?;
+        let mode = original.metadata()?.permissions().mode() & 0o555 | 0o400;
+        copy.set_permissions(fs::Permissions::from_mode(mode))?;
+        io::copy(&mut original, &mut copy)?;
+        copy.sync_all()?;
+    }
+    directories().try_for_each(|directory| sync_directory(&directory))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recorded::sentence;
+
+    #[test]
+    fn copy_has_the_old_files_and_finds_everything_else() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
+        fs::create_dir_all(path("app/lib")).unwrap();
+        for file in ["app/main.sh", "app/lib/rules.sh", "app/lib/prices", "package.json"] {
+            fs::write(path(file), "old").unwrap();
+        }
+        let command = vec!["sh".into(), path("app/main.sh").into(), "-x".into()];
+        let store = VersionStore::new(&path("machine"), command);
+        let hello = Introduction { name: None, modules: vec![path("app/lib/rules.sh")] };
+        let keep = || store.keep(store.named_checksum().unwrap(), &hello).unwrap();
+        let old = keep();
+        assert!(store.is_present(old) && store.check_copy(old, &hello).is_ok());
+
+        for file in ["app/lib/rules.sh", "app/lib/prices"] {
+            fs::write(path(file), "new").unwrap();
+        }
+        assert!(!store.is_present(old));
+        assert!(matches!(store.check_copy(old, &hello), Err(VersionError::Mixed { .. })));
+        let command = store.command_of_copy(old).unwrap();
+        assert_eq!((&command[0], &command[2]), (&"sh".into(), &"-x".into()));
+        let beside = |name| Path::new(&command[1]).with_file_name("lib").join(name);
+        let read = |name| fs::read_to_string(beside(name)).unwrap();
+        assert_eq!([read("rules.sh"), read("prices")], ["old", "new"]);
+        assert_eq!([read("../../package.json"), read("../../app/lib/rules.sh")], ["old", "old"]);
+
+        fs::remove_file(beside("rules.sh")).unwrap();
+        assert!(matches!(store.command_of_copy(old), Err(VersionError::Missing(_))));
+        let before = store.named_checksum().unwrap();
+        fs::write(path("app/main.sh"), "saved during the start").unwrap();
+        assert!(matches!(store.keep(before, &hello), Err(VersionError::Changed)));
+
+        let needed = keep();
+        store.set_needed(needed).unwrap();
+        for edit in 0..2 * KEPT_VERSIONS {
+            fs::write(path("app/main.sh"), edit.to_string()).unwrap();
+            keep();
+        }
+        assert_eq!(store.versions().len(), KEPT_VERSIONS + 1);
+        assert!(store.is_intact(needed) && path("app/lib/prices").exists());
+    }
+
+    #[test]
+    fn version_that_cannot_run_is_said_as_recorded() {
+        let (version, file) = (Version(2), "rules.py".into());
+        assert_eq!(VersionError::Missing(version).to_string(), sentence("failure/no-copy"));
+        assert_eq!(
+            VersionError::Mixed { version, file }.to_string(),
+            sentence("failure/changed-file")
+        );
+    }
+}
