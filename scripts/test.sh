@@ -174,6 +174,7 @@ examples() {
 
 # The program of packages and images.
 release_build() {
+  renice -n 10 -p "$BASHPID" >/dev/null # Tests have deadlines, and this has none.
   stage release-build cargo build --profile dist --locked -p outrigger
   ln -sf outrigger "$packaged/raft-client"
 }

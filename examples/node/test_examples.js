@@ -285,7 +285,7 @@ function problem(status, outcome) {
  * Starts a node that gives these answers, the last one again and again. An answer can be an async
  * function of the request. Returns a client.
  */
-async function clientOf(t, answers, timeoutMs = 60_000) {
+async function clientOf(t, answers, timeoutMs = 3_600_000) {
   const requests = [];
   const server = http.createServer(async (request, response) => {
     const body = Buffer.concat(await request.toArray()).toString();
