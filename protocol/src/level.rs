@@ -6,6 +6,7 @@
 //! | 1 | the entries that raise the level and switch the program; formats 4 and 5 of the session table |
 //! | 2 | [events](crate::machine::agenda); the entry that resumes effects; format 6 of the session table |
 //! | 3 | in the key-value store: `EXPIRE`, the [requests of etcd](crate::etcd), and format 3 of its snapshot |
+//! | 4 | checksums of results; format 7 of the session table; the events that repeat and drop failed work |
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 3;
+pub const KNOWN: Level = 4;
 
 /// The key-value store is the same up to this level, whichever level it names.
 pub const FIRST_OF_STORE: Level = 2;

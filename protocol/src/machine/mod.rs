@@ -23,6 +23,8 @@ pub mod queries;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod snapshot;
 #[cfg_attr(not(clippy), doc(hidden))]
+pub mod surroundings;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod versions;
 
 use std::time::Duration;
