@@ -10,7 +10,8 @@ const { createHash } = require('node:crypto');
 const fs = require('node:fs');
 const http = require('node:http');
 const https = require('node:https');
-const { sep } = require('node:path');
+const Module = require('node:module');
+const { basename, dirname, join, relative, resolve: resolvePath } = require('node:path');
 const { unescape } = require('node:querystring');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { fileURLToPath } = require('node:url');
@@ -104,7 +105,7 @@ function serve(machine) {
         runner.cluster = request.cluster;
         return {
           max_line_bytes: 16 << 20,
-          modules: ownModules(),
+          ...describeFiles(),
           compare: machine.compareAs ?? (machine.snapshot ? 'unordered' : 'json'),
           can: ['events'],
           ...runner.agenda.summary(),
@@ -329,13 +330,122 @@ class Runner {
 
 const quoted = (value) => JSON.stringify(fromWire(value).toString().slice(0, 100));
 
-/** Returns the files of the loaded modules that are not installed. */
-function ownModules() {
+/** Of a larger file, the digest covers this much at each end, and its size. */
+const SAMPLE_BYTES = 1 << 17;
+
+const isText = (file) => Buffer.from(file).toString() === file;
+const isBelow = (directory, file) => file.startsWith(join(directory, '/'));
+const isFile = (file) => orNothing(() => fs.statSync(file).isFile());
+const manifestOf = (directory) => orNothing(() => JSON.parse(fs.readFileSync(join(directory, 'package.json'))));
+/** Returns the installed package that contains a file: a directory, or the file itself. */
+const installed = (file) => file.match(/.*\/node_modules\/(@[^/]+\/)?[^/]+/)?.[0];
+
+function orNothing(call) {
+  try {
+    return call();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the fields of `hello` for the program's version and surroundings; see docs/versions.md. */
+function describeFiles() {
   // A bundler can remove `require.cache`.
-  const files = new Set([...Object.keys(require.cache ?? {}), ...esModules()]);
-  const isText = (file) => Buffer.from(file).toString() === file;
-  const isOwn = (file) => !file.split(sep).includes('node_modules') && fs.existsSync(file);
-  return [...files].filter(isText).filter(isOwn).sort();
+  const loaded = new Set([...Object.keys(require.cache ?? {}), ...esModules()].filter(isText).filter(isFile));
+  const entry = orNothing(() => Module.createRequire(process.execPath).resolve(resolvePath(process.argv[1])));
+  const root = entry && (packageOf(entry) ?? dirname(entry));
+  const isOwn = (file) => root && isBelow(root, file) && installed(file) === installed(entry);
+
+  const own = new Set([...loaded].filter(isOwn));
+  if (entry && installed(entry)) filesOf(installed(entry)).forEach((file) => own.add(file));
+  else for (const file of own) importedBy(file).filter(isOwn).forEach((found) => own.add(found));
+  guardLateModules([...own].filter((file) => !loaded.has(file)));
+
+  const hasPackage = isOwn(entry ?? '') && (installed(entry) || [...own].some((file) => !isBelow(dirname(entry), file)));
+  return {
+    modules: [...new Set([...[...loaded].filter((file) => !installed(file)), ...own])].filter(isText).sort(),
+    package: hasPackage ? { node: relative(root, entry) } : undefined,
+    surroundings: surroundings([...loaded].filter((file) => !own.has(file))),
+  };
+}
+
+/** Returns the directory of the package that contains a file. */
+function packageOf(file) {
+  let directory = dirname(file);
+  if (installed(file)) return installed(file);
+  while (!isFile(join(directory, 'package.json'))) {
+    if (directory === dirname(directory)) return undefined;
+    directory = dirname(directory);
+  }
+  return directory;
+}
+
+/** Returns the files of an installed package, without the packages inside of it. */
+function filesOf(place) {
+  const items = orNothing(() => fs.readdirSync(place, { withFileTypes: true }));
+  if (!items) return [place].filter(isFile);
+  return items.filter(({ name }) => name !== 'node_modules' && name[0] !== '.').flatMap((item) => {
+    const path = join(place, item.name);
+    return item.isDirectory() ? filesOf(path) : [path].filter(isFile);
+  });
+}
+
+/** Returns the files that a module names by a relative path, also inside of functions. */
+function importedBy(file) {
+  const text = (file !== __filename && orNothing(() => fs.readFileSync(file, 'utf8'))) || '';
+  const names = text.matchAll(/\b(?:require|import|from)\s*(?:\(\s*)?(['"`])(\.\.?\/[^'"`\n]*)\1/g);
+  return [...names].map(([, , name]) => orNothing(() => Module.createRequire(file).resolve(name))).filter(Boolean);
+}
+
+/** Ends the program before it loads an edited file. The next start runs the copy of the version. */
+function guardLateModules(files) {
+  const stamp = (file) => orNothing(() => {
+    const { ino, size, mtimeMs } = fs.statSync(file);
+    return `${ino} ${size} ${mtimeMs}`;
+  });
+  const [stamps, { load }] = [new Map(files.map((file) => [file, stamp(file)])), Module.prototype];
+  if (stamps.size === 0) return;
+  Module.prototype.load = function loadUnchanged(file, ...more) {
+    if (stamps.has(file) && stamps.get(file) !== stamp(file)) {
+      console.error(`${file} has changed since the start`);
+      process.exit(1); // The program could catch an error.
+    }
+    return load.call(this, file, ...more);
+  };
+}
+
+/** Describes the interpreter, and the packages of these files. */
+function surroundings(files) {
+  const [places, packages] = [new Map(), new Map()];
+  for (const file of files) {
+    const place = packageOf(file) ?? file;
+    if (!places.has(place)) places.set(place, installed(file) ? filesOf(place) : []);
+    if (!installed(file)) places.get(place).push(file); // A working directory has much else.
+  }
+  for (const [place, itsFiles] of places) {
+    const { name = basename(place), version = '' } = manifestOf(place) ?? {};
+    const description = `${String(version).slice(0, 40)} ${digest(place, itsFiles)}`.trim();
+    packages.set(String(name), [...(packages.get(String(name)) ?? []), description]);
+  }
+  const found = [...packages].map(([name, all]) => [name, [...new Set(all)].sort().join(', ')].map(wellFormed));
+  const interpreter = ['bun', 'deno', 'node'].find((name) => process.versions[name]);
+  return { ...Object.fromEntries(found), [interpreter]: process.versions[interpreter] };
+}
+
+/** Depends on the names and the content of the files, and not on their place or time. */
+function digest(place, files) {
+  const [hash, buffer] = [createHash('sha256'), Buffer.alloc(SAMPLE_BYTES)];
+  for (const file of files.sort()) {
+    const open = orNothing(() => fs.openSync(file));
+    if (open === undefined) continue;
+    const { size } = fs.fstatSync(open);
+    hash.update(`${relative(place, file)} ${size} `);
+    for (const start of [0, Math.max(size - SAMPLE_BYTES, SAMPLE_BYTES)]) {
+      hash.update(buffer.subarray(0, fs.readSync(open, buffer, 0, SAMPLE_BYTES, start)));
+    }
+    fs.closeSync(open);
+  }
+  return hash.digest('hex').slice(0, 8);
 }
 
 /** Only the debugger lists ES modules. A session inside the process opens no port. */

@@ -56,6 +56,49 @@ test('hello lists the loaded modules of both kinds, without installed ones', asy
   assert.equal(machine.stderr, '');
 });
 
+/** Writes files into a new directory, and starts the first one. Returns the program and its hello. */
+async function startWith(t, files) {
+  const directory = fs.realpathSync(path.dirname(temporaryFile(t)));
+  for (const [name, text] of Object.entries(files)) {
+    fs.mkdirSync(path.dirname(path.join(directory, name)), { recursive: true });
+    fs.writeFileSync(path.join(directory, name), text);
+  }
+  const machine = new Program(t, path.join(directory, Object.keys(files)[0]));
+  return { machine, directory, ...await machine.hello() };
+}
+
+const RUN = `require(${JSON.stringify(path.join(__dirname, 'outrigger.js'))}).run`;
+
+test('surroundings change with the files of a package, and not with its place', async (t) => {
+  const [first, same, other] = await Promise.all(['19', '19', '07'].map((late) => startWith(t, {
+    'main.js': `require('@a/tax'); ${RUN}({ state: 0 });`,
+    'node_modules/@a/tax/package.json': '{"name": "@a/tax", "version": "1.2"}',
+    'node_modules/@a/tax/index.js': '',
+    'node_modules/@a/tax/late.js': late,
+    'node_modules/unused/index.js': '',
+  })));
+  assert.deepEqual(Object.keys(first.surroundings).sort(), ['@a/tax', 'node', 'outrigger.js']);
+  assert.match(first.surroundings['@a/tax'], /^1\.2 \w{8}$/);
+  assert.deepEqual(first.surroundings, same.surroundings);
+  assert.notEqual(first.surroundings['@a/tax'], other.surroundings['@a/tax']);
+});
+
+test('late module of the own package is listed, and never loaded after an edit', async (t) => {
+  for (const root of ['shop', 'node_modules/shop']) {
+    const { machine, directory, modules, ...hello } = await startWith(t, {
+      [`${root}/bin/main.js`]: `${RUN}({ state: 0, query: () => require('../late') });`,
+      [`${root}/package.json`]: '{}',
+      [`${root}/late.js`]: 'module.exports = 19;',
+    });
+    const late = path.join(directory, root, 'late.js');
+    assert.deepEqual([hello.package, modules.includes(late)], [{ node: 'bin/main.js' }, true]);
+    fs.writeFileSync(late, 'module.exports = 7;');
+    machine.child.stdin.write('{"id":2,"op":"query","query":""}\n');
+    assert.equal(await machine.end(), 1);
+    assert.match(machine.stderr, /late.js has changed/);
+  }
+});
+
 test('counter adds numbers and refuses other commands', () => {
   const counter = new Simulation(require('./counter'));
   assert.deepEqual([counter.submit('5'), counter.submit(-2)], ['5', '3']);
@@ -69,7 +112,8 @@ test('counter adds numbers and refuses other commands', () => {
 test('counter speaks the protocol', async (t) => {
   const counter = new Program(t, 'counter.js');
   const modules = ['counter.js', 'outrigger.js'].map((name) => path.join(__dirname, name));
-  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216, modules, compare: 'json', can: ['events'] });
+  const surroundings = { node: process.versions.node };
+  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216, modules, surroundings, compare: 'json', can: ['events'] });
   assert.deepEqual(await counter.apply('5', 'x', '-1'), ['5', { refused: 'not a number' }, '4']);
   assert.deepEqual(await counter.apply({ base64: '/w==' }), [{ refused: 'not UTF-8 text' }]);
   assert.deepEqual(await counter.apply(), []);

@@ -425,6 +425,48 @@ class Modules(ProgramTest):
         expected = sorted([main, *own, os.path.join(HERE, "outrigger.py")])
         self.assertEqual(self.start(main).hello["modules"], expected)
 
+    def test_surroundings_change_with_the_files_of_a_package_and_not_with_its_place(self):
+        def surroundings(place, rate, late):
+            self.write(f"{place}/site-packages/tax.py", f"RATE = {rate}")
+            self.write(f"{place}/site-packages/money/__init__.py", "__version__ = '1.2'")
+            self.write(f"{place}/site-packages/money/late.py", late)
+            self.write(f"{place}/site-packages/unused.py")
+            return self.start(self.write(f"{place}/main.py", """if True:
+                import sys, sqlite3, outrigger
+                sys.path.append(sys.path[0] + "/site-packages")
+                import money, tax
+                outrigger.run(outrigger.Machine())
+            """)).hello["surroundings"]
+
+        first, other = surroundings("a", 19, "a"), surroundings("c", 17, "b")
+        self.assertLessEqual({"money", "outrigger", "python", "tax"}, set(first))
+        self.assertFalse({"main", "sqlite3", "unused"} & set(first))
+        self.assertRegex(first["money"], r"^1\.2 \w{8}$")
+        self.assertEqual(surroundings("b", 19, "a"), first)
+        self.assertEqual({name for name in first if first[name] != other[name]}, {"money", "tax"})
+
+    def test_late_module_is_listed_and_never_loaded_after_an_edit(self):
+        for root, late in (("site-packages", "shop.late"), ("src", "shop.late"), ("app", "flat")):
+            package = os.path.dirname(self.write(f"{root}/shop/__init__.py", f"""if True:
+                import outrigger
+                class Shop(outrigger.Machine):
+                    def query(self, query):
+                        import {late}
+            """))
+            file = self.write(f"{root}/{late.replace('.', '/')}.py")
+            program = self.start(self.write("app/main.py", f"""if True:
+                import sys, outrigger
+                sys.path.insert(0, {os.path.dirname(package)!r})
+                import shop
+                outrigger.run(shop.Shop())
+            """))
+            self.assertEqual(program.hello["package"], {"python": package})
+            self.assertIn(file, program.hello["modules"])
+            self.assertNotIn("shop", program.hello["surroundings"])
+            self.write(file, "edited = True")
+            self.assertRaises(EOFError, program.query, "")
+            self.assertIn(f"{file} has changed", program.end()[1])
+
     def test_edit_that_keeps_size_and_time_of_a_module_takes_effect(self):
         main = self.write("main.py", """if True:
             import outrigger, rules

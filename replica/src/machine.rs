@@ -103,6 +103,10 @@ impl<M: Machine> Machine for Observed<M> {
         self.machine.applied()
     }
 
+    fn is_durable(&self) -> bool {
+        self.machine.is_durable()
+    }
+
     fn durable_index(&self) -> u64 {
         self.machine.durable_index()
     }

@@ -5,6 +5,7 @@ use std::io::Read;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
+use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 
 use crate::machine::{
@@ -35,6 +36,8 @@ impl Machine for AnyMachine {
         name() -> &'static str;
         version() -> &'static str;
         program_version() -> Option<Version>;
+        surroundings() -> Surroundings;
+        is_durable() -> bool;
         is_running() -> bool;
         poison() -> Option<u64>;
         panics_only_at_commands() -> bool;

@@ -11,6 +11,7 @@ pub use bytes::Bytes;
 use protocol::compat::Worded;
 pub use protocol::machine::agenda::{Agenda, Attempt, Effect, Event, Position};
 pub use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
+use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
 use thiserror::Error;
@@ -54,6 +55,12 @@ pub trait Machine: Send + 'static {
     /// Checksum of the running program, if its node keeps versions of it.
     fn program_version(&self) -> Option<Version> {
         OWN_VERSION.get().copied()
+    }
+
+    /// The interpreter and the packages of the running program.
+    #[doc(hidden)]
+    fn surroundings(&self) -> Surroundings {
+        Surroundings::default()
     }
 
     /// Prepares the state machine when `raft` attaches. A state machine without a separate program
@@ -104,6 +111,11 @@ pub trait Machine: Send + 'static {
 
     /// Index of the last entry that survives a power failure; 0 for a state machine in memory.
     fn durable_index(&self) -> u64;
+
+    /// Returns whether the state survives a restart. By default, that shows after the first sync.
+    fn is_durable(&self) -> bool {
+        self.durable_index() > 0
+    }
 
     /// Applies entries in order. The first has the index `applied().index + 1`. Returns one result
     /// for each entry. For an entry without a command, it is [`CommandResult::Skipped`].

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use protocol::compat::{Capabilities, MachineRequest};
 use protocol::machine::agenda::Review;
-use protocol::machine::calls::{ApplyAnswer, Call};
+use protocol::machine::calls::{ApplyAnswer, Call, Description};
 use protocol::machine::queries::Queries;
 use protocol::machine::{
     AccessError, Applied, Apply, ApplyError, Attach, AttachError, BeginRestore, BeginSnapshot,
@@ -101,6 +101,15 @@ impl<M: Machine> Connection<M> {
             Err(ApplyError::Access(error)) => Err(error),
             Err(error) => Ok(CommandResult::Refused(error.to_string().into())),
         }
+    }
+
+    async fn describe(&self, boot: u64) -> Result<CommandResult, AccessError> {
+        self.check_attached(boot)?;
+        let describe = |it: &M| Description::new(it.surroundings(), it.is_durable());
+        let asked = self.machine.ask(0, move |host| {
+            Ok(Some(host.machine()).filter(|it| it.is_running()).map(describe))
+        });
+        Ok(CommandResult::Done(asked.await?.ok_or(AccessError::Stopping)?.encode()))
     }
 
     async fn review(&self, boot: u64, review: Review) -> Result<CommandResult, AccessError> {
@@ -224,6 +233,7 @@ impl<M: Machine> StateMachineService for Connection<M> {
         let bytes = request.query.len();
         match MachineRequest::of(request) {
             MachineRequest::Call(Call::Apply(request)) => Ok(self.apply_call(request).await?),
+            MachineRequest::Call(Call::Describe(boot)) => Ok(self.describe(boot).await?),
             MachineRequest::Read(request, time_ms) => {
                 self.check_attached(request.boot)?;
                 self.machine.ask(bytes, move |host| host.query_at(&request, time_ms)).await?

@@ -12,10 +12,12 @@ use crate::machine::versions::Version;
 use crate::machine::{KV_TYPE, PROGRAM_TYPE, agenda, queries};
 
 const APPLY_CALL: &str = "call.apply";
+const DESCRIBE_CALL: &str = "call.describe";
 
 /// Ask this, and never compare the type of a state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
+#[allow(clippy::struct_excessive_bools, reason = "each is announced by itself")]
 pub struct Capabilities {
     /// Highest level that it knows. `None` if its rules do not depend on the level.
     pub level: Option<Level>,
@@ -27,6 +29,8 @@ pub struct Capabilities {
     pub takes_many_reads: bool,
     /// It takes [`Call::Apply`](crate::machine::calls::Call::Apply).
     pub takes_apply_call: bool,
+    /// It takes [`Call::Describe`](crate::machine::calls::Call::Describe).
+    pub takes_describe_call: bool,
     kind: Kind,
 }
 
@@ -42,6 +46,7 @@ impl Capabilities {
     /// Reads what a state machine has said.
     pub fn of(name: &str, version: &str) -> Self {
         let kind = Self::of_type(name).kind;
+        let has = |call| version.split('+').skip(1).any(|mark| mark == call);
         Self {
             level: match kind {
                 Kind::Store => Some(level::of_store(version)),
@@ -51,7 +56,8 @@ impl Capabilities {
             program: Version::named_in(version),
             has_agenda: agenda::is_announced(version),
             takes_many_reads: queries::is_announced(version),
-            takes_apply_call: version.split('+').skip(1).any(|mark| mark == APPLY_CALL),
+            takes_apply_call: has(APPLY_CALL),
+            takes_describe_call: has(DESCRIBE_CALL),
             kind,
         }
     }
@@ -88,7 +94,7 @@ impl Capabilities {
     pub fn announce_calls(version: &mut String) {
         // Released programs look for the mark of the program only at the end.
         let end = Version::named_in(version).and(version.rfind('+')).unwrap_or(version.len());
-        version.insert_str(end, &format!("+{APPLY_CALL}"));
+        version.insert_str(end, &format!("+{APPLY_CALL}+{DESCRIBE_CALL}"));
     }
 
     /// Names the state machine of this type, for operators.
@@ -150,5 +156,6 @@ mod tests {
         assert!(new.has_agenda && new.takes_apply_call && !new.takes_many_reads);
         let released = Capabilities::of(KV_TYPE, "0.1.0+level.3+queries+agenda");
         assert!(released.has_agenda && released.takes_many_reads && !released.takes_apply_call);
+        assert!(new.takes_describe_call && !released.takes_describe_call);
     }
 }

@@ -87,6 +87,7 @@ mod tests {
             MachineRequest::Checksum(5),
             MachineRequest::Review(3, Review::default()),
             MachineRequest::Call(Call::Apply(Apply { boot: 3, first_index: 8, entries })),
+            MachineRequest::Call(Call::Describe(3)),
         ] {
             assert_eq!(MachineRequest::of(request.clone().into_query()), request);
         }

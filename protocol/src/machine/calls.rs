@@ -2,11 +2,14 @@
 //! has a number, and each release reads those that it knows.
 //! CONTRIBUTING.md says how to add one.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::Message;
 
 use super::agenda::Agenda;
 use super::entries::EntryBlob;
+use super::surroundings::Surroundings;
 use super::{Applied, Apply, CommandResult};
 
 /// A call. Its answer is the `Done` of a query; `Refused` says why it was not executed.
@@ -15,6 +18,18 @@ use super::{Applied, Apply, CommandResult};
 pub enum Call {
     /// Like [`apply`](super::StateMachineService::apply). Returns an [`ApplyAnswer`].
     Apply(Apply),
+    /// Has the boot counter from `attach`. Returns a [`Description`].
+    Describe(u64),
+}
+
+/// The answer to [`Call::Describe`]. It holds until the next `attach`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Description {
+    /// What the program runs on.
+    pub surroundings: Surroundings,
+    /// The state survives a restart of the program.
+    pub is_durable: bool,
 }
 
 /// The answer to [`Call::Apply`].
@@ -29,9 +44,14 @@ pub struct ApplyAnswer {
 
 impl Call {
     pub(crate) fn encode_after(self, first_byte: u8) -> Vec<u8> {
-        let Self::Apply(Apply { boot, first_index, entries }) = self;
-        let apply = Some(Batch { boot, first_index, entries: entries.as_bytes().clone() });
-        let request = Request { apply };
+        let mut request = Request::default();
+        match self {
+            Self::Apply(Apply { boot, first_index, entries }) => {
+                request.apply =
+                    Some(Batch { boot, first_index, entries: entries.as_bytes().clone() });
+            }
+            Self::Describe(boot) => request.describe = Some(Describe { boot }),
+        }
         let mut bytes = Vec::with_capacity(1 + request.encoded_len());
         bytes.push(first_byte);
         request.encode(&mut bytes).expect("a vector grows");
@@ -39,7 +59,10 @@ impl Call {
     }
 
     pub(crate) fn decode(bytes: Bytes) -> Option<Self> {
-        let Batch { boot, first_index, entries } = Request::decode(bytes).ok()?.apply?;
+        let Request { apply, describe } = Request::decode(bytes).ok()?;
+        let Some(Batch { boot, first_index, entries }) = apply else {
+            return Some(Self::Describe(describe?.boot));
+        };
         Some(Self::Apply(Apply { boot, first_index, entries: EntryBlob::from_bytes(entries) }))
     }
 }
@@ -84,11 +107,48 @@ impl ApplyAnswer {
     }
 }
 
+impl Description {
+    /// Joins the parts.
+    pub fn new(surroundings: Surroundings, is_durable: bool) -> Self {
+        Self { surroundings, is_durable }
+    }
+
+    /// Returns its bytes.
+    pub fn encode(&self) -> Bytes {
+        let parts = self.surroundings.parts().map(|(name, it)| (name.to_owned(), it.to_owned()));
+        Described { surroundings: parts.collect(), is_durable: self.is_durable }
+            .encode_to_vec()
+            .into()
+    }
+
+    /// Returns `None` for bytes that are no such answer.
+    pub fn decode(bytes: Bytes) -> Option<Self> {
+        let Described { surroundings, is_durable } = Described::decode(bytes).ok()?;
+        Some(Self::new(Surroundings::new(surroundings), is_durable))
+    }
+}
+
 /// Has one field.
 #[derive(Message)]
 struct Request {
     #[prost(message, optional, tag = 1)]
     apply: Option<Batch>,
+    #[prost(message, optional, tag = 2)]
+    describe: Option<Describe>,
+}
+
+#[derive(Message)]
+struct Describe {
+    #[prost(uint64, tag = 1)]
+    boot: u64,
+}
+
+#[derive(Message)]
+struct Described {
+    #[prost(btree_map = "string, string", tag = 1)]
+    surroundings: BTreeMap<String, String>,
+    #[prost(bool, tag = 2)]
+    is_durable: bool,
 }
 
 #[derive(Message)]
@@ -159,5 +219,12 @@ mod tests {
         let later = [&recorded[..], b"\x32\x01x"].concat();
         assert_eq!(ApplyAnswer::decode(later.into()), Some(answer));
         assert_eq!(ApplyAnswer::decode(recorded[..9].into()), None);
+
+        assert_eq!(Call::Describe(2).encode_after(0), b"\0\x12\x02\x08\x02");
+        let answer = Description::new(Surroundings::new([("n".into(), "v".into())]), true);
+        let recorded = b"\x0a\x06\x0a\x01n\x12\x01v\x10\x01";
+        assert_eq!(answer.encode(), recorded[..]);
+        let later = [&recorded[..], b"\x32\x01x"].concat();
+        assert_eq!(Description::decode(later.into()), Some(answer));
     }
 }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use protocol::machine::agenda::{Agenda, Attempt, Effect, Position};
 use protocol::machine::entries::{Entry, EntryKind};
+use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 use protocol::machine::{CommandResult, LogId, Notice, PROGRAM_TYPE, ValidationResult, failure};
 use tracing::{error, info, warn};
@@ -184,6 +185,7 @@ impl<L: Launcher> Program<L> {
             last_id: Cell::new(0),
             started: self.launcher.now(),
             version: None,
+            surroundings: Surroundings::default(),
             is_durable: false,
             equality: None,
             can_validate: false,
@@ -228,6 +230,9 @@ impl<L: Launcher> Program<L> {
             let introduction = Introduction { name: answer.name.clone(), modules };
             running.version = choice.started(plan, &introduction).map_err(failed)?;
         }
+        let parts = answer.surroundings.as_object().into_iter().flatten();
+        let parts = parts.filter_map(|(name, it)| Some((name.clone(), it.as_str()?.to_owned())));
+        running.surroundings = Surroundings::new(parts);
         running.is_durable = answer.applied.is_some();
         running.equality = Equality::from_hello(&answer.compare, running.is_durable);
         running.can_validate = answer.can.iter().any(|name| name == "validate");
@@ -422,6 +427,14 @@ impl<L: Launcher> Machine for Program<L> {
 
     fn program_version(&self) -> Option<Version> {
         self.running.as_ref()?.version
+    }
+
+    fn surroundings(&self) -> Surroundings {
+        self.running.as_ref().map(|running| running.surroundings.clone()).unwrap_or_default()
+    }
+
+    fn is_durable(&self) -> bool {
+        self.running.as_ref().is_some_and(|running| running.is_durable)
     }
 
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Agenda, Attempt, Effect, Position};
+use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 
 use super::error::ProgramError;
@@ -57,6 +58,7 @@ pub(super) struct Running<C> {
     pub(super) last_id: Cell<u64>,
     pub(super) started: Instant,
     pub(super) version: Option<Version>,
+    pub(super) surroundings: Surroundings,
     pub(super) is_durable: bool,
     /// `None`: its copies are not compared.
     pub(super) equality: Option<Equality>,

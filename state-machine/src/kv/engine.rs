@@ -25,6 +25,11 @@ pub trait Engine: Send + 'static {
     /// Index of the last entry that survives a power failure; 0 in memory.
     fn durable_index(&self) -> u64;
 
+    /// Returns whether the data survives a restart.
+    fn is_durable(&self) -> bool {
+        self.durable_index() > 0
+    }
+
     /// Returns the value of a key.
     ///
     /// # Errors

@@ -96,6 +96,10 @@ impl<E: Engine> Machine for Kv<E> {
         self.engine.applied()
     }
 
+    fn is_durable(&self) -> bool {
+        self.engine.is_durable()
+    }
+
     fn durable_index(&self) -> u64 {
         self.engine.durable_index()
     }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use protocol::client::SubmitError;
 use protocol::compat::{Capabilities, Worded};
 use protocol::machine::agenda::Agenda;
+use protocol::machine::surroundings::Surroundings;
 use protocol::machine::{Info, StateMachineServiceClient, Validate, ValidationResult};
 
 use crate::consensus::Index;
@@ -26,6 +27,13 @@ pub struct KnownMachine {
     /// Commands of at least this length must be validated.
     pub(crate) validate_from_bytes: Option<u64>,
     pub(super) can: Capabilities,
+    /// What its program runs on. Empty if it reports nothing.
+    #[allow(dead_code, reason = "the check of results will read it")]
+    pub(crate) surroundings: Arc<Surroundings>,
+    /// The state survives a restart of the program. If a state machine does not say so, this is
+    /// false until it has reported a durable entry.
+    #[allow(dead_code, reason = "the check of results will read it")]
+    pub(crate) is_durable: bool,
     /// Only the leader needs the agenda.
     pub(crate) is_agenda_wanted: Arc<AtomicBool>,
     /// From the last answer to a batch: an entry, and the agenda after it.
@@ -41,6 +49,8 @@ impl KnownMachine {
             wants_snapshot: info.wants_snapshot,
             validate_from_bytes: Some(info.validate_from_bytes),
             can: Capabilities::of(&info.name, &info.version),
+            surroundings: Arc::default(),
+            is_durable: info.durable_index > 0,
             is_agenda_wanted: Arc::default(),
             agenda: None,
             connection: Some((client.clone(), boot)),

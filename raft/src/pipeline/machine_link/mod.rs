@@ -39,7 +39,7 @@ use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
 use protocol::compat::{MachineRequest, MachineState};
 use protocol::machine::agenda::Report;
-use protocol::machine::calls::{self, ApplyAnswer};
+use protocol::machine::calls::{self, ApplyAnswer, Description};
 use protocol::machine::failure::{ENDED, STARTING};
 use protocol::machine::queries::{Answers, Queries};
 use protocol::machine::{
@@ -243,6 +243,7 @@ impl Link {
             Ok(Err(refused)) => return Err(Down::Refused(refused.to_string())),
             Err(error) => return Err(Down::Broken(format!("cannot attach: {error}"))),
         };
+        let known = describe(&connection.client, &info, boot).await?;
         let applied = LogId::new(Term(info.applied_term), Index(info.applied_index));
         if !self.was_refused {
             tracing::info!(
@@ -253,7 +254,7 @@ impl Link {
                 "state machine attached"
             );
         }
-        self.known.send_replace(KnownMachine::new(&info, &connection.client, boot));
+        self.known.send_replace(known);
         self.send(MachineEvent::Attached {
             attachment,
             applied,
@@ -364,6 +365,30 @@ impl Link {
     }
 }
 
+/// Completes what a state machine has said in its answer to `attach`.
+async fn describe(
+    client: &StateMachineServiceClient,
+    info: &contract::Info,
+    boot: u64,
+) -> Result<KnownMachine, Down> {
+    let known = KnownMachine::new(info, client, boot);
+    if !known.can.takes_describe_call {
+        return Ok(known);
+    }
+    let request = MachineRequest::Call(calls::Call::Describe(boot)).into_query();
+    let broken = match while_alive(client, client.query(deadline(MAX_DEADLINE), request)).await {
+        Ok(Ok(CommandResult::Done(it))) if let Some(it) = Description::decode(it.clone()) => {
+            let surroundings = Arc::new(it.surroundings);
+            return Ok(KnownMachine { surroundings, is_durable: it.is_durable, ..known });
+        }
+        Ok(Ok(_)) => "its answer is invalid".to_owned(),
+        Ok(Err(contract::QueryError::Access(AccessError::Stopping))) => return Err(Down::Ended),
+        Ok(Err(error)) => error.to_string(),
+        Err(error) => error.to_string(),
+    };
+    Err(Down::Broken(format!("did not describe itself: {broken}")))
+}
+
 /// Polls a call once, so that it is sent before the next one. Batches must be sent in order.
 async fn send_now(call: impl Future<Output = CallResult> + Send + 'static) -> Call {
     let mut call = call.boxed();
@@ -412,6 +437,7 @@ async fn apply(
     }
     known.send_if_modified(|known| {
         known.wants_snapshot = applied.wants_snapshot;
+        known.is_durable |= applied.durable_index > 0;
         known.agenda = agenda.map(|(index, agenda)| (Index(index), agenda));
         // Its readers look by themselves. A change would make `notices` repeat its notices.
         false

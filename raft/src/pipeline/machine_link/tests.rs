@@ -7,6 +7,8 @@ use protocol::machine::snapshot::SnapshotReader;
 use protocol::machine::versions::{Offer, Report, Version};
 use protocol::wire::Listener;
 use state_machine::attachment::MemoryAttachment;
+use state_machine::bindings::process::CommandLine;
+use state_machine::bindings::program::Program;
 use state_machine::host::Host;
 use state_machine::kv::{Kv, MemoryEngine};
 use state_machine::machine;
@@ -262,6 +264,38 @@ async fn only_a_machine_that_announces_the_call_tells_its_agenda_with_a_batch() 
     let gap = send(&new, 9).await;
     assert!(gap.0.contains("did not apply entry 9"), "{gap:?}");
     assert_eq!(gap, send(&released, 9).await);
+}
+
+#[tokio::test]
+async fn only_a_machine_that_announces_the_call_tells_what_its_program_said_in_hello() {
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("machine.sock");
+    let listener = Listener::unix(&socket).await.unwrap();
+    let script = r#"n=0; while read -r _; do n=$((n + 1)); echo "{\"id\":$n,$0}"; done"#;
+    let hello = r#""applied":{"index":0,"term":0},"surroundings":{"tax":"1 ab","no text":7}"#;
+    let command = ["sh", "-c", script, hello].map(Into::into).into();
+    let launcher = CommandLine { command, lock: dir.path().join("lock") };
+    let program = Program::new(launcher, dir.path(), TIMEOUT).unwrap();
+    let host = Host::new(program, Box::new(MemoryAttachment::default())).unwrap();
+    let policy = SyncPolicy { interval: Duration::from_secs(1), entries: 1 };
+    let (machine, _ended) = worker::spawn(host, policy).unwrap();
+    tokio::spawn(async move {
+        let io = listener.accept().await.unwrap();
+        drop(contract::serve(io, true, server::Connection::new(machine)).await);
+    });
+    let connection = contract::connect(&Endpoint::Unix(socket), 1, 2, 3, TIMEOUT).await.unwrap();
+    let attach = Attach { contract: CONTRACT_VERSION, cluster: 1, node: 2, boot: 3 };
+    let new = connection.client.attach(deadline(TIMEOUT), attach).await.unwrap().unwrap();
+
+    let known = describe(&connection.client, &new, 3).await.unwrap();
+    assert_eq!(known.surroundings.parts().collect::<Vec<_>>(), [("tax", "1 ab")]);
+    assert!(known.is_durable, "also before its first entry");
+    for durable_index in [0, 5] {
+        let version = "0.1.3+call.apply".to_owned();
+        let released = contract::Info { version, durable_index, ..new.clone() };
+        let known = describe(&connection.client, &released, 3).await.unwrap();
+        assert_eq!((known.surroundings.checksum(), known.is_durable), (0, durable_index > 0));
+    }
 }
 
 #[tokio::test]

@@ -200,6 +200,10 @@ impl Engine for DiskEngine {
         self.applied
     }
 
+    fn is_durable(&self) -> bool {
+        true
+    }
+
     fn durable_index(&self) -> u64 {
         self.durable_index
     }
