@@ -221,7 +221,7 @@ async fn run_program<L: Launcher>(
 ) -> Result<(), DaemonError> {
     let (runner, (locked, is_locked)) = (Arc::new(runner), oneshot::channel());
     let keeper =
-        if has_versions { Keeper::new(Arc::<Runner<L>>::clone(&runner), &config)? } else { None };
+        has_versions.then(|| Keeper::new(Arc::<Runner<L>>::clone(&runner), &config)).transpose()?;
     let choice = keeper.as_ref().map(|keeper| keeper.choice.clone());
     let effects = config.data_dir.join("effects");
     let open = |directory: &Path| {

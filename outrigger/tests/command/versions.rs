@@ -16,7 +16,7 @@ use super::sellers::{
     set_rules,
 };
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{fail, is_alive, outrigger, run, succeed};
+use crate::harness::command::{fail, is_alive, is_installed, outrigger, run, succeed};
 use crate::harness::ports::RAFT;
 use crate::harness::wait::wait_until;
 
@@ -77,6 +77,58 @@ fn upgrade_shows_the_differences_switches_and_goes_back() {
     assert_all(&cluster, 3, "", "5 of 100");
     assert_eq!(status(&cluster, 1)["program"]["running"], first);
     assert_eq!(cluster.pids(), processes, "only the programs were restarted");
+}
+
+/// An old command must keep its answer, though `late`, which only that command loads, has changed.
+fn assert_package_belongs_to_the_version(cluster: &Cluster, command: &[&str], late: (&str, &str)) {
+    let set_rate = |rate: u32| fs::write(cluster.path(late.0), format!("{} = {rate}", late.1));
+    set_rate(19).unwrap();
+    let flags = [&["--nodes=1", "--"], command].concat();
+    cluster.start(&flags);
+    assert_eq!(cluster.client(&["submit", "bill"]), "19\n");
+    kill_all_at_once(cluster);
+    set_rate(7).unwrap();
+    cluster.start(&flags);
+    wait_for_answer(cluster, "19 7");
+}
+
+#[test]
+fn installed_python_package_that_no_command_names_belongs_to_the_version() {
+    let Some(cluster) = is_installed("python3").then(Cluster::new) else { return };
+    let main = "import outrigger
+class Shop(outrigger.Machine):
+    def apply(self, command, entry):
+        self.state = self.rate()
+        return self.state
+    def query(self, query):
+        return f'{self.state} {self.rate()}'
+    def rate(self):
+        from .late import RATE
+        return RATE
+outrigger.run(Shop())";
+    fs::create_dir_all(cluster.path("site-packages/shop")).unwrap();
+    fs::write(cluster.path("site-packages/shop/__main__.py"), main).unwrap();
+    let path = format!("PYTHONPATH={}:{EXAMPLES}", cluster.path("site-packages"));
+    let (command, late) = (["env", &path, "python3", "-m", "shop"], "site-packages/shop/late.py");
+    assert_package_belongs_to_the_version(&cluster, &command, (late, "RATE"));
+}
+
+#[test]
+fn installed_node_package_belongs_to_the_version() {
+    let Some(cluster) = is_installed("node").then(Cluster::new) else { return };
+    let main = "const rate = () => require('../late').rate;
+        require('outrigger').run({
+          state: 0,
+          apply() { return this.state = rate(); },
+          query() { return `${this.state} ${rate()}`; },
+        });";
+    let entry = cluster.path("node_modules/shop/bin/main.js");
+    fs::create_dir_all(cluster.path("node_modules/shop/bin")).unwrap();
+    fs::write(&entry, main).unwrap();
+    let helper = format!("{EXAMPLES}/../node/outrigger.js");
+    fs::copy(helper, cluster.path("node_modules/outrigger.js")).unwrap();
+    let late = ("node_modules/shop/late.js", "exports.rate");
+    assert_package_belongs_to_the_version(&cluster, &["node", &entry], late);
 }
 
 #[test]

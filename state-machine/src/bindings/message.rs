@@ -316,6 +316,8 @@ pub struct Answer {
     /// Any value, for the same reason.
     pub(super) surroundings: serde_json::Value,
     /// Any value, for the same reason.
+    pub(super) package: serde_json::Value,
+    /// Any value, for the same reason.
     pub(super) compare: serde_json::Value,
     /// With `error`: the command that is its cause. Any value, for the same reason.
     pub(super) entry: serde_json::Value,

@@ -29,8 +29,8 @@ use crate::files::create_directory;
 use crate::machine::{
     Comparable, Equality, Listed, Machine, MachineError, RestoreFailure, failed_attempt,
 };
-use crate::versions::Introduction;
 use crate::versions::choice::Choice;
+use crate::versions::{Introduction, Package};
 
 /// A snapshot that is being received.
 const RESTORE_FILE: &str = "restore";
@@ -227,7 +227,8 @@ impl<L: Launcher> Program<L> {
         if let Some((choice, plan)) = self.versions.as_ref().zip(plan) {
             let modules = answer.modules.as_array().into_iter().flatten();
             let modules = modules.filter_map(|module| Some(module.as_str()?.into())).collect();
-            let introduction = Introduction { name: answer.name.clone(), modules };
+            let package = Package::from_hello(&answer.package);
+            let introduction = Introduction { name: answer.name.clone(), modules, package };
             running.version = choice.started(plan, &introduction).map_err(failed)?;
         }
         let parts = answer.surroundings.as_object().into_iter().flatten();

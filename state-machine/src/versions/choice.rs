@@ -85,6 +85,9 @@ impl Choice {
         plan: Plan,
         it: &Introduction,
     ) -> Result<Option<Version>, VersionError> {
+        if matches!(plan, Plan::Present(_)) {
+            self.store.locate(it);
+        }
         let version = match plan {
             Plan::Present(version) if !self.store.is_present(version) => Err(VersionError::Changed),
             Plan::Present(version) => Ok(self.store.note_command(version).map(|()| version)?),

@@ -122,8 +122,10 @@ pub(crate) async fn keep(
     let _lock = daemon::lock(&config.data_dir.join("machine").join(DIRECTORY))?;
     let flags = without(flags, &["--data-dir", "--ready-file"]);
     let executable = Arc::new(Executable { file, flags, runtime: Handle::current() });
-    let keeper = Keeper::new(Arc::<Executable>::clone(&executable), &config)?
-        .ok_or_else(|| failed(format!("cannot find {}", executable.file.display())))?;
+    let keeper = Keeper::new(Arc::<Executable>::clone(&executable), &config)?;
+    if keeper.lacks_files() {
+        return Err(failed(format!("cannot find {}", executable.file.display())));
+    }
     let choice = keeper.choice.clone();
     tokio::select! {
         biased;
@@ -264,7 +266,7 @@ impl Executable {
                 () = until_exists(&ready) => Plan::Unknown(Err(VersionError::EarlierRelease)),
             };
             let name = Some(name.trim().to_owned()).filter(|name| !name.is_empty());
-            let it = Introduction { name, modules: Vec::new() };
+            let it = Introduction { name, ..Introduction::default() };
             let version = read_files(choice, move |choice| choice.started(plan, &it)).await??;
             let line = version.map_or_else(String::new, |version| version.to_string()) + "\n";
             // If the child has ended, its exit code says more.

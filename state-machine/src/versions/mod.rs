@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `own_files` | which files belong to the program, and their checksum |
+//! | `package` | the package that defines the program, wherever it is installed |
 //! | `store` | a copy of each version, and the command that runs it |
 //! | `choice` | the version that the next start of the program gets |
 //! | `service` | the calls of `raft` and `outrigger upgrade`; trials beside the running program |
@@ -11,7 +12,9 @@
 pub(crate) mod choice;
 pub(crate) mod executable;
 mod own_files;
+mod package;
 pub(crate) mod service;
 mod store;
 
+pub(crate) use package::Package;
 pub(crate) use store::{DIRECTORY, Introduction};

@@ -1,7 +1,8 @@
-//! The program's own files: those that its command names, and its modules below their directories.
+//! The program's own files: those that its command names, its package, and its modules below their
+//! directories.
 //!
 //! Their checksum is the version. It does not depend on where the directories are, on the rest of
-//! the command, or on what is installed, so that it is the same on all machines.
+//! the command, or on what else is installed, so that it is the same on all machines.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -42,30 +43,72 @@ pub(super) struct Named {
     pub(super) roots: Vec<PathBuf>,
     /// Each with its position in the command.
     pub(super) files: Vec<(usize, Place)>,
+    /// A package whose files count, loaded or not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) package: Option<Place>,
 }
 
 impl Named {
     pub(super) fn by(command: &[OsString]) -> Self {
-        Self::except(command, is_installed)
+        Self::with(command, |file| !is_installed(file), |_| 1)
     }
 
-    pub(super) fn except(command: &[OsString], is_installed: fn(&Path) -> bool) -> Self {
+    /// Takes the files that `count`. The directory of each is `depth` levels above it.
+    pub(super) fn with(
+        command: &[OsString],
+        counts: impl Fn(&Path) -> bool,
+        depth: impl Fn(&Path) -> usize,
+    ) -> Self {
         let mut named = Self::default();
         for (position, word) in command.iter().map(Path::new).enumerate() {
             let file = if position == 0 { executable::find(word) } else { Some(word.to_owned()) };
-            let Some(file) = file.filter(|file| !is_installed(file)) else { continue };
+            let Some(file) = file.filter(|file| counts(file)) else { continue };
             // Interpreters look for modules beside the target of a link.
             let Some(file) = file.canonicalize().ok().filter(|file| file.is_file()) else {
                 continue;
             };
-            let (Some(root), Some(name)) = (file.parent(), file.file_name()) else { continue };
-            let number = named.roots.iter().position(|known| known == root).unwrap_or_else(|| {
-                named.roots.push(root.to_owned());
-                named.roots.len() - 1
-            });
-            named.files.push((position, (number, name.into())));
+            let Some(root) = file.ancestors().nth(depth(&file)) else { continue };
+            let place = (named.number_of(root), file.iter().skip(root.iter().count()).collect());
+            named.files.push((position, place));
         }
         named
+    }
+
+    /// Returns the number of a directory, which is added if it is new.
+    pub(super) fn number_of(&mut self, root: &Path) -> usize {
+        self.roots.iter().position(|known| known == root).unwrap_or_else(|| {
+            self.roots.push(root.to_owned());
+            self.roots.len() - 1
+        })
+    }
+
+    /// Returns all files of an installed package. Of another one, only the modules of Python.
+    pub(super) fn package_files(&self) -> Vec<Place> {
+        let Some((number, top)) = &self.package else { return Vec::new() };
+        let root = &self.roots[*number];
+        let (is_whole, mut unread, mut files) =
+            (is_in_package(root), vec![top.clone()], Vec::new());
+        while let Some(path) = unread.pop().filter(|_| files.len() <= MAX_FILES) {
+            if root.join(&path).is_file() {
+                files.push((*number, path));
+                continue;
+            }
+            for item in fs::read_dir(root.join(&path)).into_iter().flatten().flatten() {
+                let Ok(name) = item.file_name().into_string() else { continue };
+                let counts = if item.file_type().is_ok_and(|it| it.is_dir()) {
+                    !["__pycache__", "node_modules"].contains(&&*name)
+                        && (is_whole || is_identifier(&name))
+                } else {
+                    let kind = Path::new(&name).extension().unwrap_or_default();
+                    item.path().is_file()
+                        && (kind == "py" || kind == "so" || is_whole && kind != "pyc")
+                };
+                if counts && !name.starts_with('.') {
+                    unread.push(path.join(name));
+                }
+            }
+        }
+        files
     }
 
     /// The named files, without the rest of the command.
@@ -73,9 +116,10 @@ impl Named {
         self.files.iter().map(|(_, place)| place).collect()
     }
 
-    /// Returns the named files, and those of `modules` that are below their directories.
+    /// Returns the named files, the package, and those of `modules` that are below their directories.
     pub(super) fn with_modules(&self, modules: &[PathBuf]) -> io::Result<BTreeSet<Place>> {
         let own = modules.iter().filter_map(|module| self.place_of(module));
+        let own = own.chain(self.package_files());
         let all: BTreeSet<_> = own.chain(self.places().into_iter().cloned()).collect();
         if all.len() > MAX_FILES {
             return Err(io::Error::other(format!("it has more than {MAX_FILES} files")));
@@ -85,14 +129,18 @@ impl Named {
 
     pub(super) fn place_of(&self, module: &Path) -> Option<Place> {
         let module = module.parent()?.canonicalize().ok()?.join(module.file_name()?);
-        let mut roots = self.roots.iter().enumerate();
-        let (number, path) =
-            roots.find_map(|(number, root)| Some((number, module.strip_prefix(root).ok()?)))?;
-        (module.is_file() && !is_in_package(path)).then(|| (number, path.to_owned()))
+        self.roots.iter().enumerate().find_map(|(number, root)| {
+            let path = module.strip_prefix(root).ok()?;
+            (module.is_file() && !is_in_package(path)).then(|| (number, path.to_owned()))
+        })
     }
 }
 
-fn is_installed(file: &Path) -> bool {
+fn is_identifier(name: &str) -> bool {
+    !name.starts_with(char::is_numeric) && name.chars().all(|it| it == '_' || it.is_alphanumeric())
+}
+
+pub(super) fn is_installed(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     let name = name.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
     let real = file.canonicalize().unwrap_or_default();
@@ -100,7 +148,7 @@ fn is_installed(file: &Path) -> bool {
     INTERPRETERS.contains(&name) || is_in_package(&real) || is_below(&SYSTEM) && !is_below(&LOCAL)
 }
 
-fn is_in_package(path: &Path) -> bool {
+pub(super) fn is_in_package(path: &Path) -> bool {
     path.iter().any(|part| PACKAGES.map(OsStr::new).contains(&part))
 }
 

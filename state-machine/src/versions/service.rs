@@ -20,7 +20,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore, oneshot}
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{info, warn};
 
-use super::choice::Choice;
+use super::choice::{Choice, Situation};
 use super::store::{VersionError, VersionStore};
 use crate::attachment::{ATTACHMENT_FILE, Attachment};
 use crate::bindings::program::Launcher;
@@ -109,11 +109,10 @@ struct Files {
 }
 
 impl Keeper {
-    /// Returns `None` if the command names no file of the program, and never has.
     pub(crate) fn new(
         runner: Arc<dyn Starter>,
         node: &ProcessConfig,
-    ) -> Result<Option<Arc<Self>>, DaemonError> {
+    ) -> Result<Arc<Self>, DaemonError> {
         let machine = std::path::absolute(node.data_dir.join("machine"))
             .map_err(|source| DaemonError::Directory { path: node.data_dir.clone(), source })?;
         let store = Arc::new(runner.store(&machine));
@@ -125,17 +124,25 @@ impl Keeper {
             warn!(%error, "cannot take a version from the loaded directory");
         }
         let needed = store.needed();
-        if needed.is_none() && store.named().files.is_empty() {
-            return Ok(None);
-        }
         let (choice, reading) = (Choice::new(store, needed), AsyncMutex::default());
         let trials = std::array::from_fn(|_| Arc::new(Semaphore::new(1)));
         let keeper = Self { runner, process, choice, files: Mutex::default(), reading, trials };
-        Ok(Some(Arc::new(keeper)))
+        Ok(Arc::new(keeper))
+    }
+
+    /// Whether the command names no file of the program, and the node has never run a version.
+    pub(super) fn lacks_files(&self) -> bool {
+        self.choice.needed().is_none() && self.choice.store.named().files.is_empty()
     }
 
     /// Call it once this process has locked its directory. Ends only with an error.
     pub(crate) async fn run(self: Arc<Self>) -> io::Result<Infallible> {
+        if self.lacks_files() {
+            // The program may name its package. Without the socket, the node keeps no versions.
+            let has_files =
+                |now: &Situation| !matches!(now.first, None | Some(Err(VersionError::NoFiles)));
+            drop(self.choice.situation.subscribe().wait_for(has_files).await);
+        }
         let listener =
             Listener::unix(&versions::socket_beside(&self.process.data_dir.join("_"))).await?;
         let mut connections = JoinSet::new();
@@ -162,6 +169,8 @@ impl Keeper {
 
     async fn offer_changes(&self) -> Infallible {
         let (mut situation, mut failures) = (self.choice.situation.subscribe(), 0);
+        // The program may have started already.
+        situation.mark_changed();
         let mut had_needed = self.choice.needed().is_some();
         if had_needed {
             self.offer(self.keep().await);

@@ -5,6 +5,7 @@
 //! | `needed` | the version that `raft` has named last |
 //! | `VERSION/manifest.json` | command and files; written last |
 //! | `VERSION/0/…`, `VERSION/1/…` | each directory of the program with its parents, and its files in their layout |
+//! | `VERSION/python` | makes Python import the copy of [its package](super::package) |
 //!
 //! A copy runs only while the files differ from it. It then gets links to everything else in these
 //! directories and their parents, so that the program finds its packages and data files.
@@ -21,6 +22,7 @@ use protocol::machine::versions::{LOADED_LINK, Version};
 use serde::{Deserialize, Serialize};
 
 use super::own_files::{Named, Place, checksum, stamp};
+use super::package::{Package, importing_from};
 use crate::files::{create_directory, replace_file, sync_directory};
 use crate::mutex::locked;
 
@@ -28,6 +30,7 @@ use crate::mutex::locked;
 pub(crate) const DIRECTORY: &str = "versions";
 const NEEDED: &str = "needed";
 const MANIFEST: &str = "manifest.json";
+const PYTHON: &str = "python";
 const UNFINISHED: &str = "new";
 /// Number of copies that stay, besides the needed one.
 const KEPT_VERSIONS: usize = 16;
@@ -41,6 +44,7 @@ const MAX_LINKS: usize = 10_000;
 pub(crate) struct Introduction {
     pub(crate) name: Option<String>,
     pub(crate) modules: Vec<PathBuf>,
+    pub(crate) package: Option<Package>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -53,6 +57,18 @@ struct Manifest {
     files: BTreeSet<Place>,
     /// The end of the path of each directory, as the copy has it.
     tails: Vec<PathBuf>,
+    /// From `hello`, with that command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    package: Option<Package>,
+}
+
+/// What is known about the package that the command of this process runs.
+#[derive(Debug, Default)]
+enum Located {
+    /// The command has not answered `hello` yet.
+    #[default]
+    NotYet,
+    Told(Option<Package>),
 }
 
 /// Why a version cannot be kept, or run.
@@ -111,6 +127,7 @@ pub(crate) struct VersionStore {
     pub(super) command: Vec<OsString>,
     /// The command is a state machine in Rust. It counts wherever it is installed.
     is_executable: bool,
+    located: Mutex<Located>,
     writing: Mutex<()>,
 }
 
@@ -118,7 +135,7 @@ impl VersionStore {
     /// `machine` is the absolute directory of the state machine.
     pub(super) fn new(machine: &Path, command: Vec<OsString>) -> Self {
         let (directory, writing) = (machine.join(DIRECTORY), Mutex::default());
-        Self { directory, command, is_executable: false, writing }
+        Self { directory, command, is_executable: false, located: Mutex::default(), writing }
     }
 
     pub(super) fn of_executable(machine: &Path, file: OsString) -> Self {
@@ -127,10 +144,25 @@ impl VersionStore {
 
     pub(super) fn named(&self) -> Named {
         if self.is_executable {
-            Named::except(&self.command, |_| false)
+            Named::with(&self.command, |_| true, |_| 1)
         } else {
             Named::by(&self.command)
         }
+    }
+
+    /// Records what the command of this process has said in `hello`.
+    pub(super) fn locate(&self, it: &Introduction) {
+        *locked(&self.located) = Located::Told(it.package.clone());
+    }
+
+    /// Returns where the files of a kept version would be now. `None` if its package is not found.
+    fn originals(&self, kept: &Manifest) -> Option<(Named, Option<Package>)> {
+        let Some(before) = &kept.package else { return Some((self.named(), None)) };
+        let package = match &*locked(&self.located) {
+            Located::NotYet => before.guess((&kept.command, &kept.named), &self.command),
+            Located::Told(package) => package.clone(),
+        }?;
+        Some((package.named_by(&self.command)?, Some(package)))
     }
 
     /// Whether there is a copy of the needed version, and this command has started that.
@@ -159,26 +191,25 @@ impl VersionStore {
 
     /// Whether the program's files have this version now.
     pub(super) fn is_present(&self, version: Version) -> bool {
-        let named = self.named();
         self.manifest(version).is_some_and(|kept| {
-            kept.named.places() == named.places()
+            let Some((named, _)) = self.originals(&kept) else { return false };
+            (kept.named.places(), &kept.named.package) == (named.places(), &named.package)
+                && named.package_files().iter().all(|file| kept.files.contains(file))
                 && checksum(&named.roots, &kept.files).ok() == Some(version)
         })
     }
 
-    /// Returns the checksum of the files that the command names, if it names any.
+    /// Returns the checksum of the files that the command names.
     pub(super) fn named_checksum(&self) -> Result<Version, VersionError> {
         let named = self.named();
-        if named.files.is_empty() {
-            return Err(VersionError::NoFiles);
-        }
         Ok(checksum(&named.roots, &named.with_modules(&[])?)?)
     }
 
     /// See [`stamp`]. It also covers the files that `version` has.
     pub(super) fn stamp(&self, version: Option<Version>) -> u64 {
-        let named = self.named();
         let kept = version.and_then(|version| self.manifest(version));
+        let named = kept.as_ref().and_then(|kept| self.originals(kept));
+        let named = named.map_or_else(|| self.named(), |(named, _)| named);
         let mut places = kept.map(|kept| kept.files).unwrap_or_default();
         places.extend(named.places().into_iter().cloned());
         stamp(&named.roots, &places)
@@ -188,19 +219,23 @@ impl VersionStore {
     /// before its start.
     pub(super) fn keep(&self, before: Version, it: &Introduction) -> Result<Version, VersionError> {
         let _writing = locked(&self.writing);
-        let named = self.named();
+        self.locate(it);
+        let with_package = it.package.as_ref().and_then(|it| it.named_by(&self.command));
+        let package = with_package.as_ref().and(it.package.clone());
+        let named = with_package.unwrap_or_else(|| self.named());
         let files = named.with_modules(&it.modules)?;
+        let first = named.places().into_iter().chain(&files).next().ok_or(VersionError::NoFiles)?;
+        let name = it.name.clone().unwrap_or_else(|| first.1.to_string_lossy().into_owned());
         let version = checksum(&named.roots, &files)?;
         if self.named_checksum()? != before {
             return Err(VersionError::Changed);
         }
-        let first_file = || named.files[0].1.1.to_string_lossy().into_owned();
-        let name = it.name.clone().unwrap_or_else(first_file);
         let intact = self.manifest(version).filter(|_| self.is_intact(version));
         let is_new = intact.is_none();
         let tails = intact
             .map_or_else(|| named.roots.iter().map(|root| tail(root)).collect(), |it| it.tails);
-        let manifest = Manifest { name, command: self.command.clone(), named, files, tails };
+        let manifest =
+            Manifest { name, command: self.command.clone(), named, files, tails, package };
         if is_new {
             self.copy_in(version, &manifest, &manifest.named.roots)?;
         }
@@ -262,13 +297,13 @@ impl VersionStore {
     /// Records the present command for a version that [is present](Self::is_present).
     pub(super) fn note_command(&self, version: Version) -> io::Result<()> {
         let _writing = locked(&self.writing);
-        let (command, named) = (self.command.clone(), self.named());
-        match self.manifest(version) {
-            Some(kept) if (&kept.command, &kept.named) != (&command, &named) => {
-                self.write_manifest(version, &Manifest { command, named, ..kept })
-            }
-            Some(_) | None => Ok(()),
+        let Some(kept) = self.manifest(version) else { return Ok(()) };
+        let Some((named, package)) = self.originals(&kept) else { return Ok(()) };
+        let command = self.command.clone();
+        if (&kept.command, &kept.named, &kept.package) == (&command, &named, &package) {
+            return Ok(());
         }
+        self.write_manifest(version, &Manifest { command, named, package, ..kept })
     }
 
     /// Returns the command that runs a version from its copy.
@@ -276,15 +311,26 @@ impl VersionStore {
         let kept = self.manifest(version).filter(|_| self.is_intact(version));
         let kept = kept.ok_or(VersionError::Missing(version))?;
         let (roots, mut command) = (copy_roots(&kept, &self.path(version)), kept.command.clone());
+        // What the package has got since then belongs to another version.
+        let newer = kept.named.package_files();
+        let newer = newer.iter().flat_map(|(number, path)| {
+            path.ancestors().map(|path| kept.named.roots[*number].join(path))
+        });
+        let newer: BTreeSet<_> = newer.collect();
         for (number, path) in directories(&kept) {
-            link_all(&kept.named.roots[number].join(path), &roots[number].join(path));
+            link_all(&kept.named.roots[number].join(path), &roots[number].join(path), &newer);
         }
         for ((original, copy), tail) in kept.named.roots.iter().zip(&roots).zip(&kept.tails) {
             let parents = original.ancestors().zip(copy.ancestors()).take(tail.iter().count());
-            parents.skip(1).for_each(|(original, copy)| link_all(original, copy));
+            parents.skip(1).for_each(|(original, copy)| link_all(original, copy, &newer));
         }
         for (position, (number, path)) in &kept.named.files {
             command[*position] = roots[*number].join(path).into();
+        }
+        if let (Some(Package::Python(_)), Some((number, _))) = (&kept.package, &kept.named.package)
+        {
+            let _writing = locked(&self.writing);
+            return Ok(importing_from(&roots[*number], &self.path(version).join(PYTHON), command)?);
         }
         Ok(command)
     }
@@ -303,7 +349,16 @@ impl VersionStore {
             let place = place.into_iter().collect();
             checksum(&kept.named.roots, &place).ok() != checksum(&copies, &place).ok()
         };
-        let file = it.modules.iter().find(differs);
+        // Python has not run the finder.
+        let original = match (&kept.package, &it.package) {
+            (Some(Package::Python(_)), Some(Package::Python(loaded))) => {
+                let copy = self.path(version).canonicalize()?;
+                let is_copy = loaded.canonicalize().is_ok_and(|it| it.starts_with(copy));
+                (!is_copy && !self.is_present(version)).then_some(loaded)
+            }
+            _ => None,
+        };
+        let file = it.modules.iter().find(differs).or(original);
         file.map_or(Ok(()), |file| Err(VersionError::Mixed { version, file: file.clone() }))
     }
 
@@ -320,10 +375,10 @@ impl VersionStore {
     fn manifest(&self, version: Version) -> Option<Manifest> {
         let kept = fs::read(self.path(version).join(MANIFEST)).ok()?;
         let kept: Manifest = serde_json::from_slice(&kept).ok()?;
-        let Named { roots, files } = &kept.named;
+        let Named { roots, files, package } = &kept.named;
         let fits =
             files.iter().all(|(at, place)| *at < kept.command.len() && kept.files.contains(place))
-                && kept.files.iter().all(|(number, _)| *number < roots.len());
+                && kept.files.iter().chain(package).all(|(number, _)| *number < roots.len());
         (fits && kept.tails.len() == roots.len()).then_some(kept)
     }
 
@@ -354,10 +409,10 @@ fn tail(root: &Path) -> PathBuf {
     root.iter().skip(root.iter().count().saturating_sub(PARENTS + 1).max(1)).collect()
 }
 
-fn link_all(original: &Path, copy: &Path) {
+fn link_all(original: &Path, copy: &Path, except: &BTreeSet<PathBuf>) {
     for item in fs::read_dir(original).into_iter().flatten().flatten().take(MAX_LINKS) {
         // Python would take the cached code of the changed files.
-        if item.file_name() != "__pycache__" {
+        if item.file_name() != "__pycache__" && !except.contains(&item.path()) {
             // Fails where the copy has its own file.
             drop(symlink(item.path(), copy.join(item.file_name())));
         }
@@ -402,7 +457,8 @@ mod tests {
         }
         let command = vec!["sh".into(), path("app/main.sh").into(), "-x".into()];
         let store = VersionStore::new(&path("machine"), command);
-        let hello = Introduction { name: None, modules: vec![path("app/lib/rules.sh")] };
+        let hello =
+            Introduction { modules: vec![path("app/lib/rules.sh")], ..Introduction::default() };
         let keep = || store.keep(store.named_checksum().unwrap(), &hello).unwrap();
         let old = keep();
         assert!(store.is_present(old) && store.check_copy(old, &hello).is_ok());
@@ -433,6 +489,43 @@ mod tests {
         }
         assert_eq!(store.versions().len(), KEPT_VERSIONS + 1);
         assert!(store.is_intact(needed) && path("app/lib/prices").exists());
+    }
+
+    #[test]
+    fn package_is_present_only_where_the_command_finds_it_and_without_new_files() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
+        let write = |name: &str, text| {
+            fs::create_dir_all(path(name).parent().unwrap()).unwrap();
+            fs::write(path(name), text).unwrap();
+        };
+        let start = |python: &str| VersionStore::new(&path("machine"), vec![python.into()]);
+        let hello = |at| Introduction {
+            package: Some(Package::Python(path(at))),
+            ..Introduction::default()
+        };
+        let keep = |store: &VersionStore, it| store.keep(store.named_checksum().unwrap(), &it);
+        write("a/site-packages/shop/late.py", "old");
+        write("a/site-packages/shop/__pycache__/late.pyc", "");
+        write("b/site-packages/shop/late.py", "new");
+        write("src/shop/late.py", "old");
+        write("src/shop/notes.txt", "");
+        let store = start("python3");
+        assert!(matches!(keep(&store, Introduction::default()), Err(VersionError::NoFiles)));
+        let old = keep(&store, hello("src/shop")).unwrap();
+        assert_eq!(keep(&store, hello("a/site-packages/shop")).unwrap(), old);
+
+        assert!(start("python3").is_present(old) && !start("b/python3").is_present(old));
+        let moved = hello("b/site-packages/shop");
+        store.locate(&moved);
+        assert!(!store.is_present(old));
+        assert!(matches!(store.check_copy(old, &moved), Err(VersionError::Mixed { .. })));
+
+        write("a/site-packages/shop/added/prices", "");
+        assert!(!start("python3").is_present(old));
+        store.command_of_copy(old).unwrap();
+        let copy = copy_roots(&store.manifest(old).unwrap(), &store.path(old)).remove(0);
+        assert!(copy.join("shop/late.py").exists() && !copy.join("shop/added").exists());
     }
 
     #[test]
