@@ -14,6 +14,7 @@
 //! Kind 6 with `acked_below` 1 makes all copies compute a checksum. It needs no level: for earlier
 //! releases, it is a second record of the type, which changes nothing.
 
+mod result_mark;
 mod tagged;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -22,7 +23,8 @@ use protocol::level::Level;
 use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
 
-pub(crate) use self::tagged::Tagged;
+pub(crate) use self::result_mark::{MAX_MARKED_ENTRIES, ResultMark};
+pub(crate) use self::tagged::{MARKS_LEVEL, Tagged};
 use crate::consensus::Index;
 
 /// Length of the header.

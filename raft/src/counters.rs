@@ -14,7 +14,7 @@ use protocol::client::{Answer, Outcome, QueryError, SubmitError, Submitted};
 use tokio::sync::{Notify, watch};
 
 use crate::activity::Activity;
-use crate::consensus::BatchNo;
+use crate::consensus::{BatchNo, Index};
 use crate::decisions::Decisions;
 use crate::wal::SyncCost;
 
@@ -26,6 +26,20 @@ const LATENCIES: [f64; 16] = [
 /// Upper bounds of the buckets for entries per batch.
 const BATCHES: [f64; 12] =
     [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1_024.0, 4_096.0];
+
+/// What the checks of results have found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ResultNews {
+    /// Why the copy of this node is stopped, for operators.
+    pub difference: Option<Arc<str>>,
+    /// For operators.
+    pub warning: Option<String>,
+    /// Whether the state must not be used after a restart of `raft`.
+    pub is_doubtful: bool,
+    /// An applied entry that has made the earlier marks void, if no snapshot contains it.
+    pub all_void_at: Option<Index>,
+}
 
 /// Counts callers or connections. Each has a [`Ticket`] until it ends.
 #[derive(Debug, Default)]
@@ -126,6 +140,8 @@ pub struct Metrics {
     pub snapshots_failed: Counter,
     /// Why the last snapshot failed. `None` if it succeeded.
     pub snapshot_failure: watch::Sender<Option<String>>,
+    /// What the checks of results have found.
+    pub(crate) results: watch::Sender<ResultNews>,
     /// How long the present snapshot has been running; 0 without one.
     pub snapshot_running_s: AtomicU64,
     /// Snapshots of the leader that replaced the log.
@@ -181,6 +197,7 @@ impl Default for Metrics {
             snapshots_taken: Counter::default(),
             snapshots_failed: Counter::default(),
             snapshot_failure: watch::Sender::new(None),
+            results: watch::Sender::default(),
             snapshot_running_s: AtomicU64::new(0),
             snapshots_installed: Counter::default(),
             snapshot_bytes_sent: Counter::default(),

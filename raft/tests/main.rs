@@ -48,6 +48,7 @@ mod pipeline {
     mod machine;
     mod own_entries;
     mod quarantine;
+    mod results;
     mod room;
     mod sentences;
     mod snapshots;

@@ -155,6 +155,11 @@ pub(crate) enum Verb {
     /// Each node computes a checksum at the same entry. A node whose copy differs from the majority
     /// is rebuilt. Exit code 1 unless all copies are equal.
     Compare,
+    /// Accept that old commands give other results now, if no healthy copy is left
+    ///
+    /// A cluster waits when a replay contradicts what clients were told. It is safer to undo the change
+    /// that `status` names. After this command, earlier answers may no longer be true.
+    Recompute,
     /// List the effects of the program that wait, such as mails; retry, drop or resume them
     Effects {
         #[command(subcommand)]
@@ -252,6 +257,7 @@ impl Verb {
                 | Self::Leave { .. }
                 | Self::Snapshot { .. }
                 | Self::Quarantine { .. }
+                | Self::Recompute
                 | Self::RotateKey { .. }
                 | Self::LogFilter { filter: Some(_) }
         )

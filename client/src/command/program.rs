@@ -1,9 +1,10 @@
-//! How `status` shows the versions of a program, and the command `compare`.
+//! How `status` shows the versions of a program, and the commands `compare` and `recompute`.
 
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
 use protocol::client::health::Comparison;
+use protocol::client::operator::{CallError, Operator, Request};
 use protocol::machine::KV_TYPE;
 use protocol::machine::versions::{ProgramStatus, Stage, Version};
 use serde_json::{Value, json};
@@ -12,11 +13,14 @@ use super::common::Common;
 use super::error::CliError;
 use super::nodes;
 use super::output::{Report, row, table};
-use crate::Client;
 use crate::link::within;
+use crate::{Client, Options};
 
 /// Default time limit of `compare`. Each copy must save its whole state.
 const COMPARE_TIMEOUT: Duration = Duration::from_mins(2);
+const RECOMPUTE_TIMEOUT: Duration = Duration::from_secs(10);
+const NOTHING_TO_ACCEPT: &str = "nothing was changed: the copy of the leader is not stopped by a \
+    difference. Other copies are restored from it. `outrigger status --all` shows them";
 const UNVERSIONED: &str =
     "Outrigger keeps no versions of it, so it must never change what an old command does";
 
@@ -34,6 +38,18 @@ pub(super) async fn compare(client: &Client, common: &Common) -> Result<Report, 
     let copies = comparison.copies.len();
     let json = json!({ "index": comparison.index, "copies": copies, "checksum": checksum });
     Ok(Report::new(verdict(&comparison).map_err(CliError::NotEqual)?, json))
+}
+
+pub(super) async fn recompute(client: &Client, common: &Common) -> Result<Report, CliError> {
+    let (leader, _) = nodes::leader(client).await?;
+    let Options { credentials, connect_timeout, .. } = client.options();
+    let leader = Operator::connect(&leader, credentials.as_ref(), 0, *connect_timeout).await?;
+    let limit = common.timeout_or(RECOMPUTE_TIMEOUT);
+    if !leader.call::<bool>(&Request::Recompute, limit).await? {
+        return Err(CallError::Failed(NOTHING_TO_ACCEPT.to_owned()).into());
+    }
+    let text = "The leader accepts the new results. Earlier answers may no longer be true";
+    Ok(Report::new(text.to_owned(), json!({ "accepted": true })))
 }
 
 /// The error describes copies that are not all equal, or not all known.

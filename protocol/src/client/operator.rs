@@ -42,6 +42,24 @@ pub enum Request {
     ForgetBackups { schedule: String },
     /// Takes a snapshot even without a leader. Returns its last index.
     StaleSnapshot,
+    /// A node asks its leader for help.
+    Plea { node: u64, plea: Plea },
+    /// Lets the leader accept the results of a replay. Returns whether it has waited for that.
+    Recompute,
+}
+
+/// What a node whose results differ asks of the leader. It repeats that as long as it is due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "each variant explains its fields")]
+pub enum Plea {
+    /// Send me a snapshot that contains this entry.
+    Snapshot { from: u64 },
+    /// Note that the results of this entry's version prove nothing.
+    Unproven { entry: u64 },
+    /// Make the marks up to this entry void: their leader was outvoted.
+    Void { entry: u64 },
 }
 
 /// The answer to [`Request::Describe`].

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 /// Most parts that are kept.
-const MAX_PARTS: usize = 2_000;
-/// Longest name of a part, and longest description, in characters.
-const MAX_CHARS: usize = 100;
+const MAX_PARTS: usize = 1_000;
+/// Longest name of a part, and longest description, in bytes. A log entry must have room for all.
+const MAX_BYTES: usize = 100;
 /// Most changes that a sentence names.
 const MAX_NAMED: usize = 5;
 
@@ -19,7 +19,11 @@ pub struct Surroundings(BTreeMap<String, String>);
 impl Surroundings {
     /// Takes names and descriptions, and cuts them to their limits.
     pub fn new(parts: impl IntoIterator<Item = (String, String)>) -> Self {
-        let line = |it: String| it.chars().filter(|c| !c.is_control()).take(MAX_CHARS).collect();
+        let line = |mut it: String| {
+            it.retain(|c| !c.is_control());
+            it.truncate(it.floor_char_boundary(MAX_BYTES));
+            it
+        };
         Self(parts.into_iter().take(MAX_PARTS).map(|(name, it)| (line(name), line(it))).collect())
     }
 

@@ -1,40 +1,47 @@
 //! The entries of kind 12, which name themselves. [`Kind`](super::Kind) is released and cannot grow,
-//! so each further entry is a variant here. No level has one yet.
+//! so each further entry is a variant here.
 //!
-//! The log, its tools and the session table need no change for a variant. To the state machine and
-//! to released clients, it is an entry without a command or a time. A node that does not know it
-//! stops there, as at any entry that it cannot read.
+//! To the state machine and to released clients, it is an entry without a command or a time. A node
+//! that does not know it stops there, as at any entry that it cannot read.
 
 use std::fmt;
 
 use bytes::Bytes;
 use protocol::level::Level;
+use protocol::machine::versions::Version;
 use serde::{Deserialize, Serialize};
 
-use super::HEADER_BYTES;
+use super::{HEADER_BYTES, ResultMark};
 
 const KIND: u8 = 12;
+/// The log has checksums of results from this level on.
+pub(crate) const MARKS_LEVEL: Level = 4;
 
 /// The body is JSON: `{"name": {fields}}`. A field that is added later needs a default.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Tagged {
-    #[cfg(test)]
-    Example { number: u64 },
+    Results(ResultMark),
+    /// Equal copies of this version give different results, so its results prove nothing.
+    Unproven {
+        version: Option<Version>,
+    },
+    /// The marks so far are void.
+    Void {},
 }
 
 impl Tagged {
     /// The first level that has this entry.
     pub(crate) fn level(&self) -> Level {
-        match *self {
-            #[cfg(test)]
-            Self::Example { .. } => protocol::level::KNOWN,
+        match self {
+            Self::Results(_) | Self::Unproven { .. } | Self::Void {} => MARKS_LEVEL,
         }
     }
 
     /// Encodes the payload. Of the header, only the kind is used.
     pub(crate) fn encode(&self) -> Bytes {
-        [&[KIND][..], &[0; HEADER_BYTES - 1], self.to_string().as_bytes()].concat().into()
+        let body = serde_json::to_vec(self).expect("strings and numbers can be encoded");
+        [&[KIND][..], &[0; HEADER_BYTES - 1], &body].concat().into()
     }
 
     /// Returns `None` for another kind, or a name that this release does not know.
@@ -44,29 +51,54 @@ impl Tagged {
     }
 }
 
+/// For operators.
 impl fmt::Display for Tagged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        serde_json::json!(self).fmt(f)
+        match self {
+            Self::Results(mark) => {
+                write!(f, "checksums of results up to entry {}: {}", mark.last, mark.results())?;
+                mark.changed.as_ref().map_or(Ok(()), |_| f.write_str("; other surroundings"))
+            }
+            Self::Unproven { .. } => f.write_str("the results of this version are not checked"),
+            Self::Void {} => f.write_str("the checksums of earlier results are void"),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use protocol::machine::surroundings::Surroundings;
+
     use super::*;
     use crate::command::Command;
+    use crate::consensus::Index;
 
     fn payload(body: &str) -> Bytes {
         [&[12][..], &[0; 32], body.as_bytes()].concat().into()
     }
 
+    /// Logs contain these bytes. Never change them.
     #[test]
     fn tagged_entry_has_a_name_and_may_get_more_fields() {
-        let entry = Tagged::Example { number: u64::MAX };
-        let encoded = entry.encode();
-        assert_eq!(encoded, payload(r#"{"example":{"number":18446744073709551615}}"#));
-        assert_eq!((Command::time_ms_of(&encoded), Command::decode(&encoded)), (0, None));
-        assert_eq!(Tagged::decode(&encoded), Some(entry));
-        let later = payload(r#"{"example":{"number":7,"more":true}}"#);
-        assert_eq!(Tagged::decode(&later), Some(Tagged::Example { number: 7 }));
+        let changed = Some((Some(Version(3)), Surroundings::new([("tax".into(), "1".into())])));
+        let (last, seen, checksums) = (Index(7), Index(9), vec![0xab, 0]);
+        let mark = ResultMark { last, seen, checksums, surroundings: 5, changed };
+        assert_eq!(
+            [5, 6, 7, 8].map(|at| mark.checksum_at(Index(at))),
+            [None, Some(0xab), None, None]
+        );
+        let marked = r#"{"results":{"last":7,"seen":9,"checksums":"000000ab00000000","surroundings":5,"changed":[3,{"tax":"1"}]}}"#;
+        for (entry, body) in [
+            (Tagged::Results(mark), marked),
+            (Tagged::Unproven { version: Some(Version(3)) }, r#"{"unproven":{"version":3}}"#),
+            (Tagged::Void {}, r#"{"void":{}}"#),
+        ] {
+            let encoded = entry.encode();
+            assert_eq!(encoded, payload(body));
+            assert_eq!((Command::time_ms_of(&encoded), Command::decode(&encoded)), (0, None));
+            assert_eq!(Tagged::decode(&encoded), Some(entry));
+        }
+        assert_eq!(Tagged::decode(&payload(r#"{"void":{"more":true}}"#)), Some(Tagged::Void {}));
+        assert_eq!(Tagged::decode(&payload(&marked.replace("000000ab", "ab"))), None);
     }
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use protocol::client::operator::Plea;
 use protocol::level::Level;
 use protocol::machine::agenda::{self, Event, Position, Review};
 use protocol::machine::versions::Version;
 
 use super::own_copy::Raised;
 use crate::command::{Command, Kind, Tagged};
-use crate::consensus::Index;
+use crate::consensus::{Index, NodeId};
 use crate::membership::starts::Proof;
 
 /// The first stage carries these out in the turn in which they were decided.
@@ -26,6 +27,12 @@ pub(crate) struct Actions {
     pub(crate) stop_copy: Option<Arc<str>>,
     /// Refuse the directory of this node, so that it starts over as a new one.
     pub(crate) start_over: Option<Proof>,
+    /// Ask this leader for help.
+    pub(crate) plea: Option<(NodeId, Plea)>,
+    /// Let the copies be compared.
+    pub(crate) compare: bool,
+    /// Forget the result that differs from the leader's.
+    pub(crate) forget_odd: bool,
 }
 
 /// An entry that the leader writes by itself.

@@ -164,6 +164,26 @@ pub(crate) fn comparison(view: &View<'_>) -> (Comparison, bool) {
     (Comparison { index: index.0, copies, majority, problem }, is_complete(view, index))
 }
 
+/// What a comparison says about the copy of this node.
+pub(super) enum Vote {
+    /// All states are equal, or no majority agrees, or this copy has no checksum.
+    Undecided,
+    OwnIsOutvoted,
+    OtherIsOutvoted,
+}
+
+/// Returns the verdict of the newest comparison, once it is complete.
+pub(super) fn vote(view: &View<'_>) -> Option<Vote> {
+    let index = view.copy.compared;
+    let checksums = checksums_at(view, index);
+    let own = checksums.get(&view.status.id).copied();
+    is_complete(view, index).then(|| match own.zip(majority(&checksums, &view.status.membership)) {
+        Some((own, most)) if own != most => Vote::OwnIsOutvoted,
+        Some((own, _)) if checksums.values().any(|sum| *sum != own) => Vote::OtherIsOutvoted,
+        Some(_) | None => Vote::Undecided,
+    })
+}
+
 /// Also of a silent peer: a checksum stays true.
 fn findings_of<'a>(view: &'a View<'_>, node: NodeId) -> Option<&'a Findings> {
     if node == view.status.id {

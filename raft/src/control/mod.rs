@@ -3,7 +3,7 @@
 //! ```text
 //!  greetings ─▶ Reports ─┐           ┌─ level, upgrade, quarantine,  ─┐            ┌─▶ Proposer ─▶ log
 //!  the core, the clock ──┼─▶ View ─▶ │  divergence, record, timers,   ├─▶ Actions ─┤
-//!  the state machine ────┘           └─ quota, health                ─┘            └─▶ the stages
+//!  the state machine ────┘           └─ results, quota, health       ─┘            └─▶ the stages
 //! ```
 //!
 //! A controller has its own state, reads the [`View`], and adds to the [`Actions`]. It sees neither
@@ -28,6 +28,7 @@ mod quarantine;
 mod quota;
 mod record;
 mod reports;
+mod results;
 mod switches;
 mod timers;
 mod upgrade;
@@ -41,6 +42,7 @@ pub(crate) use self::own_copy::OwnCopy;
 pub use self::own_copy::{Findings, OwnFiles, Raised, Trial, Versions};
 pub use self::reports::Majority;
 pub(crate) use self::reports::{Reports, Said};
+pub(crate) use self::results::{Checks, Difference, Unmarked, mark};
 pub use self::switches::{Standing, Wish};
 pub(crate) use self::upgrade::standing;
 pub(crate) use self::view::View;
@@ -54,6 +56,7 @@ pub(crate) struct Controllers {
     pub(crate) health: health::Health,
     pub(crate) level: level::Levels,
     pub(crate) divergence: divergence::Divergence,
+    pub(crate) results: results::Results,
     pub(crate) timers: timers::Timers,
     pub(crate) quota: quota::Quota,
     pub(crate) proposer: Proposer,
@@ -75,6 +78,7 @@ impl Controllers {
             quarantine::run(view, &mut actions);
             self.divergence.run(view, &mut actions);
         }
+        self.results.run(view, &mut actions);
         self.quota.run(view);
         self.timers.run(view, &mut actions);
         timers::set_time_back(view, &mut actions);
@@ -84,7 +88,8 @@ impl Controllers {
     }
 
     /// The core has given this place to an entry that [`Self::run`] has returned.
-    pub(crate) fn note_written(&mut self, entry: OwnEntry, place: LogId) {
+    pub(crate) fn note_written(&mut self, entry: OwnEntry, place: LogId, now_ms: u64) {
+        self.results.note_written(&entry, now_ms);
         self.timers.note_written(&entry, place.index);
         self.proposer.note_written(entry, place);
     }

@@ -6,6 +6,7 @@ use protocol::machine::agenda::{self, Agenda};
 use protocol::machine::versions::{self, Offer, Version};
 use serde::{Deserialize, Serialize};
 
+use super::results::Checks;
 use crate::consensus::Index;
 use crate::session::Sessions;
 
@@ -46,7 +47,10 @@ pub(crate) struct OwnCopy<'a> {
     /// Whether a discarded state does not come back: it is durable, or the snapshot is wrong, too.
     pub(crate) is_beyond_repair: bool,
 
+    pub(crate) checks: Checks<'a>,
     pub(crate) findings: Findings,
+    /// Whether a comparison holds up the commands for long.
+    pub(crate) is_comparison_costly: bool,
     /// The newest comparison in the log.
     pub(crate) compared: Index,
     /// Why that has given no checksum.

@@ -8,6 +8,7 @@ use std::mem::discriminant;
 use super::actions::OwnEntry;
 use super::own_copy::Raised;
 use super::view::View;
+use crate::command::Tagged;
 use crate::consensus::LogId;
 
 #[derive(Debug, Default)]
@@ -23,8 +24,13 @@ impl Proposer {
         let (seen, term) = (view.sessions.last_index(), view.term_seen());
         self.open.retain(|(_, place)| place.index > seen && term == Some(place.term));
         for entry in std::mem::take(wanted) {
-            // A node that stops only ends what clients wait for.
-            let ends_work = matches!(entry, OwnEntry::Quarantine(_) | OwnEntry::Outcome(..));
+            // A node that stops only ends what clients wait for, and marks what they were told.
+            let ends_work = matches!(
+                entry,
+                OwnEntry::Quarantine(_)
+                    | OwnEntry::Outcome(..)
+                    | OwnEntry::Tagged(Tagged::Results(_))
+            );
             let mut earlier = self.open.iter().map(|(open, _)| open).chain(&*wanted);
             // The clock follows the log itself, and does not wait for the state machine.
             let is_time = matches!(entry, OwnEntry::SetTime { .. });

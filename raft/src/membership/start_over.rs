@@ -20,6 +20,8 @@ const MARK: &str = "start-over";
 const STARTED_OVER: &str = "started-over";
 /// In `raft`, once the copy of the node differs from the majority. Contains a sentence about it.
 const DIFFERS: &str = "differs";
+/// In `raft`, while the state has results that are wrong, or may be. Empty if it has none.
+const DOUBT: &str = "doubt";
 const OUTDATED: &str = "outdated";
 /// `raft` is the last: it contains the mark, so an interrupted move is continued.
 const PARTS: [&str; 3] = ["machine", "member", "raft"];
@@ -41,6 +43,21 @@ pub(crate) struct Differences {
 /// Records that the copy of a node differs, so that it is not used after a restart.
 pub(crate) fn note_difference(node: &Node, text: &str) -> Result<(), IdentityError> {
     node.data_dir().replace_file(DIFFERS, text.as_bytes())
+}
+
+/// Records whether the state machine may go on from its present state after a restart of `raft`.
+pub(crate) fn note_doubt(node: &Node, is_doubtful: bool) -> Result<(), IdentityError> {
+    let text = if is_doubtful {
+        "the results of the state machine differ, or are unchecked\n"
+    } else {
+        ""
+    };
+    node.data_dir().replace_file(DOUBT, text.as_bytes())
+}
+
+/// Reads what [`note_doubt`] has written.
+pub(crate) fn is_doubted(directory: &Path) -> bool {
+    fs::metadata(directory.join("raft").join(DOUBT)).is_ok_and(|file| file.len() > 0)
 }
 
 /// Reads what [`note_difference`] has written.

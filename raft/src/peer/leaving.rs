@@ -88,6 +88,11 @@ impl Leaving {
         HeldEffects { _are_finished: finished }
     }
 
+    /// The queue of the first stage for [`ExtraEvent`]s.
+    pub(crate) fn orders(&self) -> Option<&mpsc::Sender<ExtraEvent>> {
+        self.orders.as_ref()
+    }
+
     /// Sends [`ExtraEvent::Remove`]. `None` if this node is stopping.
     pub(crate) async fn remove(
         &self,

@@ -18,6 +18,7 @@ mod snapshots;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::BytesMut;
+use protocol::client::operator::Plea;
 use protocol::client::{QueryError, SubmitError};
 use protocol::compat::Capabilities;
 use tokio::sync::oneshot;
@@ -89,6 +90,10 @@ pub struct DigestEntries {
     autopilot: Autopilot,
     transfers: Transfers,
     handover: Handover,
+    /// For the leader, until the task takes it.
+    plea: Option<(NodeId, Plea)>,
+    /// The peers that get the newest snapshot at the next tick, because their copy differs.
+    repairs: BTreeSet<NodeId>,
 }
 
 impl DigestEntries {
@@ -127,6 +132,8 @@ impl DigestEntries {
             autopilot,
             transfers: Transfers::default(),
             handover: Handover::default(),
+            plea: None,
+            repairs: BTreeSet::new(),
         };
         stage.clock.follow_log(None, tail);
         stage
@@ -175,8 +182,9 @@ impl DigestEntries {
             self.run_controllers(is_housekeeping, &mut actions);
         }
         self.commits.time_ms = self.clock.next_stamp_ms();
+        self.continue_transfer(&mut actions);
         if !self.transfers.is_empty() {
-            let status = self.raft().status();
+            let status = self.status_with_transfer();
             self.transfers.settle(&status, self.now);
         }
         if self.handover.is_draining && self.is_needed() {
@@ -200,13 +208,13 @@ impl DigestEntries {
         !self.is_needed() && self.now >= self.handover.drained_from
     }
 
-    /// Whether callers wait here, or this node leads although another node could lead.
+    /// Whether callers wait here, or this node leads and has results to mark, or a successor.
     fn is_needed(&self) -> bool {
         let waiting = self.commands_waiting.outstanding() + self.commits.reads.waiting();
         let status = self.raft().status();
         let leads = status.role == RoleName::Leader;
         let successor = || self.autopilot.successor(&status, &BTreeSet::new(), None);
-        waiting > 0 || (leads && successor().is_some())
+        waiting > 0 || leads && (self.commits.has_results_to_mark() || successor().is_some())
     }
 
     /// Refuses the requests that are in the queue when this stage has stopped.
@@ -321,7 +329,8 @@ impl DigestEntries {
             EntriesEvent::Drain => self.drain(actions),
             EntriesEvent::Status(reply) => drop(reply.send(self.raft().status())),
             EntriesEvent::TransferLeadership { target, timeout_ticks, reply } => {
-                let start = leadership::transfer(&self.raft().status(), &self.autopilot, target);
+                let start =
+                    leadership::transfer(&self.status_with_transfer(), &self.autopilot, target);
                 self.begin_transfer(start, timeout_ticks, reply, actions);
             }
             EntriesEvent::Campaign { timeout_ticks, reply } => {
@@ -383,6 +392,9 @@ impl DigestEntries {
         let waiting = Waiting { reply, expires, ticket, command_id, checksum: checksum(&body) };
         if self.handover.is_draining || self.is_refused() {
             return waiting.answer(Err(StageError::NotLeader { leader: self.other_leader() }));
+        }
+        if self.handover.next.is_some() {
+            return waiting.answer(Err(StageError::NotReady));
         }
         if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS {
             return waiting.answer(Err(SubmitError::Busy.into()));

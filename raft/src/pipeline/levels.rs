@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn node_stops_at_a_tagged_entry_only_if_it_does_not_know_the_name() {
-        let known = r#"{"example":{"number":7}}"#;
+        let known = r#"{"void":{}}"#;
         for (kind, body, is_read) in
             [(12, known, true), (12, r#"{"other":{}}"#, false), (12, "", false), (13, known, false)]
         {

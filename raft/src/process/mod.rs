@@ -17,6 +17,7 @@ mod own_files;
 mod quota;
 mod replay;
 mod report;
+mod results;
 mod start;
 mod stored;
 pub mod tasks;

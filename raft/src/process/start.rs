@@ -17,7 +17,7 @@ use super::own_files::OwnFiles;
 use super::replay::Replay;
 use super::{
     RunError, RunMode, Spawner, StorageOptions, Stored, Tasks, alarms, bootstrap, level_hold, load,
-    quota, wait_for_stop,
+    quota, results, wait_for_stop,
 };
 use crate::api::connection_limits::ConnectionLimits;
 use crate::api::server::{self, ClientServer, MAX_SESSION_OPENINGS, Shared};
@@ -195,7 +195,10 @@ impl Opened {
         let empty = restored.last.index == Index(0);
         let log_time_ms = session_table.as_ref().map_or(0, SessionTable::time_ms);
         let (remembered, to_store) = watch::channel(self.remembered);
+        let is_doubted = start_over::is_doubted(&config.data_dir);
+        metrics.results.send_modify(|news| news.is_doubtful = is_doubted);
         let second_stage = DigestCommits::new(first, session_table)
+            .with_doubt(is_doubted)
             .with_loading(self.jump.is_some())
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick))
             .with_compare_interval(config.compare_interval.map(|time| in_ticks(time, config.tick)));
@@ -205,7 +208,8 @@ impl Opened {
             .with_memory(Starts::new(remembered), start_over::differences(&config.data_dir))
             .with_ports(in_ms(config.request_timeout), etcd_url(&config, listeners.ports))
             .after_time(log_time_ms);
-        let (extra_events, extras) = Extras::new(known_machine.clone());
+        let (pleas, pleas_queue) = mpsc::channel(1);
+        let (extra_events, extras) = Extras::new(known_machine.clone(), pleas);
         let leaving = Arc::new(Leaving::new(extra_events));
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let (mut tasks, real_status) = (Spawner::default(), commits_status.clone());
@@ -331,6 +335,9 @@ impl Opened {
         tasks.spawn(alarms::run(observer(), failed.clone()));
         tasks.spawn(alarms::ask_for_other_cluster(config.clone(), observer(), failed.clone()));
         tasks.spawn(observer().count_keys());
+        tasks.spawn(results::carry_pleas(shared.clone(), pleas_queue));
+        tasks.spawn(results::follow_news(shared.clone(), is_doubted));
+        tasks.spawn(results::save_after_voids(shared.clone()));
         tasks.spawn(quota::watch(shared.clone(), config.min_free_bytes));
         let mut limits = ConnectionLimits::make();
         if let Some(listener) = listeners.etcd {

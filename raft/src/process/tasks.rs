@@ -6,6 +6,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use protocol::client::decisions::What;
+use protocol::client::operator::Plea;
+use protocol::compat::Capabilities;
 use protocol::wall_clock_ms;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{spawn_blocking, yield_now};
@@ -66,16 +68,27 @@ pub struct PipelineTask {
     pub metrics: Arc<Metrics>,
 }
 
-/// Where the task finds [`ExtraEvent`]s, once a tick.
+/// Where the task finds [`ExtraEvent`]s, and leaves pleas.
 pub(super) struct Extras {
     queue: mpsc::Receiver<ExtraEvent>,
     machine: watch::Receiver<KnownMachine>,
+    pleas: mpsc::Sender<(NodeId, Plea)>,
 }
 
 impl Extras {
-    pub(super) fn new(machine: watch::Receiver<KnownMachine>) -> (mpsc::Sender<ExtraEvent>, Self) {
+    pub(super) fn new(
+        machine: watch::Receiver<KnownMachine>,
+        pleas: mpsc::Sender<(NodeId, Plea)>,
+    ) -> (mpsc::Sender<ExtraEvent>, Self) {
         let (sender, queue) = mpsc::channel(QUEUE_EXTRA_EVENTS);
-        (sender, Self { queue, machine })
+        (sender, Self { queue, machine, pleas })
+    }
+
+    /// The link describes a state machine before it tells that one is attached.
+    fn description(&mut self) -> Option<ExtraEvent> {
+        self.machine.has_changed().ok().filter(|has_changed| *has_changed)?;
+        let known = self.machine.borrow_and_update();
+        Some(ExtraEvent::Machine(Arc::clone(&known.surroundings), known.is_durable))
     }
 
     fn take(&mut self, leads: bool) -> impl Iterator<Item = ExtraEvent> {
@@ -89,7 +102,7 @@ impl Extras {
 impl PipelineTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
     pub async fn run(self, stop: watch::Receiver<bool>) {
-        let (_, none) = Extras::new(watch::Sender::default().subscribe());
+        let (_, none) = Extras::new(watch::Sender::default().subscribe(), mpsc::channel(1).0);
         self.run_with(none, stop).await;
     }
 
@@ -123,6 +136,7 @@ impl PipelineTask {
                     events.push(EntriesEvent::Tick);
                     let leads = self.stage.raft().role() == RoleName::Leader;
                     extras.take(leads).for_each(|event| self.stage.handle_extra(event));
+                    self.publish_results(&extras);
                     self.peers.close_removed();
                     self.announce_committed();
                 }
@@ -141,6 +155,7 @@ impl PipelineTask {
 
             let waiting = std::iter::from_fn(|| self.commits.try_recv().ok());
             commits_events.extend(waiting.take(BATCH_EVENTS));
+            extras.description().into_iter().for_each(|event| self.stage.handle_extra(event));
             let actions = self.stage.digest_commits_in_bulk(&mut commits_events);
             reporter.report(&actions.events, &actions.send);
             if let Some(state) = actions.machine {
@@ -232,6 +247,17 @@ impl PipelineTask {
             self.log.fetch(token(purpose), range.from, range.to, max_bytes);
         }
         self.metrics.snapshots_installed.inc_by(actions.installed);
+    }
+
+    fn publish_results(&mut self, extras: &Extras) {
+        // The key-value store has no checks, and they would cost it a view of the cluster.
+        if !Capabilities::of_type(&self.status.borrow().cluster_machine).has_user_code() {
+            return;
+        }
+        let news = self.stage.result_news();
+        self.metrics.results.send_if_modified(|known| std::mem::replace(known, news) != *known);
+        // While the last plea is on its way, its repetition is dropped.
+        _ = self.stage.take_plea().map(|plea| extras.pleas.try_send(plea));
     }
 
     /// Passes on the calls and the status of the second stage.

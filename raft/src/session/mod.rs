@@ -19,6 +19,7 @@
 //!
 //! Snapshots contain the table as a [`SessionTable`].
 
+mod proofs;
 mod results;
 mod switches;
 mod table;
@@ -36,12 +37,13 @@ use protocol::level::Level;
 use protocol::machine::versions::Version;
 use ring::digest;
 
+pub(crate) use self::proofs::Proofs;
 pub(crate) use self::switches::{Switch, Switches};
 pub use self::table::{SessionTable, SessionTableError, SessionTableHeader};
 
 use self::results::ResultSizes;
 use self::window::{Applied, EvictionOrder, HAD_COMMANDS, Session};
-use crate::command::{Command, Kind};
+use crate::command::{Command, Kind, MARKS_LEVEL, Tagged};
 use crate::consensus::Index;
 
 /// Maximum number of sessions. At this number, a new session evicts another one.
@@ -204,6 +206,22 @@ impl Sessions {
         &self.table.switches
     }
 
+    pub(crate) fn proofs(&self) -> &Proofs {
+        &self.table.proofs
+    }
+
+    /// Processes a committed entry that names itself. Call it once for each, in log order.
+    pub(crate) fn fold_tagged(&mut self, index: Index, entry: &Tagged) {
+        self.table.proofs.fold(index, entry);
+    }
+
+    /// The entry `at` lets a program compute the results from entry `from` on again.
+    fn void_marks(&mut self, from: Index, at: Index) {
+        if self.level() >= MARKS_LEVEL && Capabilities::of_type(self.machine()).has_user_code() {
+            self.table.proofs.void(from, at);
+        }
+    }
+
     /// Whether the cluster must perform no effects.
     pub fn holds_effects(&self) -> bool {
         self.table.holds_effects
@@ -229,6 +247,7 @@ impl Sessions {
         self.table.skipped = self.table.skipped.split_off(&base.next());
         self.table.skips_known_after = self.table.skips_known_after.max(base);
         self.table.switches.compacted(base);
+        self.table.proofs.compacted(base);
     }
 
     /// Records that the table contains the committed entry `index`. An entry without a command has
@@ -280,6 +299,9 @@ impl Sessions {
             Kind::Switch => {
                 let (version, from) = command.switch();
                 let from = from.filter(|from| *from <= index).unwrap_or(index.next());
+                if from <= index && self.table.switches.newest().is_some() {
+                    self.void_marks(from, index);
+                }
                 self.table.switches.add(Switch { from, version });
                 Verdict::Switched
             }
@@ -341,6 +363,7 @@ impl Sessions {
         }
         if !self.skips(entry) {
             self.replace_result(entry, &quarantined_outcome(entry));
+            self.void_marks(entry, index);
         }
         Verdict::Quarantined(entry)
     }
@@ -350,6 +373,20 @@ impl Sessions {
         if let Some(command_id) = self.command_id_at(index) {
             self.keep_result(command_id, index, outcome);
         }
+    }
+
+    /// Drops the kept results from this entry on, because they may be wrong.
+    pub(crate) fn forget_results_from(&mut self, entry: Index) {
+        let is_wrong = |index| index >= entry && !self.skips(index);
+        let wrong = self.table.results().filter(|(_, index, _)| is_wrong(*index));
+        for command_id in wrong.map(|(command_id, ..)| command_id).collect::<Vec<_>>() {
+            self.forget_result(command_id);
+        }
+    }
+
+    /// Keeps the results of another node's table.
+    pub(crate) fn adopt_results(&mut self, other: &SessionTable) {
+        other.results().for_each(|(command_id, index, it)| self.keep_result(command_id, index, it));
     }
 
     /// Finds the unacknowledged command at `index`. This is slow, but rarely needed.

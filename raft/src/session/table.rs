@@ -2,7 +2,7 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 2 | version: 6 while effects are held, else 5 with versions of a program, else 3 at level 0, else 4 |
+//! | 0 | 2 | version: 7 with proofs, else 6 while effects are held, else 5 with versions of a program, else 3 at level 0, else 4 |
 //! | 2 | 8 | last entry in the table |
 //! | 10 | 8 | log time, milliseconds since 1970 |
 //! | 18 | 4 | number of sessions |
@@ -16,6 +16,9 @@
 //! | … | … | this type |
 //! | … | 4 | number of versions of the program; from version 5 on |
 //! | … | 16 each | the first entry of a version, ascending, and its checksum |
+//! | … | 1 | whether effects are held; from version 7 on |
+//! | … | 4 | length of the [proofs](super::proofs); from version 7 on |
+//! | … | … | the proofs, as JSON |
 //!
 //! A session:
 //!
@@ -47,16 +50,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
-use protocol::client::{Outcome, SESSION_WINDOW};
+use protocol::client::{CommandId, Outcome, SESSION_WINDOW};
 use protocol::level::Level;
 use protocol::machine::versions::Version;
 
+use super::proofs::Proofs;
 use super::switches::{Switch, Switches};
 use super::window::{Applied, Session};
 use super::{MAX_REMEMBERED_COMMANDS, MAX_SESSIONS, MAX_TTL_MS};
 use crate::consensus::{Index, SnapshotMeta};
 
-const VERSION: u16 = 6;
+const VERSION: u16 = 7;
+const WITHOUT_PROOFS: u16 = 6;
 const WITHOUT_HOLD: u16 = 5;
 const WITHOUT_SWITCHES: u16 = 4;
 const WITHOUT_LEVEL: u16 = 3;
@@ -86,6 +91,7 @@ pub struct SessionTable {
     pub(super) switches: Switches,
     /// From `--load` until an operator resumes the effects.
     pub(super) holds_effects: bool,
+    pub(super) proofs: Proofs,
 }
 
 /// Summary of a session table, from its first bytes.
@@ -152,6 +158,16 @@ impl SessionTable {
         self.switches.version_at(index)
     }
 
+    /// Returns the kept results, each with its command and entry.
+    pub(super) fn results(&self) -> impl Iterator<Item = (CommandId, Index, &Outcome)> {
+        self.open.iter().flat_map(|(session, open)| {
+            open.applied.iter().filter_map(|(sequence, it)| {
+                let command_id = CommandId { session: *session, sequence: *sequence };
+                Some((command_id, it.index, it.result.as_ref()?))
+            })
+        })
+    }
+
     /// Returns a table up to this entry. Only log time, level and state machine stay.
     pub(crate) fn without_sessions(self, last_index: Index) -> Self {
         let Self { time_ms, machine, raises, .. } = self.up_to(last_index);
@@ -198,8 +214,9 @@ impl SessionTable {
         let mut buffer = Vec::new();
         // The level decides, not this program: every member must be able to install the snapshot.
         let version = match (self.level(), self.switches.newest()) {
+            _ if self.proofs != Proofs::default() => VERSION,
             // A loaded cluster begins with this node alone.
-            _ if self.holds_effects => VERSION,
+            _ if self.holds_effects => WITHOUT_PROOFS,
             (0, None) => WITHOUT_LEVEL,
             (_, None) => WITHOUT_SWITCHES,
             (_, Some(_)) => WITHOUT_HOLD,
@@ -226,6 +243,13 @@ impl SessionTable {
                 buffer.put_u64_le(from.0);
                 buffer.put_u64_le(version.0);
             }
+        }
+        if version > WITHOUT_PROOFS {
+            let proofs =
+                serde_json::to_vec(&self.proofs).expect("strings and numbers can be encoded");
+            buffer.put_u8(self.holds_effects.into());
+            put_count(&mut buffer, proofs.len());
+            buffer.put_slice(&proofs);
         }
         buffer
     }
@@ -265,7 +289,7 @@ impl SessionTable {
             return Err(SessionTableError::UnknownVersion { version });
         }
         let (last_index, time_ms) = (Index(reader.u64()?), reader.u64()?);
-        let holds_effects = version > WITHOUT_HOLD;
+        let holds_effects = version == WITHOUT_PROOFS;
         let table = Self { last_index, time_ms, holds_effects, ..Self::default() };
         let (users, places) = (BTreeSet::new(), BTreeSet::new());
         Decoder { table, reader, version, users, places }.finish()
@@ -387,6 +411,9 @@ impl Decoder<'_> {
         if self.version > WITHOUT_SWITCHES {
             self.read_switches()?;
         }
+        if self.version > WITHOUT_PROOFS {
+            self.read_proofs()?;
+        }
         let at_end = self.reader.offset == self.reader.bytes.len();
         self.reader.require(at_end, "there is data after the end")?;
         Ok(self.table)
@@ -410,8 +437,18 @@ impl Decoder<'_> {
             self.reader.require(fits, "versions of the program out of order")?;
             self.table.switches.add(Switch { from, version });
         }
-        let has_reason = self.table.switches.newest().is_some() || self.table.holds_effects;
+        let has_reason = self.table.switches.newest().is_some() || self.version > WITHOUT_HOLD;
         self.reader.require(has_reason, "no version of the program")
+    }
+
+    fn read_proofs(&mut self) -> Result<(), SessionTableError> {
+        let (holds_effects, length) = (self.reader.u8()?, self.reader.count()?);
+        self.reader.require(holds_effects <= 1, "neither held nor free")?;
+        let proofs = serde_json::from_slice(self.reader.take(length)?).ok();
+        let proofs = proofs.filter(|proofs| *proofs != Proofs::default());
+        self.table.proofs = proofs.ok_or(self.reader.malformed("not the proofs"))?;
+        self.table.holds_effects = holds_effects == 1;
+        Ok(())
     }
 
     fn read_session(&mut self) -> Result<(), SessionTableError> {

@@ -162,6 +162,10 @@ pub(crate) fn run(nodes: &mut [Node<impl Machine>], ticks: usize) {
     let count = nodes.len();
     for from in (0..count).cycle().take(ticks * count) {
         let sent = nodes[from].tick();
+        if let Some((NodeId(leader), plea)) = nodes[from].stage.take_plea() {
+            let leader = &mut nodes[usize::try_from(leader).unwrap() - 1];
+            leader.stage.handle_extra(ExtraEvent::Plea(NodeId(from as u64 + 1), plea));
+        }
         for to in (0..count).filter(|to| *to != from) {
             let peer = NodeId(to as u64 + 1);
             let greeted = nodes[from].ask(|reply| EntriesEvent::Greet { peer, heard: None, reply });

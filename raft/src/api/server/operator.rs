@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use protocol::client::operation::{Operation, OperationOutcome};
-use protocol::client::operator::{Described, OperatorService, Request};
+use protocol::client::operator::{Described, OperatorService, Plea, Request};
 use protocol::compat::Worded;
 use protocol::machine::agenda::Event;
 use protocol::token::Role;
@@ -15,6 +15,9 @@ use super::client_service::{ClientServer, answer_deadline};
 use super::error::CallError;
 use crate::command::{Command, Kind, Tagged};
 use crate::consensus::{Entry, Membership, NodeId, Payload};
+use crate::pipeline::ask;
+use crate::pipeline::digest_commits::CommitsStatus;
+use crate::pipeline::digest_entries::ExtraEvent;
 
 const UNKNOWN: &str = "the node has an older release, which does not know this call. Upgrade it";
 
@@ -46,8 +49,32 @@ impl ClientServer {
             }
             Request::ForgetBackups { schedule } => json!(self.forget_backups(&schedule).await?),
             Request::StaleSnapshot => json!(self.stale_snapshot(due).await?),
+            Request::Plea { node, plea } => json!(self.hear_plea(due, NodeId(node), plea).await?),
+            Request::Recompute => {
+                let orders = self.shared.leaving.orders().ok_or(CallError::Stopping)?;
+                let waited = ask(orders, ExtraEvent::Recompute).await.ok_or(CallError::Stopping)?;
+                if waited {
+                    tracing::warn!(client = %self.client, "an operator accepts the results of the replay");
+                }
+                json!(waited)
+            }
             _ => return Err(CallError::Refused(UNKNOWN.to_owned())),
         })
+    }
+
+    async fn hear_plea(&self, due: Instant, node: NodeId, plea: Plea) -> Result<(), CallError> {
+        let newest = self.shared.receiver.local_snapshots().store().newest();
+        if let Plea::Snapshot { from } = plea
+            && newest.is_none_or(|newest| newest.meta.last.index.0 < from)
+        {
+            let is_ready = |now: &CommitsStatus| now.is_attached() && now.applied.0 >= from;
+            if !is_ready(&self.shared.commits.borrow()) {
+                return Ok(());
+            }
+            self.snapshot_now(due).await?;
+        }
+        let orders = self.shared.leaving.orders().ok_or(CallError::Stopping)?;
+        orders.send(ExtraEvent::Plea(node, plea)).await.map_err(|_closed| CallError::Stopping)
     }
 
     async fn describe(&self, due: Instant, from: u64) -> Result<Described, CallError> {

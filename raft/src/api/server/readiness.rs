@@ -104,6 +104,7 @@ impl ClientServer {
         let Verdicts { rebuilt, split, .. } = &condition.copies;
         warnings.extend([split, rebuilt, &condition.skipped].into_iter().flatten().cloned());
         warnings.extend(condition.effects.iter().flat_map(|effects| effects.warnings.clone()));
+        warnings.extend(metrics.results.borrow().warning.clone());
         let snapshot = metrics.snapshot_failure.borrow().clone();
         warnings.extend(snapshot.map(|reason| format!("the last snapshot failed: {reason}")));
         if let seconds @ SLOW_SNAPSHOT_S.. = metrics.snapshot_running_s.load(Ordering::Relaxed) {

@@ -34,7 +34,10 @@ pub(super) enum Machine {
         applied: LogId,
     },
     /// Loads a snapshot.
-    Restoring,
+    Restoring {
+        /// In ticks.
+        since: u64,
+    },
     /// Gets entries in order.
     Attached,
     /// Behind a new snapshot, or an entry was quarantined. After the batches in flight, the first
@@ -59,6 +62,7 @@ impl DigestCommits {
         self.machine = Machine::Attached;
         self.reason = Arc::from(ATTACHED);
         self.maybe_applied.clear();
+        self.results.begin(applied.index);
         self.discarded_at = None;
         self.switching.has_withheld = false;
         self.batches.begin(applied.index, Pace::new(self.can, self.health.timeout_ticks()));
@@ -71,7 +75,7 @@ impl DigestCommits {
 
     /// Makes the state machine load a snapshot, which has entries that it lacks.
     pub fn restore(&mut self, snapshot: SnapshotMeta) {
-        self.machine = Machine::Restoring;
+        self.machine = Machine::Restoring { since: self.now };
         self.reason = Arc::from(format!("restoring the snapshot at index {}", snapshot.last.index));
         self.call(MachineTask::Restore(snapshot));
     }

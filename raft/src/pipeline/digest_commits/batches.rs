@@ -24,6 +24,7 @@ pub(super) struct Sent {
     pub(super) id: LogId,
     /// Where to keep its result; `None` for an entry without a session.
     pub(super) command_id: Option<CommandId>,
+    pub(super) is_command: bool,
     /// See [`Prepared::refusal`].
     pub(super) refusal: Option<String>,
 }
@@ -117,7 +118,8 @@ impl Batches {
             }
             blob.push(&EntryHeader { session, ..entry.header }, &entry.command);
             let command_id = CommandId::new(entry.header.session, entry.header.sequence);
-            batch.push(Sent { id: entry.id, command_id, refusal: entry.refusal });
+            let is_command = entry.header.kind == EntryKind::Command;
+            batch.push(Sent { id: entry.id, command_id, is_command, refusal: entry.refusal });
             if stop == Some(entry.id.index) || held == Some(entry.id.index.next()) {
                 break;
             }

@@ -1,9 +1,10 @@
 //! The request for the session table of a new snapshot. It waits while the state machine is ahead
-//! of the session table, as after a restart.
+//! of the session table, as after a restart, and until the results are [checked](super::results). A
+//! request for a state that must not be kept is dropped.
 
+use super::DigestCommits;
 use super::events::{Capture, CaptureRefused};
 use crate::consensus::Index;
-use crate::session::Sessions;
 
 /// Timeout of a request, in ticks.
 const TIMEOUT_TICKS: u64 = 3_000;
@@ -22,18 +23,35 @@ impl Captures {
         }
     }
 
-    /// Answers the request if the session table and its results are new enough.
-    pub(super) fn answer_if_ready(&mut self, sessions: &Sessions, results_up_to: Index) {
-        let up_to = sessions.last_index().min(results_up_to);
-        if let Some((capture, _)) = self.waiting.take_if(|(capture, _)| capture.at_least <= up_to) {
-            drop(capture.reply.send(Ok(sessions.session_table())));
-        }
+    pub(super) fn is_waiting(&self) -> bool {
+        self.waiting.is_some()
     }
 
     pub(super) fn expire(&mut self, now: u64, last_index: Index) {
-        if let Some((capture, _)) = self.waiting.take_if(|(_, expires)| *expires <= now) {
+        if let Some((capture, _)) = self.waiting.take_if(|(_, expires)| *expires <= now)
+            && capture.at_least > last_index
+        {
             let late = CaptureRefused::Late { last_index, at_least: capture.at_least };
             drop(capture.reply.send(Err(late)));
+        }
+    }
+}
+
+impl DigestCommits {
+    /// Answers the request if the session table is new enough, and the results are there and checked.
+    pub(super) fn answer_capture(&mut self) {
+        let Some((Capture { at_least, .. }, _)) = self.captures.waiting else { return };
+        // Without an attached state machine, no more results are expected.
+        let has_results = at_least <= self.applied.index
+            || !self.is_attached() && self.batches.nothing_in_flight();
+        if self.has_wrong_results() {
+            self.captures.waiting = None;
+        } else if at_least <= self.sessions.last_index()
+            && has_results
+            && self.is_checked_up_to(at_least)
+            && let Some((capture, _)) = self.captures.waiting.take()
+        {
+            drop(capture.reply.send(Ok(self.sessions.session_table())));
         }
     }
 }

@@ -13,6 +13,11 @@ use crate::consensus::Index;
 const KEPT_CHECKSUMS: usize = 4;
 /// The pause between two comparisons is at least this many times as long as the last one took.
 const PAUSE_FACTOR: u64 = 10;
+/// A comparison or a restore is slow from this many ticks on: 1 s by default.
+const SLOW_TICKS: u64 = 100;
+/// Slow comparisons in a row may hold up the commands for this long. Then they end, until one that an
+/// operator has asked for is quick. A single one may only have met a busy machine.
+const SLOW_BUDGET_TICKS: u64 = 3 * SLOW_TICKS;
 /// The pause doubles with each attempt that gives no checksum, at most this often.
 const MAX_DOUBLINGS: u32 = 5;
 
@@ -29,6 +34,8 @@ pub(in crate::pipeline) struct Checksums {
     /// When the state machine was asked, until it answers.
     asked_at: Option<u64>,
     took: u64,
+    /// How long the last slow comparisons in a row have taken.
+    slow: u64,
     failures: u32,
     /// Whether the program has run since the newest comparison. Even a query may change its state.
     pub(super) is_touched: bool,
@@ -48,13 +55,30 @@ impl Checksums {
     }
 
     pub(super) fn note_switch(&mut self) {
-        self.is_urgent |= self.interval.is_some();
+        self.is_urgent |= self.interval.is_some() && !self.is_costly();
         self.failures = 0;
+    }
+
+    /// A state that is slow to load is slow to compare.
+    pub(super) fn note_restore(&mut self, took: u64) {
+        if took >= SLOW_TICKS {
+            self.slow = SLOW_BUDGET_TICKS;
+        }
+    }
+
+    /// Whether the copies are compared only when an operator asks.
+    pub(super) fn is_costly(&self) -> bool {
+        self.slow >= SLOW_BUDGET_TICKS
     }
 
     pub(super) fn answered(&mut self, index: Index, checksum: Worded<u64>, now: u64) {
         let Some(asked_at) = self.asked_at.take() else { return };
         self.took = now - asked_at;
+        if self.took >= SLOW_TICKS {
+            self.slow += self.took;
+        } else if checksum.is_ok() {
+            self.slow = 0;
+        }
         match checksum {
             Ok(checksum) => {
                 self.failures = 0;
@@ -81,7 +105,8 @@ impl Checksums {
     fn is_due(&self, now: u64) -> bool {
         let is_over = |interval: u64| now >= self.newest_at + (interval << self.failures);
         self.is_rested(now)
-            && (self.is_urgent || self.is_touched && self.interval.is_some_and(is_over))
+            && (self.is_urgent
+                || self.is_touched && !self.is_costly() && self.interval.is_some_and(is_over))
     }
 }
 
@@ -118,7 +143,7 @@ impl DigestCommits {
             seen: self.sessions.last_index(),
             is_due: may_have_one && self.checksums.is_due(self.now),
             is_busy: asked_at.is_some() || wanted.is_some_and(will_reach),
-            differs: self.checksums.difference.is_some(),
+            differs: self.checksums.difference.is_some() || self.has_wrong_results(),
             checksums: found.iter().copied().collect(),
         }
     }
@@ -142,5 +167,17 @@ mod tests {
         let pauses = [(); 6].map(|()| pause(checksums, 1, Err(String::new())).unwrap());
         assert_eq!(pauses, [200, 400, 800, 1600, 3200, 3200]);
         assert_eq!([1, 30].map(|took| pause(checksums, took, Ok(1))), [Some(100), Some(300)]);
+    }
+
+    #[test]
+    fn slow_comparisons_end_until_one_is_quick() {
+        let checksums = &mut Checksums { interval: Some(100), ..Checksums::default() };
+        let pauses = [150, 150, 1, 600].map(|took| pause(checksums, took, Ok(1)));
+        assert_eq!(pauses, [Some(1500), None, Some(100), None]);
+        let checksums =
+            &mut Checksums { interval: Some(100), is_touched: true, ..Checksums::default() };
+        checksums.note_restore(SLOW_TICKS);
+        checksums.note_switch();
+        assert!(!checksums.is_due(10_000));
     }
 }

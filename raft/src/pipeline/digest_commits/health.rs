@@ -72,6 +72,11 @@ impl Health {
         self.busy_until = 0;
     }
 
+    /// Records that the state machine must not be used, so that nobody waits for its timeout.
+    pub(super) fn stopped(&mut self, now: u64) {
+        (self.works_until, self.busy_until) = (self.works_until.min(Some(now)), 0);
+    }
+
     /// Records that the state machine has an unanswered query, and that its process answers pings.
     pub(super) fn is_busy(&mut self, now: u64) {
         if !self.is_broken() {

@@ -16,6 +16,8 @@ mod health;
 mod pace;
 mod quarantine;
 mod reads;
+mod repair;
+mod results;
 mod reviews;
 mod stall;
 mod switch;
@@ -47,13 +49,14 @@ use self::captures::Captures;
 use self::checksums::Checksums;
 use self::health::Health;
 use self::quarantine::Exception;
+use self::results::Results;
 use self::reviews::Reviews;
 use self::stall::Unanswered;
 use self::switch::Switching;
 use super::HOUSEKEEPING_TICKS;
 use super::levels::Levels;
 use super::pending::{NO_RESPONSE, Waiting};
-use crate::command::{Command, Kind};
+use crate::command::{Command, Kind, Tagged};
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload};
 use crate::control::OwnCopy;
 use crate::session::{SessionTable, Sessions};
@@ -89,6 +92,8 @@ pub struct DigestCommits {
     captures: Captures,
     /// A controller compares them with those of the peers.
     pub(super) checksums: Checksums,
+    /// A controller writes their marks, and asks for a repair.
+    pub(super) results: Results,
     /// A controller asks for them, and takes their reports.
     pub(super) reviews: Reviews,
     health: Health,
@@ -152,6 +157,7 @@ impl DigestCommits {
             reads: Reads::default(),
             captures: Captures::default(),
             checksums: Checksums::default(),
+            results: Results::default(),
             reviews: Reviews::default(),
             health: Health::new(MACHINE_TIMEOUT_TICKS),
             switching: Switching::default(),
@@ -212,9 +218,9 @@ impl DigestCommits {
     pub fn take(&mut self, entry: &Entry, waiting: Option<Waiting>) {
         let index = entry.id.index;
         self.next = index.next();
-        let command = match &entry.payload {
-            Payload::Command(payload) => Command::decode(payload),
-            Payload::Noop | Payload::Membership(_) => None,
+        let (command, tagged) = match &entry.payload {
+            Payload::Command(payload) => (Command::decode(payload), Tagged::decode(payload)),
+            Payload::Noop | Payload::Membership(_) => (None, None),
         };
         if !self.levels.admit(entry, command.as_ref()) {
             if let Some(waiting) = waiting {
@@ -224,12 +230,16 @@ impl DigestCommits {
             }
             return;
         }
+        if let Some(tagged) = tagged.as_ref().filter(|_| index > self.sessions.last_index()) {
+            self.sessions.fold_tagged(index, tagged);
+        }
         if index > self.sessions.last_index() || waiting.is_some() {
             let answer = self.fold(index, command.as_ref());
             if let Some(waiting) = waiting {
                 self.answer(index, waiting, answer);
             }
         }
+        self.take_marks(entry.id, tagged);
         if self.is_attached() && index > self.last_given() && self.is_before_switch(index) {
             let mut prepared = self.sessions.prepare(entry.id, command, self.can.has_agenda);
             if prepared.header.kind == EntryKind::Command
@@ -254,6 +264,7 @@ impl DigestCommits {
             }
             Some(it) if it.kind == Kind::Switch && self.sessions.switches().newest().is_some() => {
                 self.checksums.note_switch();
+                self.results.forget_from(it.switch().1.unwrap_or(index));
                 let corrected =
                     switch::corrected_entry(it).filter(|at| self.batches.has_taken(*at));
                 self.maybe_applied.extend(corrected.map(|entry| (entry, index)));
@@ -273,6 +284,8 @@ impl DigestCommits {
     /// has changed.
     pub fn flush(&mut self) -> Option<MachineState> {
         self.refuse_wrong_machine();
+        self.judge_results();
+        self.follow_difference();
         self.follow_switches();
         let held = self.held();
         while let Some((sent, entries)) =
@@ -283,7 +296,7 @@ impl DigestCommits {
         }
         self.note_unanswered();
         self.ask_ready_reads();
-        self.captures.answer_if_ready(&self.sessions, self.results_up_to());
+        self.answer_capture();
         self.update_health()
     }
 
@@ -353,6 +366,8 @@ impl DigestCommits {
             skipped: self.last_skipped(),
             is_beyond_repair: self.is_beyond_repair(),
             findings: self.findings(),
+            checks: self.checks(),
+            is_comparison_costly: self.checksums.is_costly(),
             compared: self.checksums.newest,
             no_checksum: self.checksums.problem.as_deref(),
             is_comparison_urgent: self.checksums.is_urgent,
@@ -384,7 +399,7 @@ impl DigestCommits {
     }
 
     pub(super) fn can_answer_reads(&self) -> bool {
-        self.is_attached() && !self.health.is_broken()
+        self.is_attached() && !self.health.is_broken() && self.may_show_state()
     }
 
     fn is_attached(&self) -> bool {
@@ -433,7 +448,9 @@ impl DigestCommits {
             MachineEvent::Reviewed(report) => self.reviews.answered(*report),
             MachineEvent::Restored { applied } => {
                 self.checksums.is_touched = true;
-                if matches!(self.machine, Machine::Restoring) {
+                if let Machine::Restoring { since } = self.machine {
+                    self.results.forget_state();
+                    self.checksums.note_restore(self.now - since);
                     self.machine = Machine::Attaching { applied };
                 }
             }
@@ -452,7 +469,9 @@ impl DigestCommits {
             CallerAnswer::Quarantined(_) => {
                 waiting.answer(Ok((index, Outcome::Done(Bytes::new()))));
             }
-            CallerAnswer::ResultOf(source) if source.first <= self.applied.index => {
+            CallerAnswer::ResultOf(source)
+                if source.first <= self.applied.index && !self.has_wrong_results() =>
+            {
                 waiting.answer(Ok((source.first, self.sessions.outcome_of(source))));
             }
             CallerAnswer::ResultOf(source) => self.callers.wait(index, waiting, source),
@@ -466,9 +485,14 @@ impl DigestCommits {
             let reason = format!("got {got} results for a batch of {expected} entries");
             return self.refuse(&reason);
         }
-        for (Sent { id, command_id, refusal }, result) in batch.into_iter().zip(results) {
+        for (Sent { id, command_id, is_command, refusal }, result) in batch.into_iter().zip(results)
+        {
             self.applied = id;
+            let is_usable = self.check_result(id, is_command.then_some(&result));
             self.highest_applied = self.highest_applied.max(id.index);
+            if !is_usable {
+                continue;
+            }
             let outcome =
                 refusal.map_or_else(|| outcome(result), |why| Outcome::Refused(why.into()));
             // A late result of a quarantined command does not count.
@@ -498,14 +522,11 @@ impl DigestCommits {
         {
             self.callers.give_up(&self.reason, true, |_| true);
             self.reads.refuse_all(&self.reason);
+        } else if self.is_stopped_for_long() {
+            self.callers.give_up(&self.reason, true, |_| true);
+            self.reads.refuse_all(&self.reason);
         }
         news
-    }
-
-    /// Results are known up to this entry. Without an attached state machine, no more results are
-    /// expected.
-    fn results_up_to(&self) -> Index {
-        if self.is_attached() { self.applied.index } else { Index(u64::MAX) }
     }
 
     fn no_result_reason(&self) -> Arc<str> {
@@ -521,6 +542,12 @@ impl DigestCommits {
     }
 
     fn ask_ready_reads(&mut self) {
+        if self.reads.waiting() == 0 {
+            return;
+        }
+        if self.is_attached() && !self.may_show_state() {
+            return self.other_leader.into_iter().for_each(|leader| self.reads.redirect(leader));
+        }
         let time_ms = self.can.has_agenda.then_some(self.time_ms);
         while self.is_attached()
             && let Some(task) =

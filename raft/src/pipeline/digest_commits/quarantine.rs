@@ -124,6 +124,7 @@ impl DigestCommits {
             None => quarantined_outcome(entry),
         };
         self.sessions.replace_result(entry, &outcome);
+        self.results.forget_from(entry);
         self.callers.quarantined(entry, &outcome);
         if self.is_stuck && self.poison == Some(entry) {
             self.detach(&skipped(entry, "the program ended"));

@@ -249,6 +249,12 @@ impl Reads {
         self.fail(Read::needs_machine, || StageError::NotLeader { leader: Some(leader) });
     }
 
+    /// Sends the callers whose query was not asked yet to the leader.
+    pub(super) fn redirect(&mut self, leader: NodeId) {
+        let is_queued = |read: &Read| read.needs_machine() && !read.is_suspect();
+        self.fail(is_queued, || StageError::NotLeader { leader: Some(leader) });
+    }
+
     /// Answers the callers whose timeout has passed. `reason` is about the state machine.
     pub(super) fn expire(&mut self, now: u64, reason: &str) {
         self.fail(

@@ -24,7 +24,7 @@ const PATIENCE: u64 = 10;
 #[derive(Debug, Default)]
 pub(super) struct Switching {
     /// Last entry of the newest snapshot.
-    saved: Index,
+    pub(super) saved: Index,
     /// Version of the connected state machine. `None` if its node keeps no versions.
     pub(super) running: Option<Version>,
     /// Whether the attached state machine has missed an entry after the next switch.

@@ -87,6 +87,9 @@ impl DigestEntries {
 
     fn run_second_stage(&mut self, events: &mut Vec<CommitsEvent>, takes: bool) -> EntriesActions {
         let applied_before = self.commits.applied();
+        let raft = core(self.raft.as_ref());
+        let leads_in = (raft.role() == RoleName::Leader).then(|| raft.hard_state().term);
+        self.commits.follow_core(leads_in, raft.last().index);
         self.commits.handle(events);
         if let Some(last) = self.raft().snapshot().map(|snapshot| snapshot.last.index) {
             self.commits.note_snapshot(last);
@@ -137,6 +140,7 @@ impl DigestEntries {
         }
         if self.commits.awaits_switch(applied.index, self.raft().last().index)
             || !self.commits.has_needed_version(applied.index)
+            || self.commits.awaits_repair(applied.index, core(self.raft.as_ref()).snapshot())
         {
             return;
         }

@@ -3,9 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use protocol::client::operator::Plea;
+
 use super::{DigestEntries, EntriesActions, ExtraEvent, core};
-use crate::consensus::{Input, Proposal, ProposalId, ReadId};
-use crate::control::{Actions, Controllers, OwnEntry, View};
+use crate::consensus::{
+    Envelope, Input, Message, NodeId, Proposal, ProposalId, ReadId, RoleName, Token,
+};
+use crate::control::{self, Actions, Controllers, OwnEntry, View};
+use crate::counters::ResultNews;
 use crate::membership::start_over::Differences;
 use crate::membership::starts::Starts;
 
@@ -40,12 +45,38 @@ impl DigestEntries {
                 self.commits.reviews.agenda = Some((index, agenda));
             }
             ExtraEvent::FinishEffects(caller) => self.controllers.timers.finish_effects(caller),
+            ExtraEvent::Machine(surroundings, is_durable) => {
+                self.commits.describe_machine(surroundings, is_durable);
+            }
+            ExtraEvent::Plea(node, plea) => {
+                let (controllers, view) = self.view();
+                if controllers.results.hear(&view, node, plea) {
+                    self.repairs.insert(node);
+                }
+            }
+            ExtraEvent::Recompute(reply) => {
+                let (controllers, view) = self.view();
+                _ = reply.send(controllers.results.recompute(&view));
+            }
             ExtraEvent::Remove { node, is_forced, reply } => {
                 let status = self.status_as_leader();
                 let answer = status.map(|it| self.autopilot.remove(node, is_forced, &it, self.now));
                 drop(reply.send(answer));
             }
         }
+    }
+
+    /// Removes the newest plea of this node, and returns it with the leader that must get it.
+    #[doc(hidden)]
+    pub fn take_plea(&mut self) -> Option<(NodeId, Plea)> {
+        self.plea.take()
+    }
+
+    /// Returns what the checks of results have found.
+    #[doc(hidden)]
+    pub fn result_news(&mut self) -> ResultNews {
+        let (controllers, view) = self.view();
+        controllers.results.news(&view)
     }
 
     pub(super) fn view(&mut self) -> (&mut Controllers, View<'_>) {
@@ -68,8 +99,16 @@ impl DigestEntries {
 
     pub(super) fn run_controllers(&mut self, is_housekeeping: bool, actions: &mut EntriesActions) {
         let (controllers, view) = self.view();
-        let Actions { propose, review, heartbeats, stop_copy, start_over } =
-            controllers.run(&view, is_housekeeping);
+        let Actions {
+            propose,
+            review,
+            heartbeats,
+            stop_copy,
+            start_over,
+            plea,
+            compare,
+            forget_odd,
+        } = controllers.run(&view, is_housekeeping);
         self.commits.reviews.report = None;
         if !propose.is_empty() {
             self.propose(propose, actions);
@@ -91,6 +130,36 @@ impl DigestEntries {
         if let Some(proof) = start_over {
             self.starts.refuse(proof);
         }
+        self.plea = plea.or(self.plea);
+        self.commits.checksums.is_urgent |= compare;
+        self.commits.results.odd.take_if(|_| forget_odd);
+        self.send_repairs(actions);
+    }
+
+    /// The core does not offer these snapshots, because the peers lack no entry.
+    fn send_repairs(&mut self, actions: &mut EntriesActions) {
+        let (peers, raft) = (std::mem::take(&mut self.repairs), self.raft());
+        let Some(snapshot) = raft.snapshot().filter(|_| raft.role() == RoleName::Leader) else {
+            return;
+        };
+        actions.send.extend(peers.into_iter().filter_map(|to| {
+            let (from, term, token) = (raft.leader()?, raft.hard_state().term, Token::default());
+            Some(Envelope {
+                from,
+                to,
+                term,
+                token,
+                body: Message::InstallSnapshot(snapshot.clone()),
+            })
+        }));
+    }
+
+    /// Writes the mark for all results so far, even if another one is not committed yet.
+    pub(super) fn mark_results(&mut self, actions: &mut EntriesActions) {
+        let view = self.view().1;
+        if let Some(mark) = control::mark(&view).filter(|_| !view.copy.checks.unmarked.is_empty()) {
+            self.propose(vec![mark], actions);
+        }
     }
 
     /// What the core refuses is still due at the next run.
@@ -104,7 +173,7 @@ impl DigestEntries {
         let output = self.step_core(Input::Propose(proposals.collect()));
         for (id, entry) in entries {
             if let Some((_, place)) = output.accepted.iter().find(|(accepted, _)| *accepted == id) {
-                self.controllers.note_written(entry, *place);
+                self.controllers.note_written(entry, *place, self.now * self.tick_ms);
             }
         }
         self.handle_output(output, actions);

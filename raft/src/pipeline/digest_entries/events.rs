@@ -5,8 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::client::effects::{EffectsAnswer, EffectsRequest};
 use protocol::client::health::Comparison;
+use protocol::client::operator::Plea;
 use protocol::compat::Worded;
 use protocol::machine::agenda::{Agenda, Position};
+use protocol::machine::surroundings::Surroundings;
 use tokio::sync::{oneshot, watch};
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
@@ -210,6 +212,12 @@ pub enum ExtraEvent {
     /// No effect starts while the receiver lives. It gets whether all that ran have their outcome in
     /// the log.
     FinishEffects(watch::Sender<bool>),
+    /// The surroundings of the state machine that attaches next, and whether its state is durable.
+    Machine(Arc<Surroundings>, bool),
+    /// This node asks the leader for help.
+    Plea(NodeId, Plea),
+    /// An operator accepts the results of a replay. Gets whether this node leads, and waits for that.
+    Recompute(Reply<bool>),
     /// Removes a node that does not answer. Repeat it until the node is out.
     #[non_exhaustive]
     Remove {

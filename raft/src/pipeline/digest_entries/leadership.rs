@@ -14,6 +14,9 @@ use crate::membership::autopilot::Autopilot;
 use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::pipeline::{Reply, StageError};
 
+/// A transfer waits this long for the results of the last commands.
+const RESULTS_TICKS: u64 = 20;
+
 /// An operator's election or transfer: the node that should lead, and the event for the core.
 pub(super) type TransferStart = Result<(NodeId, Input), StageError<OperationError>>;
 
@@ -22,6 +25,8 @@ pub(super) type TransferStart = Result<(NodeId, Input), StageError<OperationErro
 pub(super) struct Handover {
     /// Voters that were asked to take over, but did not.
     tried: BTreeSet<NodeId>,
+    /// The successor, while the last commands are answered, and the tick at which that wait ends.
+    pub(super) next: Option<(NodeId, u64)>,
     pub(super) is_draining: bool,
     /// Whether this node was asked to lead after it began to drain.
     was_asked: bool,
@@ -43,12 +48,14 @@ impl DigestEntries {
     /// Lets the autopilot propose the next configuration change. Before that, the leader transfers
     /// leadership if it leaves or stops, or if its state machine does not work.
     pub(super) fn run_autopilot(&mut self, actions: &mut EntriesActions) {
-        let status = self.raft().status();
+        let status = self.status_with_transfer();
         let target = self.autopilot.next_change(&status, self.now);
         let must_hand_over = self.handover.is_draining
             || self.autopilot.is_leaving(status.id)
             || self.commits.checksums.difference.is_some();
         let required = match status.machine {
+            // Only a node whose copy works is of any use.
+            _ if self.commits.has_wrong_results() && !must_hand_over => Some(Index(0)),
             MachineState::Broken { given } => Some(given).filter(|_| !must_hand_over),
             MachineState::Works | MachineState::Recovering => None,
         };
@@ -73,7 +80,7 @@ impl DigestEntries {
     /// Stops accepting requests, and transfers leadership.
     pub(super) fn drain(&mut self, actions: &mut EntriesActions) {
         self.handover.is_draining = true;
-        let status = self.raft().status();
+        let status = self.status_with_transfer();
         if status.role == RoleName::Leader && !is_reconfiguring(&status) {
             self.hand_over(&status, None, actions);
         }
@@ -98,8 +105,37 @@ impl DigestEntries {
         });
         let Some(successor) = next else { return false };
         self.handover.tried.insert(successor);
-        self.step(Input::Transfer(successor), actions);
+        self.transfer_to(successor, actions);
         true
+    }
+
+    /// Begins a transfer. The successor must get the marks of all that this node has answered, so no
+    /// further command is taken, and those that wait are answered first.
+    fn transfer_to(&mut self, successor: NodeId, actions: &mut EntriesActions) {
+        self.handover.next = Some((successor, self.now + RESULTS_TICKS));
+        self.continue_transfer(actions);
+    }
+
+    pub(super) fn continue_transfer(&mut self, actions: &mut EntriesActions) {
+        let Some((successor, until)) = self.handover.next else { return };
+        let leads = self.raft().role() == RoleName::Leader;
+        let awaits_results =
+            self.commands_waiting.outstanding() > 0 && self.commits.marks_results();
+        if leads && awaits_results && self.now < until {
+            return;
+        }
+        self.handover.next = None;
+        if leads {
+            self.mark_results(actions);
+            self.step(Input::Transfer(successor), actions);
+        }
+    }
+
+    /// Returns the status of the core, with a transfer that the core does not know yet.
+    pub(super) fn status_with_transfer(&self) -> Status {
+        let status = self.raft().status();
+        let next = self.handover.next.map(|(successor, _)| successor);
+        Status { transferring_to: status.transferring_to.or(next), ..status }
     }
 
     /// Starts a transfer or an election for an operator, who then waits for the outcome.
@@ -117,7 +153,11 @@ impl DigestEntries {
             Err(refused) => drop(reply.send(Err(refused))),
             Ok((target, input)) => {
                 let term = self.raft().status().term;
-                self.step(input, actions);
+                if matches!(input, Input::Transfer(_)) {
+                    self.transfer_to(target, actions);
+                } else {
+                    self.step(input, actions);
+                }
                 let expires = self.now.saturating_add(timeout_ticks);
                 self.transfers.wait(target, term, expires, reply);
             }

@@ -26,6 +26,7 @@ impl DigestEntries {
         actions: &mut EntriesActions,
     ) {
         assert!(session_table.covers(&meta), "the session table is older than its snapshot");
+        self.commits.adopt_results(&session_table);
         self.received = Some(session_table);
         self.step(Input::SnapshotReceived(meta), actions);
         self.received = None;

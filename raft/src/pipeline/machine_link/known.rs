@@ -28,11 +28,9 @@ pub struct KnownMachine {
     pub(crate) validate_from_bytes: Option<u64>,
     pub(super) can: Capabilities,
     /// What its program runs on. Empty if it reports nothing.
-    #[allow(dead_code, reason = "the check of results will read it")]
     pub(crate) surroundings: Arc<Surroundings>,
     /// The state survives a restart of the program. If a state machine does not say so, this is
     /// false until it has reported a durable entry.
-    #[allow(dead_code, reason = "the check of results will read it")]
     pub(crate) is_durable: bool,
     /// Only the leader needs the agenda.
     pub(crate) is_agenda_wanted: Arc<AtomicBool>,

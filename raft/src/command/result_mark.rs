@@ -1,0 +1,77 @@
+//! A *mark* tells the log what clients were told: a checksum of each result since the last mark.
+
+use protocol::hex::{from_hex, to_hex};
+use protocol::machine::CommandResult;
+use protocol::machine::surroundings::Surroundings;
+use protocol::machine::versions::Version;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::consensus::Index;
+
+/// Most entries in one mark. Their checksums take 256 KiB.
+pub(crate) const MAX_MARKED_ENTRIES: u64 = 32 * 1024;
+
+/// It ends the wait for a mark of all entries up to `last`, also of those without a checksum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ResultMark {
+    pub(crate) last: Index,
+    /// The leader knew the log up to this entry. A later entry can make the checksums void.
+    pub(crate) seen: Index,
+    /// Of the entries up to `last`, in order. 0: the entry has no result, or the leader did not get it.
+    #[serde(serialize_with = "to_digits", deserialize_with = "from_digits")]
+    pub(crate) checksums: Vec<u32>,
+    /// Checksum of the leader's surroundings.
+    pub(crate) surroundings: u32,
+    /// Those surroundings and the running version, if the log names others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) changed: Option<(Option<Version>, Surroundings)>,
+}
+
+impl ResultMark {
+    /// Returns the checksum of a result, which is never 0. `None` if it is no result.
+    pub(crate) fn checksum_of(result: &CommandResult) -> Option<u32> {
+        let (kind, bytes) = match result {
+            CommandResult::Done(bytes) => (1, bytes),
+            CommandResult::Refused(bytes) => (2, bytes),
+            CommandResult::Skipped => return None,
+        };
+        Some(crc32c::crc32c_append(kind, bytes).max(1))
+    }
+
+    pub(crate) fn checksum_at(&self, entry: Index) -> Option<u32> {
+        let from_end = usize::try_from(self.last.0.checked_sub(entry.0)?).ok()?;
+        self.checksums.iter().rev().nth(from_end).copied().filter(|checksum| *checksum != 0)
+    }
+
+    pub(crate) fn results(&self) -> usize {
+        self.checksums.iter().filter(|checksum| **checksum != 0).count()
+    }
+}
+
+fn to_digits<S: Serializer>(checksums: &[u32], to: S) -> Result<S::Ok, S::Error> {
+    let bytes: Vec<u8> = checksums.iter().flat_map(|checksum| checksum.to_be_bytes()).collect();
+    to.serialize_str(&to_hex(&bytes))
+}
+
+fn from_digits<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u32>, D::Error> {
+    match from_hex(&String::deserialize(from)?).as_deref().map(<[u8]>::as_chunks) {
+        Some((checksums, [])) => Ok(checksums.iter().copied().map(u32::from_be_bytes).collect()),
+        Some(_) | None => Err(D::Error::custom("a checksum needs eight hexadecimal digits")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The log contains them. Never change them.
+    #[test]
+    fn checksum_tells_a_refusal_from_a_result() {
+        let (done, refused) =
+            (CommandResult::Done("119".into()), CommandResult::Refused("119".into()));
+        let checksums =
+            [done, refused, CommandResult::Skipped].map(|it| ResultMark::checksum_of(&it));
+        assert_eq!(checksums, [Some(3_930_013_037), Some(1_178_910), None]);
+    }
+}

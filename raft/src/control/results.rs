@@ -1,0 +1,267 @@
+//! Keeps the log's account of what clients were told: writes the marks, and asks the leader for help
+//! when the results of this copy differ.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use protocol::client::operator::Plea;
+use protocol::machine::surroundings::Surroundings;
+
+use super::actions::{Actions, OwnEntry};
+use super::divergence;
+use super::view::{HOUR_MS, View};
+use crate::command::{MAX_MARKED_ENTRIES, ResultMark, Tagged};
+use crate::consensus::{Index, LogId, NodeId, Term};
+use crate::counters::ResultNews;
+
+/// Time between two marks. The first one after a pause comes at once.
+const MARK_INTERVAL_MS: u64 = 1_000;
+/// A plea is repeated after this time, as long as it is due.
+const PLEA_INTERVAL_MS: u64 = 500;
+/// A copy that differs again waits for its next repair, twice as long each time.
+const FIRST_PAUSE_MS: u64 = 4_000;
+const MAX_PAUSE_MS: u64 = 600_000;
+/// A copy that was outvoted asks for no further comparison in this time.
+const OUTVOTED_PAUSE_MS: u64 = 60_000;
+
+/// A result that no mark has covered yet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Unmarked {
+    pub(crate) id: LogId,
+    pub(crate) checksum: u32,
+    /// Whether this node may have applied the entry before.
+    pub(crate) is_replay: bool,
+    /// Whether the log names other surroundings for it.
+    pub(crate) is_foreign: bool,
+}
+
+/// Why a copy is stopped.
+#[derive(Debug)]
+pub(crate) struct Difference {
+    pub(crate) entry: Index,
+    /// For operators: what was found, and the same with what to do.
+    pub(crate) finding: Arc<str>,
+    pub(crate) text: Arc<str>,
+    /// A snapshot must contain this entry: a state machine cannot be restored to an earlier one.
+    pub(crate) repair_from: Index,
+    /// In ticks.
+    pub(crate) since: u64,
+}
+
+/// What the second stage knows about the results of this copy.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
+pub(crate) struct Checks<'a> {
+    /// Whether the results of the next entry will be checked.
+    pub(crate) is_checked: bool,
+    /// Whether this node leads, and nothing speaks against its results.
+    pub(crate) may_mark: bool,
+    /// Whether the copy has applied the entries of all earlier leaders.
+    pub(crate) is_current: bool,
+    pub(crate) unmarked: &'a VecDeque<Unmarked>,
+    /// With their checksum.
+    pub(crate) surroundings: (&'a Surroundings, u32),
+    /// The term of the last mark, and the checksum of its surroundings.
+    pub(crate) last_mark: Option<(Term, u32)>,
+    /// Whether a snapshot waits.
+    pub(crate) is_awaited: bool,
+    /// An entry whose result differs from the leader's, in the same surroundings.
+    pub(crate) odd: Option<Index>,
+    pub(crate) difference: Option<&'a Difference>,
+    /// Whether the state must not be used after a restart of `raft`.
+    pub(crate) is_doubtful: bool,
+}
+
+/// Times are running time.
+#[derive(Debug, Default)]
+pub(crate) struct Results {
+    next_mark_ms: u64,
+    next_plea_ms: u64,
+    /// What a peer or an operator has asked for.
+    granted: Option<Tagged>,
+    /// Whether the copy was stopped at the last run.
+    is_stopped: bool,
+    /// The last difference, when it was last seen, and the surroundings that the log named then.
+    last: Option<(Arc<str>, u64, Option<u32>)>,
+    pause_ms: u64,
+    /// The odd entry for which a comparison was asked, and the end of the log then.
+    compared_for: Option<(Index, Index)>,
+    outvoted_until_ms: u64,
+}
+
+impl Results {
+    pub(super) fn run(&mut self, view: &View<'_>, actions: &mut Actions) {
+        let checks = &view.copy.checks;
+        let is_urgent = checks.is_awaited
+            || view.is_draining
+            || view.copy.attached.is_none()
+            || view.copy.versions.needs_snapshot
+            || checks.unmarked.len() as u64 >= MAX_MARKED_ENTRIES;
+        // Followers vouch for their results once they know the surroundings of this leader.
+        let is_unknown = checks.is_checked
+            && checks.is_current
+            && (checks.last_mark != Some((view.status.term, checks.surroundings.1))
+                || are_changed(view));
+        if is_unknown
+            || !checks.unmarked.is_empty() && (is_urgent || view.now_ms() >= self.next_mark_ms)
+        {
+            actions.propose.extend(mark(view));
+        }
+        let plea = self.plea_for_repair(view).or_else(|| self.plea_about_odd(view, actions));
+        if let Some((plea, leader)) =
+            plea.zip(view.status.leader).filter(|_| view.now_ms() >= self.next_plea_ms)
+        {
+            self.next_plea_ms = view.now_ms() + PLEA_INTERVAL_MS;
+            if view.leads() {
+                self.hear(view, view.status.id, plea);
+            } else {
+                actions.plea = Some((leader, plea));
+            }
+        }
+        actions.propose.extend(self.granted.take().map(OwnEntry::Tagged));
+    }
+
+    pub(super) fn note_written(&mut self, entry: &OwnEntry, now_ms: u64) {
+        if matches!(entry, OwnEntry::Tagged(Tagged::Results(mark)) if !mark.checksums.is_empty()) {
+            self.next_mark_ms = now_ms + MARK_INTERVAL_MS;
+        }
+    }
+
+    /// Takes the plea of a node. Returns whether that node gets the newest snapshot.
+    pub(crate) fn hear(&mut self, view: &View<'_>, from: NodeId, plea: Plea) -> bool {
+        if !view.is_in_charge() || !view.status.membership.contains(from) {
+            return false;
+        }
+        match plea {
+            Plea::Snapshot { from: entry } => {
+                return from != view.status.id && view.status.snapshot_index >= Index(entry);
+            }
+            Plea::Unproven { entry } => {
+                let version = view.sessions.version_at(Index(entry));
+                let is_new = !view.sessions.proofs().is_unproven(version);
+                self.granted = is_new.then_some(Tagged::Unproven { version });
+            }
+            Plea::Void { entry } => {
+                let is_new = view.sessions.proofs().all_void_at() < Some(Index(entry));
+                self.granted = is_new.then_some(Tagged::Void {});
+            }
+            _ => {}
+        }
+        false
+    }
+
+    /// An operator accepts the results of a replay. Returns whether the cluster waits for that.
+    pub(crate) fn recompute(&mut self, view: &View<'_>) -> bool {
+        let waits = view.is_in_charge() && view.copy.checks.difference.is_some();
+        self.granted = waits.then_some(Tagged::Void {});
+        waits
+    }
+
+    fn plea_for_repair(&mut self, view: &View<'_>) -> Option<Plea> {
+        let (difference, now_ms) = (view.copy.checks.difference, view.now_ms());
+        let was_stopped = std::mem::replace(&mut self.is_stopped, difference.is_some());
+        let Difference { finding, repair_from, .. } = difference?;
+        let logged = view.copy.checks.last_mark.map(|(_, surroundings)| surroundings);
+        // With other surroundings on the leader, the cause may be gone.
+        let is_again = self
+            .last
+            .as_ref()
+            .is_some_and(|(_, at_ms, then)| *then == logged && now_ms < at_ms + HOUR_MS);
+        if !is_again {
+            (self.pause_ms, self.next_plea_ms) = (0, now_ms);
+        } else if !was_stopped {
+            self.pause_ms = (2 * self.pause_ms).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
+            self.next_plea_ms = now_ms + self.pause_ms;
+        }
+        self.last = Some((Arc::clone(finding), now_ms, logged));
+        Some(Plea::Snapshot { from: repair_from.0 })
+    }
+
+    /// Different results of running copies stop nobody. A comparison of the states says who is right.
+    fn plea_about_odd(&mut self, view: &View<'_>, actions: &mut Actions) -> Option<Plea> {
+        let odd = view.copy.checks.odd?;
+        let unproven = Some(Plea::Unproven { entry: odd.0 });
+        if view.now_ms() < self.outvoted_until_ms || view.copy.findings.differs {
+            actions.forget_odd = true;
+            return None;
+        }
+        let Some((_, asked_at)) = self.compared_for.filter(|(entry, _)| *entry == odd) else {
+            if view.copy.is_comparison_costly {
+                return unproven;
+            }
+            (self.compared_for, actions.compare) = (Some((odd, view.sessions.last_index())), true);
+            return None;
+        };
+        if view.copy.compared <= asked_at {
+            return None;
+        }
+        match divergence::vote(view)? {
+            divergence::Vote::Undecided => unproven,
+            divergence::Vote::OtherIsOutvoted => Some(Plea::Void { entry: asked_at.0 }),
+            divergence::Vote::OwnIsOutvoted => {
+                self.outvoted_until_ms = view.now_ms() + OUTVOTED_PAUSE_MS;
+                None
+            }
+        }
+    }
+
+    pub(crate) fn news(&self, view: &View<'_>) -> ResultNews {
+        let checks = &view.copy.checks;
+        let proofs = view.sessions.proofs();
+        let repaired = self.last.as_ref().filter(|(_, at_ms, _)| view.now_ms() < at_ms + HOUR_MS);
+        let warning = if proofs.is_unproven(view.sessions.version_at(Index(u64::MAX))) {
+            Some(
+                "this version of the program gives other results on each node, so a replay is not \
+                 checked. Keep the name of the host, the clock and random numbers out of the results"
+                    .to_owned(),
+            )
+        } else if let Some(entry) = checks.odd {
+            Some(format!(
+                "entry {entry} gives another result here than on the leader, so the copies are compared"
+            ))
+        } else {
+            let what = repaired.filter(|_| checks.difference.is_none());
+            what.map(|(what, ..)| {
+                format!("this copy was stopped within the last hour, and runs again: {what}")
+            })
+        };
+        ResultNews {
+            difference: checks.difference.map(|it| Arc::clone(&it.text)),
+            warning,
+            is_doubtful: checks.is_doubtful,
+            all_void_at: proofs
+                .all_void_at()
+                .filter(|at| (view.status.snapshot_index.next()..=view.copy.applied).contains(at)),
+        }
+    }
+}
+
+/// Whether the log names other surroundings than those of this copy. It need not name empty ones.
+fn are_changed(view: &View<'_>) -> bool {
+    let (version, own) =
+        (view.sessions.version_at(view.copy.applied.next()), view.copy.checks.surroundings.1);
+    let recorded = view.sessions.proofs().recorded(version);
+    recorded.map_or(own != 0, |it| (it.version, it.checksum) != (version, own))
+}
+
+/// Returns the mark for the oldest results that have none, if this node may write it.
+pub(crate) fn mark(view: &View<'_>) -> Option<OwnEntry> {
+    let (checks, applied) = (&view.copy.checks, view.copy.applied);
+    checks.may_mark.then_some(())?;
+    let first = checks.unmarked.front().map_or(applied.next(), |it| it.id.index);
+    let newest = checks.unmarked.back().map_or(applied, |it| it.id.index.max(applied));
+    let last = newest.min(Index(first.0 + MAX_MARKED_ENTRIES - 1));
+    let mut unmarked = checks.unmarked.iter().peekable();
+    let checksum =
+        |entry| unmarked.next_if(|it| it.id.index.0 == entry).map_or(0, |it| it.checksum);
+    let (surroundings, version) = (checks.surroundings, view.sessions.version_at(applied.next()));
+    let is_changed = checks.is_current
+        && view.copy.running.is_none_or(|it| Some(it) == version)
+        && are_changed(view);
+    Some(OwnEntry::Tagged(Tagged::Results(ResultMark {
+        last,
+        seen: view.sessions.last_index(),
+        checksums: (first.0..=last.0).map(checksum).collect(),
+        surroundings: surroundings.1,
+        changed: is_changed.then(|| (version, surroundings.0.clone())),
+    })))
+}

@@ -1,0 +1,315 @@
+//! Checks each result of a program against the [marks](ResultMark) in the log.
+//!
+//! A mark stands after its entries. So the first time, a result waits for its mark; in a replay, a
+//! mark usually waits for its results. What a difference means depends on its [`Cause`]. The entry
+//! that excuses one also stands later in the log, so it is only a *suspect* until this node has seen
+//! the log that it had at its start.
+//!
+//! A result without a mark is *vouched for* if nothing speaks against it: it was computed beside the
+//! leader's, in the same surroundings. Only then may a read or a snapshot show it.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use protocol::machine::CommandResult;
+use protocol::machine::surroundings::Surroundings;
+
+use super::DigestCommits;
+use crate::command::{MARKS_LEVEL, ResultMark, Tagged};
+use crate::consensus::{Index, LogId, Term};
+use crate::control::{Checks, Difference, Unmarked};
+use crate::session::Sessions;
+
+/// Without marks, older results are forgotten.
+const MAX_UNMARKED: usize = 1 << 20;
+/// There is at most one for each mark.
+const MAX_SUSPECTS: usize = 1024;
+
+#[derive(Debug, Default)]
+pub(in crate::pipeline) struct Results {
+    /// Of the last attached state machine, and their checksum.
+    pub(super) surroundings: (Arc<Surroundings>, u32),
+    pub(super) is_durable: bool,
+    /// The term in which this node leads.
+    leads_in: Option<Term>,
+    /// Term of the last entry that was taken.
+    taken_term: Term,
+    /// How much of the log from the start of this process is left.
+    inherited: Option<Index>,
+    /// Term of the last mark, and the checksum of its leader's surroundings.
+    last_mark: Option<(Term, u32)>,
+    unmarked: VecDeque<Unmarked>,
+    /// Marks whose results are still to come. The limit for queued entries also limits these.
+    expected: VecDeque<ResultMark>,
+    pub(super) suspects: Vec<Suspect>,
+    /// The first result with [`Cause::Unknown`].
+    pub(in crate::pipeline) odd: Option<Suspect>,
+    pub(super) difference: Option<Difference>,
+    /// The last process had a state that must not be used, and that state may have outlived it.
+    pub(super) is_doubted: bool,
+}
+
+/// A result that may contradict an answer.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::pipeline) struct Suspect {
+    pub(super) entry: Index,
+    /// As in its mark.
+    pub(super) seen: Index,
+    pub(super) cause: Cause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// It differs, and the entry may have been applied here before.
+    Replay,
+    /// It differs, and so do the surroundings.
+    Surroundings,
+    /// It differs between running copies in the same surroundings. That stops nobody: a released
+    /// program may put the name of its host into a result.
+    Unknown,
+    /// It is replayed in other surroundings, and has no checksum.
+    Unprovable,
+    /// See [`Results::is_doubted`].
+    Doubt,
+}
+
+impl Suspect {
+    fn is_excused(&self, sessions: &Sessions) -> bool {
+        let proofs = sessions.proofs();
+        proofs.is_unproven(sessions.version_at(self.entry)) || proofs.is_void(self.entry, self.seen)
+    }
+}
+
+impl Results {
+    /// Returns what is wrong with a result, by the mark that covers it.
+    fn compare(&self, result: &Unmarked, mark: &ResultMark) -> Option<Suspect> {
+        let cause = match mark.checksum_at(result.id.index) {
+            Some(checksum) if checksum == result.checksum => return None,
+            Some(_) if result.is_replay => Cause::Replay,
+            Some(_) if mark.surroundings != self.surroundings.1 => Cause::Surroundings,
+            Some(_) => Cause::Unknown,
+            None if result.is_replay && result.is_foreign => Cause::Unprovable,
+            None => return None,
+        };
+        Some(Suspect { entry: result.id.index, seen: mark.seen, cause })
+    }
+
+    /// Keeps the first suspect of a mark: what excuses it also excuses the later ones.
+    pub(super) fn suspect(&mut self, suspect: Suspect) {
+        if suspect.cause == Cause::Unknown {
+            self.odd.get_or_insert(suspect);
+        } else if self.suspects.last().is_none_or(|last| last.seen != suspect.seen) {
+            self.suspects.truncate(MAX_SUSPECTS - 1);
+            self.suspects.push(suspect);
+        }
+    }
+
+    /// Forgets the results from this entry on, because they will be computed again.
+    pub(super) fn forget_from(&mut self, entry: Index) {
+        self.unmarked.truncate(self.unmarked.partition_point(|it| it.id.index < entry));
+    }
+
+    /// The state machine gets the entries after `applied`, and their marks with them.
+    pub(super) fn begin(&mut self, applied: Index) {
+        self.forget_from(applied.next());
+        self.expected.clear();
+    }
+
+    /// The state is gone, and so is all that spoke against it.
+    pub(super) fn forget_state(&mut self) {
+        self.unmarked.clear();
+        self.suspects.clear();
+        (self.difference, self.is_doubted) = (None, false);
+    }
+
+    fn is_beside_leader(&self, term: Term) -> bool {
+        self.last_mark == Some((term, self.surroundings.1))
+    }
+}
+
+impl DigestCommits {
+    /// Records what the link knows about the state machine that attaches next.
+    pub(in crate::pipeline) fn describe_machine(
+        &mut self,
+        it: Arc<Surroundings>,
+        is_durable: bool,
+    ) {
+        let checksum = it.checksum();
+        (self.results.surroundings, self.results.is_durable) = ((it, checksum), is_durable);
+    }
+
+    /// Records the term in which this node leads, and the end of its log.
+    pub(in crate::pipeline) fn follow_core(&mut self, leads_in: Option<Term>, last: Index) {
+        let inherited = self.results.inherited.unwrap_or(self.inherited);
+        (self.results.leads_in, self.results.inherited) = (leads_in, Some(inherited.min(last)));
+    }
+
+    /// Whether results of this entry are marked and checked.
+    fn is_checked(&self, entry: Index) -> bool {
+        self.can.has_user_code()
+            && self.sessions.level_at(entry) >= MARKS_LEVEL
+            && !self.sessions.proofs().is_unproven(self.sessions.version_at(entry))
+    }
+
+    /// Call it for each entry that is taken, before it is queued.
+    pub(super) fn take_marks(&mut self, id: LogId, tagged: Option<Tagged>) {
+        self.results.taken_term = id.term;
+        let Some(Tagged::Results(mark)) = tagged else { return };
+        let is_awaited = self.is_attached() && !self.switching.has_withheld;
+        let is_awaited = (is_awaited || self.last_given() > self.applied.index)
+            && self.applied.index < mark.last;
+        let results = &mut self.results;
+        results.last_mark = Some((id.term, mark.surroundings));
+        while let Some(result) = results.unmarked.pop_front_if(|it| it.id.index <= mark.last) {
+            if let Some(suspect) = results.compare(&result, &mark) {
+                results.suspect(suspect);
+            }
+        }
+        if is_awaited {
+            results.expected.push_back(mark);
+        }
+        self.judge_results();
+    }
+
+    /// Call it for each applied entry, with its result if it is a command, before anybody gets that.
+    /// Returns whether the result may be used.
+    pub(super) fn check_result(&mut self, id: LogId, result: Option<&CommandResult>) -> bool {
+        if !self.can.has_user_code() {
+            return true;
+        }
+        while self.results.expected.pop_front_if(|mark| mark.last < id.index).is_some() {}
+        let version = self.sessions.version_at(id.index);
+        // Otherwise the state is about to be rebuilt.
+        let is_current = self.applied_quarantined(id.index).is_none()
+            && self.switching.running.zip(version).is_none_or(|(runs, named)| runs == named);
+        if let Some(checksum) = result.and_then(ResultMark::checksum_of)
+            && self.results.difference.is_none()
+            && is_current
+            && self.is_checked(id.index)
+        {
+            let results = &mut self.results;
+            let is_replay = id.index <= self.highest_applied || Some(id.index) <= results.inherited;
+            let is_foreign =
+                self.sessions.proofs().had_others(id.index, version, results.surroundings.1);
+            let result = Unmarked { id, checksum, is_replay, is_foreign };
+            let suspect = results.expected.front().map(|mark| results.compare(&result, mark));
+            match suspect {
+                Some(Some(suspect)) => results.suspect(suspect),
+                Some(None) => return true,
+                None => {
+                    results
+                        .unmarked
+                        .drain(..results.unmarked.len().saturating_sub(MAX_UNMARKED - 1));
+                    results.unmarked.push_back(result);
+                }
+            }
+            if suspect.is_some() || is_replay && is_foreign {
+                self.judge_results();
+            }
+        }
+        self.results.difference.is_none()
+    }
+
+    /// Whether this stage has taken all that it knows to be in the log.
+    fn has_seen_all(&self) -> bool {
+        self.next > self.sessions.last_index() && self.has_seen_inherited()
+    }
+
+    fn has_seen_inherited(&self) -> bool {
+        Some(self.sessions.last_index()) >= self.results.inherited
+    }
+
+    /// Whether no other node will write another mark for the entries so far.
+    fn writes_marks(&self) -> bool {
+        self.results.leads_in == Some(self.results.taken_term) && self.has_seen_all()
+    }
+
+    /// Whether the leader writes marks for its results.
+    pub(in crate::pipeline) fn marks_results(&self) -> bool {
+        self.is_attached() && self.is_checked(self.applied.index.next())
+    }
+
+    pub(in crate::pipeline) fn has_results_to_mark(&self) -> bool {
+        self.writes_marks() && self.results.suspects.is_empty() && !self.results.unmarked.is_empty()
+    }
+
+    /// Drops the suspects that the log has excused, and stops the copy for any other one.
+    pub(super) fn judge_results(&mut self) {
+        if let Some(Unmarked { id, is_replay, is_foreign, .. }) =
+            self.results.unmarked.front().copied()
+        {
+            if !self.is_checked(id.index) {
+                self.results.unmarked.clear();
+            } else if is_replay && is_foreign && self.writes_marks() {
+                self.results.suspect(Suspect {
+                    entry: id.index,
+                    seen: id.index,
+                    cause: Cause::Unprovable,
+                });
+            }
+        }
+        let Results { suspects, odd, .. } = &mut self.results;
+        suspects.retain(|it| !it.is_excused(&self.sessions));
+        odd.take_if(|it| it.is_excused(&self.sessions));
+        match suspects.first().copied() {
+            None => self.results.difference = None,
+            Some(first) if self.has_seen_inherited() => self.stop_copy(first),
+            Some(_) => {}
+        }
+    }
+
+    fn is_vouched_for(&self, result: &Unmarked) -> bool {
+        // Without a leader, no mark will come.
+        let is_last_word = self.other_leader.is_none() && self.has_seen_all();
+        !result.is_foreign
+            && (is_last_word || !result.is_replay && self.results.is_beside_leader(result.id.term))
+    }
+
+    /// Whether the state after this applied entry may be shown.
+    pub(super) fn is_checked_up_to(&self, entry: Index) -> bool {
+        let Results { unmarked, suspects, is_doubted, .. } = &self.results;
+        let count = unmarked.partition_point(|it| it.id.index <= entry);
+        // Each objection holds for the first ones, or for the last ones.
+        let mut ends = count.checked_sub(1).into_iter().flat_map(|last| [0, last]);
+        !is_doubted && suspects.is_empty() && ends.all(|at| self.is_vouched_for(&unmarked[at]))
+    }
+
+    /// Whether a query may be asked now. It sees the batches in flight, too.
+    pub(super) fn may_show_state(&self) -> bool {
+        let results = &self.results;
+        if !self.is_checked(self.applied.index.next()) {
+            return true;
+        }
+        // A linearizable read waits for the first entry of this term, and so for all checks.
+        if results.leads_in == Some(self.applied.term) {
+            return results.suspects.is_empty();
+        }
+        let is_new = self.applied.index >= self.highest_applied
+            && Some(self.applied.index) >= results.inherited;
+        (self.batches.nothing_in_flight() || is_new && results.is_beside_leader(results.taken_term))
+            && self.is_checked_up_to(self.applied.index)
+    }
+
+    /// Whether the state must not be used after a restart of this process, which loses the results.
+    fn is_doubtful(&self) -> bool {
+        let Results { unmarked, suspects, is_doubted, leads_in, .. } = &self.results;
+        let is_foreign = leads_in.is_none() && unmarked.back().is_some_and(|it| it.is_foreign);
+        *is_doubted || is_foreign || !suspects.is_empty()
+    }
+
+    pub(super) fn checks(&self) -> Checks<'_> {
+        let results = &self.results;
+        Checks {
+            is_checked: self.is_checked(self.applied.index.next()),
+            may_mark: self.writes_marks() && results.suspects.is_empty(),
+            is_current: self.is_attached() && results.leads_in == Some(self.applied.term),
+            unmarked: &results.unmarked,
+            surroundings: (&results.surroundings.0, results.surroundings.1),
+            last_mark: results.last_mark,
+            is_awaited: self.captures.is_waiting(),
+            odd: results.odd.map(|it| it.entry),
+            difference: results.difference.as_ref(),
+            is_doubtful: self.is_doubtful(),
+        }
+    }
+}

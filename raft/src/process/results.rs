@@ -1,0 +1,84 @@
+//! The tasks around the checks of results: they carry pleas to the leader, log what was found, and
+//! remember a state that must not be used.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::client::operator::{Operator, Plea, Request};
+use protocol::wire::{Endpoint, MAX_DEADLINE};
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use super::AUTHOR;
+use crate::api::server::Shared;
+use crate::consensus::NodeId;
+use crate::counters::ResultNews;
+use crate::membership::start_over;
+use crate::pipeline::ask;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// A plea that is lost is repeated by its controller.
+pub(super) async fn carry_pleas(shared: Shared, mut pleas: mpsc::Receiver<(NodeId, Plea)>) {
+    while let Some((leader, plea)) = pleas.recv().await {
+        let address = shared.routes.borrow().get(&leader).map(|route| route.address.clone());
+        let Some(endpoint) = address.map(Endpoint::Tcp) else { continue };
+        let (credentials, cluster) = (shared.node.credentials(), shared.node.known_cluster().await);
+        let request = Request::Plea { node: shared.node.id.0, plea };
+        let call = async {
+            let peer = Operator::connect(&endpoint, Some(&credentials), cluster, CONNECT_TIMEOUT);
+            peer.await?.call::<()>(&request, MAX_DEADLINE).await
+        };
+        let mut leaders = shared.leader.clone();
+        tokio::select! {
+            Err(error) = call => tracing::debug!(%error, ?plea, "the leader has not taken a plea"),
+            _ = leaders.wait_for(|now| *now != Some(leader)) => {}
+        }
+    }
+}
+
+/// `is_noted`: whether the data directory says now that the state is doubtful.
+pub(super) async fn follow_news(shared: Shared, mut is_noted: bool) {
+    let mut news = shared.metrics.results.subscribe();
+    let mut logged = ResultNews::default();
+    loop {
+        let now = news.borrow_and_update().clone();
+        if let Some(text) = now.difference.as_ref().filter(|_| now.difference != logged.difference)
+        {
+            tracing::error!(target: AUTHOR, "{text}");
+        }
+        if let Some(text) = now.warning.as_ref().filter(|_| now.warning != logged.warning) {
+            tracing::warn!(target: AUTHOR, "{text}");
+        }
+        if now.is_doubtful != is_noted {
+            let (node, is_doubtful) = (Arc::clone(&shared.node), now.is_doubtful);
+            match spawn_blocking(move || start_over::note_doubt(&node, is_doubtful)).await {
+                Ok(Ok(())) => is_noted = is_doubtful,
+                Ok(Err(error)) => {
+                    tracing::warn!(%error, "cannot note whether the state is checked");
+                }
+                Err(_stopping) => return,
+            }
+        }
+        logged = now;
+        if timeout(RETRY_PAUSE, news.changed()).await.is_ok_and(|changed| changed.is_err()) {
+            return;
+        }
+    }
+}
+
+/// After marks were made void, only a snapshot keeps the accepted results from changing again.
+pub(super) async fn save_after_voids(shared: Shared) {
+    let mut news = shared.metrics.results.subscribe();
+    let mut tried = None;
+    loop {
+        let is_due = |now: &ResultNews| now.all_void_at > tried && now.difference.is_none();
+        let Ok(at) = news.wait_for(is_due).await.map(|now| now.all_void_at) else { return };
+        tried = at;
+        // The task that takes snapshots reports a failure.
+        drop(ask(&shared.snapshot_requests, |request| request).await);
+        sleep(RETRY_PAUSE).await;
+    }
+}

@@ -1,0 +1,80 @@
+//! What the log has said about its marks: in which surroundings the results were computed, and which
+//! checksums prove nothing. The marks themselves stay in the log, after the entries that they cover.
+
+use protocol::machine::surroundings::Surroundings;
+use protocol::machine::versions::Version;
+use serde::{Deserialize, Serialize};
+
+use crate::command::Tagged;
+use crate::consensus::Index;
+
+/// Snapshots contain it as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Proofs {
+    recorded: Option<Recorded>,
+    /// At most one: a replay begins after the last switch.
+    unproven: Vec<Option<Version>>,
+    /// The first entry whose result may have changed, and the entry that has changed it.
+    voids: Vec<(Index, Index)>,
+}
+
+/// The surroundings of the leaders.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Recorded {
+    pub(crate) version: Option<Version>,
+    /// Earlier entries of this version had other ones.
+    since: Index,
+    pub(crate) checksum: u32,
+    pub(crate) surroundings: Surroundings,
+}
+
+impl Proofs {
+    pub(super) fn fold(&mut self, index: Index, entry: &Tagged) {
+        match entry {
+            Tagged::Results(mark) => {
+                let Some((version, surroundings)) = mark.changed.clone() else { return };
+                let since = self.recorded(version).map_or(Index(0), |old| {
+                    if old.checksum == mark.surroundings { old.since } else { mark.last.next() }
+                });
+                self.recorded =
+                    Some(Recorded { version, since, checksum: mark.surroundings, surroundings });
+            }
+            Tagged::Unproven { version } => self.unproven = vec![*version],
+            Tagged::Void {} => self.void(Index(0), index),
+        }
+    }
+
+    /// Records that the entry `at` may change the results from entry `from` on.
+    pub(super) fn void(&mut self, from: Index, at: Index) {
+        self.voids.push((from, at));
+    }
+
+    pub(super) fn compacted(&mut self, base: Index) {
+        self.voids.retain(|(_, at)| *at > base);
+    }
+
+    /// Returns the newest surroundings of this version. Another version loads other packages.
+    pub(crate) fn recorded(&self, version: Option<Version>) -> Option<&Recorded> {
+        self.recorded.as_ref().filter(|it| it.version.is_none() || it.version == version)
+    }
+
+    /// Whether the leader of this entry is known to have had surroundings with another checksum.
+    pub(crate) fn had_others(&self, entry: Index, version: Option<Version>, checksum: u32) -> bool {
+        self.recorded(version).is_some_and(|it| entry < it.since || it.checksum != checksum)
+    }
+
+    pub(crate) fn is_unproven(&self, version: Option<Version>) -> bool {
+        self.unproven.contains(&version)
+    }
+
+    /// Whether the result of `entry` may have changed after the entry `seen`.
+    pub(crate) fn is_void(&self, entry: Index, seen: Index) -> bool {
+        self.voids.iter().any(|(from, at)| *from <= entry && seen < *at)
+    }
+
+    /// The last entry that has made all earlier marks void.
+    pub(crate) fn all_void_at(&self) -> Option<Index> {
+        self.voids.iter().rev().find(|(from, _)| *from <= Index(1)).map(|(_, at)| *at)
+    }
+}

@@ -1,0 +1,242 @@
+//! Copies of a program whose results depend on a package.
+
+use std::sync::Arc;
+
+use protocol::client::Outcome;
+use protocol::machine::CommandResult;
+use protocol::machine::surroundings::Surroundings;
+use raft::command::Kind;
+use raft::consensus::{Index, LogId, Message, NodeId, Restored, RoleName};
+use raft::pipeline::backlog::Backlog;
+use raft::pipeline::digest_commits::{Capture, CommitsEvent, MachineEvent, MachineTask};
+use raft::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
+
+use super::fixture::{self, Machine, attached, commits, run, three};
+use crate::support::membership;
+
+type Node = fixture::Node<Shop>;
+
+/// Answers everything with its tax. Its states are always equal.
+struct Shop(u32);
+
+impl Machine for Shop {
+    fn execute(&mut self, task: MachineTask) -> Option<MachineEvent> {
+        let result = CommandResult::Done(self.0.to_string().into());
+        match task {
+            MachineTask::Apply { entries, .. } => Some(MachineEvent::Applied {
+                results: vec![result; entries.decode().unwrap().len()],
+            }),
+            MachineTask::Query { query, .. } => Some(MachineEvent::Answered { query, result }),
+            MachineTask::Checksum(index) => Some(MachineEvent::Checksum { index, checksum: Ok(0) }),
+            other @ (MachineTask::Queries { .. }
+            | MachineTask::Review(_)
+            | MachineTask::Restore(_)
+            | MachineTask::Refuse(_)
+            | MachineTask::Discard(_)) => panic!("{other:?}"),
+        }
+    }
+}
+
+impl Node {
+    /// `package`: what the program reports about the package with the tax.
+    fn shop(id: NodeId, log: Restored, tax: u32, package: &str) -> Self {
+        let mut node = Self::new(id, log, commits(), Shop(tax));
+        let surroundings = Surroundings::new([("tax".to_owned(), package.to_owned())]);
+        node.stage.handle_extra(ExtraEvent::Machine(Arc::new(surroundings), false));
+        node.answers.push(attached(0, LogId::default(), "shop", ""));
+        node
+    }
+
+    fn alone_with_tax() -> Self {
+        let mut node = Self::shop(NodeId(1), Restored::default(), 19, "1.0");
+        node.inbox.push(EntriesEvent::Bootstrap(membership(&[1], &[])));
+        node.pass_ms(2_000);
+        node
+    }
+
+    fn restart_with(&mut self, tax: u32, package: &str) {
+        let (id, log) = self.stored();
+        *self = Self::shop(id, log, tax, package);
+    }
+
+    fn end(&self) -> u64 {
+        self.stage.raft().last().index.0
+    }
+
+    fn difference(&mut self) -> Option<String> {
+        self.stage.result_news().difference.map(|text| text.to_string())
+    }
+
+    /// Returns the tax, or the error.
+    fn read(&mut self, is_stale: bool) -> String {
+        let (reply, mut answer) = oneshot::channel();
+        let (query, timeout_ticks, backlog) = ("".into(), 50, Backlog::default());
+        self.inbox.push(if is_stale {
+            EntriesEvent::QueryCopy { query, index: Index(0), timeout_ticks, backlog, reply }
+        } else {
+            EntriesEvent::Query { query, timeout_ticks, backlog, reply }
+        });
+        self.pass_ms(if is_stale { 30 } else { 600 });
+        match answer.try_recv().unwrap().map(|answer| answer.outcome) {
+            Ok(Outcome::Done(tax)) => String::from_utf8(tax.into()).unwrap(),
+            other => format!("{other:?}"),
+        }
+    }
+}
+
+/// Node 1 leads, and has the tax 19 from package 1.0.
+fn cluster(tax: u32, package: &str) -> [Node; 3] {
+    let start = |id| match id {
+        NodeId(1) => Node::shop(id, Restored::default(), 19, "1.0"),
+        _ => Node::shop(id, Restored::default(), tax, package),
+    };
+    three(start, 200)
+}
+
+#[test]
+fn results_get_one_mark_a_second_and_an_idle_cluster_writes_nothing() {
+    let mut node = Node::alone_with_tax();
+    let before = node.end();
+    for _ in 0..25 {
+        node.submit(Kind::Apply, "buy");
+        node.pass_ms(100);
+    }
+    assert_eq!(node.end() - before, 25 + 3);
+    node.pass_ms(60_000);
+    assert_eq!(node.end() - before, 25 + 4);
+}
+
+#[test]
+fn replay_that_differs_waits_until_it_is_undone_or_accepted() {
+    let mut node = Node::alone_with_tax();
+    let entry = node.end() + 1;
+    node.submit(Kind::Apply, "buy");
+    node.pass_ms(100);
+    for (package, cause) in
+        [("1.0", "No change of a package is known"), ("2.0", "tax was 1.0, and is 2.0")]
+    {
+        node.restart_with(7, package);
+        node.pass_ms(2_000);
+        assert_contains!(node.read(false), format!("entry {entry} gives another result"), cause);
+        let (reply, mut table) = oneshot::channel();
+        node.stage.digest_commits(&mut vec![CommitsEvent::Capture(Capture {
+            at_least: Index(entry),
+            reply,
+        })]);
+        assert_eq!(table.try_recv().unwrap_err(), TryRecvError::Closed, "no snapshot is kept");
+    }
+    node.restart_with(19, "1.0");
+    node.pass_ms(2_000);
+    assert_eq!(node.read(false), "19");
+
+    node.restart_with(7, "2.0");
+    node.pass_ms(2_000);
+    let (reply, mut has_waited) = oneshot::channel();
+    node.stage.handle_extra(ExtraEvent::Recompute(reply));
+    assert_eq!(has_waited.try_recv(), Ok(true));
+    assert_eq!(node.read(false), "7");
+    node.restart_with(7, "2.0");
+    node.pass_ms(2_000);
+    assert_eq!(node.read(false), "7");
+}
+
+#[test]
+fn last_second_of_a_leader_is_replayed_only_in_the_same_surroundings() {
+    let mut node = Node::alone_with_tax();
+    for _ in 0..2 {
+        node.submit(Kind::Apply, "buy");
+        node.pass_ms(100);
+    }
+    let entry = node.end();
+    node.restart_with(19, "2.0");
+    node.pass_ms(2_000);
+    assert_contains!(
+        node.read(false),
+        format!("entry {entry} was answered in other"),
+        "tax was 1.0"
+    );
+    node.restart_with(19, "1.0");
+    node.pass_ms(2_000);
+    assert_eq!(node.read(false), "19");
+}
+
+#[test]
+fn answer_of_the_leader_stands_although_both_followers_have_another_package() {
+    let mut nodes = cluster(7, "2.0");
+    nodes[0].submit(Kind::Apply, "buy");
+    run(&mut nodes, 20);
+    assert_eq!(nodes[0].difference(), None);
+    for node in &mut nodes[1..] {
+        assert_contains!(
+            node.difference().unwrap(),
+            "here than on the leader",
+            "tax was 1.0, and is 2.0"
+        );
+        assert!(node.stage.result_news().is_doubtful);
+    }
+    // A copy that differs gives the leadership back.
+    let (target, reply) = (Some(NodeId(2)), oneshot::channel().0);
+    nodes[0].inbox.push(EntriesEvent::TransferLeadership { target, timeout_ticks: 100, reply });
+    run(&mut nodes, 300);
+    let status = nodes[0].stage.raft().status();
+    assert_eq!((status.role, status.term.0), (RoleName::Leader, 3));
+
+    let meta = nodes[0].stage.raft().describe(status.commit_index).unwrap();
+    nodes[0].inbox.push(EntriesEvent::SnapshotTaken { meta, oldest: Index(0) });
+    nodes[0].inbox.push(EntriesEvent::CompactionIndex(Index(0)));
+    nodes[0].pass_ms(10);
+    let (_, plea) =
+        (0..60).find_map(|_| (nodes[1].pass_ms(10), nodes[1].stage.take_plea()).1).unwrap();
+    nodes[0].stage.handle_extra(ExtraEvent::Plea(NodeId(2), plea));
+    let sent = nodes[0].stage.handle(&mut vec![EntriesEvent::Tick], 1_000).send;
+    assert!(
+        sent.iter().any(|it| it.to == NodeId(2) && matches!(it.body, Message::InstallSnapshot(_)))
+    );
+}
+
+#[test]
+fn follower_in_other_surroundings_shows_no_result_before_its_mark() {
+    let mut nodes = cluster(19, "2.0");
+    for _ in 0..2 {
+        nodes[0].submit(Kind::Apply, "buy");
+        run(&mut nodes, 20);
+    }
+    assert_contains!(nodes[1].read(true), "NotLeader");
+    run(&mut nodes, 100);
+    assert_eq!(nodes[1].read(true), "19");
+    assert!(!nodes[1].stage.result_news().is_doubtful);
+}
+
+#[test]
+fn leader_marks_its_last_answers_before_it_hands_over() {
+    let mut nodes = cluster(19, "2.0");
+    nodes[0].submit(Kind::Apply, "buy");
+    run(&mut nodes, 20);
+    nodes[1].machine.0 = 7;
+    let mut answer = nodes[0].submit(Kind::Apply, "buy");
+    run(&mut nodes, 1);
+    let (target, reply) = (Some(NodeId(2)), oneshot::channel().0);
+    nodes[0].inbox.push(EntriesEvent::TransferLeadership { target, timeout_ticks: 100, reply });
+    run(&mut nodes, 100);
+    assert_eq!(answer.try_recv().unwrap().unwrap().1, Outcome::Done("19".into()));
+    assert_eq!(nodes.each_mut().map(|node| node.difference().is_some()), [false, true, false]);
+}
+
+#[test]
+fn name_of_the_host_in_a_result_stops_nobody_also_not_in_a_replay() {
+    let mut nodes = cluster(7, "1.0");
+    nodes[0].submit(Kind::Apply, "buy");
+    run(&mut nodes, 200);
+    nodes[1].restart_with(8, "1.0");
+    run(&mut nodes, 200);
+    let end = nodes[0].end();
+    nodes[0].submit(Kind::Apply, "buy");
+    run(&mut nodes, 200);
+    for node in &mut nodes {
+        assert_eq!(node.difference(), None);
+        assert_contains!(node.stage.result_news().warning.unwrap(), "a replay is not checked");
+        assert_eq!(node.stage.commits().applied().0, end + 1);
+    }
+}
