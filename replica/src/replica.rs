@@ -110,7 +110,7 @@ pub fn settings(
 /// A replica that runs in this program, on threads of its own.
 ///
 /// Call [`stop`](Self::stop) to stop it. Dropping it does the same, but blocks the current thread
-/// until the replica has stopped, usually for some milliseconds.
+/// until the replica has stopped.
 #[derive(Debug)]
 pub struct Replica {
     client: Client,
@@ -235,7 +235,8 @@ impl Replica {
         outcome.map_or(Err(ReplicaError::Panicked), |outcome| outcome.clone().unwrap_or(Ok(())))
     }
 
-    /// Transfers leadership if necessary, finishes requests, syncs the log, and stops.
+    /// Transfers leadership if necessary, finishes requests, syncs the log, and stops. A state machine
+    /// in memory takes a snapshot first, if that needs less than 15 s.
     ///
     /// # Errors
     /// The replica has failed before, or the last sync failed. No acknowledged command is lost.

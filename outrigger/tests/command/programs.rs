@@ -75,6 +75,34 @@ fn older_version_begins_at_the_newest_snapshot_after_a_crash() {
     assert_eq!(sold(&cluster), 3);
 }
 
+/// Found by a user's trial: after a new version of a library, an acknowledged invoice had changed.
+#[test]
+fn stop_takes_a_snapshot_so_that_no_command_runs_again() {
+    let cluster = cluster_that_sold(3, "3", "");
+    cluster.until_told(&["compare"], "All 3 copies are equal");
+    cluster.control(&["stop"]);
+    edit(&cluster, "seats=0");
+    cluster.start(&[]);
+    assert_eq!(sold(&cluster), 3);
+    cluster.control(&["stop"]);
+    for node in 1..=3 {
+        let log = cluster.path(&format!("data/node{node}/log/raft.log"));
+        let log = fs::read_to_string(log).unwrap();
+        assert_eq!(log.matches("took a snapshot").count(), 1, "none without a command: {log}");
+    }
+}
+
+#[test]
+fn slow_stop_gives_up_a_snapshot_that_does_not_fit() {
+    let cluster = cluster_that_sold(1, "1", "can_save() { cat >/dev/null; }");
+    cluster.control(&["stop"]);
+    let log = log_of(&cluster, "raft");
+    assert!(log.contains("does not fit into the grace time"), "{log}");
+    edit(&cluster, "");
+    cluster.start(&[]);
+    assert_eq!(sold(&cluster), 1);
+}
+
 #[test]
 fn upgrade_restarts_nothing_if_the_state_cannot_be_saved() {
     let cluster = cluster_that_sold(2, "1", "can_save() { false; }");
@@ -125,7 +153,7 @@ fn failed_snapshot_is_shown_and_repeated_until_it_succeeds() {
 #[test]
 fn slow_dev_waits_for_a_slow_program_and_shows_how_far_it_is() {
     let cluster = cluster_that_sold(40, "1", "");
-    cluster.control(&["stop"]);
+    cluster.crash();
     edit(&cluster, "before_command() { sleep 0.25; }");
     let text = cluster.start(&["--wait-s=9", "--state-machine-flags=--answer-timeout-ms=4000"]);
     assert!(text.contains("node1 is catching up: entry "), "{text}");
@@ -185,7 +213,7 @@ fn long_snapshot_is_shown() {
 #[test]
 fn dev_waits_until_the_entry_that_breaks_the_program_is_found() {
     let cluster = cluster_that_sold(1, "1", "");
-    cluster.control(&["stop"]);
+    cluster.crash();
     edit(&cluster, "sleep 1.5; before_command() { exit 1; }");
     let (_, text) = run(&["dev", "--detach", "--data", &cluster.data()]);
     assert!(text.contains("a command breaks your program"), "{text}");

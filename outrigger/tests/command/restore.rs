@@ -42,9 +42,9 @@ fn save(cluster: &Cluster) -> String {
     cluster.path("backup")
 }
 
-/// Returns the directory of a node.
-fn stop(cluster: &Cluster) -> String {
-    cluster.control(&["stop"]);
+/// Returns the directory of the only node. Its last commands are in no snapshot.
+fn crash(cluster: &Cluster) -> String {
+    cluster.crash();
     cluster.path("data/node1")
 }
 
@@ -137,7 +137,7 @@ fn loaded_directory_keeps_conditional_writes_and_sessions() {
     let id = [&format!("Outrigger-Session: {session}"), "Outrigger-Sequence: 1"];
     let count = |cluster| ask(cluster, 1, "POST /v1/submit", &id, "INCR count").body;
     assert_eq!([count(&old), count(&old)], ["1", "1"]);
-    let new = Cluster::started(&["--load", &stop(&old)]);
+    let new = Cluster::started(&["--load", &crash(&old)]);
     // Only the state machine of the leader answers queries.
     for node in [1, 3] {
         new.make_leader(node);
@@ -158,7 +158,7 @@ fn state_survives_three_restores(program: &str, first: &str, command: &str, quer
     let state = |cluster: &Cluster| cluster.client(&["query", query]);
     let mut old = start(&["--nodes", "1"]);
     old.client(&["submit", first]);
-    for (source, nodes) in [(stop as fn(&Cluster) -> String, "1"), (stop, "1"), (save, "3")] {
+    for (source, nodes) in [(crash as fn(&Cluster) -> String, "1"), (crash, "1"), (save, "3")] {
         old.client(&["submit", command]);
         let expected = state(&old);
         old = start(&["--nodes", nodes, "--load", &source(&old)]);
@@ -169,7 +169,7 @@ fn state_survives_three_restores(program: &str, first: &str, command: &str, quer
     old.make_leader(2);
     assert_eq!(state(&old), expected, "a node that joined later");
     old.control(&["snapshot", "node3"]);
-    stop(&old);
+    old.control(&["stop"]);
     old.start(&[]);
     old.make_leader(3);
     assert_eq!(state(&old), expected, "after a restart from its own snapshot");
@@ -197,7 +197,7 @@ fn slow_load_says_why_the_program_cannot_save_its_state() {
     let dice = write_dice(&old);
     old.start(&["--nodes", "1", "--", "python3", &dice]);
     old.client(&["submit", "set"]);
-    let load = ["--nodes", "1", "--load", &stop(&old), "--", "python3", &dice];
+    let load = ["--nodes", "1", "--load", &crash(&old), "--", "python3", &dice];
     new.fails_to_start(&load, "cannot save the loaded state");
     fs::write(&dice, DICE.replace("set()", "'repaired'")).unwrap();
     new.fails_to_start(&[], "upgrade --recompute");
@@ -219,7 +219,7 @@ fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     let data = new.directory(1);
     let shows =
         |text: &str| wait_until(text, || run(&["--data", &data, "status"]).1.contains(text));
-    new.define(1).launch(&["--load", &stop(&old), "--", "python3", &dice]);
+    new.define(1).launch(&["--load", &crash(&old), "--", "python3", &dice]);
     shows("a bug");
     succeed(&["stop", "--data", &data]);
     assert_eq!(new.node(1).exit_code(), Some(0));

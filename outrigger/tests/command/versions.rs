@@ -257,7 +257,7 @@ fn slow_old_version_that_fails_at_an_old_command_after_a_restart_is_replaced_onl
     fs::write(cluster.path("rules.py"), rules).unwrap();
     cluster.start(&["--nodes", "1", "--", "python3", &file]);
     cluster.client(&["submit", "sell"]);
-    cluster.control(&["stop"]);
+    cluster.crash();
     fs::remove_file(&prices).unwrap();
     set_rules(&cluster, 0, "");
     cluster.fails_to_start(&[], "may have been applied before");
@@ -301,7 +301,7 @@ fn slow_version_whose_interpreter_is_gone_is_replaced_only_with_recompute() {
     fs::write(&settings, "").unwrap();
     cluster.start(&["--nodes", "1", "--", &shell, PROGRAM, &settings]);
     (0..3).for_each(|_| drop(cluster.client(&["submit", "sell"])));
-    cluster.control(&["stop"]);
+    cluster.crash();
     fs::remove_file(shell).unwrap();
     fs::write(&settings, "seats=2").unwrap();
     cluster.fails_to_start(&["--", "sh", PROGRAM, &settings], "--recompute");
@@ -415,7 +415,7 @@ fn dev_upgrades(cluster: &Cluster, program: &[&str], seller: Seller) {
     dev.wait().unwrap();
 }
 
-/// Each case has its own cluster, whose 1,000 commands are in no snapshot. The new rule would refuse
+/// Each case has its own cluster, whose 1,000 commands are in no snapshot so far. The new rule would refuse
 /// most of them. The last case found that `dev` gave up on a node which was about to start over.
 fn thousand_seats_stay_sold(seller: Seller) {
     for case in ["upgrade", "stop", "kill", "follower"] {
@@ -578,7 +578,7 @@ fn slow_power_failure_during_a_switch_loses_no_seat() {
 /// Returns a stopped cluster whose files have changed, and the directory of its node.
 fn stopped_and_edited(seller: Seller) -> Option<(Cluster, String)> {
     let old = seller.that_sold(5, &["--nodes", "1"])?;
-    old.control(&["stop"]);
+    old.crash();
     seller.set_seats(&old, 2);
     let node = old.path("data/node1");
     Some((old, node))

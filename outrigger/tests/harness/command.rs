@@ -47,6 +47,12 @@ impl Cluster {
         succeeded(self.run(words), words)
     }
 
+    /// Ends a cluster of one node without the snapshot of a clean stop.
+    pub(crate) fn crash(&self) {
+        self.control(&["kill", "1"]);
+        self.control(&["stop"]);
+    }
+
     /// Runs a command with `--data`, which must fail and give this reason.
     pub(crate) fn refuses(&self, words: &[&str], reason: &str) -> String {
         failed(self.run(words), words, reason)

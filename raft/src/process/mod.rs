@@ -6,6 +6,7 @@ mod drain;
 mod error;
 pub mod joining;
 mod jump;
+mod last_snapshot;
 #[doc(hidden)]
 pub mod level_hold;
 mod load;
@@ -45,18 +46,23 @@ use crate::fatal::FatalError;
 use crate::peer::leaving::Leaving;
 use crate::settings::Config;
 
-/// Longest time to stop after a signal, besides the wait for running effects.
+/// Longest time to stop after a signal, besides the waits for running effects and for a snapshot.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A supervisor says in this variable how many milliseconds after its signal it kills the node.
 #[doc(hidden)]
 pub const GRACE_VARIABLE: &str = "SUPERVISOR_GRACE_MS";
 
+/// Returns the time that a stop may take.
+fn grace() -> Duration {
+    let grace_ms = std::env::var(GRACE_VARIABLE).ok().and_then(|ms| ms.parse().ok());
+    grace_ms.map_or(2 * STOP_TIMEOUT, Duration::from_millis)
+}
+
 /// Returns the longest wait for running effects before a stop: what the grace time leaves.
 #[doc(hidden)]
 pub fn effects_grace() -> Duration {
-    let grace_ms = std::env::var(GRACE_VARIABLE).ok().and_then(|ms| ms.parse().ok());
-    let grace = grace_ms.map_or(2 * STOP_TIMEOUT, Duration::from_millis);
+    let grace = grace();
     grace.saturating_sub(STOP_TIMEOUT).max(grace / 2)
 }
 

@@ -13,6 +13,7 @@ use protocol::wire::{Endpoint, Listener};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::jump::{self, Jump};
+use super::last_snapshot::{Ending, LastSnapshot};
 use super::own_files::OwnFiles;
 use super::replay::Replay;
 use super::{
@@ -257,6 +258,17 @@ impl Opened {
             bytes_per_s: config.snapshot_bytes_per_s,
             metrics: Arc::clone(&metrics),
         });
+        let (ending, (is_urgent, urgency)) = (Ending::default(), watch::channel(false));
+        let last_snapshot = LastSnapshot {
+            drained: ending.subscribe(),
+            mode: mode.clone(),
+            leaving: Arc::clone(&leaving),
+            store: store.clone(),
+            machine: known_machine.clone(),
+            status: shared.commits.clone(),
+            requests: shared.snapshot_requests.clone(),
+            is_urgent,
+        };
         let snapshotter = Snapshotter {
             store,
             node: Arc::clone(&node),
@@ -288,7 +300,7 @@ impl Opened {
             metrics: Arc::clone(&metrics),
         };
 
-        let draining = tasks.spawn(pipeline.run_with(extras, stopping.clone()));
+        let draining = tasks.spawn(pipeline.run_with(extras, ending, stopping.clone()));
         tasks.spawn(wait_for_stop(mode, Arc::clone(&leaving), stop));
         tasks.spawn(
             Leaver {
@@ -301,7 +313,8 @@ impl Opened {
             }
             .run(),
         );
-        tasks.spawn(snapshotter.run());
+        tasks.spawn(snapshotter.run_with(urgency));
+        tasks.spawn(last_snapshot.run());
         tasks.spawn(feed_machine(
             config.state_machine.clone(),
             Shared { commits: real_status, ..shared.clone() },

@@ -23,6 +23,7 @@ use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, ExtraEvent};
 use crate::pipeline::machine_link::KnownMachine;
 use crate::process::drain::{Drain, Unfinished};
+use crate::process::last_snapshot::Ending;
 pub use crate::process::log_events::{Synced, log_events, token};
 use crate::process::next_batch::NextBatch;
 use crate::process::report::Reporter;
@@ -103,10 +104,15 @@ impl PipelineTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
     pub async fn run(self, stop: watch::Receiver<bool>) {
         let (_, none) = Extras::new(watch::Sender::default().subscribe(), mpsc::channel(1).0);
-        self.run_with(none, stop).await;
+        self.run_with(none, Ending::default(), stop).await;
     }
 
-    pub(super) async fn run_with(mut self, mut extras: Extras, mut stop: watch::Receiver<bool>) {
+    pub(super) async fn run_with(
+        mut self,
+        mut extras: Extras,
+        mut ending: Ending,
+        mut stop: watch::Receiver<bool>,
+    ) {
         let mut drain: Option<Drain> = None;
         let began = std::time::Instant::now();
         let mut ticks = interval(self.tick);
@@ -121,8 +127,9 @@ impl PipelineTask {
             Reporter::new(Arc::clone(self.peers.node()), Arc::clone(&self.metrics), &membership);
         reporter.tick_ms = in_ms(self.tick);
         self.peers.follow_membership(membership);
-        while !drain.as_mut().is_some_and(|drain| drain.is_over(self.unfinished(), Instant::now()))
-        {
+        while !drain.as_mut().is_some_and(|drain| {
+            drain.is_over(self.unfinished(), Instant::now()) && ending.is_over()
+        }) {
             let mut synced = false;
             tokio::select! {
                 biased;
@@ -151,6 +158,7 @@ impl PipelineTask {
             reporter.observe(&events, steady_ms);
             let actions = self.stage.handle_at(&mut events, wall_clock_ms(), steady_ms);
             reporter.report(&actions.events, &actions.send);
+            ending.note(&actions);
             self.execute(actions);
 
             let waiting = std::iter::from_fn(|| self.commits.try_recv().ok());
@@ -161,6 +169,7 @@ impl PipelineTask {
             if let Some(state) = actions.machine {
                 self.report_machine(state, &mut is_broken);
             }
+            ending.note(&actions);
             let is_replaying = !actions.fetch.is_empty();
             self.execute(actions);
             self.publish_commits();

@@ -79,7 +79,12 @@ pub struct Snapshotter {
 
 impl Snapshotter {
     /// Runs until the process ends.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        self.run_with(watch::channel(false).1).await;
+    }
+
+    /// `is_urgent` becomes true when the stop of the process waits for a snapshot.
+    pub(crate) async fn run_with(mut self, is_urgent: watch::Receiver<bool>) {
         self.node.known_cluster().await;
         let mut checks = interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -103,10 +108,11 @@ impl Snapshotter {
             requests.retain(|request: &SnapshotRequest| !request.is_closed());
             let is_due = Instant::now() >= not_before && self.is_due(is_owed);
             let has_leader = self.leader.borrow().is_some();
+            let is_stopping = *is_urgent.borrow();
             let is_wanted = if requests.is_empty() {
-                is_due && has_leader
+                is_due && has_leader && !is_stopping
             } else {
-                has_leader || self.knows_its_entries().await
+                has_leader || is_stopping || self.knows_its_entries().await
             };
             if !is_wanted {
                 planned = None;
@@ -120,7 +126,7 @@ impl Snapshotter {
             }
             let was_due = is_owed || self.is_due(false);
             let begun = Instant::now();
-            let taken = self.take_and_count_seconds().await;
+            let taken = self.take_and_count_seconds(&is_urgent).await;
             // An operator may have got the last snapshot again, in no time.
             took = planned.take().map(|_| begun.elapsed()).filter(|_| taken.is_ok()).or(took);
             self.metrics.snapshot_running_s.store(0, Ordering::Relaxed);
@@ -177,7 +183,10 @@ impl Snapshotter {
         Some(schedule::offset(UNIX_EPOCH.elapsed().ok()?, expected, place, voters.len()))
     }
 
-    async fn take_and_count_seconds(&self) -> Result<StoredSnapshot, TakeError> {
+    async fn take_and_count_seconds(
+        &self,
+        is_urgent: &watch::Receiver<bool>,
+    ) -> Result<StoredSnapshot, TakeError> {
         let counting = async {
             let begun = Instant::now();
             loop {
@@ -186,7 +195,7 @@ impl Snapshotter {
             }
         };
         tokio::select! {
-            taken = self.take() => taken,
+            taken = self.take(is_urgent) => taken,
             never = counting => never,
         }
     }

@@ -10,7 +10,9 @@ use protocol::machine::{
 };
 use protocol::wire::MAX_DEADLINE;
 use tarpc::client::RpcError;
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
 use super::Snapshotter;
 use crate::consensus::{Index, LogId, SnapshotMeta, Term};
@@ -26,6 +28,8 @@ use crate::snapshots::storage::{NewSnapshot, SnapshotError, StoredSnapshot};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for the state machine to finish the work that it got before the snapshot.
 const ATTACH_TIMEOUT: Duration = Duration::from_mins(2);
+/// Longest wait of a stopping process for the session table. There may be no majority any more.
+const URGENT_CAPTURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why no snapshot was taken. The previous one stays.
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +58,10 @@ pub(super) enum TakeError {
 impl Snapshotter {
     /// Takes a snapshot. If the state machine has applied nothing since the last snapshot, returns
     /// that snapshot.
-    pub(super) async fn take(&self) -> Result<StoredSnapshot, TakeError> {
+    pub(super) async fn take(
+        &self,
+        is_urgent: &watch::Receiver<bool>,
+    ) -> Result<StoredSnapshot, TakeError> {
         let begun = Instant::now();
         let (client, applied) = self.attach().await?;
         let containing =
@@ -67,9 +74,9 @@ impl Snapshotter {
         if let Some(newest) = containing(pinned.index) {
             return Ok(newest);
         }
-        let session_table = self.capture(pinned.index).await?;
+        let session_table = self.capture(pinned.index, is_urgent.clone()).await?;
         let meta = self.describe(pinned).await?;
-        let taken = self.write(&client, info.snapshot, meta, session_table).await?;
+        let taken = self.write(&client, info.snapshot, meta, session_table, is_urgent).await?;
         self.metrics.snapshots_taken.inc();
         tracing::info!(
             index = taken.meta.last.index.0,
@@ -119,9 +126,22 @@ impl Snapshotter {
         Ok((info, pinned))
     }
 
-    async fn capture(&self, at_least: Index) -> Result<SessionTable, TakeError> {
+    async fn capture(
+        &self,
+        at_least: Index,
+        mut is_urgent: watch::Receiver<bool>,
+    ) -> Result<SessionTable, TakeError> {
         let event = |reply| CommitsEvent::Capture(Capture { at_least, reply });
-        Ok(ask(&self.commits, event).await.ok_or(STOPPING)??)
+        let given_up = async {
+            is_urgent.wait_for(|is_urgent| *is_urgent).await.ok()?;
+            sleep(URGENT_CAPTURE_TIMEOUT).await;
+            Some(UNCHECKED)
+        };
+        tokio::select! {
+            biased;
+            table = ask(&self.commits, event) => Ok(table.ok_or(if self.commits.is_closed() { STOPPING } else { UNCHECKED })??),
+            Some(error) = given_up => Err(error),
+        }
     }
 
     async fn describe(&self, pinned: LogId) -> Result<SnapshotMeta, TakeError> {
@@ -138,13 +158,14 @@ impl Snapshotter {
         }
     }
 
-    /// Writes the snapshot to a file, piece by piece, at the configured rate.
+    /// Writes the snapshot to a file, piece by piece, at the configured rate unless it is urgent.
     async fn write(
         &self,
         client: &StateMachineServiceClient,
         snapshot: u64,
         meta: SnapshotMeta,
         session_table: SessionTable,
+        is_urgent: &watch::Receiver<bool>,
     ) -> Result<StoredSnapshot, TakeError> {
         let (store, cluster) = (self.store.clone(), self.node.known_cluster().await);
         let begin = move || store.take(&meta, cluster, &session_table.encode());
@@ -166,7 +187,9 @@ impl Snapshotter {
             if chunk.last {
                 return Ok(spawn_blocking(move || file.finish()).await??);
             }
-            limiter.spend(length).await;
+            if !*is_urgent.borrow() {
+                limiter.spend(length).await;
+            }
         }
     }
 
@@ -187,6 +210,9 @@ impl Snapshotter {
 }
 
 const STOPPING: TakeError = TakeError::Stage("this process is stopping");
+const UNCHECKED: TakeError = TakeError::Stage(
+    "the log does not confirm the last results of this copy; see `outrigger status`",
+);
 
 async fn push(mut file: NewSnapshot, bytes: Bytes) -> Result<NewSnapshot, TakeError> {
     let push = move || {
