@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
+use protocol::compat::MachineState;
 use protocol::compat::log_message;
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::process::AUTHOR;
@@ -212,7 +213,11 @@ impl Foreground {
                 State::Ready { leader } => return Ok(leader),
                 State::Starting(reason) => reason,
                 State::Stuck(machine) => {
-                    let text = "the nodes are running, but a command breaks your program";
+                    let text = if MachineState::of(&machine) == MachineState::Differs {
+                        "the nodes are running, but your program gives old commands other results"
+                    } else {
+                        "the nodes are running, but a command breaks your program"
+                    };
                     return Err(keeps_running(format!("{text}:\n{machine}")));
                 }
                 State::Failed(reason) => bail!(reason),

@@ -16,6 +16,7 @@ mod snapshot;
 mod switch;
 pub(crate) mod trial;
 
+use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -26,6 +27,9 @@ use protocol::machine::versions::Version;
 use self::nodes::Change;
 pub(crate) use self::snapshot::{client_at, take_snapshot};
 use self::switch::Outcome;
+use protocol::client::operator::{Operator, Request};
+use raft_client::Options;
+
 use crate::commands::{self, ClusterArgs, print, runtime};
 use crate::control::{Description, RunningSupervisor};
 use crate::readiness;
@@ -57,13 +61,34 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
     runtime()?.block_on(async {
         // Otherwise they would count as broken, and their state would not be saved.
         readiness::wait_for_starting(&found.description).await;
-        if upgrade.program.is_empty() {
-            upgrade.to_present_files(&mut found).await?;
-        } else {
-            upgrade.to_other_command(&mut found).await?;
+        let cluster = found.description.clone();
+        let upgrading = async {
+            if upgrade.program.is_empty() {
+                upgrade.to_present_files(&mut found).await
+            } else {
+                upgrade.to_other_command(&mut found).await
+            }
+        };
+        tokio::select! {
+            done = upgrading => done.map(|()| ExitCode::SUCCESS),
+            never = accept_results(&cluster), if upgrade.recompute && !upgrade.dry_run => match never {},
         }
-        Ok(ExitCode::SUCCESS)
     })
+}
+
+/// Does what `outrigger recompute` does, whenever the cluster waits for that.
+async fn accept_results(cluster: &Description) -> Infallible {
+    let Options { credentials, connect_timeout, .. } = cluster.client_options();
+    loop {
+        if let Some((leader, _)) = raft_client::Client::new(cluster.client_options()).leader().await
+            && let Ok(leader) =
+                Operator::connect(&leader, credentials.as_ref(), 0, connect_timeout).await
+            && leader.call(&Request::Recompute, STALL_LIMIT).await == Ok(true)
+        {
+            print("Old commands give other results now. They are accepted (--recompute).\n");
+        }
+        tokio::time::sleep(5 * INTERVAL).await;
+    }
 }
 
 /// Upgrades after a file of the program was saved. Restarts no node.

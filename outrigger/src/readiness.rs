@@ -30,7 +30,7 @@ pub(crate) enum State {
         leader: String,
     },
     Starting(String),
-    /// The nodes run, but a command breaks the program.
+    /// The nodes run, but an operator must act: a command breaks the program, or a replay differs.
     Stuck(String),
     Failed(String),
 }
@@ -111,6 +111,12 @@ impl Readiness {
             return None;
         }
         let is_long = |since: Instant| since.elapsed() > PROGRAM_FAILS_AFTER;
+        if state == MachineState::Differs {
+            // A follower is about to be restored, and a leader to hand over.
+            let limit = if status.is_leader() { PROGRAM_FAILS_AFTER } else { START_LIMIT };
+            let is_stuck = self.failing_since.is_some_and(|since| since.elapsed() > limit);
+            return is_stuck.then(|| State::Stuck(machine.clone()));
+        }
         let fails = state == MachineState::CannotStart
             || state == MachineState::Exited && is_long(self.since)
             || !state.is_normal() && self.failing_since.is_some_and(is_long);

@@ -54,6 +54,7 @@ mod command {
     mod releases;
     mod repair;
     mod restore;
+    mod results;
     mod room;
     mod seeing;
     mod sellers;

@@ -2,7 +2,7 @@
 
 use crate::client::NodeStatus;
 use crate::machine::failure::{
-    BUSY, ENDED, PANICKED, PANICKED_AT_COMMAND, RAISED, RESTARTS, STARTING, SWITCHING,
+    BUSY, DIFFERS, ENDED, PANICKED, PANICKED_AT_COMMAND, RAISED, RESTARTS, STARTING, SWITCHING,
 };
 
 /// What a state machine does, as its node says.
@@ -31,6 +31,8 @@ pub enum MachineState {
     CannotStart,
     /// It is written in Rust, and has panicked.
     Panicked,
+    /// Its results contradict the log, so it gets nothing until it is restored.
+    Differs,
     /// It has any other fault.
     Failed,
 }
@@ -50,6 +52,7 @@ impl MachineState {
             (EXITED, Self::Exited),
             (CANNOT_START, Self::CannotStart),
             (PANICKED, Self::Panicked),
+            (DIFFERS, Self::Differs),
         ];
         match status {
             ATTACHED => Self::Attached,
@@ -77,7 +80,12 @@ impl MachineState {
     pub fn is_normal(self) -> bool {
         !matches!(
             self,
-            Self::Ended | Self::Exited | Self::CannotStart | Self::Panicked | Self::Failed
+            Self::Ended
+                | Self::Exited
+                | Self::CannotStart
+                | Self::Panicked
+                | Self::Differs
+                | Self::Failed
         )
     }
 }

@@ -19,6 +19,8 @@ pub const RAISED: &str = "the program raised an exception";
 pub const RESTARTS: &str = ". The program restarts within 3 s";
 /// Begins the status of an attached state machine that has not answered for some seconds.
 pub const BUSY: &str = "busy with ";
+/// Begins the status of a copy whose results contradict the log.
+pub const DIFFERS: &str = "stopped, so that no answer changes: ";
 /// What a state machine in Rust prints if it was started as a program.
 pub const NOT_A_PROGRAM: &str = "a state machine in Rust is not run after `--`. Use: --executable";
 

@@ -11,7 +11,7 @@ use super::actions::{Actions, OwnEntry};
 use super::divergence;
 use super::view::{HOUR_MS, View};
 use crate::command::{MAX_MARKED_ENTRIES, ResultMark, Tagged};
-use crate::consensus::{Index, LogId, NodeId, Term};
+use crate::consensus::{Index, LogId, MachineState, NodeId, Term};
 use crate::counters::ResultNews;
 
 /// Time between two marks. The first one after a pause comes at once.
@@ -151,7 +151,12 @@ impl Results {
 
     /// An operator accepts the results of a replay. Returns whether the cluster waits for that.
     pub(crate) fn recompute(&mut self, view: &View<'_>) -> bool {
-        let waits = view.is_in_charge() && view.copy.checks.difference.is_some();
+        let differs =
+            |peer| view.says(peer).and_then(|it| it.findings.as_ref()).is_some_and(|it| it.differs);
+        // A leader that is broken for another reason has no working successor, either.
+        let is_broken = matches!(view.status.machine, MachineState::Broken { .. });
+        let waits = view.is_in_charge()
+            && (view.copy.checks.difference.is_some() || is_broken && view.peers().any(differs));
         self.granted = waits.then_some(Tagged::Void {});
         waits
     }

@@ -176,12 +176,13 @@ fn answer_of_the_leader_stands_although_both_followers_have_another_package() {
         );
         assert!(node.stage.result_news().is_doubtful);
     }
-    // A copy that differs gives the leadership back.
+    // A copy that differs gives the leadership back, and not to the other one.
+    let term = nodes[0].stage.raft().status().term.0;
     let (target, reply) = (Some(NodeId(2)), oneshot::channel().0);
     nodes[0].inbox.push(EntriesEvent::TransferLeadership { target, timeout_ticks: 100, reply });
     run(&mut nodes, 300);
     let status = nodes[0].stage.raft().status();
-    assert_eq!((status.role, status.term.0), (RoleName::Leader, 3));
+    assert_eq!((status.role, status.term.0), (RoleName::Leader, term + 2));
 
     let meta = nodes[0].stage.raft().describe(status.commit_index).unwrap();
     nodes[0].inbox.push(EntriesEvent::SnapshotTaken { meta, oldest: Index(0) });

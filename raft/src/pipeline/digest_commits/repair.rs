@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use protocol::machine::failure::DIFFERS;
+
 use super::results::{Cause, Suspect};
 use super::{DigestCommits, Machine};
 use crate::consensus::{Index, SnapshotMeta};
@@ -46,7 +48,7 @@ impl DigestCommits {
             "and restart"
         };
         let text = format!(
-            "{finding}. This copy answers nothing until it is restored from a healthy one. If there is \
+            "{DIFFERS}{finding}. A healthy copy will restore this one. If there is \
              none, undo the change, {restart}; or accept the new results with `outrigger recompute`"
         );
         self.results.difference = Some(Difference {

@@ -1,0 +1,105 @@
+//! A package changes behind the back of the program's version.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::harness::cluster::Cluster;
+use crate::harness::command::is_installed;
+
+const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
+/// Each node has its own installed packages.
+const PROGRAM: &str = r#"import os, re, sys
+from outrigger import Machine, run
+
+with open(f"/proc/{os.getppid()}/cmdline") as parent:
+    sys.path.append(os.path.join(sys.argv[1][7:], re.search(r"node\d", parent.read())[0], "site-packages"))
+import tax
+
+class Shop(Machine):
+    state = {}
+    def apply(self, command, entry):
+        self.state[command] = 100 + tax.VAT
+        return self.state[command]
+    def query(self, query):
+        return self.state[query]
+
+run(Shop())
+"#;
+
+fn install(cluster: &Cluster, nodes: &[usize], vat: u32) {
+    for node in nodes {
+        let packages = cluster.path(&format!("lib/node{node}/site-packages"));
+        fs::create_dir_all(&packages).unwrap();
+        // Python's cache goes by the size and the second.
+        drop(fs::remove_dir_all(format!("{packages}/__pycache__")));
+        fs::write(format!("{packages}/tax.py"), format!("VAT = {vat}\n")).unwrap();
+    }
+}
+
+/// Starts a cluster, and gets an invoice of 119.
+fn start(nodes: &str) -> Option<Cluster> {
+    let cluster = is_installed("python3").then(Cluster::new)?;
+    fs::create_dir(cluster.path("app")).unwrap();
+    fs::copy(format!("{EXAMPLES}/python/outrigger.py"), cluster.path("app/outrigger.py")).unwrap();
+    fs::write(cluster.path("app/shop.py"), PROGRAM).unwrap();
+    install(&cluster, &[1, 2, 3], 19);
+    let (program, packages) =
+        (cluster.path("app/shop.py"), format!("--libs={}", cluster.path("lib")));
+    cluster.start(&["--nodes", nodes, "--", "python3", &program, &packages]);
+    cluster.until_told(&["log"], "other surroundings");
+    assert_eq!(cluster.client(&["submit", "invoice"]), "119\n");
+    cluster.until_told(&["log"], ": 1");
+    Some(cluster)
+}
+
+fn crash_program(cluster: &Cluster, node: usize) {
+    cluster.control(&["kill", &node.to_string(), "state-machine"]);
+}
+
+#[test]
+fn followers_whose_replay_differs_are_restored_in_place() {
+    let Some(cluster) = start("3") else { return };
+    cluster.make_leader(1);
+    let id = |node| {
+        let status: Value =
+            serde_json::from_str(&cluster.succeed(node, &["--output=json", "status"])).unwrap();
+        status["id"].as_str().unwrap().to_owned()
+    };
+    let ids = [2, 3].map(id);
+    install(&cluster, &[2, 3], 7);
+    for node in [2, 3] {
+        crash_program(&cluster, node);
+        let all =
+            cluster.until_told(&["status", "--all"], &format!("node{node}: this copy was stopped"));
+        assert!(all.contains("Changed: tax was "), "{all}");
+    }
+    cluster.until_told(&["compare"], "All 3 copies");
+    cluster.make_leader(2);
+    assert_eq!(cluster.client(&["query", "invoice"]), "119\n");
+    assert_eq!([2, 3].map(id), ids);
+}
+
+#[test]
+fn only_copy_waits_until_the_change_is_undone_or_accepted() {
+    let Some(cluster) = start("1") else { return };
+    cluster.refuses(&["recompute"], "nothing was changed");
+    for (vat, accepts) in [(19, None), (7, Some(&["upgrade", "--recompute"]))] {
+        install(&cluster, &[1], 7);
+        crash_program(&cluster, 1);
+        cluster.until_told(&["status"], "Changed: tax was ");
+        cluster.refuses(&["query", "invoice"], "gives another result");
+        if let Some(words) = accepts {
+            cluster.control(words);
+        } else {
+            // A stop must not keep the wrong state, and a start must leave the node running.
+            cluster.control(&["stop"]);
+            let (program, packages) =
+                (cluster.path("app/shop.py"), format!("--libs={}", cluster.path("lib")));
+            cluster.fails_to_start(&["--", "python3", &program, &packages], "outrigger recompute");
+            install(&cluster, &[1], vat);
+            crash_program(&cluster, 1);
+        }
+        cluster.until_told(&["query", "invoice"], &(100 + vat).to_string());
+    }
+}
