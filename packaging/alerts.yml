@@ -181,7 +181,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The leader {{ $labels.name }} of cluster {{ $labels.cluster }} warns about timers or effects"
-          description: Read the warnings in `outrigger status`. `outrigger effects` lists the effects with their errors.
+          description: Read the warnings in `outrigger status`. `outrigger timers` and `outrigger effects` list the errors.
 
       - alert: OutriggerEffectsHeld
         expr: |

@@ -137,7 +137,7 @@ func (p *program) apply(command, result string) {
 
 const (
 	hello    = `{"op":"hello","protocol":[1,1],"cluster":"7","node":"1","dir":"/"}`
-	greeting = `{"max_line_bytes":16777216,"compare":"json","can":["events"]}`
+	greeting = `{"max_line_bytes":16777216,"compare":"json","can":["events","timers"]}`
 )
 
 func TestCounterAddsNumbersAndRefusesOtherCommands(t *testing.T) {

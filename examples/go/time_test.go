@@ -301,7 +301,8 @@ func TestTimerThatFailsIsUndoneAndDroppedWithAWarning(t *testing.T) {
 		p.at(0, "", `{"results":[""],"warning":"the timer \"after 5; `+end+`\" failed and was dropped: `+reason+`"}`)
 	}
 	p.at(0, "grow 300; timers 1 effects 1, refuse", `{"results":[""],"wake_at_ms":0}`)
-	p.at(0, "timers 1 note a, effects 1, fail", `{"results":[""],"wake_at_ms":0}`)
+	p.at(0, "timers 1 note a, effects 1, fail", `{"results":[""],"wake_at_ms":0,
+		"refusals":[{"id":"9-0","command":"effects 1; refuse","index":10,"time_ms":0,"error":"no: refused"}]}`)
 	p.at(0, "", `{"results":["a"],"warning":"the timer \"note a; effects 1; fail\" failed and was dropped: failed; its changes stay"}`)
 	if p.end() != 0 || !strings.Contains(p.stderr.String(), "time_test.go:") {
 		t.Error(&p.stderr)

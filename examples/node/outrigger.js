@@ -92,11 +92,10 @@ function serve(machine) {
   const write = process.stdout.write.bind(process.stdout);
   process.stdout.write = process.stderr.write.bind(process.stderr);
 
-  let runner, warning;
+  let runner;
   function warn(text, error) {
     console.error(error);
     console.error(text);
-    warning = wellFormed(text);
   }
 
   function answer(request) {
@@ -107,13 +106,13 @@ function serve(machine) {
           max_line_bytes: 16 << 20,
           ...describeFiles(),
           compare: machine.compareAs ?? (machine.snapshot ? 'unordered' : 'json'),
-          can: ['events'],
+          can: ['events', 'timers'],
           ...runner.agenda.summary(),
         };
       case 'apply': {
-        warning = undefined;
+        runner.news = {};
         const results = request.entries.map((entry) => runner.apply(entry));
-        return { results: results.filter((one) => one !== undefined), ...runner.agenda.summary(), warning };
+        return { results: results.filter((one) => one !== undefined), ...runner.agenda.summary(), ...runner.news };
       }
       case 'query':
         try {
@@ -134,6 +133,14 @@ function serve(machine) {
         return runner.agenda.summary();
       case 'effects':
         return { result: runner.agenda.effectsFrom(request.from, request.limit) };
+      case 'timers':
+        return { result: runner.agenda.listing(request) };
+      case 'keep':
+        runner.keeps = request.keep;
+        return {};
+      case 'failing':
+        runner.failing.add(`${request.index} ${request.work}`);
+        return {};
       default:
         return {};
     }
@@ -147,7 +154,9 @@ function serve(machine) {
       else send(answer(request));
     } catch (error) {
       const text = report(error);
-      if (runner?.applying !== undefined && !isOfTheMachine(error)) send({ error: text, entry: runner.applying });
+      if (runner?.applying !== undefined && !isOfTheMachine(error)) {
+        send({ error: text, entry: runner.applying, work: runner.spoiler });
+      }
       process.exit(1);
     }
   }
@@ -213,6 +222,11 @@ class Runner {
   cluster = '';
   agenda = new Agenda();
   applying; // The index, while the command of a client runs.
+  spoiler; // The id of failed work at that index, whose changes cannot be undone.
+  news = {}; // For the next answer.
+  keeps = false; // Whether failed work is kept. The cluster's level decides that.
+  failing = new Set(); // The spoilers of earlier processes, each after its index.
+  #carefulRuns = 0; // Before so many timers and outcomes, a larger state is copied.
   #machine;
   #guard;
   #warn;
@@ -230,13 +244,7 @@ class Runner {
     if (event?.back_ms) this.agenda.timers.moveBack(event.back_ms);
     this.#fireTimers(step);
     if (!event) return this.#applyCommand(command, session, step);
-    const effect = this.agenda.takeEffect(event.effect);
-    if (effect && this.#machine.performed) {
-      const key = event.error === undefined ? 'result' : 'error';
-      const outcome = { ...toEffect(effect), [key]: fromWire(event[key] ?? '').toString() };
-      this.#applyOwn(`the outcome of the effect ${quoted(effect.name)}`, step, null,
-        (entry) => this.#machine.performed(outcome, entry));
-    }
+    this.#applyEvent(event, step);
   }
 
   query(query, timeMs) {
@@ -269,14 +277,25 @@ class Runner {
   }
 
   #fireTimers(step) {
-    for (let fired = 0; fired < MAX_TIMERS_PER_ENTRY; fired++) {
+    for (let fired = 0, failures = 0; fired < MAX_TIMERS_PER_ENTRY && failures < MAX_FAILURES_PER_ENTRY; fired++) {
       const timer = this.agenda.timers.first;
       // Those that this entry has set come after all others that are due.
       if (!timer || timer.atMs > step.timeMs || timer.index === step.index) return;
-      this.agenda.timers.delete(timer.id);
-      this.#applyOwn(`the timer ${quoted(timer.command)}`, step, timer.id,
-        (entry) => this.#machine.apply(this.#decode(timer.command), entry));
+      if (this.#runWork(this.agenda.timers.delete(timer.id), step)) failures++;
     }
+  }
+
+  #applyEvent(event, step) {
+    const { agenda } = this;
+    const effect = agenda.takeEffect(event.effect);
+    if (effect) {
+      const key = event.error === undefined ? 'result' : 'error';
+      this.#runWork({ ...effect, outcome: { [key]: fromWire(event[key] ?? '').toString() } }, step);
+    }
+    if (agenda.timers.has(event.fire)) this.#runWork(agenda.timers.delete(event.fire), step);
+    const kept = agenda.takeFailed(event.retry ?? event.failed ?? event.drop);
+    if (kept && event.retry) this.#runWork(kept.work, step, kept.failure.attempts);
+    else if (kept && event.failed) agenda.keep(kept.work, { ...kept.failure, error: event.reason });
   }
 
   #applyCommand(command, session, step) {
@@ -301,24 +320,62 @@ class Runner {
     return answer;
   }
 
-  /** Runs a timer or `performed`. To skip the entry would not help: the next one would fail, too. */
-  #applyOwn(what, step, timer, call) {
-    const [before, changes] = [this.#guard.copy(SMALL_STATE_VALUES), new Changes()];
+  /** Runs a timer, or an effect with its `outcome`. Returns whether it has failed, and is kept. */
+  #runWork(work, step, attempts = 0) {
+    if (work.outcome && !this.#machine.performed) return false;
+    const { ids } = step;
+    if (!this.failing.has(`${step.index} ${work.id}`)) {
+      const problem = this.#call(work, step);
+      if (!problem) return false;
+      const what = work.outcome ? `the outcome of the effect ${quoted(work.name)}` : `the timer ${quoted(work.command)}`;
+      const text = `${what} ${this.keeps ? 'has failed and is kept' : 'failed and was dropped'}: ${problem.text}`;
+      this.#warn(text, problem.error);
+      if (!this.keeps) {
+        this.news.warning = wellFormed(text);
+        return false;
+      }
+      this.#note('failures', work, step, problem.text);
+    }
+    [step.ids, this.#carefulRuns] = [ids, CAREFUL_RUNS]; // As if it had not run.
+    this.agenda.keep(work, { index: step.index, time_ms: step.timeMs, attempts: attempts + 1 });
+    return true;
+  }
+
+  /** Returns the error of a timer or outcome, and its text. To skip the entry would not help. */
+  #call(work, step) {
+    const before = this.#guard.copy(this.#carefulRuns > 0 ? LIMIT_STATE_VALUES : SMALL_STATE_VALUES);
+    this.#carefulRuns = Math.max(0, this.#carefulRuns - 1);
+    const changes = new Changes();
+    const entry = new Entry(step, changes, undefined, work.outcome ? null : work.id);
     let isRefused = false;
     try {
-      checkNotAsync(changes.record(() => call(new Entry(step, changes, undefined, timer))));
+      // `performed` gets a copy: if it fails, the effect is kept as it was.
+      checkNotAsync(changes.record(() => (work.outcome
+        ? this.#machine.performed({ ...toEffect(JSON.parse(JSON.stringify(work))), ...work.outcome }, entry)
+        : this.#machine.apply(this.#decode(work.command), entry))));
     } catch (error) {
       isRefused = error instanceof Refused;
       if (!isRefused) {
         if (isOfTheMachine(error)) throw error;
+        if (this.keeps && !before) { // Outrigger rebuilds the state.
+          [this.applying, this.spoiler] = [step.index, work.id];
+          throw error;
+        }
         if (before) this.#guard.undo(before);
         else this.#guard.check();
-        return this.#warn(`${what} failed and was dropped: ${error}${before ? '' : '; its changes stay'}`, error);
+        return { error, text: `${error}${before ? '' : '; its changes stay'}` };
       }
+      this.#note('refusals', work, step, error.message);
     }
     const unsavable = this.#guard.check();
-    if (unsavable) this.#warn(`${what} failed and was dropped: ${unsavable.message}`, unsavable);
-    else if (!isRefused) this.agenda.commit(changes);
+    if (unsavable) return { error: unsavable, text: unsavable.message };
+    if (!isRefused) this.agenda.commit(changes);
+    return undefined;
+  }
+
+  #note(kind, work, { index, timeMs }, text) {
+    const notes = this.news[kind] ??= [];
+    if (notes.length < MAX_NOTES) notes.push(describe(work, { index, time_ms: timeMs, error: wellFormed(text.slice(0, 300)) }));
   }
 
   #decode(value) {
@@ -329,6 +386,8 @@ class Runner {
 }
 
 const quoted = (value) => JSON.stringify(fromWire(value).toString().slice(0, 100));
+const beginning = (command) => wellFormed(fromWire(command).toString().slice(0, 200));
+const describe = (work, run) => ({ id: work.id, ...(work.outcome ? { effect: work.name } : { command: beginning(work.command) }), ...run });
 
 /** Of a larger file, the digest covers this much at each end, and its size. */
 const SAMPLE_BYTES = 1 << 17;
@@ -504,7 +563,8 @@ class Entry {
 
   /**
    * Sets a timer and returns its id, a string. After the delay, `apply` gets the command once, and
-   * its result is dropped. If it throws an error, `outrigger status` shows a warning.
+   * its result is dropped. If it throws an error, its changes are undone. The timer is kept, and
+   * runs again with the next version: see `outrigger timers`. The same holds for `performed`.
    *
    * The command is a string, bytes, or a value to send as JSON, of at most 64 KiB. The delay is a
    * number of milliseconds, or an object such as `{ minutes: 5 }`, with `ms`, `seconds`, `minutes`,
@@ -524,7 +584,7 @@ class Entry {
     return timer.id;
   }
 
-  /** Cancels a timer. If it is unknown or has fired, nothing happens. */
+  /** Cancels a timer, also one that has failed and is kept. If it is unknown or has fired, nothing happens. */
   cancel(timer) {
     this.#checkOpen();
     this.#changes.cancelled.push(timer);
@@ -634,9 +694,12 @@ function result(call) {
 const MAX_TIMERS = 1_000_000;
 const MAX_EFFECTS = 10_000;
 const MAX_TIMERS_PER_ENTRY = 1000;
+const MAX_FAILURES_PER_ENTRY = 10;
 const MAX_DATA_BYTES = 64 << 10;
 const LIMIT_STATE_VALUES = 100_000; // At a limit, a state of this size is still copied for an undo.
 
+const CAREFUL_RUNS = 16; // One bug often fails many timers. A copy is cheaper than a rebuild.
+const MAX_NOTES = 5000; // Failures in one answer, and refusals.
 const UNITS_MS = { ms: 1, seconds: 1000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
 const TRAILER_START = '["outrigger-agenda-1",';
 const lastLine = (length) => `${TRAILER_START}${String(length).padStart(20)}]\n`;
@@ -687,20 +750,26 @@ class Changes {
 class Agenda {
   timers = new Timers();
   #effects = new Map(); // By id. They are added in the order of their positions.
+  #failed = new Map(); // By id: a timer or an effect with its outcome, and the failure. It counts for the limits.
+  #failedOutcomes = 0;
 
   commit({ timers, cancelled = [], effects }) {
     for (const timer of timers) this.timers.add(timer);
-    for (const id of cancelled) this.timers.delete(id);
+    for (const id of cancelled) {
+      this.timers.delete(id);
+      if (this.#isFailedTimer(id)) this.takeFailed(id);
+    }
     for (const effect of effects) this.#effects.set(effect.id, { effect, position: positionOf(effect.id) });
   }
 
   /** Returns the reason for a refusal if a limit is reached. With changes: if they add to what is full. */
   reachedLimit(changes) {
-    if (this.#effects.size >= MAX_EFFECTS && (!changes || changes.effects.length > 0)) {
-      return `${MAX_EFFECTS} effects are waiting: see \`outrigger effects\``;
+    const failed = this.#failed.size ? '; failed work counts, too: see `outrigger timers`' : '';
+    if (this.#effects.size + this.#failedOutcomes >= MAX_EFFECTS && (!changes || changes.effects.length > 0)) {
+      return `${MAX_EFFECTS} effects are waiting: see \`outrigger effects\`${failed}`;
     }
-    if (this.timers.size >= MAX_TIMERS && (!changes || this.#addsTimers(changes))) {
-      return `${MAX_TIMERS} timers are waiting`;
+    if (this.timers.size + this.#failed.size - this.#failedOutcomes >= MAX_TIMERS && (!changes || this.#addsTimers(changes))) {
+      return `${MAX_TIMERS} timers are waiting${failed}`;
     }
     return undefined;
   }
@@ -708,7 +777,35 @@ class Agenda {
   #addsTimers(changes) {
     const cancelled = new Set(changes.cancelled);
     const added = changes.timers.filter(({ id }) => !cancelled.has(id));
-    return added.length > [...cancelled].filter((id) => this.timers.has(id)).length;
+    return added.length > [...cancelled].filter((id) => this.timers.has(id) || this.#isFailedTimer(id)).length;
+  }
+
+  #isFailedTimer(id) {
+    return this.#failed.has(id) && !this.#failed.get(id).work.outcome;
+  }
+
+  keep(work, failure) {
+    this.#failed.set(work.id, { work, failure });
+    if (work.outcome) this.#failedOutcomes++;
+  }
+
+  /** Removes failed work and returns it with its failure, if it is kept. */
+  takeFailed(id) {
+    const found = this.#failed.get(id);
+    this.#failed.delete(id);
+    if (found?.work.outcome) this.#failedOutcomes--;
+    return found;
+  }
+
+  listing({ waiting, skip, failed, only }) {
+    const timers = waiting ? this.timers.sorted().slice(skip, skip + waiting) : [];
+    const kept = [...this.#failed.values()].filter(({ work }) => work.id === (only ?? work.id));
+    return {
+      waiting_count: this.timers.size,
+      failed_count: this.#failed.size,
+      waiting: timers.map(({ id, atMs, command }) => ({ id, at_ms: atMs, command: beginning(command) })),
+      failed: kept.sort((a, b) => a.failure.index - b.failure.index).slice(0, failed).map((it) => describe(it.work, it.failure)),
+    };
   }
 
   /** Removes an effect and returns it, if it waits. */
@@ -729,14 +826,20 @@ class Agenda {
 
   /** Returns the fields for an answer. */
   summary() {
-    return { wake_at_ms: this.timers.first?.atMs, effects: this.#effects.size || undefined };
+    return { wake_at_ms: this.timers.first?.atMs, effects: this.#effects.size || undefined, failed: this.#failed.size || undefined };
   }
 
   /** Returns what follows the state in a snapshot. Its last line has a fixed size. */
   toTrailer() {
-    if (this.timers.size + this.#effects.size === 0) return '';
+    if (this.timers.size + this.#effects.size + this.#failed.size === 0) return '';
     const timers = this.timers.sorted().map(({ atMs, id, command }) => [atMs, id, command]);
-    const text = `\n${JSON.stringify({ timers, effects: this.effectsFrom() })}\n`;
+    const effects = this.effectsFrom();
+    // In a list of its own, an earlier helper file would overlook the failed work.
+    for (const { work, failure } of [...this.#failed.values()].sort((a, b) => compareIds(a.work, b.work))) {
+      if (work.outcome) effects.push({ ...work, failure });
+      else timers.push([work.atMs, work.id, work.command, failure]);
+    }
+    const text = `\n${JSON.stringify({ timers, effects: effects.sort(compareIds) })}\n`;
     return text + lastLine(Buffer.byteLength(text));
   }
 
@@ -746,13 +849,20 @@ class Agenda {
     if (end < 1 || !bytes.toString('latin1', end - 1).startsWith(`\n${TRAILER_START}`)) return [bytes, agenda];
     const start = end - JSON.parse(bytes.subarray(end))[1];
     const { timers, effects } = JSON.parse(bytes.subarray(start, end));
-    agenda.commit({ timers: timers.map(toTimer), effects });
+    agenda.commit({ timers: timers.filter((it) => !it[3]).map(toTimer), effects: effects.filter((it) => !it.failure) });
+    for (const timer of timers) if (timer[3]) agenda.keep(toTimer(timer), timer[3]);
+    for (const { failure, ...work } of effects) if (failure) agenda.keep(work, failure);
     return [bytes.subarray(0, start), agenda];
   }
 }
 
 const positionOf = (id) => id.split('-', 2).map(Number);
 const compareTimers = (a, b) => a.atMs - b.atMs || a.index - b.index || a.number - b.number;
+
+function compareIds(a, b) {
+  const [first, second] = [positionOf(a.id), positionOf(b.id)];
+  return first[0] - second[0] || first[1] - second[1];
+}
 
 function toTimer([atMs, id, command]) {
   const [index, number] = positionOf(id);
@@ -774,11 +884,13 @@ class Timers {
     this.#settle(timer, this.#heap.push(timer) - 1);
   }
 
+  /** Returns the timer, if it has waited. */
   delete(id) {
     const timer = this.#byId.get(id);
-    if (!this.#byId.delete(id)) return;
+    if (!this.#byId.delete(id)) return undefined;
     const last = this.#heap.pop();
     if (last !== timer) this.#settle(last, timer.place);
+    return timer;
   }
 
   moveBack(ms) {

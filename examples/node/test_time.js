@@ -142,7 +142,8 @@ test('timer that fails is undone and dropped, with a warning', async (t) => {
   const broken = 's.log.push(e.after("", 5)); x';
   const warning = `the timer ${JSON.stringify(broken)} failed and was dropped: ReferenceError: x is not defined`;
   assert.deepEqual(await fire(broken), { results: ['1-0', '[]'], warning });
-  assert.deepEqual(await fire('e.effect("a"); throw new Refused("no")'), { results: ['3-0', '[]'] });
+  const { refusals, ...rest } = await fire('e.effect("a"); throw new Refused("no")');
+  assert.deepEqual([refusals[0].error, rest], ['no', { results: ['3-0', '[]'] }]);
   assert.match((await fire('s.log.push(Symbol())')).warning, /dropped: symbol in the state/);
   assert.match((await fire('Promise.reject(1)')).warning, /must not be async/);
   await machine.at(0, GROW);
@@ -336,4 +337,53 @@ test('simulation throws the error of a timer, and does not hang', () => {
   ticking.submit('s.n = 0, e.after("s.n++, e.after(code, s.n % 2)", 0)');
   ticking.advance(1500);
   assert.equal(ticking.query('s.n'), '3001');
+});
+
+// ---- Failed work ----
+
+async function keeping(t, ...commands) {
+  const machine = await start(t);
+  await machine.ask('keep', { keep: true });
+  await machine.at(10, ...commands);
+  machine.failed = async (only) => (await machine.ask('timers', { waiting: 0, skip: 0, failed: 9, only })).result.failed;
+  return machine;
+}
+
+test('a large state is rebuilt once, and the command of the entry is applied', async (t) => {
+  const setup = `${GROW}, [1, 2].map(() => e.after("s.log.push(e.after('', 0)); throw 'bug'", 1))`;
+  const command = 's.log.push(e.after("", 9))';
+  assert.deepEqual(await (await keeping(t, setup)).at(11, command), { error: 'bug', entry: 2, work: '1-0' });
+  const again = await keeping(t, setup);
+  await again.ask('failing', { index: 2, work: '1-0' });
+  const { failed, failures } = await again.at(11, command);
+  assert.deepEqual([failed, failures.map(({ id }) => id), await again.look('s.log')], [2, ['1-1'], '["2-0"]']);
+});
+
+test('failed work is saved, listed, retried, dropped and cancelled', async (t) => {
+  const [file, id] = [temporaryFile(t), '1-3-9f3a51c2'];
+  const setup = '[1, 2, 3].map(() => e.after("s.a.b", 0)), e.effect("m", "s.log.push(effect.result), s.a.b")';
+  await (await keeping(t, setup, { effect: id, result: 'sent' }, { failed: id, reason: 'a bug' })).save(file);
+  const machine = await keeping(t, {}, {}, {});
+  assert.deepEqual(await machine.ask('restore', { file }), { failed: 4 });
+  const outcome = { id, effect: 'm', index: 2, time_ms: 10, attempts: 1, error: 'a bug' };
+  assert.deepEqual(await machine.failed(id), [outcome]);
+  await machine.at(20, { retry: '1-0' }, { drop: '1-1' }, `e.cancel('1-2'), e.cancel('${id}')`);
+  assert.deepEqual(await machine.failed(), [outcome, { id: '1-0', command: 's.a.b', index: 4, time_ms: 20, attempts: 2 }]);
+  await machine.at(20, 's.a = {}', { retry: '1-0' }, { retry: id }, { retry: id });
+  assert.deepEqual([await machine.failed(), await machine.look('s.log')], [[], '["sent"]']);
+});
+
+test('an entry ends its timers at the tenth failure', async (t) => {
+  const machine = await keeping(t, 'for (let i = 0; i < 11; i++) e.after("throw 1", 0)');
+  const { failed, wake_at_ms } = await machine.at(10, {});
+  assert.deepEqual([failed, wake_at_ms], [10, 10]);
+});
+
+test('a waiting timer is listed, and a trial sees its refusal', async (t) => {
+  const timer = { id: '1-1', command: 'throw new Refused(7)' };
+  const machine = await keeping(t, `e.after('', 1), e.after('${timer.command}', 2)`);
+  assert.deepEqual((await machine.ask('timers', { waiting: 5, skip: 1, failed: 0 })).result,
+    { waiting_count: 2, failed_count: 0, waiting: [{ ...timer, at_ms: 12 }], failed: [] });
+  assert.deepEqual(await machine.at(10, { fire: '1-1' }),
+    { results: [], wake_at_ms: 11, refusals: [{ ...timer, index: 2, time_ms: 10, error: '7' }] });
 });

@@ -52,7 +52,7 @@ import time
 import traceback
 import urllib.parse
 import warnings
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator
+from collections.abc import AsyncGenerator, Coroutine, Generator, Iterator
 from typing import Any, NamedTuple
 
 
@@ -107,7 +107,8 @@ class Machine:
         skipped, and its client gets the error. That takes time, so refuse invalid commands. After
         an error of the machine, such as `OSError`, the command is repeated until it works.
 
-        An exception in the command of a timer only drops that timer. `status` shows a warning.
+        After an exception in the command of a timer, its changes are undone. The timer is kept,
+        and runs again with the next version: see `outrigger timers`. So does `performed`.
         """
         raise NotImplementedError(f"{type(self).__name__} has no method apply")
 
@@ -229,7 +230,7 @@ class Entry:
         return self._running().set_timer(self, at_ms, command)
 
     def cancel(self, timer: str | None) -> None:
-        """Cancels the timer with this id. Does nothing if it has fired, or is unknown."""
+        """Cancels the timer with this id. Also if it has failed, and is kept. Ignores other ids."""
         self._running().cancel(timer)
 
     def effect(self, name: str, /, **data: Any) -> str:
@@ -302,7 +303,8 @@ def run(machine):
             except Exception as error:
                 if program.applying is None or _is_of_the_machine(error):
                     raise
-                send(request, {"error": _report(error), "entry": program.applying})
+                work = {"work": program.spoiler} if program.spoiler else {}
+                send(request, {"error": _report(error), "entry": program.applying, **work})
                 sys.exit(1)
             if request["op"] == "apply":
                 machine.check(types=False)
@@ -350,7 +352,11 @@ class _Program:
         self.is_durable = isinstance(machine, DurableMachine)
         self.guard, self.agenda = _Guard(machine), _Agenda(machine)
         self.applying: int | None = None  # Index of the entry, while a client's command runs.
-        self.warning: str | None = None  # For the next answer.
+        self.spoiler: str | None = None  # Id of failed work there, whose changes cannot be undone.
+        self.news: dict[str, Any] = {}  # For the next answer.
+        self.keeps = False  # Whether failed work is kept. The cluster's level decides that.
+        self.failing: set[tuple[int, str]] = set()  # The spoilers of earlier processes, by entry.
+        self.careful_runs = 0  # Before so many timers and outcomes, a larger state is copied.
         self.query_has_time = False
         with contextlib.suppress(KeyError, TypeError, ValueError):  # It has no such parameter.
             time_ms = inspect.signature(machine.query).parameters["time_ms"]
@@ -365,13 +371,20 @@ class _Program:
                 answer["wake_at_ms"] = wake_at_ms
             if self.agenda.effects:
                 answer["effects"] = len(self.agenda.effects)
-            if self.warning:
-                answer["warning"], self.warning = self.warning, None
-            return answer
+            if self.agenda.failed:
+                answer["failed"] = len(self.agenda.failed)
+            news, self.news = self.news, {}
+            return {**answer, **news}
         if operation == "query":
             return {"result": self.query(request)}
         if operation == "effects":
             return {"result": self.agenda.effects_from(tuple(request["from"]), request["limit"])}
+        if operation == "timers":
+            return {"result": self.agenda.listing(request)}
+        if operation == "keep":
+            self.keeps = request["keep"]
+        if operation == "failing":
+            self.failing.add((request["index"], request["work"]))
         if operation == "sync" and self.is_durable:
             self.machine.sync()
         try:
@@ -389,7 +402,7 @@ class _Program:
         machine = self.machine
         machine.cluster = request["cluster"]
         answer: dict[str, Any] = {"protocol": 1, "name": type(machine).__name__,
-                                  "max_line_bytes": 1 << 24, "can": ["events"]}
+                                  "max_line_bytes": 1 << 24, "can": ["events", "timers"]}
         if not self.is_test:  # Before `open`: what that imports can depend on the data.
             files = _Files(machine)
             answer.update(files.for_hello())
@@ -413,11 +426,11 @@ class _Program:
                 if event and event.get("back_ms"):
                     agenda.move_back(event["back_ms"])
                 if agenda.timers:
-                    self.fire_timers(fields["index"], fields["time_ms"])
+                    self.fire_timers(fields)
                 if event is None:
                     results.append(self.submit(fields))
-                elif event.get("effect") in agenda.effects:
-                    self.finish(event, Entry(self.machine.cluster, fields))
+                elif event:
+                    self.apply_event(event, fields)
         return {"results": results}
 
     def transaction(self, position: Any) -> Any:
@@ -429,7 +442,7 @@ class _Program:
         """Applies the command of a client. Returns the result for the protocol."""
         agenda, guard, before = self.agenda, self.guard, None
         # `entry.effect` cannot refuse: the state may be half changed by then.
-        full = agenda.full() if agenda.timers or agenda.effects else None
+        full = agenda.full() if agenda.timers or agenda.effects or agenda.failed else None
         if full and not (before := guard.large_copies()):
             return {"refused": next(iter(full.values()))}
         entry = Entry(self.machine.cluster, fields)
@@ -454,53 +467,96 @@ class _Program:
             agenda.commit()
         return result
 
-    def fire_timers(self, index: int, time_ms: int) -> None:
-        machine = self.machine
-        for timer, command in itertools.islice(self.agenda.due(index, time_ms), _TIMERS_PER_ENTRY):
-            entry = Entry(machine.cluster, {"index": index, "time_ms": time_ms})
-            entry.timer = timer
-            self.call(lambda text, entry: machine.apply(_argument(machine, text), entry),
-                      command, entry)
+    def fire_timers(self, fields: dict[str, Any]) -> None:
+        failures, due = 0, self.agenda.due(fields["index"], fields["time_ms"])
+        for timer in itertools.islice(due, _TIMERS_PER_ENTRY):
+            if (failures := failures + self.run_work(timer, fields)) == _FAILURES_PER_ENTRY:
+                break
 
-    def finish(self, event: dict[str, Any], entry: Entry) -> None:
-        effect = Effect(self.agenda.effects[event["effect"]][1])
-        self.agenda.put(effect.id, None)
-        effect.error = event.get("error")
-        effect.result = event.get("result", "") if effect.error is None else None
-        if hasattr(self.machine, "performed"):
-            self.call(self.machine.performed, effect, entry)
+    def apply_event(self, event: dict[str, Any], fields: dict[str, Any]) -> None:
+        agenda = self.agenda
+        if (key := event.get("effect")) in agenda.effects:
+            effect, error = agenda.effects[key][1], event.get("error")
+            outcome = {"result": event.get("result", "")} if error is None else {"error": error}
+            agenda.put(key, None)
+            if hasattr(self.machine, "performed"):
+                self.run_work({**effect, "outcome": outcome}, fields)
+        elif (key := event.get("fire")) in agenda.timers:
+            self.run_work(agenda.take_timer(key), fields)
+        elif (key := event.get("retry")) in agenda.failed:
+            work, failure = agenda.failed[key]
+            agenda.put(key, None)
+            if type(work) is list or hasattr(self.machine, "performed"):
+                self.run_work(work, fields, failure["attempts"])
+        elif (key := event.get("failed")) in agenda.failed:
+            work, failure = agenda.failed[key]
+            agenda.put(key, _with_failure(work, {**failure, "error": event.get("reason")}))
+        elif (key := event.get("drop")) in agenda.failed:
+            agenda.put(key, None)
 
-    def call(self, method: Callable[[Any, Entry], Any], argument: Any, entry: Entry) -> None:
-        """Runs a timer or `performed`. To skip the entry would not help if they fail."""
-        entry._agenda, is_refused, problem = self.agenda, False, None
+    def run_work(self, work: Any, fields: dict[str, Any], attempts: int = 0) -> bool:
+        """Runs a timer or an outcome. Returns whether it has failed, and is kept."""
+        place, number = {"index": fields["index"], "time_ms": fields["time_ms"]}, self.agenda.number
+        entry, key = Entry(self.machine.cluster, place), _id_of(work)
+        if (entry.index, key) not in self.failing:
+            if not (problem := self.call(work, entry)):
+                return False
+            what = (f'the timer "{_beginning(work[2])[:100]}"' if entry.timer else
+                    f'`performed` for the effect {key} "{work["name"]}"')
+            if self.is_test:
+                raise TypeError(f"{what} failed: {problem}")
+            if not self.keeps:
+                self.news["warning"] = f"{what} failed and was dropped: {problem}"
+                print(self.news["warning"], file=sys.stderr)
+                return False
+            print(f"{what} has failed and is kept: {problem}", file=sys.stderr)
+            self.note("failures", work, entry, problem)
+        self.agenda.number, self.careful_runs = number, _CAREFUL_RUNS  # As if it had not run.
+        self.agenda.put(key, _with_failure(work, {**place, "attempts": attempts + 1}))
+        return True
+
+    def call(self, work: Any, entry: Entry) -> str | None:
+        """Returns the error of a timer or outcome. To skip the entry would not help."""
+        machine, guard, is_refused, problem = self.machine, self.guard, False, None
+        before = guard.large_copies() if self.careful_runs else guard.copies
+        entry._agenda, self.careful_runs = self.agenda, max(self.careful_runs - 1, 0)
         try:
-            value = method(argument, entry)
+            if type(work) is list:
+                entry.timer = work[1]
+                value = machine.apply(_argument(machine, work[2]), entry)
+            else:
+                effect = Effect(copy.deepcopy(work))  # If it fails, it is kept as it was.
+                vars(effect).update(work["outcome"])
+                value = machine.performed(effect, entry)
             if isinstance(value, (Coroutine, Generator, AsyncGenerator)):
                 raise TypeError("apply and performed must not be async, or use yield")
-        except Refused:
+        except Refused as reason:
             is_refused = True
+            self.note("refusals", work, entry, str(reason))
         except Exception as error:
-            if self.is_test or _is_of_the_machine(error):
+            is_fatal = self.is_test or _is_of_the_machine(error)
+            if self.keeps and not before and not is_fatal:  # Outrigger rebuilds the state.
+                self.applying, self.spoiler = entry.index, _id_of(work)
+            if is_fatal or self.spoiler:
                 self.agenda.changes.clear()
                 raise
             problem = _report(error)[:1000]
-            if self.guard.copies:
-                self.guard.undo(*self.guard.copies)
+            if before:
+                guard.undo(*before)
             else:
                 problem += "; its changes stay"
         finally:
             entry._agenda = None
-        problem = self.guard.undo_if_invalid(entry) or problem
+        problem = guard.undo_if_invalid(entry) or problem
         if is_refused or problem:
             self.agenda.changes.clear()
         self.agenda.commit()
-        if problem:
-            what = (f'the timer "{str(argument)[:100]}"' if entry.timer else
-                    f'`performed` for the effect {argument.id} "{argument.name}"')
-            if self.is_test:
-                raise TypeError(f"{what} failed: {problem}")
-            self.warning = f"{what} failed and was dropped: {problem}"
-            print(self.warning, file=sys.stderr)
+        return problem
+
+    def note(self, kind: str, work: Any, entry: Entry, error: str) -> None:
+        if len(notes := self.news.setdefault(kind, [])) < _MAX_NOTES:
+            run = {"index": entry.index, "time_ms": entry.time_ms, "error": error[:300]}
+            notes.append(_describe(work, run))
 
     def query(self, request: dict[str, Any]) -> Any:
         query = self.machine.query
@@ -516,8 +572,7 @@ class _Program:
     def save(self, file: str) -> None:
         self.machine.save(file)
         # A program's own format can end with the text of a client, which can look like a trailer.
-        if not self.is_durable and (self.agenda.timers or self.agenda.effects
-                                    or _trailer_start(file) is not None):
+        if not self.is_durable and (self.agenda.size() or _trailer_start(file) is not None):
             with open(file, "ab") as output:
                 output.write(self.agenda.trailer())
 
@@ -628,10 +683,13 @@ def _encode(result: Any) -> Any:
 _MAX_TIMERS = 1_000_000
 _MAX_EFFECTS = 10_000
 _TIMERS_PER_ENTRY = 1000
+_FAILURES_PER_ENTRY = 10
 _MAX_ITEM_BYTES = 1 << 16
 _MAX_TIME_MS = 1 << 53  # Larger numbers are not exact in all readers of JSON.
 _TRAILER_MARK = b'["outrigger-agenda-1",'
 _LAST_LINE_BYTES = len(_TRAILER_MARK) + 22
+_CAREFUL_RUNS = 16  # One bug often fails many timers. A copy is cheaper than a rebuild.
+_MAX_NOTES = 5000  # Failures in one answer, and refusals.
 _compact = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
 
 
@@ -639,6 +697,7 @@ class _Agenda:
     """The timers and effects that wait.
 
     An *item* is one of them as it is saved: a list [at_ms, id, command], or the dict of an effect.
+    *Work* is a timer, or an effect with its "outcome". Failed work is saved with its *failure*.
     """
 
     def __init__(self, machine: Any) -> None:
@@ -648,6 +707,8 @@ class _Agenda:
         self.timers: dict[str, Any] = {}  # By id: (at_ms, index, number, id, command).
         self.heap: list[Any] = []  # The same tuples, and some of cancelled timers.
         self.effects: dict[str, Any] = {}  # By id, in the order of positions: (position, item).
+        self.failed: dict[str, Any] = {}  # By id: (work, failure). It counts for the limits.
+        self.failed_outcomes = 0
         self.changes: dict[str, Any] = {}  # Of the running command, by id: an item, or None.
         self.number = 0  # For the next id in this entry.
 
@@ -663,7 +724,7 @@ class _Agenda:
         return timer
 
     def cancel(self, timer: Any) -> None:
-        if timer in self.timers:
+        if timer in self.timers or timer in self.failed and type(self.failed[timer][0]) is list:
             self.changes[timer] = None
         elif type(self.changes.get(timer)) is list:
             del self.changes[timer]
@@ -691,13 +752,17 @@ class _Agenda:
         self.number += 1
         return f"{entry.index}-{self.number - 1}"
 
+    def size(self) -> int:
+        return len(self.timers) + len(self.effects) + len(self.failed)
+
     def full(self) -> dict[type, str]:
         """Returns the reason for a refusal, for each type of item that is at its limit."""
         reasons: dict[type, str] = {}
-        if len(self.effects) >= _MAX_EFFECTS:
-            reasons[dict] = f"{_MAX_EFFECTS} effects are waiting: see `outrigger effects`"
-        if len(self.timers) >= _MAX_TIMERS:
-            reasons[list] = f"{_MAX_TIMERS} timers are waiting"
+        failed = "; failed work counts, too: see `outrigger timers`" if self.failed else ""
+        if len(self.effects) + self.failed_outcomes >= _MAX_EFFECTS:
+            reasons[dict] = f"{_MAX_EFFECTS} effects are waiting: see `outrigger effects`{failed}"
+        if len(self.timers) + len(self.failed) - self.failed_outcomes >= _MAX_TIMERS:
+            reasons[list] = f"{_MAX_TIMERS} timers are waiting{failed}"
         return reasons
 
     def overflow(self, full: dict[type, str]) -> str | None:
@@ -717,6 +782,8 @@ class _Agenda:
             self.machine.save_pending(key, None if item is None else _compact(item))
         if item is not None:
             self.add(item)
+        elif key in self.failed:
+            self.failed_outcomes -= type(self.failed.pop(key)[0]) is dict
         elif self.timers.pop(key, None) is None:
             del self.effects[key]
         elif len(self.heap) > 2 * len(self.timers):
@@ -724,15 +791,21 @@ class _Agenda:
             heapq.heapify(self.heap)
 
     def add(self, item: Any) -> None:
-        if type(item) is dict:
+        if type(item) is dict and "failure" in item:
+            work = dict(item)
+            self.failed_outcomes += item["id"] not in self.failed
+            self.failed[item["id"]] = work, work.pop("failure")
+        elif type(item) is dict:
             self.effects[item["id"]] = _position(item["id"]), item
+        elif len(item) > 3:
+            self.failed[item[1]] = item[:3], item[3]
         else:
             at_ms, key, command = item
             self.timers[key] = timer = (at_ms, *_position(key), key, command)
             heapq.heappush(self.heap, timer)
 
     def replace(self, items: list[Any]) -> None:
-        self.timers, self.heap, self.effects = {}, [], {}
+        self.timers, self.heap, self.effects, self.failed, self.failed_outcomes = {}, [], {}, {}, 0
         for item in items:
             self.add(item)
         self.effects = dict(sorted(self.effects.items(), key=lambda pair: pair[1][0]))
@@ -745,14 +818,17 @@ class _Agenda:
             heapq.heappop(self.heap)
         return self.heap[0][0] if self.heap else None
 
-    def due(self, index: int, time_ms: int) -> Iterator[tuple[str, Any]]:
+    def due(self, index: int, time_ms: int) -> Iterator[list[Any]]:
         """Removes and yields the due timers. Those that this entry sets are last, and wait."""
         while (at_ms := self.wake_at_ms()) is not None and at_ms <= time_ms:
             if self.heap[0][1] == index:
                 return
-            *_, key, command = heapq.heappop(self.heap)
-            self.put(key, None)
-            yield key, command
+            yield self.take_timer(heapq.heappop(self.heap)[3])
+
+    def take_timer(self, key: str) -> list[Any]:
+        at_ms, *_, command = self.timers[key]
+        self.put(key, None)
+        return [at_ms, key, command]
 
     def move_back(self, back_ms: int) -> None:
         timers, self.timers, self.heap = self.timers, {}, []
@@ -763,12 +839,48 @@ class _Agenda:
         items = (item for position, item in self.effects.values() if position >= first)
         return list(itertools.islice(items, limit))
 
+    def listing(self, request: dict[str, Any]) -> dict[str, Any]:
+        skip, only = request["skip"], request.get("only")
+        waiting = heapq.nsmallest(skip + request["waiting"], self.timers.values())[skip:]
+        failed = [pair for key, pair in self.failed.items() if only in (None, key)]
+        failed = heapq.nsmallest(request["failed"], failed, key=lambda pair: pair[1]["index"])
+        return {
+            "waiting_count": len(self.timers), "failed_count": len(self.failed),
+            "waiting": [{"id": key, "at_ms": at_ms, "command": _beginning(command)}
+                        for at_ms, _, _, key, command in waiting],
+            "failed": [_describe(*pair) for pair in failed],
+        }
+
     def trailer(self) -> bytes:
         """Returns what follows the state in a snapshot. The last line has the length before it."""
         timers = [(timer[0], *timer[3:]) for timer in sorted(self.timers.values())]
         effects = [item for _, item in self.effects.values()]
+        # In a list of its own, an earlier helper file would overlook the failed work.
+        for key in sorted(self.failed, key=_position):
+            item = _with_failure(*self.failed[key])
+            (timers if type(item) is list else effects).append(item)
+        effects.sort(key=lambda item: _position(item["id"]))
         lines = b"\n%s\n" % _compact({"timers": timers, "effects": effects}).encode()
         return b"%s%s%20d]\n" % (lines, _TRAILER_MARK, len(lines))
+
+
+def _id_of(work: Any) -> str:
+    return work[1] if type(work) is list else work["id"]
+
+
+def _with_failure(work: Any, failure: dict[str, Any]) -> Any:
+    return [*work, failure] if type(work) is list else {**work, "failure": failure}
+
+
+def _describe(work: Any, run: dict[str, Any]) -> dict[str, Any]:
+    what = {"command": _beginning(work[2])} if type(work) is list else {"effect": work["name"]}
+    return {"id": _id_of(work), **what, **run}
+
+
+def _beginning(command: Any) -> str:
+    if isinstance(command, str):
+        return command[:200]
+    return base64.b64decode(command["base64"][:268]).decode(errors="replace")
 
 
 def _position(key: str) -> tuple[int, int]:
@@ -1221,7 +1333,7 @@ class _Saver:
         return True
 
     def is_large(self) -> bool:
-        items = len(self.program.agenda.timers) + len(self.program.agenda.effects)
+        items = self.program.agenda.size()
         return items >= _FORK_FROM_ITEMS or _is_large(self.program.machine.state)
 
     def wait_for(self, requests):

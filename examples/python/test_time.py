@@ -78,7 +78,7 @@ class TimeTest(ProgramTest):
 class Timers(TimeTest):
     def test_timer_fires_once_and_never_early(self):
         program = self.evaluator()
-        self.assertEqual(program.hello["can"], ["events"])
+        self.assertEqual(program.hello["can"], ["events", "timers"])
         self.assertNotIn("wake_at_ms", program.hello)
         command = "log([e.timer, e.index, e.time_ms, e.session])"
         answer = entry(program, 1000, f"r = [e.timer, e.after({command!r}, seconds=1.5, ms=1)]")
@@ -159,6 +159,8 @@ class Timers(TimeTest):
             answer = entry(program, 0, "r = 'served'")
             if warning:
                 self.assertRegex(answer.pop("warning"), f'^the timer "log.*" .*{warning}$')
+            else:
+                self.assertEqual(answer.pop("refusals")[0]["error"], "no")
             self.assertEqual((answer, log(program)), ({"results": ["served"]}, left))
         self.assertIn("Traceback", program.end()[1])
 
@@ -334,7 +336,95 @@ class Snapshots(TimeTest):
         self.assertEqual(log(program), ["child"])
 
 
+class FailedWork(TimeTest):
+    def keeping(self, *commands: str) -> Program:
+        program = self.evaluator()
+        program.ask("keep", keep=True)
+        for command in commands:
+            entry(program, 10, command)
+        return program
+
+    @staticmethod
+    def failed(program: Program, **only) -> list:
+        return program.ask("timers", waiting=0, skip=0, failed=9, **only)["result"]["failed"]
+
+    def test_large_state_is_rebuilt_once_and_the_command_of_the_entry_is_applied(self):
+        setup = "s['large'] = [0] * 300; [e.after('log(e.after(\"\")); s[1]', ms=1) for _ in 'ab']"
+        self.assertEqual(entry(first := self.keeping(setup), 11, "log(e.after('', ms=9))"),
+                         {"error": "KeyError: 1", "entry": 2, "work": "1-0"})
+        self.assertEqual(first.end()[0], 1)
+        again = self.keeping(setup)
+        again.ask("failing", index=2, work="1-0")
+        answer = entry(again, 11, "log(e.after('', ms=9))")
+        self.assertEqual((answer["failed"], [it["id"] for it in answer["failures"]]), (2, ["1-1"]))
+        self.assertEqual(log(again), ["2-0"])
+
+    def test_failed_work_is_saved_listed_retried_dropped_and_cancelled(self):
+        program = self.keeping("[e.after(it) for it in ['s[1]'] * 3]; e.effect('m', then='s[1]')")
+        entry(program, 10, {"effect": "1-3-c1", "result": "sent"})
+        entry(program, 10, {"failed": "1-3-c1", "reason": "a bug"})
+        self.saved(program)
+        program = self.keeping()
+        self.assertEqual(program.ask("restore", file=self.file, applied=APPLIED), {"failed": 4})
+        outcome = {"id": "1-3-c1", "effect": "m", "index": 2, "time_ms": 10, "attempts": 1}
+        self.assertEqual(self.failed(program, only="1-3-c1"), [{**outcome, "error": "a bug"}])
+        program.index = 9
+        for what in ({"retry": "1-0"}, {"drop": "1-1"}, "e.cancel('1-2'); e.cancel('1-3-c1')"):
+            entry(program, 20, what)
+        timer = {"id": "1-0", "command": "s[1]", "index": 10, "time_ms": 20, "attempts": 2}
+        self.assertEqual(self.failed(program), [{**outcome, "error": "a bug"}, timer])
+        for what in ("s[1] = 0", {"retry": "1-0"}, {"retry": "1-3-c1"}, {"retry": "1-3-c1"}):
+            self.assertNotIn("failures", entry(program, 20, what))
+        self.assertEqual((self.failed(program), log(program)), ([], [["1-3-c1", "sent", None]]))
+
+    def test_entry_ends_its_timers_at_the_tenth_failure(self):
+        answer = entry(self.keeping("[e.after('s[1]') for _ in range(11)]"), 10)
+        self.assertEqual((answer["failed"], answer["wake_at_ms"]), (10, 10))
+
+    def test_failed_outcomes_count_for_the_limit_of_effects(self):
+        program = self.keeping("[e.effect('m', then='s[1]') for _ in range(10_000)]")
+        entry(program, 10, {"effect": "1-0-c1"})
+        self.assertIn("outrigger timers", program.apply("e.effect('m')")[0]["refused"])
+        entry(program, 10, {"drop": "1-0-c1"})
+        self.assertEqual(program.apply("e.effect('m')"), ["null"])
+
+    def test_waiting_timer_is_listed_and_a_trial_sees_its_refusal(self):
+        program = self.keeping("e.after('', ms=1); e.after('raise o.Refused(7)', ms=2)")
+        timer = {"id": "1-1", "command": "raise o.Refused(7)"}
+        listing = program.ask("timers", waiting=5, skip=1, failed=0)["result"]
+        self.assertEqual(listing["waiting"], [{**timer, "at_ms": 12}])
+        refusals = [{**timer, "index": 2, "time_ms": 10, "error": "7"}]
+        self.assertEqual(entry(program, 10, {"fire": "1-1"}),
+                         {"results": [], "wake_at_ms": 11, "refusals": refusals})
+
+
 class Durable(TimeTest):
+    def test_failed_timer_is_rolled_back_and_stored_with_the_data(self):
+        source = os.path.join(self.directory, "buggy.py")
+        pathlib.Path(source).write_text("""
+import outrigger, sqlite
+class Buggy(sqlite.Sqlite):
+    def apply(self, command, entry):
+        return (super().apply(command, entry), entry.timer and {}[1])[0]
+outrigger.run(Buggy())""")
+        first = self.start(source)
+        timer = "SELECT run_after(0, 'INSERT INTO t VALUES (1)')"
+        first.apply("CREATE TABLE t (a)", timer, time_ms=9)
+        first.ask("keep", keep=True)
+        self.assertEqual(entry(first, 9, "INSERT INTO t VALUES (2)")["work"], "2-0")
+        first.end()
+        again = self.start(source)
+        again.index = again.hello["applied"]["index"]
+        again.ask("keep", keep=True)
+        again.ask("failing", index=3, work="2-0")
+        answer = entry(again, 9, "INSERT INTO t VALUES (2)")
+        self.assertEqual(answer, {"results": ["1"], "failed": 1})
+        again.end()
+        corrected = self.start("sqlite.py")
+        corrected.index = 3
+        self.assertEqual(entry(corrected, 9, {"retry": "2-0"}), {"results": []})
+        self.assertEqual(corrected.query("SELECT a FROM t"), '[{"a": 2}, {"a": 1}]')
+
     def test_timers_are_stored_with_the_data(self):
         sqlite, insert = self.start("sqlite.py"), "'INSERT INTO t VALUES (1)'"
         timers = [f"SELECT run_after({ms}, {insert})" for ms in (5, 9, 1)]

@@ -43,6 +43,7 @@ mod command {
     mod effects;
     mod etcd;
     mod etcdctl;
+    mod failed_work;
     mod keys;
     mod levels;
     mod lock;

@@ -28,8 +28,9 @@ const LAYERS: [(&str, &str); 7] = [
     ),
     (
         "state-machine",
-        "checksum crash_point files mutex attachment=machine any_machine host worker kv register \
-         server settings bindings=daemon=repair=versions state process test_support lib main",
+        "checksum crash_point files mutex attachment=machine any_machine mishaps host worker kv \
+         register server settings bindings=daemon=repair=versions state process test_support lib \
+         main",
     ),
     ("replica", "notice machine replica=thread lib"),
     (

@@ -5,6 +5,8 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use bytes::Bytes;
+use protocol::compat::Worded;
+use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::{self as contract, LogId, ValidationResult};
 use state_machine::attachment::Attachment;
 use state_machine::machine::{
@@ -129,6 +131,18 @@ impl<M: Machine> Machine for Observed<M> {
 
     fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
         self.machine.effects(from, limit)
+    }
+
+    fn has_timers(&self) -> bool {
+        self.machine.has_timers()
+    }
+
+    fn keep_failed_work(&mut self, keeps: bool) {
+        self.machine.keep_failed_work(keeps);
+    }
+
+    fn timers(&self, selection: &Selection) -> Result<Worded<Listing>, MachineError> {
+        self.machine.timers(selection)
     }
 
     fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {

@@ -5,7 +5,9 @@ use std::io::Read;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
+use protocol::compat::Worded;
 use protocol::machine::surroundings::Surroundings;
+use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::Version;
 
 use crate::machine::{
@@ -47,6 +49,8 @@ impl Machine for AnyMachine {
         query_at(query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError>;
         agenda() -> Option<Agenda>;
         effects(from: Position, limit: usize) -> Result<Listed, MachineError>;
+        has_timers() -> bool;
+        timers(selection: &Selection) -> Result<Worded<Listing>, MachineError>;
         is_quick() -> bool;
         is_small() -> bool;
         snapshot() -> Result<Box<dyn Read + Send>, MachineError>;
@@ -63,6 +67,7 @@ impl Machine for AnyMachine {
         recover(error: MachineError) -> Result<(), MachineError>;
         apply(entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError>;
         perform(effect: Effect, attempt: u32) -> Receiver<Attempt>;
+        keep_failed_work(keeps: bool);
         sync() -> Result<(), MachineError>;
         begin_sync() -> Result<(), MachineError>;
         begin_restore() -> Result<(), RestoreFailure>;

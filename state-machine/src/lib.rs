@@ -10,6 +10,7 @@
 //! | [`state`] | the small trait `State`, with timers and effects; its `Simulation` for tests |
 //! | [`machine`] | the full trait `Machine` |
 //! | [`host`] | order, gaps, fencing and snapshots: the same for every state machine |
+//! | `mishaps` | timers and outcomes that have failed or were refused; the rebuild without them |
 //! | `checksum` | the checksum of a state, by which copies are compared |
 //! | [`attachment`] | the owner of a state machine's data |
 //! | `repair` | sets damaged data aside, so that raft rebuilds it |
@@ -37,6 +38,7 @@ mod files;
 pub mod host;
 pub mod kv;
 pub mod machine;
+mod mishaps;
 mod mutex;
 mod process;
 #[cfg(test)]

@@ -12,6 +12,7 @@ use protocol::compat::Worded;
 pub use protocol::machine::agenda::{Agenda, Attempt, Effect, Event, Position};
 pub use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::surroundings::Surroundings;
+use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::Version;
 pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
 use thiserror::Error;
@@ -156,6 +157,27 @@ pub trait Machine: Send + 'static {
     fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
         let _ = (from, limit);
         Ok(Ok(Vec::new()))
+    }
+
+    /// Returns whether it can keep [failed work](protocol::machine::timers), and list its timers.
+    /// That must not change between two calls of `start`. A wrapper forwards this method, the next
+    /// two, and `start`, `recover` and `is_running`.
+    fn has_timers(&self) -> bool {
+        false
+    }
+
+    /// Says whether work that fails at the next entries is kept. Otherwise it is dropped.
+    fn keep_failed_work(&mut self, keeps: bool) {
+        let _ = keeps;
+    }
+
+    /// Lists waiting timers and failed work, or says why it cannot.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    fn timers(&self, selection: &Selection) -> Result<Worded<Listing>, MachineError> {
+        let _ = selection;
+        Ok(Ok(Listing::default()))
     }
 
     /// Begins an attempt at an effect, on the leader's node. It must not wait for its end, nor

@@ -234,6 +234,10 @@ impl<M: Machine> StateMachineService for Connection<M> {
         match MachineRequest::of(request) {
             MachineRequest::Call(Call::Apply(request)) => Ok(self.apply_call(request).await?),
             MachineRequest::Call(Call::Describe(boot)) => Ok(self.describe(boot).await?),
+            MachineRequest::Call(Call::Timers(boot, selection)) => {
+                self.check_attached(boot)?;
+                Ok(self.machine.ask(bytes, move |host| host.timers(selection)).await??)
+            }
             MachineRequest::Read(request, time_ms) => {
                 self.check_attached(request.boot)?;
                 self.machine.ask(bytes, move |host| host.query_at(&request, time_ms)).await?

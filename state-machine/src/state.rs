@@ -9,6 +9,7 @@ mod agenda;
 mod agenda_tests;
 mod context;
 mod simulation;
+mod work;
 
 use std::error::Error;
 use std::io::{self, Cursor, Read};
@@ -17,11 +18,12 @@ use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::Instant;
 
-use protocol::machine::failure::one_line;
+use protocol::compat::Worded;
+use protocol::machine::timers::{Listing, Selection};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use self::agenda::{Plans, TIMERS_PER_ENTRY};
+use self::agenda::Plans;
 pub use self::context::Context;
 pub use self::simulation::Simulation;
 use crate::bindings::timing::Timing;
@@ -30,6 +32,7 @@ use crate::machine::{
     Agenda, Attachment, Attempt, Bytes, CommandResult, Comparable, Entry, EntryKind, Equality,
     Listed, LogId, Machine, MachineError, NoSnapshot, Position, RestoreFailure, failed_attempt,
 };
+use crate::mishaps::Mishaps;
 use crate::worker::panic_text;
 
 /// An answer, or the reason why there is none. `?` accepts any error, and text.
@@ -54,6 +57,7 @@ pub trait State: Serialize + DeserializeOwned + PartialEq + Send + 'static {
 
     /// Executes a command, and returns the answer for the client. If it panics on a majority of the
     /// nodes, the command is skipped, and the client gets the text. A replica inside a program ends.
+    /// A timer that panics is undone and kept: see `outrigger timers`. So is [`State::performed`].
     ///
     /// # Errors
     /// The command is refused with the text of the error. Changes are not undone, so check first.
@@ -123,6 +127,15 @@ pub struct InMemory<S> {
     applied: LogId,
     restoring: Vec<u8>,
     timing: Timing,
+    /// The state before the first command, for a rebuild. `None` if it cannot be saved.
+    first: Option<Bytes>,
+    /// Whether work that fails now is kept.
+    keeps: bool,
+    mishaps: Mishaps,
+    /// Failed work has left changes behind. Nobody may see the state before the next start.
+    is_spoiled: bool,
+    /// The state is saved before this many further timers and outcomes.
+    careful_runs: usize,
 }
 
 impl<S: State> InMemory<S> {
@@ -136,63 +149,36 @@ impl<S: State> InMemory<S> {
             applied: LogId::default(),
             restoring: Vec::new(),
             timing: Timing::default(),
+            first: None,
+            keeps: false,
+            mishaps: Mishaps::default(),
+            is_spoiled: false,
+            careful_runs: 0,
         }
     }
 
     /// First the timers that are due, then the entry itself.
-    fn apply_entry(&mut self, entry: &Entry) -> CommandResult {
+    fn apply_entry(&mut self, entry: &Entry) -> Result<CommandResult, MachineError> {
         let (index, header) = (self.applied.index + 1, entry.header);
         self.applied = LogId { term: header.term, index };
         let event = entry.event();
         if header.kind == EntryKind::Skip && event.is_none() {
-            return CommandResult::Skipped;
+            return Ok(CommandResult::Skipped);
         }
         let mut context = Context::new(index, header.time_ms, self.cluster);
         if let Some(back_ms) = event.as_ref().and_then(|event| event.back_ms) {
             self.plans.set_back(back_ms);
         }
-        for _ in 0..TIMERS_PER_ENTRY {
-            let Some((timer, command)) = self.plans.pop_due(header.time_ms, index) else { break };
-            let name = || format!("the timer {:?}", String::from_utf8_lossy(&command));
-            context.timer = Some(timer);
-            self.run_own(&mut context, name, |state, it| state.apply(&command, it).is_ok());
-        }
-        context.timer = None;
+        self.fire_timers(&mut context)?;
         let Some(event) = event else {
             context.session = header.session;
-            return result_of(self.run_command(&entry.command, &mut context));
+            return Ok(result_of(self.run_command(&entry.command, &mut context)));
         };
-        if let Some(effect) = event.effect.and_then(|id| self.plans.remove_effect(&id)) {
-            let outcome = event.result.as_deref().ok_or(event.error.as_deref().unwrap_or_default());
-            let name = || format!("the outcome of the effect {}", effect.id);
-            self.run_own(&mut context, name, |state, context| {
-                state.performed(&effect, outcome, context);
-                true
-            });
-        }
-        CommandResult::Skipped
+        self.apply_event(event, &mut context).map(|()| CommandResult::Skipped)
     }
 
-    /// Runs what no client has sent. `work` returns whether it was accepted.
-    ///
-    /// A panic cannot be answered by skipping the entry: the timer would break the next one.
-    fn run_own(
-        &mut self,
-        context: &mut Context,
-        name: impl FnOnce() -> String,
-        work: impl FnOnce(&mut S, &mut Context) -> bool,
-    ) {
-        let ran = catch_unwind(AssertUnwindSafe(|| work(&mut self.state, context)));
-        let changes = context.take_changes();
-        match ran {
-            Ok(true) => self.plans.change(changes),
-            Ok(false) => {}
-            Err(panic) => {
-                let text = panic_text(panic.as_ref());
-                let text = format!("{} failed and was dropped; its changes stay: {text}", name());
-                self.warning = Some((one_line(&text), context.time_ms));
-            }
-        }
+    fn check_unspoiled(&self) -> Result<(), MachineError> {
+        if self.is_spoiled { Err(spoiled()) } else { Ok(()) }
     }
 
     /// At a limit, only the end of a command shows whether it must be refused. So it needs a copy.
@@ -236,7 +222,24 @@ impl<S: State> Machine for InMemory<S> {
     }
 
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
-        self.cluster = owner.cluster;
+        (self.cluster, self.is_spoiled) = (owner.cluster, false);
+        if self.first.is_none() && self.applied.index == 0 {
+            // A snapshot reports a `save` that panics.
+            self.first = catch_unwind(AssertUnwindSafe(|| self.save_exactly().ok())).ok().flatten();
+        }
+        Ok(())
+    }
+
+    fn is_running(&self) -> bool {
+        !self.is_spoiled
+    }
+
+    /// The process goes on, because it can be the user's own. `raft` then finds an empty state.
+    fn recover(&mut self, error: MachineError) -> Result<(), MachineError> {
+        let first = self.first.as_ref().filter(|_| self.is_spoiled);
+        self.state = first.and_then(|first| S::load(first).ok()).ok_or(error)?;
+        (self.plans, self.applied) = (Plans::default(), LogId::default());
+        self.timing.started();
         Ok(())
     }
 
@@ -249,22 +252,37 @@ impl<S: State> Machine for InMemory<S> {
     }
 
     fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
+        self.check_unspoiled()?;
         let began = Instant::now();
         let results = entries.iter().map(|entry| self.apply_entry(entry)).collect();
         self.timing.applied(began.elapsed());
-        Ok(results)
+        results
     }
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
+        self.check_unspoiled()?;
         Ok(result_of(self.state.query(query)))
     }
 
     fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
+        self.check_unspoiled()?;
         Ok(result_of(self.state.query_at(query, time_ms)))
     }
 
     fn agenda(&self) -> Option<Agenda> {
-        Some(Agenda { warning: self.warning.clone(), ..self.plans.agenda() })
+        self.is_running().then(|| Agenda { warning: self.warning.clone(), ..self.plans.agenda() })
+    }
+
+    fn has_timers(&self) -> bool {
+        true
+    }
+
+    fn keep_failed_work(&mut self, keeps: bool) {
+        self.keeps = keeps && self.first.is_some();
+    }
+
+    fn timers(&self, selection: &Selection) -> Result<Worded<Listing>, MachineError> {
+        Ok(Ok(self.mishaps.complete(self.plans.list(selection))))
     }
 
     fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
@@ -292,7 +310,9 @@ impl<S: State> Machine for InMemory<S> {
     }
 
     fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
+        self.check_unspoiled()?;
         self.timing.snapshot_began();
+        self.mishaps.snapshot_began();
         let (began, saved) = (Instant::now(), self.save_exactly());
         self.timing.snapshot_ended(began.elapsed());
         Ok(self.with_plans(saved))
@@ -303,13 +323,14 @@ impl<S: State> Machine for InMemory<S> {
     }
 
     fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
+        self.check_unspoiled()?;
         let comparable =
             |equality| Comparable { saved: self.with_plans(self.state.save()), equality };
         Ok(S::EQUALITY.map(comparable))
     }
 
     fn wants_snapshot(&self) -> bool {
-        self.timing.is_snapshot_due()
+        self.timing.is_snapshot_due() || self.mishaps.is_snapshot_due()
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
@@ -328,6 +349,7 @@ impl<S: State> Machine for InMemory<S> {
         let (state, plans) = Plans::split_off(&saved).map_err(refuse)?;
         (self.state, self.plans) = (S::load(state).map_err(refuse)?, plans);
         self.applied = applied;
+        self.mishaps.forget_spoilers(applied.index);
         self.timing.started();
         Ok(())
     }
@@ -335,6 +357,10 @@ impl<S: State> Machine for InMemory<S> {
     fn abandon_restore(&mut self) {
         self.restoring = Vec::new();
     }
+}
+
+fn spoiled() -> MachineError {
+    MachineError::Program("the state is being rebuilt".to_owned())
 }
 
 fn result_of(outcome: Outcome) -> CommandResult {

@@ -165,6 +165,11 @@ pub(crate) enum Verb {
         #[command(subcommand)]
         action: Option<super::effects::Action>,
     },
+    /// List the timers of the program, and its failed timers and outcomes; retry or drop those
+    Timers {
+        #[command(subcommand)]
+        action: Option<super::timers::Action>,
+    },
     /// Skip the entry at INDEX on all nodes, because it breaks the program
     ///
     /// Refused if a node has applied the entry, or does not answer.

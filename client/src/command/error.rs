@@ -84,6 +84,9 @@ pub(crate) enum CliError {
     /// `effects` has failed.
     #[error("{0}")]
     Effects(anyhow::Error),
+    /// `timers` has failed.
+    #[error("{0}")]
+    Timers(anyhow::Error),
     #[error(transparent)]
     Lock(#[from] LockError),
     /// The runtime cannot start. Nothing was sent.
@@ -143,6 +146,7 @@ impl CliError {
             Self::Unhealthy(_) => ("unhealthy", 1),
             Self::NotEqual(_) => ("not-equal", 1),
             Self::Effects(_) => ("effects", 1),
+            Self::Timers(_) => ("timers", 1),
             Self::Name(_) => ("no-such-node", 1),
             Self::Forgotten { .. } => ("compacted", 1),
             Self::Request(Error::Refused(Refusal::Busy { .. } | Refusal::WindowFull)) => {

@@ -23,6 +23,7 @@ mod read;
 mod rotation;
 mod run;
 mod status;
+mod timers;
 mod top;
 mod watch;
 

@@ -44,16 +44,21 @@ type timer struct {
 	position
 	atMs    int64
 	command text
-	place   int // In the heap, so that a cancelled timer is removed at once.
+	place   int      // In the heap, so that a cancelled timer is removed at once.
+	failure *failure // Nil while it waits.
 }
 
 func (t *timer) MarshalJSON() ([]byte, error) {
-	return json.Marshal([]any{t.atMs, t.String(), toWire(t.command)})
+	saved := []any{t.atMs, t.String(), toWire(t.command)}
+	if t.failure != nil {
+		saved = append(saved, t.failure)
+	}
+	return json.Marshal(saved)
 }
 
 func (t *timer) UnmarshalJSON(data []byte) error {
 	var id string
-	err := json.Unmarshal(data, &[]any{&t.atMs, &id, &t.command})
+	err := json.Unmarshal(data, &[]any{&t.atMs, &id, &t.command, &t.failure})
 	t.position = positionOf(id)
 	return err
 }
@@ -90,11 +95,19 @@ type savedEffect struct {
 	Name     string          `json:"name"`
 	TimeMs   int64           `json:"time_ms"`
 	Data     json.RawMessage `json:"data"`
+	Outcome  *outcome        `json:"outcome,omitempty"` // When it has ended.
+	Failure  *failure        `json:"failure,omitempty"` // When Performed has failed.
 	position position
 }
 
 func (e *savedEffect) public() Effect {
-	return Effect{ID: e.ID, Name: e.Name, TimeMs: e.TimeMs, Data: append([]byte{}, e.Data...)}
+	effect := Effect{ID: e.ID, Name: e.Name, TimeMs: e.TimeMs, Data: append([]byte{}, e.Data...)}
+	if e.Outcome != nil && e.Outcome.Error != nil {
+		effect.Err = Refused(*e.Outcome.Error)
+	} else if e.Outcome != nil && e.Outcome.Result != nil {
+		effect.Result = *e.Outcome.Result
+	}
+	return effect
 }
 
 // changes is what one command has set and cancelled. It counts only if the command succeeds.
@@ -106,12 +119,16 @@ type changes struct {
 }
 
 type agenda struct {
-	timers     timerHeap
-	byPosition map[position]*timer
-	effects    []*savedEffect // By position.
+	timers         timerHeap
+	byPosition     map[position]*timer
+	effects        []*savedEffect  // By position.
+	failed         map[string]work // By id. It counts for the limits.
+	failedOutcomes int
 }
 
-func newAgenda() *agenda { return &agenda{byPosition: map[position]*timer{}} }
+func newAgenda() *agenda {
+	return &agenda{byPosition: map[position]*timer{}, failed: map[string]work{}}
+}
 
 func (a *agenda) commit(c *changes) {
 	for _, timer := range c.timers {
@@ -120,8 +137,15 @@ func (a *agenda) commit(c *changes) {
 	}
 	for _, position := range c.cancelled {
 		a.removeTimer(position)
+		if a.isFailedTimer(position) {
+			a.takeFailed(position.String())
+		}
 	}
 	a.effects = append(a.effects, c.effects...)
+}
+
+func (a *agenda) isFailedTimer(p position) bool {
+	return len(a.failed) > 0 && a.failed[p.String()].timer != nil
 }
 
 // firstDue returns the earliest timer if it is due, and otherwise nil.
@@ -150,11 +174,15 @@ func (a *agenda) moveBack(ms int64) {
 
 // reachedLimit returns a refusal if a limit is reached. With changes: if they add to what is full.
 func (a *agenda) reachedLimit(c *changes) error {
-	if len(a.effects) >= maxEffects && (c == nil || len(c.effects) > 0) {
-		return Refused(fmt.Sprintf("%d effects are waiting: see `outrigger effects`", maxEffects))
+	failed := ""
+	if len(a.failed) > 0 {
+		failed = "; failed work counts, too: see `outrigger timers`"
 	}
-	if len(a.timers) >= maxTimers && (c == nil || a.addsTimers(c)) {
-		return Refused(fmt.Sprintf("%d timers are waiting", maxTimers))
+	if len(a.effects)+a.failedOutcomes >= maxEffects && (c == nil || len(c.effects) > 0) {
+		return Refused(fmt.Sprintf("%d effects are waiting: see `outrigger effects`%s", maxEffects, failed))
+	}
+	if len(a.timers)+len(a.failed)-a.failedOutcomes >= maxTimers && (c == nil || a.addsTimers(c)) {
+		return Refused(fmt.Sprintf("%d timers are waiting%s", maxTimers, failed))
 	}
 	return nil
 }
@@ -162,7 +190,7 @@ func (a *agenda) reachedLimit(c *changes) error {
 func (a *agenda) addsTimers(c *changes) bool {
 	added, cancelled := 0, map[position]bool{}
 	for _, position := range c.cancelled {
-		if !cancelled[position] && a.byPosition[position] != nil {
+		if !cancelled[position] && (a.byPosition[position] != nil || a.isFailedTimer(position)) {
 			added--
 		}
 		cancelled[position] = true
@@ -207,6 +235,9 @@ func (a *agenda) describe(answer map[string]any) {
 	if len(a.effects) > 0 {
 		answer["effects"] = len(a.effects)
 	}
+	if len(a.failed) > 0 {
+		answer["failed"] = len(a.failed)
+	}
 }
 
 // trailer follows the state in a snapshot. After it comes a line of fixed size with its length.
@@ -218,11 +249,21 @@ type trailer struct {
 func lastLine(length int) string { return fmt.Sprintf("%s%20d]\n", trailerStart, length) }
 
 func (a *agenda) appendTrailer(state []byte) []byte {
-	if len(a.timers)+len(a.effects) == 0 {
+	if len(a.timers)+len(a.effects)+len(a.failed) == 0 {
 		return state
 	}
 	sort.Sort(a.timers) // A sorted list is a heap, too.
-	content := valid(json.Marshal(trailer{append([]*timer{}, a.timers...), a.effectsFrom(position{}, len(a.effects))}))
+	all := trailer{append([]*timer{}, a.timers...), a.effectsFrom(position{}, len(a.effects))}
+	// In a list of its own, an earlier helper file would overlook the failed work.
+	for _, w := range a.failedWork(nil) {
+		if w.timer != nil {
+			all.Timers = append(all.Timers, w.timer)
+		} else {
+			all.Effects = append(all.Effects, w.effect)
+		}
+	}
+	sort.Slice(all.Effects, func(i, j int) bool { return all.Effects[i].position.isBefore(all.Effects[j].position) })
+	content := valid(json.Marshal(all))
 	return append(append(append(state, '\n'), content...), "\n"+lastLine(len(content)+2)...)
 }
 
@@ -236,9 +277,21 @@ func cutTrailer(saved []byte) ([]byte, *agenda) {
 	var content trailer
 	must(json.Unmarshal(saved[end:], &[]any{nil, &length}))
 	must(json.Unmarshal(saved[end-length:end], &content))
-	for _, effect := range content.Effects {
-		effect.position = positionOf(effect.ID)
+	var waiting changes
+	for _, timer := range content.Timers {
+		if timer.failure != nil {
+			agenda.keep(work{timer: timer})
+		} else {
+			waiting.timers = append(waiting.timers, timer)
+		}
 	}
-	agenda.commit(&changes{timers: content.Timers, effects: content.Effects})
+	for _, effect := range content.Effects {
+		if effect.position = positionOf(effect.ID); effect.Failure != nil {
+			agenda.keep(work{effect: effect})
+		} else {
+			waiting.effects = append(waiting.effects, effect)
+		}
+	}
+	agenda.commit(&waiting)
 	return saved[:end-length], agenda
 }

@@ -80,7 +80,8 @@ func (e *Entry) Random() *rand.Rand {
 func (e *Entry) Timer() string { return e.timer }
 
 // After sets a timer and returns its id. After the delay, Apply gets the command once, and its result
-// is dropped. So is a [Refused]. After another error or a panic, `outrigger status` shows a warning.
+// is dropped. So is a [Refused]. After another error or a panic, its changes are undone. The timer
+// is kept, and runs again with the next version: see `outrigger timers`.
 // Only an error of a system call ends the program; the timer then fires again.
 //
 // The delay is rounded to milliseconds; a negative one counts as 0. The command has at most 64 KiB.
@@ -95,7 +96,7 @@ func (e *Entry) After(delay time.Duration, command []byte) string {
 	return timer.String()
 }
 
-// Cancel cancels a timer. If it is unknown or has fired, nothing happens.
+// Cancel cancels a timer, also one that has failed and is kept. If it is unknown or has fired, nothing happens.
 func (e *Entry) Cancel(timer string) {
 	changes := e.open()
 	if position := positionOf(timer); position.String() == timer {

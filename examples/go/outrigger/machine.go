@@ -59,18 +59,23 @@ type TimeQuerier interface {
 }
 
 type request struct {
-	ID      uint64
-	Op      string
-	Cluster string
-	Entries []logEntry
-	Query   text
-	TimeMs  int64 `json:"time_ms"`
-	State   json.RawMessage
-	File    string
-	From    [2]uint64
-	Limit   int
-	Effect  savedEffect
-	Attempt int
+	ID                    uint64
+	Op                    string
+	Cluster               string
+	Entries               []logEntry
+	Query                 text
+	TimeMs                int64 `json:"time_ms"`
+	State                 json.RawMessage
+	File                  string
+	From                  [2]uint64
+	Limit                 int
+	Effect                savedEffect
+	Attempt               int
+	Waiting, Skip, Failed int
+	Only                  *string
+	Keep                  bool
+	Index                 uint64
+	Work                  string
 }
 
 // logEntry has either a command or an event.
@@ -83,10 +88,12 @@ type logEntry struct {
 }
 
 type event struct {
-	Effect string
-	Result text
-	Error  *text
-	BackMs int64 `json:"back_ms"`
+	Effect                    string
+	Result                    text
+	Error                     *text
+	BackMs                    int64 `json:"back_ms"`
+	Retry, Drop, Failed, Fire string
+	Reason                    *string
 }
 
 // Run runs a machine until standard input ends. The machine must be a pointer. Text that the program
@@ -102,7 +109,11 @@ func Run(machine Machine) {
 			switch reason.(type) {
 			case runtime.Error, misuse:
 				if runner != nil && runner.applying > 0 {
-					_ = writeAnswer(answers, id, map[string]any{"error": fmt.Sprint(reason), "entry": runner.applying})
+					answer = map[string]any{"error": fmt.Sprint(reason), "entry": runner.applying}
+					if runner.spoiler != "" {
+						answer["work"] = runner.spoiler
+					}
+					_ = writeAnswer(answers, id, answer)
 				}
 			}
 			os.Exit(1)
@@ -111,7 +122,6 @@ func Run(machine Machine) {
 	os.Stdout = os.Stderr
 	runner = newRunner(machine, func(warning string, stack []byte) {
 		fmt.Fprintf(os.Stderr, "%s%s\n", stack, warning)
-		answer["warning"] = warning
 	})
 	for {
 		var request request
@@ -141,12 +151,13 @@ func (r *runner) handle(request *request, answer map[string]any) {
 	switch request.Op {
 	case "hello":
 		r.cluster = request.Cluster
-		answer["max_line_bytes"], answer["compare"], answer["can"] = 16<<20, "json", []string{"events"}
+		answer["max_line_bytes"], answer["compare"], answer["can"] = 16<<20, "json", []string{"events", "timers"}
 		if own, has := r.machine.(interface{ CompareAs() string }); has {
 			answer["compare"] = own.CompareAs()
 		}
 		r.agenda.describe(answer)
 	case "apply":
+		r.news = answer
 		results := make([]any, 0, len(request.Entries))
 		for i := range request.Entries {
 			if entry := &request.Entries[i]; entry.Event != nil {
@@ -179,6 +190,12 @@ func (r *runner) handle(request *request, answer map[string]any) {
 		r.agenda.describe(answer)
 	case "effects":
 		answer["result"] = r.agenda.effectsFrom(position{request.From[0], request.From[1]}, request.Limit)
+	case "timers":
+		answer["result"] = r.agenda.listing(request)
+	case "keep":
+		r.keeps = request.Keep
+	case "failing":
+		r.failing[workAt{request.Index, request.Work}] = true
 	case "perform":
 		perform(r.machine, request, answer)
 	}

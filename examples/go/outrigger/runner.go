@@ -29,6 +29,11 @@ type runner struct {
 	cluster  string
 	applying uint64                             // The index while the command of a client runs, otherwise 0.
 	warn     func(warning string, stack []byte) // After a timer or Performed has failed.
+	spoiler  string                             // With applying: the id of failed work whose changes cannot be undone.
+	news     map[string]any                     // For the next answer.
+	keeps    bool                               // Whether failed work is kept. The cluster's level decides that.
+	failing  map[workAt]bool                    // The spoilers of earlier processes.
+	careful  int                                // Before so many timers and outcomes, a larger state is copied.
 }
 
 // step is shared by everything that runs at one index.
@@ -45,6 +50,7 @@ func (s *step) nextPosition() position {
 
 func newRunner(machine Machine, warn func(string, []byte)) *runner {
 	r := &runner{machine: machine, guard: guard{state: reflect.ValueOf(machine).Elem()}, agenda: newAgenda(), warn: warn}
+	r.news, r.failing = map[string]any{}, map[workAt]bool{}
 	Register(machine, false, "", 0, int8(0), int16(0), int32(0), int64(0), uint(0), uint8(0),
 		uint16(0), uint32(0), uint64(0), float32(0), 0.0, complex64(0), 0i, struct{}{},
 		time.Time{}, time.Second, json.Number(""), json.RawMessage{})
@@ -91,58 +97,37 @@ func (r *runner) applyEvent(logged *logEntry) {
 		r.agenda.moveBack(event.BackMs)
 	}
 	step := r.fireTimers(logged)
-	taken := r.agenda.takeEffect(event.Effect)
-	if handler, has := r.machine.(OutcomeHandler); has && taken != nil {
-		effect := taken.public()
-		if effect.Result = string(event.Result); event.Error != nil {
-			effect.Err = Refused(*event.Error)
+	if taken := r.agenda.takeEffect(event.Effect); taken != nil {
+		text := string(event.Result)
+		if taken.Outcome = (&outcome{Result: &text}); event.Error != nil {
+			text, taken.Outcome = string(*event.Error), &outcome{Error: &text}
 		}
-		r.applyOwn(step, "the outcome of the effect", effect.Name, func(entry *Entry) error {
-			return handler.Performed(effect, entry)
-		})
+		r.runWork(step, work{effect: taken})
+	} else if timer := r.agenda.byPosition[positionOf(event.Fire)]; timer != nil {
+		r.agenda.removeTimer(timer.position)
+		r.runWork(step, work{timer: timer})
+	} else if kept, has := r.agenda.takeFailed(event.Retry); has {
+		r.runWork(step, kept)
+	} else if kept, has := r.agenda.failed[event.Failed]; has {
+		kept.failure().Error = event.Reason
+	} else {
+		r.agenda.takeFailed(event.Drop)
 	}
 }
 
 func (r *runner) fireTimers(logged *logEntry) *step {
 	step := &step{r.machine, logged.TimeMs, position{index: logged.Index}}
-	for fired := 0; fired < maxTimersPerEntry; fired++ {
+	for fired, failures := 0, 0; fired < maxTimersPerEntry && failures < maxFailuresPerEntry; fired++ {
 		timer := r.agenda.firstDue(logged.TimeMs)
 		if timer == nil || timer.index == logged.Index { // Those of this entry come after all others that are due.
 			break
 		}
 		r.agenda.removeTimer(timer.position)
-		r.applyOwn(step, "the timer", string(timer.command), func(entry *Entry) error {
-			entry.timer = timer.String()
-			_, err := r.machine.Apply(timer.command, entry)
-			return err
-		})
+		if r.runWork(step, work{timer: timer}) {
+			failures++
+		}
 	}
 	return step
-}
-
-// applyOwn runs a timer or Performed. To skip the entry would not help: the next one would fail, too.
-func (r *runner) applyOwn(step *step, kind, name string, call func(*Entry) error) {
-	before := r.guard.copy(smallStateValues)
-	entry, changes := r.newEntry(step)
-	stack, err := catch(func() error { return call(entry) })
-	entry.changes = nil
-	if isOfTheMachine(err) {
-		os.Stderr.Write(stack)
-		panic(err)
-	}
-	hasFailed, rest := err != nil && !isRefused(err), ""
-	if hasFailed && before != nil {
-		r.guard.undo(before)
-	} else if unsavable := r.guard.check(); unsavable != nil {
-		hasFailed, err = true, unsavable
-	} else if hasFailed {
-		rest = "; its changes stay"
-	}
-	if hasFailed {
-		r.warn(fmt.Sprintf("%s %.100q failed and was dropped: %v%s", kind, name, err, rest), stack)
-	} else if err == nil {
-		r.agenda.commit(changes)
-	}
 }
 
 func (r *runner) newEntry(step *step) (*Entry, *changes) {

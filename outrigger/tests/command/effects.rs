@@ -107,7 +107,7 @@ fn timer_fires_after_a_restart_and_its_effect_is_repeated_until_it_works() {
     for command in ["in 1500 do mail 1", "in 0 raise", "in 0 a", "in 86400000 never"] {
         cluster.client(&["submit", command]);
     }
-    cluster.until_told(&["status", "--all"], "the timer \"raise\" failed and was dropped");
+    cluster.until_told(&["status", "--all"], "\"raise\" has failed and is kept: KeyError");
     assert!(cluster.client(&["query", "time"]).trim().parse::<u64>().unwrap() > 1_700_000_000_000);
     cluster.control(&["snapshot"]);
     cluster.control(&["stop"]);
@@ -242,8 +242,8 @@ fn slow_upgrade_refuses_a_version_whose_timers_fail_and_keeps_the_warning_of_the
     cluster.refuses(&["upgrade"], "NameError");
 
     cluster.client(&["submit", "in 1 raise"]);
-    cluster.until_told(&["status"], "was dropped");
-    // Found by review: the dropped timer must not end the comparison.
+    cluster.until_told(&["status"], "is kept");
+    // Found by review: the failed timer must not end the comparison.
     cluster.client(&["submit", "late"]);
     let late = PROGRAM.replace("case [\"raise\"]", "case [\"raise\" | \"late\"]");
     fs::write(cluster.path("mailer.py"), late).unwrap();
@@ -253,7 +253,7 @@ fn slow_upgrade_refuses_a_version_whose_timers_fail_and_keeps_the_warning_of_the
     fs::write(cluster.path("down"), "").unwrap();
     cluster.client(&["submit", "do mail 1"]);
     cluster.until_told(&["status"], "server is down");
-    assert!(cluster.control(&["status"]).contains("was dropped"));
+    assert!(cluster.control(&["status"]).contains("is kept"));
 }
 
 #[test]

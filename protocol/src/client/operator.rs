@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::backups::BackupNote;
 use crate::compat::Worded;
+use crate::machine::timers::{Listing, Selection};
 use crate::wire::{
     self, ConnectError, Credentials, Endpoint, Hello, HelloError, HelloRefusal, Service,
 };
@@ -25,7 +26,7 @@ pub trait OperatorService {
     async fn call(request: String) -> Worded<String>;
 }
 
-/// A call. All except `Describe` need the rights of an operator.
+/// A call. All except `Describe` and `Timers` need the rights of an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "call", rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -46,6 +47,12 @@ pub enum Request {
     Plea { node: u64, plea: Plea },
     /// Lets the leader accept the results of a replay. Returns whether it has waited for that.
     Recompute,
+    /// Lists timers and failed work, once the entry `after` is applied. Returns [`Timers`].
+    Timers { selection: Selection, after: u64 },
+    /// Lets the leader run this failed work again. Returns the index of the last event.
+    RetryWork { ids: Vec<String> },
+    /// Lets the leader drop this failed work. Returns the index of the last event.
+    DropWork { ids: Vec<String> },
 }
 
 /// What a node whose results differ asks of the leader. It repeats that as long as it is due.
@@ -60,6 +67,23 @@ pub enum Plea {
     Unproven { entry: u64 },
     /// Make the marks up to this entry void: their leader was outvoted.
     Void { entry: u64 },
+}
+
+/// The answer to [`Request::Timers`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Timers {
+    /// From the copy of this node.
+    pub listing: Listing,
+    /// Whether the cluster has the level for that.
+    pub keeps_failed_work: bool,
+}
+
+impl Timers {
+    /// Joins the parts.
+    pub fn new(listing: Listing, keeps_failed_work: bool) -> Self {
+        Self { listing, keeps_failed_work }
+    }
 }
 
 /// The answer to [`Request::Describe`].

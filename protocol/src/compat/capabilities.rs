@@ -9,10 +9,12 @@ use bytes::Bytes;
 use crate::kv::command::Command;
 use crate::level::{self, FIRST_OF_STORE, Level};
 use crate::machine::versions::Version;
-use crate::machine::{KV_TYPE, PROGRAM_TYPE, agenda, queries};
+use crate::machine::{KV_TYPE, PROGRAM_TYPE, agenda, queries, timers};
 
 const APPLY_CALL: &str = "call.apply";
 const DESCRIBE_CALL: &str = "call.describe";
+const TIMERS_CALL: &str = "call.timers";
+const TIMERS: &str = "timers";
 
 /// Ask this, and never compare the type of a state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +33,10 @@ pub struct Capabilities {
     pub takes_apply_call: bool,
     /// It takes [`Call::Describe`](crate::machine::calls::Call::Describe).
     pub takes_describe_call: bool,
+    /// It takes [`Call::Timers`](crate::machine::calls::Call::Timers).
+    pub takes_timers_call: bool,
+    /// It keeps [failed work](timers), and lists its timers.
+    pub keeps_failed_work: bool,
     kind: Kind,
 }
 
@@ -58,6 +64,8 @@ impl Capabilities {
             takes_many_reads: queries::is_announced(version),
             takes_apply_call: has(APPLY_CALL),
             takes_describe_call: has(DESCRIBE_CALL),
+            takes_timers_call: has(TIMERS_CALL),
+            keeps_failed_work: has(TIMERS),
             kind,
         }
     }
@@ -92,9 +100,17 @@ impl Capabilities {
     /// Adds the marks of all calls to a version. Only the server that answers them may do so: a
     /// released program can serve a host with a server of its own.
     pub fn announce_calls(version: &mut String) {
-        // Released programs look for the mark of the program only at the end.
-        let end = Version::named_in(version).and(version.rfind('+')).unwrap_or(version.len());
-        version.insert_str(end, &format!("+{APPLY_CALL}+{DESCRIBE_CALL}"));
+        add(version, &format!("+{APPLY_CALL}+{DESCRIBE_CALL}+{TIMERS_CALL}"));
+    }
+
+    /// Adds the mark of a state machine that keeps failed work.
+    pub fn announce_timers(version: &mut String) {
+        add(version, &format!("+{TIMERS}"));
+    }
+
+    /// Whether work that fails at an entry of this level is kept.
+    pub fn keeps_failed_work_at(self, level: Level) -> bool {
+        self.keeps_failed_work && level >= timers::LEVEL
     }
 
     /// Names the state machine of this type, for operators.
@@ -141,6 +157,12 @@ impl Capabilities {
     }
 }
 
+fn add(version: &mut String, marks: &str) {
+    // Released programs look for the mark of the program only at the end.
+    let end = Version::named_in(version).and(version.rfind('+')).unwrap_or(version.len());
+    version.insert_str(end, marks);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -150,6 +172,7 @@ mod tests {
         let program = Some(Version(7));
         let mut new = Capabilities::announce(PROGRAM_TYPE, "1", true, program);
         assert!(!Capabilities::of(PROGRAM_TYPE, &new).takes_apply_call, "a host has no calls");
+        Capabilities::announce_timers(&mut new);
         Capabilities::announce_calls(&mut new);
         let new = Capabilities::of(PROGRAM_TYPE, &new);
         assert_eq!((new.level, new.program), (Some(level::KNOWN), program));
@@ -157,5 +180,8 @@ mod tests {
         let released = Capabilities::of(KV_TYPE, "0.1.0+level.3+queries+agenda");
         assert!(released.has_agenda && released.takes_many_reads && !released.takes_apply_call);
         assert!(new.takes_describe_call && !released.takes_describe_call);
+        assert!(new.takes_timers_call && !released.takes_timers_call);
+        let keeps = [(new, 3), (new, 4), (released, 4)].map(|(it, at)| it.keeps_failed_work_at(at));
+        assert_eq!(keeps, [false, true, false]);
     }
 }

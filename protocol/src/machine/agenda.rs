@@ -115,18 +115,53 @@ pub struct Event {
     /// The cluster's time was set back by this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub back_ms: Option<u64>,
+    /// Id of [failed work](super::timers) that runs again now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<String>,
+    /// Id of failed work that is forgotten.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drop: Option<String>,
+    /// Id of failed work that gets the text of its error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed: Option<String>,
+    /// That text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Id of a waiting timer that fires before its time. Only for trials, never in the log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fire: Option<String>,
 }
 
 impl Event {
     /// The effect with this id has ended.
     pub fn outcome(id: &str, outcome: Worded<String>) -> Self {
         let (result, error) = outcome.map_or_else(|it| (None, Some(it)), |it| (Some(it), None));
-        Self { effect: Some(id.to_owned()), result, error, back_ms: None }
+        Self { effect: Some(id.to_owned()), result, error, ..Self::default() }
     }
 
     /// The cluster's time was set back.
     pub fn set_back(back_ms: u64) -> Self {
         Self { back_ms: Some(back_ms), ..Self::default() }
+    }
+
+    /// The failed work with this id runs again.
+    pub fn retry(id: &str) -> Self {
+        Self { retry: Some(id.to_owned()), ..Self::default() }
+    }
+
+    /// The failed work with this id is forgotten.
+    pub fn drop(id: &str) -> Self {
+        Self { drop: Some(id.to_owned()), ..Self::default() }
+    }
+
+    /// The work with this id has failed with this error.
+    pub fn error_of(id: &str, reason: &str) -> Self {
+        Self { failed: Some(id.to_owned()), reason: Some(reason.to_owned()), ..Self::default() }
+    }
+
+    /// The timer with this id fires now.
+    pub fn fire(id: &str) -> Self {
+        Self { fire: Some(id.to_owned()), ..Self::default() }
     }
 
     /// Returns its JSON, which is never empty.

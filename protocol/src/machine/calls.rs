@@ -10,6 +10,7 @@ use prost::Message;
 use super::agenda::Agenda;
 use super::entries::EntryBlob;
 use super::surroundings::Surroundings;
+use super::timers::Selection;
 use super::{Applied, Apply, CommandResult};
 
 /// A call. Its answer is the `Done` of a query; `Refused` says why it was not executed.
@@ -20,6 +21,8 @@ pub enum Call {
     Apply(Apply),
     /// Has the boot counter from `attach`. Returns a [`Description`].
     Describe(u64),
+    /// With the boot counter from `attach`. Returns a [`Listing`](super::timers::Listing).
+    Timers(u64, Selection),
 }
 
 /// The answer to [`Call::Describe`]. It holds until the next `attach`.
@@ -51,6 +54,7 @@ impl Call {
                     Some(Batch { boot, first_index, entries: entries.as_bytes().clone() });
             }
             Self::Describe(boot) => request.describe = Some(Describe { boot }),
+            Self::Timers(boot, selection) => request.timers = Some(Timers { boot, selection }),
         }
         let mut bytes = Vec::with_capacity(1 + request.encoded_len());
         bytes.push(first_byte);
@@ -59,7 +63,10 @@ impl Call {
     }
 
     pub(crate) fn decode(bytes: Bytes) -> Option<Self> {
-        let Request { apply, describe } = Request::decode(bytes).ok()?;
+        let Request { apply, describe, timers } = Request::decode(bytes).ok()?;
+        if let Some(Timers { boot, selection }) = timers {
+            return Some(Self::Timers(boot, selection));
+        }
         let Some(Batch { boot, first_index, entries }) = apply else {
             return Some(Self::Describe(describe?.boot));
         };
@@ -135,6 +142,16 @@ struct Request {
     apply: Option<Batch>,
     #[prost(message, optional, tag = 2)]
     describe: Option<Describe>,
+    #[prost(message, optional, tag = 3)]
+    timers: Option<Timers>,
+}
+
+#[derive(Message)]
+struct Timers {
+    #[prost(uint64, tag = 1)]
+    boot: u64,
+    #[prost(message, required, tag = 2)]
+    selection: Selection,
 }
 
 #[derive(Message)]
@@ -219,6 +236,10 @@ mod tests {
         let later = [&recorded[..], b"\x32\x01x"].concat();
         assert_eq!(ApplyAnswer::decode(later.into()), Some(answer));
         assert_eq!(ApplyAnswer::decode(recorded[..9].into()), None);
+
+        let selection = Selection { waiting: 1, skip: 2, failed: 3, only: Some("i".into()) };
+        let recorded = b"\0\x1a\x0d\x08\x02\x12\x09\x08\x01\x10\x02\x18\x03\x22\x01i";
+        assert_eq!(Call::Timers(2, selection).encode_after(0), recorded);
 
         assert_eq!(Call::Describe(2).encode_after(0), b"\0\x12\x02\x08\x02");
         let answer = Description::new(Surroundings::new([("n".into(), "v".into())]), true);

@@ -6,7 +6,7 @@
 //! | offset | bytes | field | meaning |
 //! |---|---|---|---|
 //! | 0 | 4 | `len` | length of `command` |
-//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command, 2 = [event](Entry::event) |
+//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command, 2 = [event](Entry::event); 128 more with a [mark](EntryBlobBuilder::mark_keeping) |
 //! | 5 | 8 | `term` | term in which the entry was appended |
 //! | 13 | 8 | `time_ms` | the leader's clock in ms since 1970; never decreases along the log |
 //! | 21 | 8 | `session` | session id of the client, 0 = none |
@@ -31,6 +31,10 @@ pub const MAX_BATCH_BYTES: usize = (1 << 20) + ENTRY_HEADER_BYTES + MAX_COMMAND_
 
 /// Decoded as a skip with bytes, because released programs match on all of [`EntryKind`].
 const EVENT: u8 = 2;
+/// A bit of the kind: see [`EntryBlobBuilder::mark_keeping`].
+const KEEPING: u8 = 128;
+/// Offset of the kind in a record.
+const KIND_AT: usize = 4;
 
 /// Whether an entry contains a command for the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -191,6 +195,18 @@ impl EntryBlob {
         }
         self.entries().collect()
     }
+
+    /// Returns the number of entries before the first one with a
+    /// [mark](EntryBlobBuilder::mark_keeping).
+    pub fn unmarked(&self) -> usize {
+        let (mut rest, mut count) = (&self.0[..], 0);
+        while rest.get(KIND_AT).is_some_and(|kind| kind & KEEPING == 0) {
+            let command_bytes = rest.get_u32_le() as usize;
+            let left = command_bytes.saturating_add(ENTRY_HEADER_BYTES - KIND_AT);
+            (rest, count) = (rest.get(left..).unwrap_or_default(), count + 1);
+        }
+        count
+    }
 }
 
 /// Iterator over the entries of a batch.
@@ -215,11 +231,12 @@ impl Entries {
         if command_bytes > MAX_COMMAND_BYTES {
             return Err(BlobError::CommandTooLarge { offset, bytes: command_bytes as u64 });
         }
-        let kind = match head.get_u8() {
+        let kind = head.get_u8();
+        let kind = match kind & !KEEPING {
             0 if command_bytes == 0 => EntryKind::Skip,
             1 => EntryKind::Command,
             EVENT if command_bytes > 0 => EntryKind::Skip,
-            kind => return Err(BlobError::BadKind { offset, kind }),
+            _ => return Err(BlobError::BadKind { offset, kind }),
         };
         let header = EntryHeader {
             kind,
@@ -258,6 +275,8 @@ impl Iterator for Entries {
 pub struct EntryBlobBuilder {
     records: BytesMut,
     entries: usize,
+    /// Added to each kind.
+    mark: u8,
 }
 
 impl EntryBlobBuilder {
@@ -268,7 +287,13 @@ impl EntryBlobBuilder {
 
     /// Creates an empty batch with room for this many bytes.
     pub fn with_capacity(bytes: usize) -> EntryBlobBuilder {
-        EntryBlobBuilder { records: BytesMut::with_capacity(bytes), entries: 0 }
+        EntryBlobBuilder { records: BytesMut::with_capacity(bytes), entries: 0, mark: 0 }
+    }
+
+    /// Marks all further entries: work that fails at them [is kept](super::timers). Only a state
+    /// machine that announces this can read the mark.
+    pub fn mark_keeping(&mut self) {
+        self.mark = KEEPING;
     }
 
     /// Adds one entry. A skip with bytes is an [event](Entry::event).
@@ -285,7 +310,7 @@ impl EntryBlobBuilder {
         self.records.reserve(ENTRY_HEADER_BYTES + command.len());
         self.records
             .put_u32_le(u32::try_from(command.len()).expect("the limit is far below 4 GiB"));
-        self.records.put_u8(if is_event { EVENT } else { header.kind as u8 });
+        self.records.put_u8(self.mark | if is_event { EVENT } else { header.kind as u8 });
         self.records.put_u64_le(header.term);
         self.records.put_u64_le(header.time_ms);
         self.records.put_u64_le(header.session);
@@ -318,6 +343,22 @@ impl EntryBlobBuilder {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mark_changes_no_entry_and_is_found_where_it_begins() {
+        let entries = [Entry::with_command("one"), Entry::with_event(&Event::default(), 5)];
+        for unmarked in 0..=entries.len() {
+            let mut blob = EntryBlobBuilder::new();
+            for (number, entry) in entries.iter().enumerate() {
+                if number == unmarked {
+                    blob.mark_keeping();
+                }
+                blob.push(&entry.header, &entry.command);
+            }
+            let blob = blob.finish();
+            assert_eq!((blob.unmarked(), blob.decode()), (unmarked, Ok(entries.to_vec())));
+        }
+    }
     use proptest::prelude::*;
 
     fn header(kind: EntryKind, term: u64) -> EntryHeader {

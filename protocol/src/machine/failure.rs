@@ -5,6 +5,10 @@ use std::ops::RangeInclusive;
 
 /// The status of a program that needs some seconds to start.
 pub const STARTING: &str = "attaching: the program is starting";
+/// Begins the status of a state machine that is rebuilt without [failed work](super::timers). Like
+/// [`STARTING`], all releases read it as no fault.
+pub const REBUILDING: &str =
+    "attaching: the state is rebuilt without the changes of the failed work ";
 /// Begins the status of a node that replaces its program by another version.
 pub const SWITCHING: &str = "switching to version ";
 /// Begins the status of a program that has ended.

@@ -17,6 +17,7 @@ mod requests;
 mod shared;
 mod stopping;
 mod store;
+mod timers;
 mod waiting;
 mod watchers;
 

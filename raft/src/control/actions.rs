@@ -50,6 +50,8 @@ pub(crate) enum OwnEntry {
     Wake,
     /// An effect has ended.
     Outcome(Position, Event),
+    /// Failed work gets its error, or runs again.
+    Work(Event),
     /// `back_ms` is what a state machine with an agenda is told, or 0.
     SetTime {
         to_ms: u64,
@@ -75,6 +77,7 @@ impl OwnEntry {
             | Self::SetTime { .. } => 0,
             Self::Switch(..) => 1,
             Self::Wake | Self::Outcome(..) => agenda::LEVEL,
+            Self::Work(_) => protocol::machine::timers::LEVEL,
             Self::Tagged(entry) => entry.level(),
         }
     }
@@ -95,7 +98,7 @@ impl OwnEntry {
             }
             Self::Compare(name) => of(Kind::Machine, name.clone().into()).into_comparison(),
             Self::Wake => of(Kind::Event, Event::default().encode()),
-            Self::Outcome(_, event) => of(Kind::Event, event.encode()),
+            Self::Outcome(_, event) | Self::Work(event) => of(Kind::Event, event.encode()),
             Self::SetTime { to_ms, back_ms } => {
                 Command { time_ms: *to_ms, sequence: *back_ms, ..of(Kind::SetTime, Bytes::new()) }
             }

@@ -20,6 +20,7 @@ mod clock;
 mod condition;
 mod divergence;
 mod effects;
+mod failed_work;
 mod health;
 mod level;
 mod own_copy;
@@ -91,6 +92,7 @@ impl Controllers {
     pub(crate) fn note_written(&mut self, entry: OwnEntry, place: LogId, now_ms: u64) {
         self.results.note_written(&entry, now_ms);
         self.timers.note_written(&entry, place.index);
+        self.timers.failed_work.note_written(&entry, place);
         self.proposer.note_written(entry, place);
     }
 

@@ -66,6 +66,7 @@ fn excludes(open: &OwnEntry, next: &OwnEntry) -> bool {
         // Both decide what becomes of a command that breaks the program.
         (Switch(..), Quarantine(_)) | (Quarantine(_), Switch(..)) => true,
         (Outcome(open, _), Outcome(next, _)) => open == next,
+        (OwnEntry::Work(open), OwnEntry::Work(next)) => open == next,
         (OwnEntry::Tagged(open), OwnEntry::Tagged(next)) => {
             discriminant(open) == discriminant(next)
         }

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use super::actions::{Actions, OwnEntry};
 use super::effects::Effects;
+use super::failed_work::FailedWork;
 use super::view::{HOUR_MS, View};
 use crate::consensus::{Index, ReadId, Term};
 
@@ -50,6 +51,8 @@ pub(crate) struct Timers {
     round: Option<Round>,
     /// No effect starts while one of these callers waits. They do outlive a term.
     finishing: Vec<watch::Sender<bool>>,
+    /// So does this.
+    pub(crate) failed_work: FailedWork,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -93,8 +96,8 @@ impl Timers {
         let is_in_charge = view.is_in_charge() && !copy.is_loading;
         // The agenda ends with a switch to a version that has none.
         if !is_in_charge || self.term != term || !copy.has_agenda && self.asked.is_some() {
-            *self =
-                Self { term, finishing: std::mem::take(&mut self.finishing), ..Self::default() };
+            let Self { finishing, failed_work, .. } = std::mem::take(self);
+            *self = Self { term, finishing, failed_work, ..Self::default() };
         }
         self.finishing.retain(|caller| !caller.is_closed());
         for caller in &self.finishing {
@@ -124,6 +127,7 @@ impl Timers {
             let (time_ms, running_ms) = (view.clock.next_stamp_ms(), view.now_ms());
             self.next_wake = Wake { index: Index(0), time_ms, running_ms };
         }
+        self.failed_work.run(view, actions);
         if let Some(attachment) = reviewable {
             self.review(view, attachment, actions);
         }
@@ -250,7 +254,8 @@ impl Timers {
             return view.reports.of_leader.as_ref()?.1.clone();
         };
         let (now_ms, is_held) = (view.now_ms(), view.sessions.holds_effects());
-        let mut warnings: Vec<_> = self.effects.warnings(now_ms).collect();
+        let mut warnings: Vec<_> =
+            self.failed_work.warnings().chain(self.effects.warnings(now_ms)).collect();
         if is_held && agenda.effects > 0 {
             let held = "effects are held, because this cluster began with --load. If the old \
                         cluster is stopped, and this is no copy for tests: outrigger effects resume";

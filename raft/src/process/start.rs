@@ -211,7 +211,7 @@ impl Opened {
             .after_time(log_time_ms);
         let (pleas, pleas_queue) = mpsc::channel(1);
         let (extra_events, extras) = Extras::new(known_machine.clone(), pleas);
-        let leaving = Arc::new(Leaving::new(extra_events));
+        let leaving = Arc::new(Leaving::new(extra_events.clone()));
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let (mut tasks, real_status) = (Spawner::default(), commits_status.clone());
         if let Some(Jump { after: last, .. }) = self.jump {
@@ -351,6 +351,7 @@ impl Opened {
         tasks.spawn(results::carry_pleas(shared.clone(), pleas_queue));
         tasks.spawn(results::follow_news(shared.clone(), is_doubted));
         tasks.spawn(results::save_after_voids(shared.clone()));
+        tasks.spawn(observer().watch_failed_work(extra_events));
         tasks.spawn(quota::watch(shared.clone(), config.min_free_bytes));
         let mut limits = ConnectionLimits::make();
         if let Some(listener) = listeners.etcd {

@@ -30,6 +30,8 @@ pub(super) struct Failures {
     is_told: bool,
     /// Whether the last restore has failed. Its answer had no reason.
     pub(super) is_of_restore: bool,
+    /// Whether the program was stopped for a rebuild, and `waits` has not said so yet.
+    is_excused: bool,
     reason: String,
 }
 
@@ -80,6 +82,11 @@ impl Failures {
         self.suspects = Some(index..=index);
     }
 
+    /// Records that the next failure is a step forward, so its pause is the shortest.
+    pub(super) fn excuse(&mut self) {
+        (self.in_a_row, self.is_excused) = (0, true);
+    }
+
     /// Records that the program has applied all entries up to this one.
     pub(super) fn passed(&mut self, index: u64) {
         if self.suspects.as_ref().is_some_and(|suspects| *suspects.end() <= index) {
@@ -123,7 +130,8 @@ impl Failures {
     /// Returns why the program must not start yet. Only this answer tells `raft` which entry breaks
     /// the program, or why it cannot load a state. So it is given once even after the pause.
     pub(super) fn waits(&mut self, now: Instant) -> Option<String> {
-        let is_needed = self.is_of_restore || self.poison().is_some();
+        let is_needed =
+            std::mem::take(&mut self.is_excused) || self.is_of_restore || self.poison().is_some();
         let is_told = std::mem::replace(&mut self.is_told, true) || !is_needed;
         let is_over = is_told && self.next_start.is_none_or(|next_start| next_start <= now);
         (!is_over).then(|| format!("{}{RESTARTS}", self.reason))

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use protocol::machine::agenda::{self, Agenda, Event};
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::failure::one_line;
+use protocol::machine::timers::{Selection, Work};
 use protocol::machine::{CommandResult, LogId};
 use serde::de::{self, Deserializer};
 use serde::ser::{SerializeMap, Serializer};
@@ -104,6 +105,14 @@ pub(super) enum Request<'a> {
         from: agenda::Position,
         limit: usize,
     },
+    Timers(&'a Selection),
+    Keep {
+        keep: bool,
+    },
+    Failing {
+        index: u64,
+        work: &'a str,
+    },
     Perform {
         /// JSON.
         #[serde(skip)]
@@ -168,6 +177,9 @@ impl<'a> Request<'a> {
             Request::Restore { state, .. } => state.map(|state| ("state", state)),
             Request::Hello { .. }
             | Request::Effects { .. }
+            | Request::Timers(_)
+            | Request::Keep { .. }
+            | Request::Failing { .. }
             | Request::Snapshot { .. }
             | Request::Sync
             | Request::Leader { .. }
@@ -325,6 +337,11 @@ pub struct Answer {
     pub(super) wake_at_ms: serde_json::Value,
     pub(super) effects: serde_json::Value,
     pub(super) warning: serde_json::Value,
+    /// These four are about failed work. Any values, for the same reason.
+    pub(super) failed: serde_json::Value,
+    pub(super) failures: serde_json::Value,
+    pub(super) refusals: serde_json::Value,
+    pub(super) work: serde_json::Value,
     pub(super) max_line_bytes: Option<usize>,
     /// Body of a frame. `results`, `result` and `state` are in it.
     #[serde(skip)]
@@ -465,6 +482,19 @@ impl Answer {
         if let Some(text) = self.warning.as_str().filter(|_| time_ms > 0) {
             agenda.warning = Some((one_line(text), time_ms));
         }
+    }
+
+    /// Whether the state after it may have failed work.
+    pub(super) fn has_failed_work(&self) -> bool {
+        self.is_too_long || self.failed.as_f64().is_some_and(|count| count > 0.0)
+    }
+
+    /// Returns the work whose changes the program cannot undo.
+    pub(super) fn spoiler(&self) -> Option<Work> {
+        let mut work = Work::default();
+        (work.index, work.id) = (self.entry.as_u64()?, self.work.as_str()?.to_owned());
+        work.error = Some(self.error.as_ref()?.0.clone());
+        Some(work)
     }
 
     /// Returns the results of `apply`, or the result of `query`.

@@ -23,6 +23,7 @@
 //! | `progress` | whether a silent program works or hangs |
 //! | `timing` | time limits that follow the speed of the program; when it needs a snapshot |
 //! | `failures` | the pause before the next start, and the entry that breaks the program |
+//! | `failed_work` | the messages about timers and outcomes that fail |
 //! | [`error`] | errors of a program |
 
 pub mod error;
@@ -33,6 +34,7 @@ pub mod socket;
 
 mod child;
 pub(crate) mod effect_workers;
+mod failed_work;
 mod failures;
 mod frame;
 mod late;

@@ -9,19 +9,22 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use protocol::compat::Worded;
 use protocol::machine::agenda::{Agenda, Attempt, Effect, Position};
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::surroundings::Surroundings;
+use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::Version;
 use protocol::machine::{CommandResult, LogId, Notice, PROGRAM_TYPE, ValidationResult, failure};
 use tracing::{error, info, warn};
 
 use super::error::ProgramError;
+use super::failed_work::{self, Keeping};
 use super::failures::Failures;
 use super::frame::MAX_BODY_BYTES;
 use super::message::{ApplyRequest, Encoding, MAX_LINE_BYTES, PROTOCOL, Request, is_work};
 pub use super::running::Conversation;
-use super::running::{Running, check_results, one_result};
+use super::running::{Running, check_results, one_result, without_error};
 use super::snapshot::{ReceivedState, RestoredState, SnapshotStream};
 use super::timing::{CHECK_INTERVAL, EFFECT_FACTOR, Timing};
 use crate::attachment::Attachment;
@@ -29,6 +32,7 @@ use crate::files::create_directory;
 use crate::machine::{
     Comparable, Equality, Listed, Machine, MachineError, RestoreFailure, failed_attempt,
 };
+use crate::mishaps::Mishaps;
 use crate::versions::choice::Choice;
 use crate::versions::{Introduction, Package};
 
@@ -100,6 +104,11 @@ pub struct Program<L: Launcher> {
     last_needed: Option<Version>,
     /// From the agenda of the last process. A snapshot does not bring it back.
     warning: Option<(String, u64)>,
+    /// Whether work that fails at the next entries is kept.
+    keeps: bool,
+    mishaps: Mishaps,
+    /// Checksum of the surroundings at the last start.
+    last_surroundings: u32,
     /// `None` in trials and checks, so they cannot carry out an effect.
     effect_worker: Option<Box<dyn Performer>>,
 }
@@ -132,6 +141,9 @@ impl<L: Launcher> Program<L> {
             versions: None,
             last_needed: None,
             warning: None,
+            keeps: false,
+            mishaps: Mishaps::default(),
+            last_surroundings: 0,
             effect_worker: None,
         })
     }
@@ -191,6 +203,7 @@ impl<L: Launcher> Program<L> {
             can_validate: false,
             wants_notices: false,
             agenda: None,
+            keeping: None,
             owner: *owner,
             encoding,
             max_line_bytes: match encoding {
@@ -240,7 +253,9 @@ impl<L: Launcher> Program<L> {
         running.wants_notices = answer.can.iter().any(|name| name == "notice");
         let agenda = Agenda { warning: self.warning.clone(), ..Agenda::default() };
         running.agenda = answer.can.iter().any(|name| name == "events").then_some(agenda);
-        running.agenda.iter_mut().for_each(|agenda| answer.update(agenda, 0));
+        let has_timers = running.agenda.is_some() && answer.can.iter().any(|name| name == "timers");
+        running.keeping = has_timers.then(Keeping::default);
+        running.update(&answer, 0);
         if running.agenda.is_none() && !answer.wake_at_ms.is_null() {
             warn!("the program gets no wake-ups: its answer to hello needs \"can\": [\"events\"]");
         }
@@ -255,6 +270,10 @@ impl<L: Launcher> Program<L> {
         }
         self.applied = applied;
         self.durable_index = self.applied.index;
+        // With other libraries, the work may not fail.
+        let now = running.surroundings.checksum();
+        let has_moved = std::mem::replace(&mut self.last_surroundings, now) != now;
+        self.mishaps.forget_spoilers(if has_moved { u64::MAX } else { applied.index });
         let version = answer.version.map(|version| version.0);
         let applied_index = self.applied.index;
         info!(name = answer.name, version, applied_index, "program ready");
@@ -332,6 +351,8 @@ impl<L: Launcher> Program<L> {
     fn apply_some(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
         let running = self.running.as_mut().ok_or_else(not_running)?;
         let first = self.applied.index + 1;
+        let spoilers = self.mishaps.spoilers(first..=first - 1 + entries.len() as u64);
+        running.prepare(self.keeps, spoilers, self.answer_limit)?;
         let id = running.new_id();
         let mut request = ApplyRequest::new(running.encoding, id, first, running.max_line_bytes);
         // `work` also counts the events, which take time but get no result.
@@ -365,11 +386,27 @@ impl<L: Launcher> Program<L> {
             let size =
                 if wake_at_ms.is_some_and(|at_ms| at_ms <= time_ms) { usize::MAX } else { work };
             let (limit, began) = (self.timing.apply_limit(size), self.launcher.now());
-            let answer = running.send("apply", id, &request.finish(upto), limit);
+            let mut answer =
+                running.conversation.get_mut().ask("apply", id, &request.finish(upto), limit);
+            if let (Ok(answer), Some(_)) = (&mut answer, running.keeping)
+                && let Some(work) = answer.spoiler()
+            {
+                let is_valid = self.keeps && (first..=upto.index).contains(&work.index);
+                if let Some(rebuild) = is_valid.then(|| self.mishaps.spoiled(work)).flatten() {
+                    self.failures.excuse();
+                    return Err(rebuild);
+                }
+                // The command of that entry is not to blame.
+                answer.entry.take();
+            }
+            let answer = answer.and_then(|answer| without_error("apply", answer));
             let answer = answer.map_err(|error| without_blame_on_event(error, first, entries));
             self.timing.applied(self.launcher.now() - began);
-            if let (Ok(answer), Some(agenda)) = (&answer, &mut running.agenda) {
-                answer.update(agenda, time_ms);
+            if let Ok(answer) = &answer {
+                running.update(answer, time_ms);
+                if running.keeping.is_some() {
+                    failed_work::note(&mut self.mishaps, answer, first, &entries[..taken]);
+                }
             }
             results = match answer.and_then(|answer| check_results("apply", answer, expected)) {
                 Ok(results) => results,
@@ -447,6 +484,7 @@ impl<L: Launcher> Machine for Program<L> {
         if std::mem::replace(&mut self.last_needed, needed).is_some_and(|last| Some(last) != needed)
         {
             self.failures = Failures::default();
+            self.mishaps.forget_spoilers(u64::MAX);
         }
         if let Some(reason) = self.failures.waits(self.launcher.now()) {
             return Err(MachineError::Program(reason));
@@ -518,6 +556,19 @@ impl<L: Launcher> Machine for Program<L> {
         Ok(self.running()?.effects(from, limit, self.answer_limit)?)
     }
 
+    fn has_timers(&self) -> bool {
+        self.running.as_ref().is_some_and(|running| running.keeping.is_some())
+    }
+
+    fn keep_failed_work(&mut self, keeps: bool) {
+        self.keeps = keeps;
+    }
+
+    fn timers(&self, selection: &Selection) -> Result<Worded<Listing>, MachineError> {
+        let listing = self.running()?.timers(selection, self.answer_limit)?;
+        Ok(listing.map(|listing| self.mishaps.complete(listing)))
+    }
+
     fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
         match self.effect_worker.as_mut().zip(self.running.as_ref()) {
             Some((worker, running)) => {
@@ -541,6 +592,7 @@ impl<L: Launcher> Machine for Program<L> {
     fn snapshot(&self) -> Result<Box<dyn std::io::Read + Send>, MachineError> {
         let saved = self.save(true)?;
         self.timing.snapshot_began();
+        self.mishaps.snapshot_began();
         Ok(saved)
     }
 
@@ -552,7 +604,7 @@ impl<L: Launcher> Machine for Program<L> {
     fn wants_snapshot(&self) -> bool {
         // A durable program repeats no commands after a restart.
         self.running.as_ref().is_some_and(|running| !running.is_durable)
-            && self.timing.is_snapshot_due()
+            && (self.timing.is_snapshot_due() || self.mishaps.is_snapshot_due())
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
@@ -582,7 +634,8 @@ impl<L: Launcher> Machine for Program<L> {
         self.versions.iter().for_each(|choice| choice.restored(answer.is_ok()));
         self.failures.is_of_restore = answer.is_err();
         let answer = answer.map_err(MachineError::from)?;
-        running.agenda.iter_mut().for_each(|agenda| answer.update(agenda, 0));
+        running.update(&answer, 0);
+        self.mishaps.forget_spoilers(applied.index);
         if let RestoredState::File(path) = restored {
             // The program may have moved it.
             drop(fs::remove_file(path));

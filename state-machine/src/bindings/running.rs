@@ -5,12 +5,16 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use protocol::compat::Worded;
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Agenda, Attempt, Effect, Position};
 use protocol::machine::surroundings::Surroundings;
+use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::Version;
+use serde::de::DeserializeOwned;
 
 use super::error::ProgramError;
+use super::failed_work::Keeping;
 use super::message::{Answer, AnyText, Encoding, MAX_LINE_BYTES, Message, Request};
 use crate::attachment::Attachment;
 use crate::machine::{Equality, Listed};
@@ -66,6 +70,8 @@ pub(super) struct Running<C> {
     pub(super) wants_notices: bool,
     /// `None`: it has not asked for events.
     pub(super) agenda: Option<Agenda>,
+    /// `None`: it keeps no failed work, and lists no timers.
+    pub(super) keeping: Option<Keeping>,
     pub(super) owner: Attachment,
     pub(super) encoding: Encoding,
     /// Longest line or body.
@@ -95,26 +101,42 @@ impl<C: Conversation> Running<C> {
         message: &Message,
         limit: Duration,
     ) -> Result<Answer, ProgramError> {
-        let answer = self.conversation.borrow_mut().ask(op, id, message, limit)?;
-        let Some(AnyText(text)) = answer.error else { return Ok(answer) };
-        Err(match answer.entry.as_u64().filter(|_| op == "apply") {
-            Some(entry) => ProgramError::Raised { entry, text },
-            None => ProgramError::Reported(text),
-        })
+        without_error(op, self.conversation.borrow_mut().ask(op, id, message, limit)?)
     }
 
-    /// A wrong answer restarts nothing: it would stop the commands, too, on one leader after another.
     pub(super) fn effects(
         &self,
         from: Position,
         limit: usize,
         time: Duration,
     ) -> Result<Listed, ProgramError> {
-        let answer = match self.ask("effects", &Request::Effects { from, limit }, time) {
+        self.list("effects", &Request::Effects { from, limit }, time)
+    }
+
+    pub(super) fn timers(
+        &self,
+        selection: &Selection,
+        time: Duration,
+    ) -> Result<Worded<Listing>, ProgramError> {
+        // `raft` asks for failed work several times a second.
+        if selection.waiting == 0 && self.keeping.is_none_or(|it| !it.has_failed_work) {
+            return Ok(Ok(Listing::default()));
+        }
+        self.list("timers", &Request::Timers(selection), time)
+    }
+
+    /// A wrong answer restarts nothing: it would stop the commands, too, on one leader after another.
+    fn list<T: DeserializeOwned>(
+        &self,
+        op: &'static str,
+        request: &Request<'_>,
+        time: Duration,
+    ) -> Result<Worded<T>, ProgramError> {
+        let answer = match self.ask(op, request, time) {
             Err(ProgramError::Reported(reason)) => return Ok(Err(reason)),
             answer => answer?,
         };
-        Ok(match one_result("effects", answer) {
+        Ok(match one_result(op, answer) {
             Ok(CommandResult::Done(list)) => {
                 serde_json::from_slice(&list).map_err(|it| it.to_string())
             }
@@ -142,6 +164,14 @@ impl<C: Conversation> Running<C> {
             done @ (CommandResult::Done(_) | CommandResult::Skipped) => Attempt::Done(text(&done)),
         })
     }
+}
+
+pub(super) fn without_error(op: &'static str, answer: Answer) -> Result<Answer, ProgramError> {
+    let Some(AnyText(text)) = answer.error else { return Ok(answer) };
+    Err(match answer.entry.as_u64().filter(|_| op == "apply") {
+        Some(entry) => ProgramError::Raised { entry, text },
+        None => ProgramError::Reported(text),
+    })
 }
 
 fn text(result: &CommandResult) -> String {

@@ -17,7 +17,9 @@ use std::time::{Duration, Instant};
 
 use protocol::compat::Capabilities;
 use protocol::machine::entries::Entry;
+use protocol::machine::failure::one_line;
 use protocol::machine::queries::{Answers, Queries};
+use protocol::machine::timers::{MAX_LISTED, Selection};
 use protocol::machine::{
     AccessError, Applied, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION, CommandResult,
     Discard, Info, MAX_RESULT_BYTES, Notify, Query, QueryError, Validate, ValidationResult,
@@ -172,9 +174,13 @@ impl<M: Machine, T> Host<M, T> {
         let (applied, name) = (self.machine.applied(), self.machine.name());
         let (has_agenda, program) =
             (self.machine.agenda().is_some(), self.machine.program_version());
+        let mut version = Capabilities::announce(name, self.machine.version(), has_agenda, program);
+        if self.machine.has_timers() {
+            Capabilities::announce_timers(&mut version);
+        }
         Info {
             name: name.to_owned(),
-            version: Capabilities::announce(name, self.machine.version(), has_agenda, program),
+            version,
             contract: CONTRACT_VERSION,
             applied_term: applied.term,
             applied_index: applied.index,
@@ -209,7 +215,9 @@ impl<M: Machine, T> Host<M, T> {
             Ok(entries) => entries,
             Err(refused) => return Ok(vec![(ticket, Err(refused))]),
         };
-        let batch = Batch { first_index: request.first_index, entries, ticket };
+        let unmarked =
+            if self.machine.has_timers() { request.entries.unmarked() } else { entries.len() };
+        let batch = Batch { first_index: request.first_index, entries, unmarked, ticket };
         let expected = self.machine.applied().index + 1;
         if batch.first_index > expected {
             let refused = self.waiting.push(now + PREDECESSOR_WAIT, batch).err();
@@ -236,14 +244,20 @@ impl<M: Machine, T> Host<M, T> {
     /// Applies the entries of a batch that are not applied yet. The batch must not start after the
     /// next entry.
     fn run(&mut self, batch: Batch<T>) -> Result<(T, Result<Applied, ApplyError>), MachineError> {
-        let Batch { first_index, entries, ticket } = batch;
+        let Batch { first_index, entries, unmarked, ticket } = batch;
         let known = usize::try_from(self.machine.applied().index + 1 - first_index)
             .unwrap_or(usize::MAX)
             .min(entries.len());
         let mut results = vec![CommandResult::Skipped; known];
         let new = &entries[known..];
         if let Some(last) = new.last() {
-            self.apply_new(new, &mut results)?;
+            let (dropping, keeping) = new.split_at(unmarked.saturating_sub(known));
+            for (part, keeps) in [(dropping, false), (keeping, true)] {
+                if !part.is_empty() {
+                    self.machine.keep_failed_work(keeps);
+                    self.apply_new(part, &mut results)?;
+                }
+            }
             let last_index = first_index + entries.len() as u64 - 1;
             assert_eq!(results.len(), entries.len(), "apply returns one result for each entry");
             assert_eq!(self.machine.applied().index, last_index, "applied is the last entry");
@@ -383,6 +397,30 @@ impl<M: Machine, T> Host<M, T> {
             return Err(QueryError::Behind { applied_index, min_applied_index });
         }
         Ok(())
+    }
+
+    /// Lists timers and failed work, or says why it cannot.
+    pub(crate) fn timers(
+        &self,
+        mut selection: Selection,
+    ) -> Result<Result<CommandResult, AccessError>, MachineError> {
+        if !self.machine.is_running() {
+            return Ok(Err(AccessError::Stopping));
+        }
+        if !self.machine.has_timers() {
+            return Ok(Ok(CommandResult::Refused("this program cannot list its timers".into())));
+        }
+        selection.waiting = selection.waiting.min(MAX_LISTED);
+        selection.failed = selection.failed.min(MAX_LISTED);
+        Ok(Ok(match self.machine.timers(&selection)? {
+            Ok(mut listing) => {
+                listing.applied_index = self.machine.applied().index;
+                listing.waiting.truncate(selection.waiting as usize);
+                listing.failed.truncate(selection.failed as usize);
+                CommandResult::Done(listing.to_bytes())
+            }
+            Err(reason) => CommandResult::Refused(one_line(&reason).into()),
+        }))
     }
 
     /// Passes a notice to the state machine.

@@ -14,6 +14,8 @@ pub const MAX_WAITING_BATCHES: usize = 8;
 pub(super) struct Batch<T> {
     pub(super) first_index: u64,
     pub(super) entries: Vec<Entry>,
+    /// Number of the first entries, at which failed work is not kept yet.
+    pub(super) unmarked: usize,
     pub(super) ticket: T,
 }
 

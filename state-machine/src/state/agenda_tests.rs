@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
+use protocol::machine::Apply;
 use protocol::machine::agenda::{MAX_EFFECT_BYTES, MAX_WAITING_EFFECTS, Review};
+use protocol::machine::entries::EntryBlobBuilder;
 
+use super::agenda::TIMERS_PER_ENTRY;
 use super::*;
 use crate::host::Host;
 use crate::machine::Event;
-use crate::test_support::{attached, batch};
+use crate::test_support::{attach, attached, batch};
 
 /// Records what it has applied. A command is a list of steps.
 #[derive(Default, PartialEq, Serialize, serde::Deserialize)]
@@ -27,6 +30,10 @@ impl State for Steps {
                 ["cancel", timer] => context.cancel(timer),
                 ["do", name] => id = context.effect(name, &[1, 2])?,
                 ["refuse"] => return Err("no".into()),
+                ["needs", name] if !self.0.iter().any(|it| it.starts_with(name)) => {
+                    self.0.push(context.after(Duration::ZERO, "half"));
+                    panic!("no {name}");
+                }
                 ["panic"] => panic!("no seat"),
                 _ => self.0.push(format!("{step}@{}", context.time_ms)),
             }
@@ -50,6 +57,7 @@ impl State for Steps {
 
     fn performed(&mut self, effect: &Effect, outcome: Result<&str, &str>, _: &mut Context) {
         self.0.push(format!("{}:{outcome:?}", effect.name));
+        assert!(effect.name != "fragile" || self.0.len() > 1, "too early");
     }
 }
 
@@ -182,4 +190,65 @@ fn host_lists_effects_and_does_not_repeat_one_that_has_succeeded() {
     ] {
         assert_eq!(attempt(&mut host, position, number), expected);
     }
+}
+
+/// Applies a marked log as raft does: after a failure, from its start. Counts the rebuilds.
+fn replayed(log: &[Entry]) -> (Host<InMemory<Steps>, ()>, usize) {
+    let (mut host, mut entries) =
+        (attached(InMemory::new(Steps::default())), EntryBlobBuilder::new());
+    entries.mark_keeping();
+    for entry in log {
+        entries.push(&entry.header, &entry.command);
+    }
+    let (batch, mut rebuilds) = (Apply { boot: 1, first_index: 1, entries: entries.finish() }, 0);
+    while let Err(error) = host.apply(Instant::now(), &batch, ()) {
+        assert!(host.machine().query(&Bytes::new()).is_err(), "nobody sees half a change");
+        host.recover(error).unwrap();
+        assert_eq!(host.attach(&attach(1)).unwrap().0.unwrap().applied_index, 0);
+        rebuilds += 1;
+    }
+    (host, rebuilds)
+}
+
+fn listed(machine: &InMemory<Steps>) -> Listing {
+    machine.timers(&Selection::first(9, 99)).unwrap().unwrap()
+}
+
+#[test]
+fn timers_that_panic_are_kept_after_one_rebuild_and_the_command_after_them_is_applied() {
+    let setup = Entry::with_command(["in 0 needs key"; 11].join(","));
+    let (host, rebuilds) = replayed(&[setup, Entry::with_command("a,in 9 b")]);
+    let (machine, listing) = (host.machine(), listed(host.machine()));
+    assert_eq!((rebuilds, &machine.state.0[..]), (1, &["a@0".to_owned()][..]));
+    let waiting: Vec<_> = listing.waiting.iter().map(|it| &*it.id).collect();
+    assert_eq!((listing.failed_count, waiting), (10, vec!["1-10", "2-0"]));
+    assert!(listing.failed.iter().all(|it| it.error_text() == "no key"));
+    assert!(machine.wants_snapshot() && machine.agenda().unwrap().warning.is_none());
+}
+
+#[test]
+fn failed_work_is_saved_retried_dropped_and_cancelled() {
+    let (event, id) = (|event| Entry::with_event(&event, 0), "1-3-00000000");
+    let (host, _) = replayed(&[
+        Entry::with_command("in 0 needs key,in 0 panic,in 0 panic,do fragile,in 5 refuse"),
+        event(Event::outcome(id, Ok("sent".to_owned()))),
+        event(Event::error_of(id, "a bug")),
+        event(Event::retry("1-0")),
+        event(Event::drop("1-1")),
+        Entry::with_command("cancel 1-2,cancel 1-3"),
+    ]);
+    let (mut saved, mut copy) = (Vec::new(), InMemory::new(Steps::default()));
+    host.machine().snapshot().unwrap().read_to_end(&mut saved).unwrap();
+    copy.write_restore(&saved).unwrap();
+    copy.finish_restore(host.machine().applied()).unwrap();
+    let failed = listed(&copy).failed;
+    let failed: Vec<_> =
+        failed.iter().map(|it| (&*it.id, it.attempts, it.error.as_deref())).collect();
+    assert_eq!(failed, [(id, 1, Some("a bug")), ("1-0", 2, None)]);
+
+    let events = [Event::retry("1-0"), Event::retry(id), Event::retry(id), Event::fire("1-4")];
+    copy.apply(&[&[Entry::with_command("key")], &events.map(event)[..]].concat()).unwrap();
+    assert_eq!(copy.state.0, ["key@0", "needs key@0", r#"fragile:Ok("sent")"#]);
+    let Listing { failed_count, refused, .. } = listed(&copy);
+    assert_eq!((failed_count, &*refused[0].name()), (0, "the timer 1-4 \"refuse\""));
 }

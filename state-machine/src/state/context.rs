@@ -25,7 +25,7 @@ pub struct Context {
     pub timer: Option<String>,
     cluster: u128,
     /// Number of the timers and effects of this entry so far.
-    added: u64,
+    pub(super) added: u64,
     changes: Vec<Change>,
 }
 

@@ -93,7 +93,7 @@ impl<S: State> Simulation<S> {
     }
 
     fn apply(&mut self, entry: &Entry) -> Outcome {
-        match (self.machine.apply_entry(entry), self.machine.warning.take()) {
+        match (self.machine.apply_entry(entry)?, self.machine.warning.take()) {
             (_, Some((warning, _))) => Err(warning.into()),
             (CommandResult::Done(answer), None) => Ok(answer),
             (CommandResult::Refused(reason), None) => Err(String::from_utf8_lossy(&reason).into()),

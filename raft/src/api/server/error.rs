@@ -30,6 +30,8 @@ pub(super) enum CallError {
     #[error("{0}")]
     Refused(String),
     #[error(transparent)]
+    Timers(#[from] super::timers::Declined),
+    #[error(transparent)]
     Operation(#[from] OperationError),
     #[error(transparent)]
     Log(#[from] WatchError),

@@ -224,7 +224,7 @@ impl ClientServer {
     }
 
     /// Returns when an operator's entry is committed.
-    async fn write_entry(
+    pub(super) async fn write_entry(
         &self,
         due: Instant,
         kind: Kind,

@@ -25,8 +25,8 @@ impl OperatorService for ClientServer {
     async fn call(self, context: Context, request: String) -> Worded<String> {
         let request =
             serde_json::from_str(&request).map_err(|error| format!("{UNKNOWN} ({error})"))?;
-        let needed =
-            if matches!(request, Request::Describe { .. }) { Role::Read } else { Role::Admin };
+        let only_reads = matches!(request, Request::Describe { .. } | Request::Timers { .. });
+        let needed = if only_reads { Role::Read } else { Role::Admin };
         self.role.require(needed).map_err(|denied| denied.to_string())?;
         Ok(Box::pin(self.execute(answer_deadline(context), request)).await?.to_string())
     }
@@ -58,6 +58,11 @@ impl ClientServer {
                 }
                 json!(waited)
             }
+            Request::Timers { selection, after } => {
+                json!(self.list_timers(due, selection, after).await?)
+            }
+            Request::RetryWork { ids } => json!(self.write_work(due, &ids, Event::retry).await?),
+            Request::DropWork { ids } => json!(self.write_work(due, &ids, Event::drop).await?),
             _ => return Err(CallError::Refused(UNKNOWN.to_owned())),
         })
     }
@@ -120,6 +125,11 @@ fn words(entry: &Entry) -> Option<String> {
                 format!("the effect {id} is done: {result}")
             }
             Event { effect: Some(id), .. } => format!("the effect {id} is done"),
+            Event { failed: Some(id), reason, .. } => {
+                format!("the work {id} has failed: {}", reason.unwrap_or_default())
+            }
+            Event { retry: Some(id), .. } => format!("the failed work {id} runs again"),
+            Event { drop: Some(id), .. } => format!("the failed work {id} is dropped"),
             Event { .. } => "time passes: timers, leases and sessions that are due end".to_owned(),
         },
         Kind::Resume => "effects are resumed".to_owned(),

@@ -39,12 +39,14 @@ pub(super) struct Batches {
     given: Index,
     /// Lowest index in any call of [`Batches::begin`]. Entries up to this index were never sent.
     fed_after: Option<Index>,
+    /// From this entry on, the state machine keeps failed work.
+    pub(super) keeping_from: Option<Index>,
 }
 
 impl Batches {
     /// Records that a state machine that has applied `applied` gets the entries after it.
     pub(super) fn begin(&mut self, applied: Index, pace: Pace) {
-        self.pace = pace;
+        (self.pace, self.keeping_from) = (pace, None);
         self.fed_after = Some(self.fed_after.map_or(applied, |lowest| lowest.min(applied)));
     }
 
@@ -115,6 +117,9 @@ impl Batches {
             if private != entry.header.session {
                 private = entry.header.session;
                 session = public_session_id(private);
+            }
+            if self.keeping_from.is_some_and(|from| from <= entry.id.index) {
+                blob.mark_keeping();
             }
             blob.push(&EntryHeader { session, ..entry.header }, &entry.command);
             let command_id = CommandId::new(entry.header.session, entry.header.sequence);

@@ -249,6 +249,9 @@ impl DigestCommits {
                 // A state machine that has such rules refuses an empty command.
                 (prepared.command, prepared.refusal) = (Bytes::new(), Some(reason));
             }
+            if self.can.keeps_failed_work_at(self.sessions.level_at(index)) {
+                self.batches.keeping_from.get_or_insert(index);
+            }
             self.batches.push(prepared);
         }
     }

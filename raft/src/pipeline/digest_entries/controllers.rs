@@ -58,6 +58,9 @@ impl DigestEntries {
                 let (controllers, view) = self.view();
                 _ = reply.send(controllers.results.recompute(&view));
             }
+            ExtraEvent::FailedWork(listing) => {
+                self.controllers.timers.failed_work.note_listing(listing.map(|it| *it));
+            }
             ExtraEvent::Remove { node, is_forced, reply } => {
                 let status = self.status_as_leader();
                 let answer = status.map(|it| self.autopilot.remove(node, is_forced, &it, self.now));

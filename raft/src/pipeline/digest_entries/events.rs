@@ -9,6 +9,7 @@ use protocol::client::operator::Plea;
 use protocol::compat::Worded;
 use protocol::machine::agenda::{Agenda, Position};
 use protocol::machine::surroundings::Surroundings;
+use protocol::machine::timers::Listing;
 use tokio::sync::{oneshot, watch};
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
@@ -218,6 +219,8 @@ pub enum ExtraEvent {
     Plea(NodeId, Plea),
     /// An operator accepts the results of a replay. Gets whether this node leads, and waits for that.
     Recompute(Reply<bool>),
+    /// What the state machine has listed. `None` if it keeps no failed work.
+    FailedWork(Option<Box<Worded<Listing>>>),
     /// Removes a node that does not answer. Repeat it until the node is out.
     #[non_exhaustive]
     Remove {

@@ -6,10 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::client::SubmitError;
-use protocol::compat::{Capabilities, Worded};
+use protocol::compat::{Capabilities, MachineRequest, Worded};
 use protocol::machine::agenda::Agenda;
+use protocol::machine::calls::Call;
 use protocol::machine::surroundings::Surroundings;
-use protocol::machine::{Info, StateMachineServiceClient, Validate, ValidationResult};
+use protocol::machine::timers::{Listing, Selection};
+use protocol::machine::{
+    CommandResult, Info, StateMachineServiceClient, Validate, ValidationResult,
+};
 
 use crate::consensus::Index;
 use crate::deadline;
@@ -26,7 +30,7 @@ pub struct KnownMachine {
     pub wants_snapshot: bool,
     /// Commands of at least this length must be validated.
     pub(crate) validate_from_bytes: Option<u64>,
-    pub(super) can: Capabilities,
+    pub(crate) can: Capabilities,
     /// What its program runs on. Empty if it reports nothing.
     pub(crate) surroundings: Arc<Surroundings>,
     /// The state survives a restart of the program. If a state machine does not say so, this is
@@ -86,6 +90,22 @@ impl KnownMachine {
     /// Returns whether the state machine must check this command before it is proposed.
     pub fn validates(&self, command: &Bytes) -> bool {
         self.validate_from_bytes.is_some_and(|from_bytes| command.len() as u64 >= from_bytes)
+    }
+
+    /// Lists its timers and failed work. `None` if it does not answer now.
+    pub(crate) async fn timers(
+        &self,
+        selection: Selection,
+        limit: Duration,
+    ) -> Option<Worded<Listing>> {
+        let (client, boot) = self.connection.as_ref()?;
+        let request = MachineRequest::Call(Call::Timers(*boot, selection)).into_query();
+        let invalid = || "its answer is invalid".to_owned();
+        Some(match client.query(deadline(limit), request).await.ok()?.ok()? {
+            CommandResult::Done(bytes) => Listing::from_bytes(bytes).ok_or_else(invalid),
+            CommandResult::Refused(why) => Err(String::from_utf8_lossy(&why).into_owned()),
+            CommandResult::Skipped => Err(invalid()),
+        })
     }
 
     /// Lets the state machine check a command.

@@ -1,0 +1,59 @@
+//! What a program and `state-machine` tell each other about [failed work](protocol::machine::timers).
+
+use std::time::Duration;
+
+use protocol::machine::entries::Entry;
+use protocol::machine::timers::Work;
+use serde::Deserialize;
+
+use super::error::ProgramError;
+use super::message::{Answer, Request};
+use super::running::{Conversation, Running};
+use crate::mishaps::Mishaps;
+
+/// Of a running program that has named `timers` in `can`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Keeping {
+    /// What it was told last.
+    keeps: bool,
+    pub(super) has_failed_work: bool,
+}
+
+impl<C: Conversation> Running<C> {
+    /// Tells the program what it must know before the next entries.
+    pub(super) fn prepare<'a>(
+        &mut self,
+        keeps: bool,
+        spoilers: impl Iterator<Item = &'a Work>,
+        limit: Duration,
+    ) -> Result<(), ProgramError> {
+        let Some(keeping) = &mut self.keeping else { return Ok(()) };
+        if std::mem::replace(&mut keeping.keeps, keeps) != keeps {
+            self.ask("keep", &Request::Keep { keep: keeps }, limit)?;
+        }
+        for Work { index, id, .. } in spoilers {
+            self.ask("failing", &Request::Failing { index: *index, work: id }, limit)?;
+        }
+        Ok(())
+    }
+
+    /// Takes from an answer what it says about the state after it. `time_ms`: of its last entry, or 0.
+    pub(super) fn update(&mut self, answer: &Answer, time_ms: u64) {
+        self.agenda.iter_mut().for_each(|agenda| answer.update(agenda, time_ms));
+        self.keeping.iter_mut().for_each(|it| it.has_failed_work = answer.has_failed_work());
+    }
+}
+
+/// Takes the failures and refusals from the answer to these entries, which begin at `first`.
+pub(super) fn note(mishaps: &mut Mishaps, answer: &Answer, first: u64, entries: &[Entry]) {
+    works(&answer.failures).for_each(|work| mishaps.failed(work));
+    works(&answer.refusals).for_each(|work| mishaps.refused(work));
+    mishaps.passed(first..=first + entries.len() as u64 - 1);
+    for (index, entry) in (first..).zip(entries) {
+        entry.event().iter().for_each(|event| mishaps.note_event(index, event));
+    }
+}
+
+fn works(list: &serde_json::Value) -> impl Iterator<Item = Work> {
+    list.as_array().into_iter().flatten().filter_map(|work| Work::deserialize(work).ok())
+}
