@@ -800,11 +800,12 @@ class Agenda {
   listing({ waiting, skip, failed, only }) {
     const timers = waiting ? this.timers.sorted().slice(skip, skip + waiting) : [];
     const kept = [...this.#failed.values()].filter(({ work }) => work.id === (only ?? work.id));
+    kept.sort((a, b) => a.failure.index - b.failure.index || compareIds(a.work, b.work));
     return {
       waiting_count: this.timers.size,
       failed_count: this.#failed.size,
       waiting: timers.map(({ id, atMs, command }) => ({ id, at_ms: atMs, command: beginning(command) })),
-      failed: kept.sort((a, b) => a.failure.index - b.failure.index).slice(0, failed).map((it) => describe(it.work, it.failure)),
+      failed: kept.slice(0, failed).map((it) => describe(it.work, it.failure)),
     };
   }
 
