@@ -70,7 +70,7 @@ enum Verb {
     Ps(ClusterArgs),
     /// Switch to the changed files of your program, or restart the nodes one after the other
     ///
-    /// First shows which old commands the new version would answer differently. Then all nodes
+    /// First shows what the new version would do with recent commands and waiting timers. Then all nodes
     /// switch at the same entry, and old commands keep their answers. On several machines, run it
     /// on each: the last one switches.
     ///

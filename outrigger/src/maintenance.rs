@@ -3,18 +3,21 @@
 //! | module | content |
 //! |---|---|
 //! | [`nodes`] | asks the nodes of this machine about the versions of their program |
-//! | [`history`], [`trial`], [`comparison`] | old commands; a version that runs them; what differs |
+//! | [`history`], [`trial`], [`comparison`] | old commands; a version that runs them; both versions side by side |
+//! | [`differences`], [`waiting`] | groups the answers that differ; tries the timers and effects that wait |
 //! | [`switch`] | offers a version, and waits until the cluster runs it |
 //! | [`restart`] | restarts the nodes, for everything that is not a version |
 //! | [`snapshot`] | the snapshots of a restart, and of `save` |
 
 mod comparison;
+mod differences;
 mod history;
 pub(crate) mod nodes;
 mod restart;
 mod snapshot;
 mod switch;
 pub(crate) mod trial;
+mod waiting;
 
 use std::convert::Infallible;
 use std::process::ExitCode;
@@ -43,7 +46,7 @@ const INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) struct Upgrade {
     #[command(flatten)]
     cluster: ClusterArgs,
-    /// Only show which old commands the new version would answer differently
+    /// Only show what the new version would do with recent commands, and waiting timers and effects
     #[arg(long, conflicts_with = "program")]
     dry_run: bool,
     /// Do not save the state first. The new program then runs the commands since the last snapshot

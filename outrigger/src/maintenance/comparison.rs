@@ -1,29 +1,38 @@
-//! Runs old commands with the old and the new version, and shows which answers differ.
+//! Runs the newest commands with the old and the new version, and shows which answers differ.
+//!
+//! A version can only begin at a snapshot. So the commands after the newest snapshot come first,
+//! and then those before it, from one snapshot to the next, while there are few and time is left.
 
 use std::cmp::Reverse;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
+use protocol::machine::failure::name_entries;
 use protocol::machine::versions::Version;
 use raft::snapshots::storage::SnapshotReader;
 use tokio::task::spawn_blocking;
 
-use super::history::{History, Since};
+use super::differences::{Answer, Differences, are_equal, commands, one_line, side_by_side};
+use super::history::History;
 use super::nodes::{Change, Node, unusable};
 use super::trial::Trial;
+use super::waiting;
 use crate::commands::print;
 
 /// Time after which no more commands are compared.
-const TIME_LIMIT: Duration = Duration::from_secs(10);
-const MAX_SHOWN_DIFFERENCES: usize = 5;
-/// Longest command or answer that is shown in full.
-const MAX_SHOWN_CHARS: usize = 200;
-
-/// The answer of a version, or why it has failed.
-type Answer = Result<CommandResult>;
+const TIME_LIMIT: Duration = Duration::from_mins(1);
+/// With this many, no older commands are needed.
+const ENOUGH_COMMANDS: usize = 1000;
+/// The last entries are applied one by one, so that a failure belongs to one of them.
+const SINGLE_ENTRIES: usize = 200;
+/// Earlier ones go in batches, which grow while they take less than this.
+const BATCH_TIME: Duration = Duration::from_millis(100);
+const MAX_BATCH_ENTRIES: usize = 256;
+const MAX_BATCH_BYTES: usize = 256 << 10;
 
 /// Prints the differences.
 ///
@@ -32,38 +41,41 @@ type Answer = Result<CommandResult>;
 pub(super) async fn show(change: &Change) -> Result<()> {
     let Change { old, new, .. } = *change;
     print(&format!("Comparing the new version {new} with the cluster's version {old}…\n"));
-    let (node, history) = read(change, Since::OldestOf(old)).await?;
-    let state = || history.state().map_err(|error| unreadable(node, &error));
-    let (old_state, new_state) = (state()?, state()?);
-    let (old_trial, new_trial) =
-        tokio::join!(load(node, old, &history, old_state), load(node, new, &history, new_state));
-    let new_trial =
-        new_trial.map_err(|fault| unusable(&format!("the new version {fault}"), old))?;
-    match old_trial {
-        Ok(old_trial) => {
-            let comparison = compare(&old_trial, &new_trial, &history).await;
-            print(&comparison.to_string());
-            if let End::NewFails(index) = comparison.end {
-                let advice = "It must answer or refuse every command.";
-                bail!(unusable(&format!("the new version fails at entry {index}:\n{advice}"), old));
-            }
-            if comparison.different == 0 {
-                print(&compare_states(&old_trial, &new_trial, &history).await.unwrap_or_default());
-            }
+    let (node, history) = read(change).await?;
+    let (old_trial, new_trial) = Box::pin(load_both(change, node, &history)).await?;
+    let trials = match old_trial {
+        Ok(old_trial) => [old_trial, new_trial],
+        Err(fault) => {
+            print(&format!("Nothing is compared, because the old version {fault}\n"));
+            return Ok(());
         }
-        Err(fault) => print(&format!("Nothing is compared, because the old version {fault}\n")),
+    };
+    let mut comparison = Comparison::new();
+    comparison.run(&trials, &history).await;
+    let (mut states, mut waiting) = (None, waiting::NOT_TRIED.to_owned());
+    if comparison.failure.is_none() && comparison.gaps.is_empty() {
+        states = compare_states(&trials, &history).await;
+        waiting = Box::pin(waiting::run(&trials, &history)).await;
     }
+    Box::pin(comparison.run_earlier(change, node, trials, history)).await?;
+    print(&comparison.to_string());
+    if let Some(Failure { entries, is_of_new: true, .. }) = &comparison.failure {
+        let (entries, advice) = (name_entries(entries), "It must answer or refuse every command.");
+        bail!(unusable(&format!("the new version fails at {entries}:\n{advice}"), old));
+    }
+    print(&states.filter(|_| comparison.differences.different == 0).unwrap_or_default());
+    print(&waiting);
     Ok(())
 }
 
 /// Prints how many commands `--recompute` runs again.
 pub(super) async fn show_recomputed(change: &Change) -> Result<()> {
-    let (_, history) = read(change, Since::NewestSnapshot).await?;
+    let (_, history) = read(change).await?;
     print(&format!(
         "Version {} runs {}{} again, from entry {} on. Unless it gives them the same results, \
          acknowledged data changes, and copies with different snapshots differ.\n",
         change.new,
-        if history.is_complete { "" } else { "at least " },
+        if history.is_complete() { "" } else { "at least " },
         commands(history.commands()),
         history.start().index.next(),
     ));
@@ -71,15 +83,14 @@ pub(super) async fn show_recomputed(change: &Change) -> Result<()> {
 }
 
 /// Reads the history of the node that knows most. A new node may never have had the old version.
-async fn read(change: &Change, since: Since) -> Result<(&Node, History)> {
+async fn read(change: &Change) -> Result<(&Node, History)> {
     let known = |node: &&Node| {
         let runs_old = node.program.running == Some(change.old);
         (runs_old, node.status.commit_index, Reverse(node.status.first_index))
     };
     let node = change.nodes.iter().max_by_key(known).expect("a change has a node");
     let (directory, status) = (node.description.directory.clone(), node.status.clone());
-    let history =
-        async { spawn_blocking(move || History::read(&directory, &status, since)).await? };
+    let history = async { spawn_blocking(move || History::read(&directory, &status)).await? };
     Ok((node, history.await.map_err(|error| unreadable(node, &error))?))
 }
 
@@ -88,6 +99,20 @@ fn unreadable(node: &Node, error: &anyhow::Error) -> anyhow::Error {
         "cannot read the old commands of {}: {error}. Nothing was changed. Run `upgrade` again",
         node.name()
     )
+}
+
+/// Only the old version may fail to load.
+async fn load_both(
+    change: &Change,
+    node: &Node,
+    history: &History,
+) -> Result<(Result<Trial>, Trial)> {
+    let Change { old, new, .. } = *change;
+    let state = || history.state().map_err(|error| unreadable(node, &error));
+    let (old_state, new_state) = (state()?, state()?);
+    let (old_trial, new_trial) =
+        tokio::join!(load(node, old, history, old_state), load(node, new, history, new_state));
+    Ok((old_trial, new_trial.map_err(|fault| unusable(&format!("the new version {fault}"), old))?))
 }
 
 /// Starts a version with the state before the history. The error says what has failed, and why.
@@ -106,40 +131,24 @@ async fn load(
     Ok(trial)
 }
 
-async fn compare(old: &Trial, new: &Trial, history: &History) -> Comparison {
-    let (mut comparison, since) = (Comparison::default(), Instant::now());
-    for (index, entry) in (history.start().index.next().0..).zip(&history.entries) {
-        if since.elapsed() > TIME_LIMIT {
-            return Comparison { end: End::Limit, ..comparison };
-        }
-        let (old, new) = apply_with_both(old, new, index, entry).await;
-        let has_failed = old.is_err() || new.is_err();
-        if has_failed || entry.header.kind == EntryKind::Command {
-            let what = entry.event().map_or(&entry.command[..], |_| b"(a timer or an effect)");
-            comparison.add(index, what, &old, &new);
-        }
-        if has_failed {
-            let end = if old.is_ok() { End::NewFails(index) } else { End::OldFails(index) };
-            return Comparison { end, ..comparison };
-        }
-    }
-    Comparison { end: if history.is_complete { End::Complete } else { End::Limit }, ..comparison }
-}
-
 /// A timer that fails only with the new version counts as its failure.
-async fn apply_with_both(old: &Trial, new: &Trial, index: u64, entry: &Entry) -> (Answer, Answer) {
-    let answers = tokio::join!(old.apply(index, entry), new.apply(index, entry));
+async fn apply_with_both(
+    [old, new]: &[Trial; 2],
+    first: u64,
+    entries: &[Entry],
+) -> [Result<Vec<CommandResult>>; 2] {
+    let answers = tokio::join!(old.apply(first, entries), new.apply(first, entries));
     if answers.1.is_ok()
-        && let Some(warning) = new.warning_at(entry.header.time_ms).await
-        && old.warning_at(entry.header.time_ms).await.is_none()
+        && let Some(warning) = new.warning_of(entries).await
+        && old.warning_of(entries).await.is_none()
     {
-        return (answers.0, Err(anyhow!(warning)));
+        return [answers.0, Err(anyhow!(warning))];
     }
-    answers
+    answers.into()
 }
 
 /// A version that misreads the state can still give a few commands the same answers.
-async fn compare_states(old: &Trial, new: &Trial, history: &History) -> Option<String> {
+async fn compare_states([old, new]: &[Trial; 2], history: &History) -> Option<String> {
     let (old, new) = tokio::join!(old.query(history.time_ms), new.query(history.time_ms));
     (matches!(old, Ok(CommandResult::Done(_))) && !are_equal(&old, &new)).then(|| {
         let both = side_by_side(&old, &new);
@@ -148,60 +157,124 @@ async fn compare_states(old: &Trial, new: &Trial, history: &History) -> Option<S
     })
 }
 
-#[derive(Debug, Default)]
 struct Comparison {
-    compared: usize,
-    different: usize,
-    /// The first differences, and a failure.
-    shown: Vec<String>,
-    end: End,
+    differences: Differences,
+    deadline: Instant,
+    /// The first entry that was looked at.
+    first: u64,
+    /// Later entries for which there was no time or memory.
+    gaps: Vec<RangeInclusive<u64>>,
+    failure: Option<Failure>,
 }
 
-/// Why no more commands were compared.
-#[derive(Debug, Default)]
-enum End {
-    #[default]
-    Complete,
-    Limit,
-    OldFails(u64),
-    NewFails(u64),
+/// It ends the comparison.
+struct Failure {
+    entries: RangeInclusive<u64>,
+    /// The old version has answered.
+    is_of_new: bool,
+    text: String,
 }
 
 impl Comparison {
-    fn add(&mut self, index: u64, command: &[u8], old: &Answer, new: &Answer) {
-        self.compared += 1;
-        if are_equal(old, new) {
-            return;
+    fn new() -> Self {
+        let (differences, deadline) = (Differences::default(), Instant::now() + TIME_LIMIT);
+        Self { differences, deadline, first: 0, gaps: Vec::new(), failure: None }
+    }
+
+    async fn run(&mut self, trials: &[Trial; 2], history: &History) {
+        self.first = history.start().index.next().0;
+        let (mut next, mut rest, mut most) = (self.first, &history.entries[..], 1);
+        while !rest.is_empty() && Instant::now() < self.deadline {
+            let (batch, begun) = (next_batch(rest, most), Instant::now());
+            match apply_with_both(trials, next, batch).await {
+                [Ok(old), Ok(new)] => {
+                    for ((index, entry), (old, new)) in
+                        (next..).zip(batch).zip(old.into_iter().zip(new))
+                    {
+                        if entry.header.kind == EntryKind::Command {
+                            self.differences.add(index, &entry.command, old, new);
+                        }
+                    }
+                }
+                answers => return self.failure = Some(Failure::new(next, batch, answers)),
+            }
+            most = if begun.elapsed() < BATCH_TIME { 2 * batch.len() } else { batch.len() / 2 };
+            (next, rest) = (next + batch.len() as u64, &rest[batch.len()..]);
         }
-        self.different += 1;
-        if self.shown.len() < MAX_SHOWN_DIFFERENCES || old.is_err() || new.is_err() {
-            let (command, both) = (one_line(command), side_by_side(old, new));
-            self.shown.push(format!("  entry {index}: {command}\n{both}"));
+        self.gaps.extend(Some(next..=history.end.0).filter(|gap| !gap.is_empty()));
+    }
+
+    /// Goes back from `history`, one snapshot at a time. `trials` have run it.
+    async fn run_earlier(
+        &mut self,
+        change: &Change,
+        node: &Node,
+        trials: [Trial; 2],
+        mut history: History,
+    ) -> Result<()> {
+        let (version, mut running) = (change.old, Some(trials));
+        while self.failure.is_none()
+            && self.differences.compared < ENOUGH_COMMANDS
+            && Instant::now() < self.deadline
+        {
+            // The node may have deleted the snapshot meanwhile.
+            let Ok(Some(earlier)) = spawn_blocking(move || history.earlier(version)).await? else {
+                break;
+            };
+            history = earlier;
+            if let Some([old, new]) = running.take() {
+                tokio::join!(old.end(), new.end());
+            }
+            let (Ok(old), new) = Box::pin(load_both(change, node, &history)).await? else { break };
+            self.run(running.insert([old, new]), &history).await;
         }
+        Ok(())
+    }
+}
+
+/// Returns the first entries of `rest`: at least one, and otherwise no more than `most`.
+fn next_batch(rest: &[Entry], most: usize) -> &[Entry] {
+    let most = most.min(MAX_BATCH_ENTRIES).min(rest.len().saturating_sub(SINGLE_ENTRIES));
+    let mut bytes = 0;
+    let fitting = rest.iter().take(most).take_while(|entry| {
+        bytes += entry.command.len();
+        bytes <= MAX_BATCH_BYTES
+    });
+    &rest[..fitting.count().max(1)]
+}
+
+impl Failure {
+    fn new(first: u64, batch: &[Entry], answers: [Result<Vec<CommandResult>>; 2]) -> Self {
+        let (entries, is_of_new) = (first..=first + batch.len() as u64 - 1, answers[0].is_ok());
+        let what = match batch {
+            [entry] if entry.event().is_some() => "(a timer or an effect)".to_owned(),
+            [entry] => one_line(&entry.command),
+            _ => "(applied together)".to_owned(),
+        };
+        let [old, new]: [Answer; 2] = answers.map(|results| {
+            Ok(match &results?[..] {
+                [result] => result.clone(),
+                _ => CommandResult::Done("(answers all)".into()),
+            })
+        });
+        let text = format!("  {}: {what}\n{}", name_entries(&entries), side_by_side(&old, &new));
+        Self { entries, is_of_new, text }
     }
 }
 
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (different, compared) = (self.different, commands(self.compared));
-        match different {
-            0 if self.compared == 0 => writeln!(f, "There are no recent commands to compare.")?,
-            0 => writeln!(f, "Compared {compared}: no answer differs.")?,
-            1 => writeln!(f, "Compared {compared}: 1 answer differs.")?,
-            _ => writeln!(f, "Compared {compared}: {different} answers differ.")?,
+        self.differences.fmt(f)?;
+        for gap in &self.gaps {
+            writeln!(f, "Not compared, to save time and memory: {}.", name_entries(gap))?;
         }
-        f.write_str(&self.shown.concat())?;
-        if different > self.shown.len() {
-            writeln!(f, "  … and {} more", different - self.shown.len())?;
+        if let Some(failure) = &self.failure {
+            return write!(f, "The comparison ends at a failure:\n{}", failure.text);
         }
-        match self.end {
-            End::Complete => {}
-            End::Limit => writeln!(f, "Later commands were not compared, to save time.")?,
-            End::OldFails(index) | End::NewFails(index) => {
-                return writeln!(f, "The comparison ends at entry {index}.");
-            }
+        if self.first > 1 {
+            writeln!(f, "Commands before entry {} were not compared.", self.first)?;
         }
-        if different > 0 {
+        if self.differences.different > 0 {
             f.write_str(
                 "Old commands keep their old answers. The differences only show what the new rules \
                  would do.\n",
@@ -211,85 +284,15 @@ impl fmt::Display for Comparison {
     }
 }
 
-/// A failure equals nothing.
-fn are_equal(old: &Answer, new: &Answer) -> bool {
-    matches!((old, new), (Ok(old), Ok(new)) if old == new)
-}
-
-fn commands(count: usize) -> String {
-    if count == 1 { "1 command".to_owned() } else { format!("{count} commands") }
-}
-
-/// Long answers are shown from shortly before their first difference.
-fn side_by_side(old: &Answer, new: &Answer) -> String {
-    let (mut old_text, mut new_text) = (text_of(old), text_of(new));
-    if let (Ok(CommandResult::Done(old)), Ok(CommandResult::Done(new))) = (old, new)
-        && let common = old.iter().zip(new).take_while(|(old, new)| old == new).count()
-        && common > MAX_SHOWN_CHARS / 2
-    {
-        let is_inside_char = |at: &usize| old[*at] & 0xc0 == 0x80;
-        let from = (0..common - MAX_SHOWN_CHARS / 4).rfind(|at| !is_inside_char(at)).unwrap_or(0);
-        [old_text, new_text] = [old, new].map(|bytes| format!("…{}", one_line(&bytes[from..])));
-    }
-    format!("    old: {old_text}\n    new: {new_text}\n")
-}
-
-fn text_of(answer: &Answer) -> String {
-    match answer {
-        Ok(CommandResult::Done(bytes)) if bytes.is_empty() => "(empty)".to_owned(),
-        Ok(CommandResult::Done(bytes)) => one_line(bytes),
-        Ok(CommandResult::Refused(bytes)) => format!("(refused) {}", one_line(bytes)),
-        Ok(CommandResult::Skipped) => "(no answer)".to_owned(),
-        Err(reason) => {
-            let reason = reason.to_string();
-            let lines: Vec<_> = reason.lines().map(|line| one_line(line.as_bytes())).collect();
-            format!("(fails) {}", lines.join("\n      "))
-        }
-    }
-}
-
-/// Returns bytes of users as a short text that cannot control a terminal.
-fn one_line(bytes: &[u8]) -> String {
-    let mut pieces = bytes.utf8_chunks().flat_map(|chunk| {
-        let escape =
-            |c: char| if c.is_control() { c.escape_default().to_string() } else { c.into() };
-        let invalid = chunk.invalid().iter().map(|byte| format!("\\x{byte:02x}"));
-        chunk.valid().chars().map(escape).chain(invalid)
-    });
-    let text: String = pieces.by_ref().take(MAX_SHOWN_CHARS).collect();
-    if pieces.next().is_some() { format!("{text}… ({} bytes)", bytes.len()) } else { text }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn bytes_of_users_stay_one_short_line() {
-        assert_eq!(one_line("\"Zürich\"\n\x1b[2J".as_bytes()), r#""Zürich"\n\u{1b}[2J"#);
-        assert_eq!(one_line(b"a\xff"), r"a\xff");
-        assert_eq!(one_line("é".repeat(201).as_bytes()), "é".repeat(200) + "… (402 bytes)");
-    }
-
-    #[test]
-    fn difference_at_the_end_of_long_answers_is_shown() {
-        let ending = |end| Ok(CommandResult::Done(("é".repeat(300) + end).into()));
-        let start = "é".repeat(26);
-        let expected = format!("    old: …{start}1\n    new: …{start}2\n");
-        assert_eq!(side_by_side(&ending("1"), &ending("2")), expected);
-    }
-
-    #[test]
-    fn failure_is_shown_after_many_differences() {
-        let done = |text: &'static str| Ok(CommandResult::Done(text.into()));
-        let mut comparison = Comparison::default();
-        comparison.add(1, b"same", &done("a"), &done("a"));
-        for index in 2..9 {
-            comparison.add(index, b"sell", &done("a"), &done("b"));
-        }
-        comparison.add(9, b"boom", &done("a"), &Err(anyhow!("ended")));
-        let text = comparison.to_string();
-        assert!(text.starts_with("Compared 9 commands: 8 answers differ.\n"), "{text}");
-        assert!(text.contains("new: (fails) ended\n  … and 2 more\n"), "{text}");
+    fn last_and_large_entries_are_applied_one_by_one() {
+        let small = vec![Entry::with_command("a"); SINGLE_ENTRIES + 10];
+        let large = vec![Entry::with_command(vec![0; MAX_BATCH_BYTES + 1]); SINGLE_ENTRIES + 10];
+        let cases = [(&small[..], 0), (&small, 4), (&small, 99), (&small[10..], 4), (&large, 4)];
+        assert_eq!(cases.map(|(rest, most)| next_batch(rest, most).len()), [1, 4, 10, 1, 1]);
     }
 }

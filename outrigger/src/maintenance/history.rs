@@ -2,66 +2,91 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Result;
 use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
-use raft::consensus::{self, Index, LogId, Payload};
+use raft::consensus::{self, Index, LogId, Payload, Term};
 use raft::session::{SessionTable, Sessions, public_session_id};
 use raft::snapshots::storage::{SnapshotReader, Store, StoredSnapshot};
 use raft::wal::{self, Disk, DiskFile, Item, RealDisk};
 use raft_client::NodeStatus;
 
-/// Most bytes of entries that are read into memory.
-const MAX_ENTRY_BYTES: usize = 64 << 20;
+/// Most bytes of entries that are read into memory. By default, a snapshot is due at 80 MiB.
+const MAX_ENTRY_BYTES: usize = 128 << 20;
 
-/// Where the history begins.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Since {
-    /// As early as possible, if only this version has applied the later entries.
-    OldestOf(Version),
-    NewestSnapshot,
+/// The files of a node, and its status.
+struct Source {
+    store: Store,
+    wal: PathBuf,
+    status: NodeStatus,
 }
 
 /// A state, and the committed entries after it.
 pub(super) struct History {
-    store: Store,
+    source: Source,
     /// `None`: the state is empty.
     snapshot: Option<StoredSnapshot>,
     /// The cluster id that state machines get.
     pub(super) origin: u128,
     /// As a state machine with an agenda gets them.
     pub(super) entries: Vec<Entry>,
-    /// Whether `entries` reaches the commit index.
-    pub(super) is_complete: bool,
+    /// Where `entries` ends, if it [is complete](Self::is_complete).
+    pub(super) end: Index,
     /// The cluster's time after them.
     pub(super) time_ms: u64,
 }
 
 impl History {
-    pub(super) fn read(node: &Path, status: &NodeStatus, since: Since) -> Result<Self> {
+    /// Reads from the newest snapshot to the commit index.
+    pub(super) fn read(node: &Path, status: &NodeStatus) -> Result<Self> {
         let snapshots = node.join("raft/snapshots");
         let (store, _damaged) = Store::open(Arc::new(Untouched), &snapshots, None, usize::MAX)?;
-        let snapshot = match since {
-            Since::OldestOf(version) => oldest_of(&store, version, status.first_index)?,
-            Since::NewestSnapshot => store.newest(),
-        };
-        let sessions = sessions_of(&store, snapshot.as_ref())?;
-        let mut log = Log::between(last_of(snapshot.as_ref()).index, Index(status.commit_index));
+        let newest = store.newest();
+        let source = Source { store, wal: node.join("raft/wal"), status: status.clone() };
+        Self::between(source, newest, Index(status.commit_index))
+    }
+
+    /// Reads the part before this one, if the node still has it, and only `version` has applied it.
+    pub(super) fn earlier(self, version: Version) -> Result<Option<Self>> {
+        let end = self.start().index;
+        let Self { source, entries, .. } = self;
+        drop(entries);
+        let earliest = earliest_start(&source, version)?;
+        let mut snapshots = source.store.all().into_iter();
+        let snapshot = snapshots.rfind(|snapshot| snapshot.meta.last.index < end);
+        let is_usable = (earliest..end).contains(&last_of(snapshot.as_ref()).index);
+        is_usable.then(|| Self::between(source, snapshot, end)).transpose()
+    }
+
+    fn between(source: Source, snapshot: Option<StoredSnapshot>, end: Index) -> Result<Self> {
+        let Source { store, wal, status } = &source;
+        let sessions = sessions_of(store, snapshot.as_ref())?;
+        let mut log =
+            Log::between(last_of(snapshot.as_ref()).index, end, Index(status.commit_index));
         // The end of a log in use can look damaged. Then the history is only shorter.
-        wal::inspect(&Untouched, &node.join("raft/wal"), &mut |item| log.add(item))?;
+        wal::inspect(&Untouched, wal, &mut |item| log.add(item))?;
         let cluster = status.cluster.as_ref().and_then(|id| u128::from_str_radix(id, 16).ok());
         let origin = store.origin().or(cluster).unwrap_or_default();
-        let is_complete = log.next() > log.commit;
         let before_ms = sessions.session_table().time_ms();
         let entries = log.prepare(sessions);
         let time_ms =
             entries.iter().map(|entry| entry.header.time_ms).rfind(|time_ms| *time_ms > 0);
         let time_ms = time_ms.unwrap_or(before_ms);
-        Ok(Self { store, snapshot, origin, entries, is_complete, time_ms })
+        Ok(Self { source, snapshot, origin, entries, end, time_ms })
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.last().index >= self.end
+    }
+
+    /// The last entry of `entries`.
+    pub(super) fn last(&self) -> LogId {
+        let index = Index(self.start().index.0 + self.entries.len() as u64);
+        self.entries.last().map_or(self.start(), |last| LogId::new(Term(last.header.term), index))
     }
 
     /// The last entry before `entries`.
@@ -71,7 +96,7 @@ impl History {
 
     /// Opens the state before `entries`, unless it is empty.
     pub(super) fn state(&self) -> Result<Option<SnapshotReader>> {
-        Ok(self.snapshot.as_ref().map(|snapshot| self.store.read(snapshot)).transpose()?)
+        Ok(self.snapshot.as_ref().map(|snapshot| self.source.store.read(snapshot)).transpose()?)
     }
 
     pub(super) fn commands(&self) -> usize {
@@ -89,23 +114,19 @@ fn sessions_of(store: &Store, snapshot: Option<&StoredSnapshot>) -> Result<Sessi
     Ok(Sessions::from_table(table))
 }
 
-/// Returns the oldest snapshot after which the log has all entries, and none of another version.
-fn oldest_of(store: &Store, version: Version, first_index: u64) -> Result<Option<StoredSnapshot>> {
+/// Returns the index after which the log has all entries, and none of another version.
+fn earliest_start(Source { store, status, .. }: &Source, version: Version) -> Result<Index> {
     // Each switch ends with a snapshot, so the newest one knows all that matter.
-    let newest = store.newest();
-    let sessions = sessions_of(store, newest.as_ref())?;
+    let sessions = sessions_of(store, store.newest().as_ref())?;
     let is_other = |index: &u64| sessions.version_at(Index(*index)).is_some_and(|at| at != version);
-    let last_other = (first_index..=sessions.last_index().0).rev().find(is_other);
-    let earliest = Index(last_other.unwrap_or(first_index.saturating_sub(1)));
-    if earliest == Index(0) {
-        return Ok(None);
-    }
-    Ok(store.all().into_iter().find(|snapshot| snapshot.meta.last.index >= earliest).or(newest))
+    let last_other = (status.first_index..=sessions.last_index().0).rev().find(is_other);
+    Ok(Index(last_other.unwrap_or(status.first_index.saturating_sub(1))))
 }
 
 /// The committed entries after a snapshot, collected from the records of the log.
 struct Log {
     start: Index,
+    end: Index,
     commit: Index,
     entries: Vec<consensus::Entry>,
     bytes: usize,
@@ -114,8 +135,8 @@ struct Log {
 }
 
 impl Log {
-    fn between(start: Index, commit: Index) -> Self {
-        Self { start, commit, entries: Vec::new(), bytes: 0, quarantines: BTreeMap::new() }
+    fn between(start: Index, end: Index, commit: Index) -> Self {
+        Self { start, end, commit, entries: Vec::new(), bytes: 0, quarantines: BTreeMap::new() }
     }
 
     fn next(&self) -> Index {
@@ -142,7 +163,10 @@ impl Log {
         {
             self.quarantines.insert(entry.id.index, command.quarantined());
         }
-        if entry.id.index == self.next() && self.bytes < MAX_ENTRY_BYTES {
+        if entry.id.index == self.next()
+            && entry.id.index <= self.end
+            && self.bytes < MAX_ENTRY_BYTES
+        {
             self.bytes += entry.weight_bytes();
             self.entries.push(entry);
         }
@@ -225,7 +249,6 @@ impl Disk for Untouched {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use raft::consensus::Term;
 
     use super::*;
 
@@ -238,7 +261,7 @@ mod tests {
 
     #[test]
     fn only_commands_that_were_applied_are_run_again() {
-        let mut log = Log::between(Index(0), Index(6));
+        let mut log = Log::between(Index(0), Index(6), Index(6));
         for item in [
             item(1, Kind::OpenSession, 0, Command::ttl_body(0)),
             item(2, Kind::Apply, 0, "truncated"),

@@ -5,15 +5,18 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
-use protocol::compat::MachineState;
+use protocol::compat::{Capabilities, MachineRequest, MachineState};
+use protocol::machine::agenda::{Position, Report, Review};
+use protocol::machine::calls::Call;
 use protocol::machine::entries::{Entry, EntryBlobBuilder};
+use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
-    self as contract, Apply, Attach, AttachError, BeginRestore, CONTRACT_VERSION, CommandResult,
-    FinishRestore, Info, MAX_CHUNK_BYTES, Query, Restoring, StateMachineServiceClient,
-    WriteRestore, agenda,
+    self as contract, Apply, Attach, AttachError, BeginRestore, BeginSnapshot, CONTRACT_VERSION,
+    CommandResult, FinishRestore, Info, MAX_CHUNK_BYTES, Query, ReadSnapshot, Restoring,
+    StateMachineServiceClient, WriteRestore, agenda,
 };
 use protocol::wire::{Connection, Endpoint, MAX_DEADLINE};
 use raft::consensus::LogId;
@@ -23,8 +26,10 @@ use tarpc::client::RpcError;
 use super::nodes::{self, ANSWER_LIMIT, Node, within};
 use super::{INTERVAL, STALL_LIMIT};
 
-/// Longest time for one entry, with its timers.
+/// Longest time for a batch of entries, with its timers.
 const APPLY_LIMIT: Duration = Duration::from_secs(80);
+/// Longest wait for the end of a program. It is killed before that.
+const END_LIMIT: Duration = Duration::from_secs(6);
 const NODE: u64 = 1;
 const BOOT: u64 = 1;
 
@@ -32,8 +37,9 @@ const BOOT: u64 = 1;
 pub(crate) struct Trial {
     _owner: Option<Connection<VersionServiceClient>>,
     machine: Connection<StateMachineServiceClient>,
+    socket: PathBuf,
     origin: u128,
-    has_agenda: bool,
+    can: Capabilities,
 }
 
 impl Trial {
@@ -49,14 +55,14 @@ impl Trial {
 
     /// Attaches to a state machine that the caller has started.
     pub(crate) async fn connect(socket: PathBuf, origin: u128) -> Result<Self> {
-        let machine =
-            contract::connect(&Endpoint::Unix(socket), origin, NODE, BOOT, APPLY_LIMIT).await?;
-        let (trial, since) =
-            (Self { _owner: None, machine, origin, has_agenda: false }, Instant::now());
+        let endpoint = Endpoint::Unix(socket.clone());
+        let machine = contract::connect(&endpoint, origin, NODE, BOOT, APPLY_LIMIT).await?;
+        let trial = Self { _owner: None, machine, socket, origin, can: Capabilities::default() };
+        let since = Instant::now();
         loop {
             match trial.attach(STALL_LIMIT).await? {
                 Ok(info) => {
-                    return Ok(Self { has_agenda: agenda::is_announced(&info.version), ..trial });
+                    return Ok(Self { can: Capabilities::of(&info.name, &info.version), ..trial });
                 }
                 Err(AttachError::NotRunning { reason, .. })
                     if MachineState::of(&reason) == MachineState::Starting
@@ -69,47 +75,125 @@ impl Trial {
         }
     }
 
+    /// Waits until the program has ended, because a node runs only a few trials at a time.
+    pub(super) async fn end(self) {
+        let (directory, since) = (self.socket.with_file_name(""), Instant::now());
+        drop(self);
+        while directory.exists() && since.elapsed() < END_LIMIT {
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    /// Whether it lists its timers, fires one on request, and tells what it has refused.
+    pub(super) fn lists_timers(&self) -> bool {
+        self.can.keeps_failed_work && self.can.takes_timers_call
+    }
+
     /// Loads a state whose last entry is `last`.
     pub(crate) async fn restore(&self, mut state: SnapshotReader, last: LogId) -> Result<()> {
-        let (client, in_time) = (&self.machine.client, || within(MAX_DEADLINE));
-        let begin =
-            BeginRestore { boot: BOOT, applied_term: last.term.0, applied_index: last.index.0 };
-        let Restoring { restore, mut offset } =
-            self.call(client.begin_restore(in_time(), begin)).await?;
+        let mut restoring = self.begin_restore(last.term.0, last.index.0).await?;
         while let Some(piece) = state.next_piece()? {
-            for bytes in piece.chunks(MAX_CHUNK_BYTES).map(|chunk| piece.slice_ref(chunk)) {
-                let checksum = crc32c::crc32c(&bytes);
-                let write = WriteRestore { boot: BOOT, restore, offset, checksum, bytes };
-                offset = self.call(client.write_restore(in_time(), write)).await?.offset;
+            restoring = self.write_restore(restoring, &piece).await?;
+        }
+        self.finish_restore(restoring).await
+    }
+
+    /// Loads the present state of another trial, as at a switch.
+    pub(super) async fn take_over(&self, other: &Self) -> Result<()> {
+        // The other one keeps its snapshot as long as this connection.
+        let other = Self::connect(other.socket.clone(), other.origin).await?;
+        let (client, in_time) = (&other.machine.client, || within(MAX_DEADLINE));
+        let info =
+            other.call(client.begin_snapshot(in_time(), BeginSnapshot { boot: BOOT })).await?;
+        let mut restoring = self.begin_restore(info.applied_term, info.applied_index).await?;
+        loop {
+            let read =
+                ReadSnapshot { boot: BOOT, snapshot: info.snapshot, offset: restoring.offset };
+            let chunk = other.call(client.read_snapshot(in_time(), read)).await?;
+            restoring = self.write_restore(restoring, &chunk.bytes).await?;
+            if chunk.last || chunk.bytes.is_empty() {
+                break;
             }
         }
+        drop(other);
+        self.finish_restore(restoring).await
+    }
+
+    async fn begin_restore(&self, applied_term: u64, applied_index: u64) -> Result<Restoring> {
+        let begin = BeginRestore { boot: BOOT, applied_term, applied_index };
+        self.call(self.machine.client.begin_restore(within(MAX_DEADLINE), begin)).await
+    }
+
+    async fn write_restore(&self, mut restoring: Restoring, piece: &Bytes) -> Result<Restoring> {
+        for bytes in piece.chunks(MAX_CHUNK_BYTES).map(|chunk| piece.slice_ref(chunk)) {
+            let (Restoring { restore, offset }, checksum) = (restoring, crc32c::crc32c(&bytes));
+            let write = WriteRestore { boot: BOOT, restore, offset, checksum, bytes };
+            restoring =
+                self.call(self.machine.client.write_restore(within(MAX_DEADLINE), write)).await?;
+        }
+        Ok(restoring)
+    }
+
+    async fn finish_restore(&self, Restoring { restore, offset }: Restoring) -> Result<()> {
         let finish = FinishRestore { boot: BOOT, restore, snapshot_bytes: offset };
-        self.call(client.finish_restore(in_time(), finish)).await.map(drop)
+        self.call(self.machine.client.finish_restore(within(MAX_DEADLINE), finish)).await.map(drop)
     }
 
-    /// Applies one entry, so that a failure belongs to it.
-    pub(super) async fn apply(&self, index: u64, entry: &Entry) -> Result<CommandResult> {
-        let (mut batch, entry) = (EntryBlobBuilder::new(), entry.for_machine(self.has_agenda));
-        batch.push(&entry.header, &entry.command);
-        let request = Apply { boot: BOOT, first_index: index, entries: batch.finish() };
-        let mut applied =
-            self.call(self.machine.client.apply(within(APPLY_LIMIT), request)).await?;
-        Ok(applied.results.pop().unwrap_or(CommandResult::Skipped))
+    /// Applies a batch. Returns a result for each entry.
+    pub(super) async fn apply(
+        &self,
+        first_index: u64,
+        entries: &[Entry],
+    ) -> Result<Vec<CommandResult>> {
+        let mut batch = EntryBlobBuilder::new();
+        for entry in entries.iter().map(|entry| entry.for_machine(self.can.has_agenda)) {
+            batch.push(&entry.header, &entry.command);
+        }
+        let request = Apply { boot: BOOT, first_index, entries: batch.finish() };
+        Ok(self.call(self.machine.client.apply(within(APPLY_LIMIT), request)).await?.results)
     }
 
-    /// Returns the warning of an entry with this time. After an error in a timer, a program only warns.
-    pub(super) async fn warning_at(&self, time_ms: u64) -> Option<String> {
-        let review =
-            self.has_agenda.then(|| agenda::Call::Review(BOOT, agenda::Review::default()))?;
-        let report = self.machine.client.query(within(APPLY_LIMIT), review.into_query());
-        let (text, at_ms) = agenda::Report::of(&self.call(report).await.ok()?)?.agenda.warning?;
-        (at_ms == time_ms).then_some(text)
+    /// Returns the warning of one of these entries. After an error in a timer, a program only warns.
+    pub(super) async fn warning_of(&self, entries: &[Entry]) -> Option<String> {
+        let (text, at_ms) = self.review(None).await.ok()?.agenda.warning?;
+        entries.iter().any(|entry| entry.header.time_ms == at_ms).then_some(text)
+    }
+
+    /// Returns the agenda, and the effects from `list_from` on. It starts none.
+    pub(super) async fn review(&self, list_from: Option<Position>) -> Result<Report> {
+        if !self.can.has_agenda {
+            return Ok(Report::default());
+        }
+        let review = MachineRequest::Review(BOOT, Review { list_from, ..Review::default() });
+        Report::of(&CommandResult::Done(self.ask(review).await?)).context("its agenda is invalid")
+    }
+
+    /// Only if it [lists its timers](Self::lists_timers).
+    pub(super) async fn timers(&self, selection: Selection) -> Result<Listing> {
+        let listing = self.ask(MachineRequest::Call(Call::Timers(BOOT, selection))).await?;
+        Listing::from_bytes(listing).context("its list of timers is invalid")
+    }
+
+    /// Returns a checksum of the state after its last entry, `index`.
+    pub(super) async fn checksum(&self, index: u64) -> Result<Bytes> {
+        self.ask(MachineRequest::Checksum(index)).await
+    }
+
+    async fn ask(&self, request: MachineRequest) -> Result<Bytes> {
+        match self
+            .call(self.machine.client.query(within(APPLY_LIMIT), request.into_query()))
+            .await?
+        {
+            CommandResult::Done(answer) => Ok(answer),
+            CommandResult::Refused(reason) => bail!(String::from_utf8_lossy(&reason).into_owned()),
+            CommandResult::Skipped => bail!("no answer"),
+        }
     }
 
     /// Asks the empty query, which many programs answer with a summary of their state.
     pub(crate) async fn query(&self, time_ms: u64) -> Result<CommandResult> {
         let mut request = Query { boot: BOOT, min_applied_index: 0, query: Bytes::new() };
-        if self.has_agenda {
+        if self.can.has_agenda {
             request = agenda::Call::QueryAt(request, time_ms).into_query();
         }
         self.call(self.machine.client.query(within(APPLY_LIMIT), request)).await

@@ -131,6 +131,69 @@ fn installed_node_package_belongs_to_the_version() {
     assert_package_belongs_to_the_version(&cluster, &["node", &entry], late);
 }
 
+/// Its timer and its effect wait until the test ends.
+const SHOP: &str = r#"from outrigger import Machine, Refused, run
+
+class Shop(Machine):
+    state = {}
+
+    def apply(self, command, entry):
+        verb, seat = command.split()
+        if verb == "hold":
+            entry.after("remind " + seat, days=1)
+            entry.after("expire " + seat, days=2)
+            entry.effect("mail")
+        elif verb not in ("remind", "expire", "look"):
+            raise Refused("unknown " + verb)
+        self.state[seat] = verb
+        return {"seat": seat}
+
+    def perform(self, effect):
+        raise OSError("down")
+
+    def performed(self, effect, entry):
+        pass
+
+run(Shop())
+"#;
+
+/// Found by a user's trial: `upgrade` said "no answer differs", and the seats were never freed.
+#[test]
+fn trial_runs_the_newest_commands_and_what_waits() {
+    let Some((cluster, file)) = cinema() else { return };
+    fs::write(&file, SHOP).unwrap();
+    cluster.start(&["--nodes", "1", "--", "python3", &file]);
+    for commands in [["look a", "look b"], ["hold c", "hold d"]] {
+        for command in commands {
+            cluster.client(&["submit", command]);
+        }
+        cluster.control(&["snapshot"]);
+    }
+    cluster.client(&["submit", "hold e"]);
+    let new = SHOP.replace("expire", "release").replace("seat}", r#"seat, "vat": 0}"#);
+    fs::write(&file, new.replace("pass", "effect['to']")).unwrap();
+    let told = cluster.control(&["upgrade", "--dry-run"]);
+    for line in [
+        "Compared 5 commands: 5 answers differ, but only by new or lost fields.",
+        "5 answers have the new field `vat`",
+        "Tried 2 kinds of waiting timers: the new version refuses or fails at 1.",
+        "\"expire c\"\n    old: (works)\n    new: (refused) unknown expire\n",
+        "(mail)\n    old: (works)\n    new: (fails)",
+    ] {
+        assert!(told.contains(line), "{line}: {told}");
+    }
+
+    // A released helper file does not announce the list of timers.
+    let helper = fs::read_to_string(cluster.path("outrigger.py")).unwrap();
+    fs::write(cluster.path("outrigger.py"), helper.replace(r#""events", "timers""#, r#""events""#))
+        .unwrap();
+    let told = cluster.control(&["upgrade", "--dry-run"]);
+    assert!(
+        told.contains("cannot list its timers") && told.contains("states then differ"),
+        "{told}"
+    );
+}
+
 #[test]
 fn slow_files_that_change_while_all_nodes_are_killed_run_no_old_command() {
     let Some(cluster) = cinema_that_sold_five(&[]) else { return };

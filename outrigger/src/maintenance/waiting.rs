@@ -1,0 +1,304 @@
+//! Tries the timers and effects that the old version leaves to the new one: one of each kind.
+//!
+//! The new version first takes over the state, as at the switch. After its own run of the newest
+//! commands, it would have its own timers.
+//!
+//! A timer runs before its time, and an effect gets an invented result. A correct program can fail
+//! at either. So a finding is named, and does not end the upgrade.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, bail};
+use protocol::machine::CommandResult;
+use protocol::machine::agenda::{Agenda, Event, MAX_LISTED_EFFECTS, MAX_WAITING_EFFECTS, Position};
+use protocol::machine::entries::Entry;
+use protocol::machine::timers::{MAX_LISTED, Selection};
+use raft::consensus::LogId;
+
+use super::differences::{Answer, are_equal, kind_of, one_line, side_by_side};
+use super::history::History;
+use super::trial::Trial;
+
+pub(super) const NOT_TRIED: &str = "Waiting timers and effects were not tried.\n";
+
+/// Time after which no more work is tried.
+const TIME_LIMIT: Duration = Duration::from_secs(30);
+/// Most kinds of timers that are tried, and most kinds of effects.
+const MAX_KINDS: usize = 100;
+/// Most lists in which the kinds of timers are looked for. For each, the program sorts all timers.
+const MAX_LISTS: u64 = 20;
+const MAX_SHOWN_FINDINGS: usize = 10;
+/// Timers that cannot be listed get this much time. One that sets itself again never ends.
+const HORIZON_DAYS: u64 = 400;
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// A waiting timer or effect that stands for its kind.
+struct Sample {
+    id: String,
+    /// For operators.
+    name: String,
+    event: Event,
+    /// How many timers fire before this timer.
+    place: Option<u32>,
+}
+
+/// The first one of each kind.
+#[derive(Default)]
+struct Samples {
+    kinds: BTreeSet<String>,
+    chosen: Vec<Sample>,
+    /// How many timers or effects were looked at.
+    seen: u64,
+}
+
+impl Samples {
+    fn add(&mut self, kind: String, sample: impl FnOnce() -> Sample) {
+        self.seen += 1;
+        if self.kinds.insert(kind) && self.chosen.len() < MAX_KINDS {
+            self.chosen.push(sample());
+        }
+    }
+}
+
+/// Both versions, while they apply entries that no log has.
+struct Preview<'a> {
+    old: &'a Trial,
+    new: &'a Trial,
+    last: LogId,
+    time_ms: u64,
+    deadline: Instant,
+    /// What was found so far.
+    text: String,
+}
+
+/// Returns what was tried and found. The trials have applied all of `history`.
+pub(super) async fn run([old, new]: &[Trial; 2], history: &History) -> String {
+    let (last, time_ms, deadline) = (history.last(), history.time_ms, Instant::now() + TIME_LIMIT);
+    let mut preview = Preview { old, new, last, time_ms, deadline, text: String::new() };
+    match preview.run().await {
+        Ok(()) => preview.text,
+        Err(error) => {
+            let reason = one_line(format!("{error:#}").as_bytes());
+            format!("{}Not all waiting timers and effects were tried: {reason}\n", preview.text)
+        }
+    }
+}
+
+impl Preview<'_> {
+    async fn run(&mut self) -> Result<()> {
+        let Agenda { wake_at_ms, effects: count, .. } = self.old.review(None).await?.agenda;
+        if wake_at_ms.is_none() && count == 0 {
+            return Ok(());
+        }
+        self.new.take_over(self.old).await.context("the new version did not get the state")?;
+        self.deadline = Instant::now() + TIME_LIMIT;
+        let agenda = self.new.review(None).await?.agenda;
+        if wake_at_ms.is_some() && agenda.wake_at_ms.is_none() || agenda.effects < count {
+            self.say("The new version loses timers or effects that wait in the state.");
+        }
+        // Before the timers add more. But an outcome often cancels a timer, so these run first.
+        let effects = self.effects().await?;
+        if agenda.wake_at_ms.is_some() && self.new.lists_timers() {
+            let (timers, count) = self.timers().await?;
+            self.try_all("timers", timers, count).await?;
+        } else if agenda.wake_at_ms.is_some() {
+            self.let_time_pass().await?;
+        }
+        self.try_all("effects (with an empty result)", effects, agenda.effects).await
+    }
+
+    async fn effects(&self) -> Result<Samples> {
+        let (mut samples, mut from) = (Samples::default(), Position::default());
+        for _ in 0..=MAX_WAITING_EFFECTS / MAX_LISTED_EFFECTS {
+            let listed = self.new.review(Some(from)).await?.listed;
+            let Some((last, _)) = listed.last() else { break };
+            from = last.next();
+            for (_, effect) in listed {
+                samples.add(effect.name.clone(), || Sample {
+                    name: format!("the outcome of the effect {} ({})", effect.id, effect.name),
+                    event: Event::outcome(&effect.id, Ok(String::new())),
+                    id: effect.id,
+                    place: None,
+                });
+            }
+        }
+        Ok(samples)
+    }
+
+    /// Also returns the number of all timers. If there are many, the lists are spread over them.
+    async fn timers(&self) -> Result<(Samples, u64)> {
+        let (mut samples, mut skip) = (Samples::default(), 0);
+        loop {
+            let listing = self.new.timers(list_after(skip)).await?;
+            for (place, timer) in (skip..).zip(listing.waiting) {
+                samples.add(kind_of(timer.command.as_bytes()), || Sample {
+                    name: format!("the timer {} \"{}\"", timer.id, timer.command),
+                    event: Event::fire(&timer.id),
+                    id: timer.id,
+                    place: Some(place),
+                });
+            }
+            let count = listing.waiting_count;
+            // The last list reaches the last timer: a rare kind is often due late.
+            let step = count.saturating_sub(MAX_LISTED.into()).div_ceil(MAX_LISTS - 1);
+            let next = u64::from(skip) + step.max(MAX_LISTED.into());
+            match u32::try_from(next) {
+                Ok(next) if u64::from(next) < count && self.has_time() => skip = next,
+                Ok(_) | Err(_) => return Ok((samples, count)),
+            }
+        }
+    }
+
+    async fn try_all(&mut self, what: &str, samples: Samples, count: u64) -> Result<()> {
+        let (mut tried, mut findings, mut end) = (0, Vec::new(), Ok(()));
+        for sample in &samples.chosen {
+            if end.is_err() || !self.has_time() {
+                break;
+            }
+            if !self.still_waits(sample).await? {
+                continue;
+            }
+            tried += 1;
+            let [old, new];
+            ([old, new], end) = self.try_one(sample).await;
+            if !matches!(new, Ok(CommandResult::Done(_))) {
+                findings.push(format!(
+                    "  {}\n{}",
+                    one_line(sample.name.as_bytes()),
+                    side_by_side(&old, &new)
+                ));
+            }
+        }
+        let kinds = match samples.kinds.len() {
+            0 if count == 0 => return Ok(()),
+            1 if tried == 1 => "1 kind".to_owned(),
+            all if tried == all => format!("{all} kinds"),
+            all => format!("{tried} of {all} kinds"),
+        };
+        let verdict = if self.new.lists_timers() { "refuses or fails at" } else { "fails at" };
+        let found =
+            if findings.is_empty() { "none".to_owned() } else { findings.len().to_string() };
+        self.say(&format!("Tried {kinds} of waiting {what}: the new version {verdict} {found}."));
+        self.text.extend(findings.into_iter().take(MAX_SHOWN_FINDINGS));
+        if samples.seen < count {
+            self.say(&format!("The kinds are those of {} of the {count} that wait.", samples.seen));
+        }
+        end
+    }
+
+    /// A timer that was tried before can have cancelled this one.
+    async fn still_waits(&self, sample: &Sample) -> Result<bool> {
+        let Some(place) = sample.place else { return Ok(true) };
+        let around = self.new.timers(list_after(place.saturating_sub(MAX_LISTED / 2))).await?;
+        Ok(around.waiting.iter().any(|timer| timer.id == sample.id))
+    }
+
+    /// Returns what the old and the new version do, and whether both programs still run.
+    async fn try_one(&mut self, sample: &Sample) -> ([Answer; 2], Result<()>) {
+        let (index, entry) = self.next_entry(&sample.event, 0);
+        let (id, is_old_able) =
+            (Some(&*sample.id), sample.place.is_none() || self.old.lists_timers());
+        let (old, new) = tokio::join!(
+            outcome(self.old, index, &entry, id),
+            outcome(self.new, index, &entry, id)
+        );
+        let end =
+            if old.is_ok() && new.is_ok() { Ok(()) } else { Err(anyhow!("a program has ended")) };
+        let old =
+            if is_old_able { old.flatten() } else { Ok(CommandResult::Done("(not tried)".into())) };
+        ([old, new.flatten()], end)
+    }
+
+    /// For a program that cannot list its timers. Only its state can show a refusal.
+    async fn let_time_pass(&mut self) -> Result<()> {
+        let (begin_ms, were_equal) = (self.time_ms, self.are_states_equal().await == Some(true));
+        self.say(&format!(
+            "The new version cannot list its timers, as its helper file or library is older. So both \
+             versions got up to {HORIZON_DAYS} days of time."
+        ));
+        let end_ms = begin_ms + HORIZON_DAYS * DAY_MS;
+        while let Some(wake_at_ms) = self.new.review(None).await?.agenda.wake_at_ms
+            && wake_at_ms <= end_ms
+        {
+            if !self.has_time() {
+                bail!("the time for them is over");
+            }
+            // The steps grow, so that many timers need few entries.
+            let doubled_ms =
+                if wake_at_ms > self.time_ms { 2 * self.time_ms - begin_ms } else { 0 };
+            let (index, entry) =
+                self.next_entry(&Event::default(), wake_at_ms.max(doubled_ms).min(end_ms));
+            let (old, new) = tokio::join!(
+                outcome(self.old, index, &entry, None),
+                outcome(self.new, index, &entry, None)
+            );
+            let (old, new) = (old.flatten(), new.flatten());
+            if new.is_err() {
+                self.say("The new version fails at a timer:");
+                self.text += &side_by_side(&old, &new);
+                self.say("Later timers were not tried.");
+                return Ok(());
+            }
+        }
+        match if were_equal { self.are_states_equal().await } else { None } {
+            Some(true) => self.say("No timer fails, and both versions reach the same state."),
+            Some(false) => {
+                self.say("No timer fails, but the states then differ: the new version refuses a timer, or does something else.");
+                let (old, new) =
+                    tokio::join!(self.old.query(self.time_ms), self.new.query(self.time_ms));
+                if matches!(old, Ok(CommandResult::Done(_))) && !are_equal(&old, &new) {
+                    self.say("  an empty query");
+                    self.text += &side_by_side(&old, &new);
+                }
+            }
+            None => self.say("No timer fails. Whether the new version refuses one is not known."),
+        }
+        Ok(())
+    }
+
+    async fn are_states_equal(&self) -> Option<bool> {
+        let index = self.last.index.0;
+        let (old, new) = tokio::join!(self.old.checksum(index), self.new.checksum(index));
+        Some(old.ok()? == new.ok()?)
+    }
+
+    /// Each entry has a time of its own, because a warning names only the time.
+    fn next_entry(&mut self, event: &Event, not_before_ms: u64) -> (u64, [Entry; 1]) {
+        (self.last.index, self.time_ms) =
+            (self.last.index.next(), not_before_ms.max(self.time_ms + 1));
+        let mut entry = Entry::with_event(event, self.time_ms);
+        entry.header.term = self.last.term.0;
+        (self.last.index.0, [entry])
+    }
+
+    fn has_time(&self) -> bool {
+        Instant::now() < self.deadline
+    }
+
+    fn say(&mut self, line: &str) {
+        self.text.extend([line, "\n"]);
+    }
+}
+
+/// Returns what a version does with the work `id` at an entry. The outer error: its program has ended.
+async fn outcome(trial: &Trial, index: u64, entry: &[Entry], id: Option<&str>) -> Result<Answer> {
+    trial.apply(index, entry).await?;
+    if let Some(warning) = trial.warning_of(entry).await {
+        return Ok(Err(anyhow!(warning)));
+    }
+    if !trial.lists_timers() {
+        return Ok(Ok(CommandResult::Done("(does not fail)".into())));
+    }
+    let refused = trial.timers(Selection::first(0, 0)).await?.refused;
+    Ok(Ok(match refused.iter().find(|work| Some(&*work.id) == id) {
+        Some(work) => CommandResult::Refused(work.error_text().to_owned().into()),
+        None => CommandResult::Done("(works)".into()),
+    }))
+}
+
+fn list_after(skip: u32) -> Selection {
+    let mut selection = Selection::first(MAX_LISTED, 0);
+    selection.skip = skip;
+    selection
+}
