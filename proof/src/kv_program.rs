@@ -2,6 +2,7 @@
 //! `docs/machine-protocol.md`.
 
 mod engine;
+mod package;
 mod plans;
 mod receipts;
 
@@ -22,6 +23,7 @@ use state_machine::kv::{Engine, Kv};
 use state_machine::machine::Machine as _;
 
 use self::engine::WithPlans;
+pub use self::package::{PACKAGE_REFUSAL, Package};
 pub use self::plans::{KEY, Plans, Timer};
 pub use self::receipts::Receipts;
 
@@ -42,6 +44,7 @@ pub struct KvProgram<E> {
     is_durable: bool,
     is_compared: bool,
     rule: Option<u64>,
+    package: Option<Package>,
     plans_every: Option<u64>,
 }
 
@@ -50,7 +53,8 @@ impl<E: Engine> KvProgram<E> {
     pub fn new(engine: E, is_durable: bool) -> Self {
         let (changed_plans, received) = mpsc::channel();
         let kv = Kv::new(WithPlans(engine, received));
-        Self { kv, changed_plans, is_durable, is_compared: false, rule: None, plans_every: None }
+        let (rule, package, plans_every) = (None, None, None);
+        Self { kv, changed_plans, is_durable, is_compared: false, rule, package, plans_every }
     }
 
     /// Gives the program [timers and effects](Plans). One command in `every` can add some.
@@ -69,6 +73,12 @@ impl<E: Engine> KvProgram<E> {
     #[must_use]
     pub fn with_rule(self, rule: Option<u64>) -> Self {
         Self { rule, ..self }
+    }
+
+    /// Gives the program a package, which it reports as its surroundings.
+    #[must_use]
+    pub fn with_package(self, package: Option<Package>) -> Self {
+        Self { package, ..self }
     }
 
     /// Returns the index of the last applied entry.
@@ -131,6 +141,9 @@ impl<E: Engine> KvProgram<E> {
         if self.is_compared && op == "hello" {
             answer["compare"] = "bytes".into();
         }
+        if let Some(package) = self.package.filter(|_| op == "hello") {
+            answer["surroundings"] = json!({"package": format!("{package:?}")});
+        }
         if self.plans_every.is_some() && ["hello", "restore", "apply"].contains(&op) {
             self.plans()?.describe(&mut answer);
         }
@@ -179,6 +192,7 @@ impl<E: Engine> KvProgram<E> {
         };
         let mut entries = vec![Entry { header, command: Bytes::new() }; new];
         let sent = request["entries"].as_array().context("no \"entries\"")?;
+        let mut replaced = Vec::new();
         for sent in sent.iter().filter(|sent| sent["event"].is_null()) {
             let index = sent["index"].as_u64().context("no \"index\"")?;
             let entry = place(index).and_then(|place| entries.get_mut(place.checked_sub(1)?));
@@ -187,10 +201,16 @@ impl<E: Engine> KvProgram<E> {
             if self.refuses(index) {
                 // The store refuses an empty command.
                 entry.command.clear();
+            } else if let Some(command) = self.package.and_then(|it| it.replacement(index)) {
+                entry.command = command.encode()?;
+                replaced.extend(place(index - 1));
             }
         }
         self.follow_plans(sent)?;
-        let results = self.kv.apply(&entries)?;
+        let mut results = self.kv.apply(&entries)?;
+        for place in replaced {
+            results[place] = CommandResult::Refused(PACKAGE_REFUSAL.into());
+        }
         let commands = entries.iter().zip(&results);
         let commands = commands.filter(|(entry, _)| entry.header.kind == EntryKind::Command);
         Ok(commands.map(|(_, result)| to_json(result)).collect())

@@ -10,12 +10,14 @@ use rand::RngExt;
 
 use super::World;
 use super::event::{Body, Call as Request, ClientTimer, Event, Packet, Reply};
-use super::features::{COPY_READS, read_request};
+use super::features::{COPY_READS, Feature, read_request};
+use super::invariants::{Shown, take_state};
 use super::plan::PlantedBug;
 use super::queue::{MS, SECOND, Time};
 use super::random::{Rng, stream};
 use crate::history::kv::{decode, encode};
 use crate::history::{Answer, Call, History, Operation, Outcome, PIECE_END};
+use crate::kv_program::PACKAGE_REFUSAL;
 
 /// Number of keys in use. A key is replaced after `OPERATIONS_PER_KEY` operations, to keep
 /// histories short.
@@ -56,6 +58,10 @@ struct InProgress {
     invoked: Time,
     /// Whether an earlier attempt may have been applied.
     in_doubt: bool,
+    /// When the last attempt was sent.
+    asked: Time,
+    /// What the answer shows, in runs with packages.
+    shown: Option<Shown>,
 }
 
 enum Task {
@@ -133,6 +139,20 @@ fn name(key: u64) -> String {
     format!("k{key}")
 }
 
+fn shown(reply: &mut Reply, asked: Time) -> Option<Shown> {
+    Some(match reply {
+        Reply::Applied(entry, said) => Shown::Result { entry: *entry, result: said.clone(), asked },
+        Reply::Read(_, said) => Shown::Read { state: take_state(said)?, asked },
+        Reply::Recent(since, said) => Shown::CopyRead { state: take_state(said)?, since: *since },
+        Reply::NotLeader(_)
+        | Reply::Busy
+        | Reply::NoRoom
+        | Reply::Expired
+        | Reply::Unknown
+        | Reply::Leave(_) => return None,
+    })
+}
+
 impl World {
     /// Handles a timer event of a client.
     pub fn client(&mut self, number: usize, wakeup: ClientTimer) {
@@ -179,14 +199,16 @@ impl World {
         };
         let invoked = self.now;
         let client = &mut self.clients.all[number];
-        client.in_progress = Some(InProgress { task, request, invoked, in_doubt: false });
+        let (in_doubt, asked, shown) = (false, invoked, None);
+        client.in_progress = Some(InProgress { task, request, invoked, in_doubt, asked, shown });
         self.attempt(number);
     }
 
     fn attempt(&mut self, number: usize) {
         let now = self.now;
         let client = &mut self.clients.all[number];
-        let Some(in_progress) = &client.in_progress else { return };
+        let Some(in_progress) = &mut client.in_progress else { return };
+        in_progress.asked = now;
         if now > in_progress.invoked + TIMEOUT {
             return self.give_up(number);
         }
@@ -235,12 +257,15 @@ impl World {
         }
     }
 
-    pub fn on_reply(&mut self, number: usize, attempt: u64, reply: Reply) {
+    pub fn on_reply(&mut self, number: usize, attempt: u64, mut reply: Reply) {
         let client = &mut self.clients.all[number];
         if client.attempt != attempt {
             return;
         }
         let Some(in_progress) = &mut client.in_progress else { return };
+        if self.plan.has(Feature::Packages) {
+            in_progress.shown = shown(&mut reply, in_progress.asked);
+        }
         match reply {
             Reply::Applied(index, outcome) => {
                 self.check_acknowledged(index);
@@ -275,18 +300,24 @@ impl World {
     fn finish(&mut self, number: usize, index: Option<u64>, said: &CommandOutcome) {
         let at = self.now;
         let client = &mut self.clients.all[number];
-        let Some(in_progress) = &client.in_progress else { return };
+        let Some(in_progress) = &mut client.in_progress else { return };
         match (&in_progress.task, index) {
             (Task::Open, Some(session)) => {
                 (client.session, client.sequence, client.acked_below) = (session, 0, 0);
                 self.next(number);
             }
             (Task::Open, None) => {}
+            _ if *said == CommandOutcome::Refused(PACKAGE_REFUSAL.into()) => {
+                self.clients.answered += 1;
+                self.end(number, Outcome::Refused { at });
+            }
             (Task::Operation { .. }, Some(index))
                 if self.features.exceptions.is_refused(index, said)
                     || self.plan.has_versions
                         && self.invariants.committed.is_refused(index, said) =>
             {
+                // No package changes that.
+                in_progress.shown = None;
                 self.clients.answered += 1;
                 self.end(number, Outcome::Refused { at });
             }
@@ -317,7 +348,7 @@ impl World {
     fn end(&mut self, number: usize, outcome: Outcome) {
         let client = &mut self.clients.all[number];
         client.attempt += 1;
-        if let Some(InProgress { task, invoked, .. }) = client.in_progress.take()
+        if let Some(InProgress { task, invoked, shown, .. }) = client.in_progress.take()
             && let Task::Operation { key, call, in_session } = task
         {
             if in_session {
@@ -325,8 +356,11 @@ impl World {
             }
             let read_nothing = matches!(call, Call::Get) && !matches!(outcome, Outcome::Ok { .. });
             if !read_nothing {
-                let client = number as u64;
-                self.clients.history.push(Operation { client, key, call, invoked, outcome });
+                let operation = Operation { client: number as u64, key, call, invoked, outcome };
+                match shown {
+                    Some(shown) => self.invariants.answers.push(operation, shown),
+                    None => self.clients.history.push(operation),
+                }
             }
         }
         self.next(number);

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use protocol::client::Outcome;
+use protocol::client::operator::Plea;
 use protocol::machine::{Applied, Attach, Restoring, SnapshotChunk, SnapshotInfo};
 use raft::command::Kind;
 use raft::consensus::{Envelope, NodeId, SnapshotMeta, Term};
@@ -111,6 +112,8 @@ pub enum Event {
     Upgrade,
     /// Raft records the type of its state machine, and looks whether it has room.
     Poll(Process),
+    /// The data directory now says whether the state must not be used after a restart of raft.
+    NoteDoubt(Process, bool),
     /// The next fault or request for this feature.
     Feature(Feature),
 }
@@ -136,6 +139,7 @@ impl Event {
             | Self::Greet(process)
             | Self::FollowVersions(process)
             | Self::Poll(process)
+            | Self::NoteDoubt(process, _)
             | Self::End(process) => Some(*process),
             Self::Packet(_)
             | Self::Client(..)
@@ -179,6 +183,8 @@ pub enum Body {
     Greet(u64, u64, [NodeId; 2], Box<Greeting>),
     /// The answer to a greeting: start number, that steady clock, the node that answers.
     Greeted(u64, u64, NodeId, Box<Greeting>),
+    /// A node whose results differ asks the leader for help.
+    Plea(NodeId, Plea),
     /// Gossip.
     Datagram(Vec<u8>),
     /// A client's request: client, attempt, request.
@@ -298,6 +304,8 @@ pub enum RestoreStep {
 pub enum LinkEvent {
     /// An event for the second stage.
     Event(u64, MachineEvent),
+    /// The description of a state machine, and the event that it is attached.
+    Attached(u64, ExtraEvent, MachineEvent),
     /// The answer to a batch, and the agenda in it.
     Applied(u64, Applied, Option<ExtraEvent>),
     /// The connection is closed.

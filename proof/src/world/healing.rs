@@ -43,6 +43,7 @@ impl World {
     /// Ends all faults.
     pub fn heal(&mut self) {
         self.nemesis.stopped = true;
+        self.restore_package();
         self.network.restore_links();
         self.network.conditions = Conditions::CALM;
         for slot in 0..self.slots.len() {
@@ -79,6 +80,9 @@ impl World {
     /// Requires a leader, then progress, then equal state machines, then a linearizable history.
     pub fn check_recovery(&mut self) {
         self.run_for(if self.plan.has_programs { PROGRAM_STARTS } else { STARTS });
+        if self.plan.has(Feature::Packages) {
+            self.check_stopped_copies_return();
+        }
         self.require("leader", LEADER, |world| {
             world.leader().is_some_and(|slot| world.is_ready(slot))
         });
@@ -107,6 +111,7 @@ impl World {
         }
         self.require("agreement of all state machines", AGREEMENT, Self::machines_agree);
         self.check_snapshot_count();
+        self.check_answers();
         self.check_history();
     }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use raft::consensus::{Config, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
-use raft::counters::Metrics;
+use raft::counters::{Metrics, ResultNews};
 use raft::membership::autopilot::Autopilot;
 use raft::pipeline::digest_commits::DigestCommits;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
@@ -159,6 +159,7 @@ impl World {
         let log_time_ms = self.invariants.newest_stamp_ms(&core).unwrap_or(log_time_ms);
         let membership = Arc::new(core.status().membership);
         let commits = DigestCommits::new(first, session_table)
+            .with_doubt(here.is_doubted)
             .with_machine_timeout(self.plan.machine_timeout_ticks)
             .with_compare_interval(self.plan.has(Feature::Comparisons).then_some(COMPARE_TICKS));
         let entries = DigestEntries::new(core, &tail, commits, Autopilot::new(self.plan.policy))
@@ -192,6 +193,7 @@ impl World {
             last_forward: 0,
             link: super::link::Link::default(),
             versions: super::versions::VersionLink::default(),
+            news: ResultNews::default(),
             taking: super::taking::Taking::default(),
             sendings: BTreeMap::new(),
             reception: None,

@@ -150,8 +150,12 @@ impl World {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         let current = raft.link.attachment;
         match event {
+            LinkEvent::Attached(attachment, description, event) if attachment == current => {
+                raft.link.is_up = true;
+                raft.entries.handle_extra(description);
+                self.send_to_commits(slot, CommitsEvent::Machine(event));
+            }
             LinkEvent::Event(attachment, event) if attachment == current => {
-                raft.link.is_up |= matches!(event, MachineEvent::Attached { .. });
                 self.send_to_commits(slot, CommitsEvent::Machine(event));
             }
             LinkEvent::Applied(attachment, applied, agenda) if attachment == current => {
@@ -173,6 +177,7 @@ impl World {
             LinkEvent::Pinned(info) => self.on_pinned(slot, info),
             LinkEvent::Piece(piece) => self.on_pinned_piece(slot, piece),
             LinkEvent::Event(..)
+            | LinkEvent::Attached(..)
             | LinkEvent::Applied(..)
             | LinkEvent::Down(..)
             | LinkEvent::Refused(..)
@@ -243,7 +248,11 @@ impl World {
                 let applied = LogId::new(Term(applied_term), Index(applied_index));
                 let attachment = ticket.1;
                 let event = MachineEvent::Attached { attachment, applied, name, version };
-                LinkEvent::Event(attachment, event)
+                let Some(process) = &self.slots[slot].machine else { return Ok(()) };
+                let machine = process.host.machine();
+                let description =
+                    ExtraEvent::Machine(machine.surroundings().into(), machine.is_durable());
+                LinkEvent::Attached(attachment, description, event)
             }
             Err(AttachError::NotRunning { reason, poison }) => {
                 let poison = poison.map(Index);
@@ -302,7 +311,8 @@ impl World {
                 let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
                 let request = Query { boot, min_applied_index: read_index.0, query: bytes };
                 let event = match machine.host.query_at(&request, time_ms)? {
-                    Ok(result) => {
+                    Ok(mut result) => {
+                        self.note_state(slot, &mut result);
                         LinkEvent::Event(ticket.1, MachineEvent::Answered { query, result })
                     }
                     Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
@@ -313,7 +323,10 @@ impl World {
                 let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
                 let request = Queries { boot, min_applied_index: read_index.0, queries };
                 let event = match machine.host.queries(request, || self.rng.random_bool(0.7))? {
-                    Ok(Answers(results)) => {
+                    Ok(Answers(mut results)) => {
+                        for result in &mut results {
+                            self.note_state(slot, result);
+                        }
                         LinkEvent::Event(ticket.1, MachineEvent::AnsweredSome { call, results })
                     }
                     Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
@@ -358,7 +371,10 @@ impl World {
                 Some(ExtraEvent::Agenda(Index(machine.applied().index), machine.agenda()?))
             });
             let event = match answer {
-                Ok(applied) => LinkEvent::Applied(ticket.1, applied, agenda),
+                Ok(applied) => {
+                    self.note_results(slot, &applied);
+                    LinkEvent::Applied(ticket.1, applied, agenda)
+                }
                 Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
             };
             self.reply_from_machine(slot, ticket, event);

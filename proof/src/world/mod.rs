@@ -17,11 +17,11 @@
 //! | `plan` | settings of a run, drawn from its seed |
 //! | `support::simulated_disk`, `network`, `shadow` | simulated faults; the true contents of each disk |
 //! | `slot`, `raft_process`, `machine`, `member_process` | a machine and its processes |
-//! | `stages`, `log`, `peers`, `callers`, `link`, `restore`, `taking`, `sending`, `receiving`, `gossip_link` | the tasks around the stages, as events |
+//! | `stages`, `log`, `peers`, `callers`, `link`, `restore`, `taking`, `sending`, `receiving`, `results`, `gossip_link` | the tasks around the stages, as events |
 //! | `clients` | clients and their operations |
 //! | `nemesis`, `atlas`, `lifecycle`, `replacing` | fault injection; which faults a cluster must tolerate; process starts and ends; disk replacement |
 //! | `versions` | upgrades of the program; the tasks around a switch |
-//! | `features` | comparisons of copies, automatic quarantine, lack of room, leases, reads of a known age: faults and checks |
+//! | `features` | comparisons of copies, automatic quarantine, lack of room, leases, reads of a known age, changed packages: faults and checks |
 //! | `invariants` | checks after each step |
 //! | `healing`, `coverage` | end of a run: the cluster must recover, and enough must have happened |
 //!
@@ -36,7 +36,8 @@
 //! - The identity file never fails.
 //! - Nodes greet each other only in runs with versions, effects or features, and all starts of a node
 //!   look alike. A restart forgets that a node was refused, or that its copy differs.
-//! - The copies of a program and the trial of a version are modelled. No operator uses `--recompute`.
+//! - The copies of a program and the trial of a version are modelled. No operator uses `upgrade --recompute`.
+//! - A changed package always changes the surroundings, and no result names its host.
 //! - The processes that perform effects are modelled. No operator retries or drops an effect.
 //! - Free space is not measured: a node is told that it lacks room.
 //! - No command raises an exception on most copies, while another copy applies it.
@@ -71,6 +72,7 @@ mod random;
 mod receiving;
 mod replacing;
 mod restore;
+mod results;
 mod run;
 mod sending;
 mod shadow;
@@ -195,6 +197,7 @@ impl World {
             Event::FollowVersions(process) => self.follow_versions(process.slot),
             Event::Upgrade => self.upgrade(),
             Event::Poll(process) => self.poll(process.slot),
+            Event::NoteDoubt(process, is_doubted) => self.slots[process.slot].is_doubted = is_doubted,
             Event::Feature(feature) => self.exercise(feature),
         }
     }

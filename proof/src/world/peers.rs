@@ -105,6 +105,7 @@ impl World {
                     self.start_over(slot);
                 }
             }
+            (Body::Plea(node, plea), _) => self.hear_plea(slot, node, plea),
             (Body::Request(client, attempt, call), None) => {
                 self.serve(slot, Origin::Client { client, attempt }, call);
             }
@@ -138,7 +139,9 @@ impl World {
         let heard = heard
             .map(|(greeting, turn)| Box::new(Heard { greeting, turn, connection: <_>::default() }));
         let ours = self.ask_stage(slot, |reply| EntriesEvent::Greet { peer, heard, reply })?;
-        if ours.greeting.findings.as_ref().is_some_and(|findings| findings.differs) {
+        if ours.greeting.findings.as_ref().is_some_and(|findings| findings.differs)
+            && self.slots[slot].raft.as_mut()?.entries.result_news().difference.is_none()
+        {
             self.check_difference(slot);
         }
         Some(ours)

@@ -144,6 +144,8 @@ impl Plan {
             && match feature {
                 Feature::Comparisons => self.has_versions,
                 Feature::Quarantine => self.has_programs,
+                // A planted violation would pass the checks of answers by.
+                Feature::Packages => self.has_programs && self.plant.is_none(),
                 Feature::Leases => !self.has_programs,
                 Feature::Room | Feature::RecentReads => true,
             }
@@ -160,7 +162,7 @@ impl Plan {
         self.features.insert(feature);
         match feature {
             Feature::Comparisons => self.with_versions(),
-            Feature::Quarantine => Self { has_programs: true, ..self },
+            Feature::Quarantine | Feature::Packages => Self { has_programs: true, ..self },
             Feature::Leases => {
                 Self { has_programs: false, has_versions: false, has_agenda: false, ..self }
             }

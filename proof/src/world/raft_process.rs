@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raft::consensus::{Envelope, Membership, NodeId, Token};
-use raft::counters::Metrics;
+use raft::counters::{Metrics, ResultNews};
 use raft::pipeline::digest_commits::CommitsEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use raft::pipeline::leadership_transfer::TransferOutcome;
@@ -87,6 +87,8 @@ pub struct RaftProcess {
     pub last_forward: u64,
     pub link: Link,
     pub versions: VersionLink,
+    /// What the checks of results had found at the last tick.
+    pub news: ResultNews,
     /// The snapshot that is being taken.
     pub taking: Taking,
     /// Snapshot transfers to peers.

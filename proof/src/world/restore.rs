@@ -9,6 +9,7 @@ use state_machine::machine::MachineError;
 
 use super::World;
 use super::event::{LinkEvent, MachineWork, RestoreStep};
+use super::features::RESTORED_COPIES;
 use super::machine::Ticket;
 use super::nemesis::RESTORE_ENDS;
 use super::queue::{MS, SECOND};
@@ -72,6 +73,7 @@ impl World {
         if self.restore_ends(slot) {
             return Ok(());
         }
+        let is_stopped = self.is_stopped(slot);
         let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
         let attachment = ticket.1;
         let answer = match step {
@@ -94,6 +96,9 @@ impl World {
             Ok(Ok(state)) => LinkEvent::Restoring(attachment, state),
             Ok(Err(info)) => {
                 self.coverage.count("restores finished");
+                if is_stopped {
+                    self.coverage.count(RESTORED_COPIES);
+                }
                 let applied = LogId::new(Term(info.applied_term), Index(info.applied_index));
                 LinkEvent::Event(attachment, MachineEvent::Restored { applied })
             }

@@ -101,6 +101,7 @@ impl World {
     }
 
     fn run(mut self) -> Report {
+        self.restore_package();
         self.schedule_starts();
         self.run_for(self.plan.chaos);
         self.heal();
@@ -153,6 +154,7 @@ fn new_slot(seed: u64, slot: usize, plan: &Plan, epoch: Instant, rng: &mut super
         generation: 0,
         boot: 0,
         cluster: None,
+        is_doubted: false,
         disk: SimulatedDisk::seeded(stream(seed, &format!("disk {slot} 0"))),
         machine_disk: MachineDisk::new(
             rng.random_bool(0.6),

@@ -20,6 +20,8 @@ pub struct Slot {
     pub boot: u64,
     /// The cluster, once known.
     pub cluster: Option<u128>,
+    /// Whether the data directory says that the state must not be used.
+    pub is_doubted: bool,
     /// Raft's disk.
     pub disk: SimulatedDisk,
     /// The state machine's disk.

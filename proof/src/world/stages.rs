@@ -21,6 +21,9 @@ impl World {
         let tick = self.slots[process.slot].tick;
         self.at(tick, Event::Tick(process));
         self.send_to_entries(process.slot, EntriesEvent::Tick);
+        if self.plan.has_programs {
+            self.publish_results(process.slot);
+        }
     }
 
     /// Queues an event for the first stage.

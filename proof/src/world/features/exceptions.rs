@@ -12,7 +12,7 @@ use rand::RngExt;
 
 use super::super::World;
 use super::super::event::Part;
-use super::super::machine::{Script, breaks_at};
+use super::super::machine::breaks_at;
 use super::super::queue::{SECOND, Time};
 
 /// The operator waits this long for the cluster.
@@ -67,10 +67,6 @@ impl Exceptions {
 }
 
 impl World {
-    fn scripts(&self) -> impl Iterator<Item = &Script> {
-        self.slots.iter().filter_map(|slot| slot.script.as_ref())
-    }
-
     /// Begins and ends exceptions, and lets the operator look for a cluster that is stuck.
     pub(super) fn exercise_exceptions(&mut self) {
         let now = self.now;

@@ -8,10 +8,12 @@
 //! | `room` | writes are refused only while a majority lacks room; a refused one is not applied |
 //! | `leases` | the keys of a lease end at the first event after its deadline, by the times in the log |
 //! | `recent_reads` | no answer is older than its node says |
+//! | `packages` | a copy with other rules is stopped and restored, and no answer changes |
 
 mod comparisons;
 mod exceptions;
 mod leases;
+mod packages;
 mod recent_reads;
 mod room;
 
@@ -21,11 +23,13 @@ use raft::consensus::Index;
 use rand::RngExt;
 
 pub use self::comparisons::{COMPARE_TICKS, REBUILT_COPIES};
+pub use self::packages::RESTORED_COPIES;
 pub use self::recent_reads::{COPY_READS, read_request};
 
 use super::World;
 use super::callers::Origin;
 use super::event::{Call, Event};
+use super::machine::Script;
 use super::queue::MS;
 use super::random::{Rng, stream};
 
@@ -42,12 +46,14 @@ pub enum Feature {
     Leases,
     /// Clients accept answers of a known age.
     RecentReads,
+    /// A package of the program changes, but its version does not.
+    Packages,
 }
 
 impl Feature {
     /// All features.
-    pub const ALL: [Self; 5] =
-        [Self::Comparisons, Self::Quarantine, Self::Room, Self::Leases, Self::RecentReads];
+    pub const ALL: [Self; 6] =
+        [Self::Comparisons, Self::Quarantine, Self::Room, Self::Leases, Self::RecentReads, Self::Packages];
 
     /// Returns the counters that must be above zero after many runs with this feature.
     pub fn counters(self) -> &'static [&'static str] {
@@ -57,6 +63,7 @@ impl Feature {
             Self::Room => room::COUNTERS,
             Self::Leases => leases::COUNTERS,
             Self::RecentReads => recent_reads::COUNTERS,
+            Self::Packages => packages::COUNTERS,
         }
     }
 }
@@ -67,6 +74,7 @@ pub struct Features {
     pub exceptions: exceptions::Exceptions,
     room: room::Room,
     leases: leases::Leases,
+    packages: packages::Packages,
     rng: Rng,
 }
 
@@ -77,6 +85,7 @@ impl Features {
             exceptions: exceptions::Exceptions::default(),
             room: room::Room::default(),
             leases: leases::Leases::default(),
+            packages: packages::Packages::default(),
             rng: stream(seed, "features"),
         }
     }
@@ -92,6 +101,7 @@ impl World {
             Feature::Quarantine => self.exercise_exceptions(),
             Feature::Room if self.is_fault_due(15) => self.fault_lack_of_room(),
             Feature::Leases => self.use_leases(),
+            Feature::Packages => self.exercise_packages(),
             Feature::RecentReads if self.is_fault_due(15) => self.fault_cut_off_two(),
             Feature::Comparisons | Feature::Room | Feature::RecentReads => {}
         }
@@ -100,6 +110,10 @@ impl World {
     /// Returns true about once in this many seconds, until the faults end.
     fn is_fault_due(&mut self, seconds: u32) -> bool {
         !self.nemesis.stopped && self.features.rng.random_ratio(1, 5 * seconds)
+    }
+
+    fn scripts(&self) -> impl Iterator<Item = &Script> {
+        self.slots.iter().filter_map(|slot| slot.script.as_ref())
     }
 
     fn draw_slot(&mut self) -> usize {
@@ -126,6 +140,7 @@ impl World {
 
     /// Shows the checks an entry that was just committed.
     pub fn follow_entry(&mut self, index: u64) {
+        self.note_mark(index);
         let one = self.invariants.committed.get(Index(index)).expect("the entry is committed");
         let Some(command) = one.written.payload.as_ref().and_then(Command::decode) else { return };
         if self.plan.has(Feature::Leases) {

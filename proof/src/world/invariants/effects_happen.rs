@@ -51,7 +51,9 @@ impl World {
         let Some(raft) = &self.slots[slot].raft else { return };
         let core = raft.entries.raft();
         if core.role() == RoleName::Leader {
-            self.invariants.effects.led.insert(self.slots[slot].node, core.hard_state().term);
+            let term = core.hard_state().term;
+            self.invariants.effects.led.insert(self.slots[slot].node, term);
+            self.note_package(slot, term);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Checks that every state machine receives the committed entries in order, that the version which
-//! the log names applies them, and that all have the same state at the same index.
+//! the log names applies them, and that all have the same state at the same index, unless a package
+//! has refused other commands.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -8,16 +9,17 @@ use protocol::machine::entries::{EntryBlob, EntryKind};
 use protocol::machine::versions::Version;
 use raft::consensus::{Index, Term};
 
+use super::super::machine::Past;
 use super::super::trace::digest;
 use super::Committed;
 
-/// Digests of the state, by applied index.
+/// Digests of the state, by applied index and past.
 #[derive(Debug, Default)]
-pub struct States(BTreeMap<u64, u64>);
+pub struct States(BTreeMap<(u64, Past), u64>);
 
 impl States {
-    pub(super) fn check(&mut self, slot: usize, (applied, digest): (u64, u64)) {
-        let known = *self.0.entry(applied).or_insert(digest);
+    pub(super) fn check(&mut self, slot: usize, (applied, digest): (u64, u64), past: Past) {
+        let known = *self.0.entry((applied, past)).or_insert(digest);
         assert_eq!(known, digest, "the machine in slot {slot} has another state at {applied}");
     }
 }

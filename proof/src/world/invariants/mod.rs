@@ -4,6 +4,7 @@
 //! | file | property |
 //! |---|---|
 //! | `support::invariants` | shared with the simulation of cores: one leader per term; one vote per node and term; term, vote and commit index never decrease; a leader has all committed entries; majorities of successive configurations overlap; a node answers only after its sync |
+//! | `answers_stay` | no answer contradicts another one, although a package has changed |
 //! | `committed_stays` | committed entries never change, on any node; acknowledged entries are committed; time goes back only at an entry that says so |
 //! | `committed_entries_are_durable` | committed entries are on a majority of disks |
 //! | `effects_happen` | timers fire once, and not early; leaders perform committed effects, and repeat none without a reason |
@@ -11,6 +12,7 @@
 //! | `machines_agree` | every state machine gets the committed entries in order and reaches the same state; each entry is applied by the version that the log names |
 //! | `nothing_goes_back` | disks never lose durable data, also across restarts; the log is dropped only up to a durable snapshot |
 
+mod answers_stay;
 mod committed_entries_are_durable;
 mod committed_stays;
 mod effects_happen;
@@ -30,6 +32,7 @@ use super::World;
 use super::raft_process::RaftProcess;
 use crate::support::invariants;
 
+pub use answers_stay::{Shown, take_state};
 pub use committed_stays::{Committed, One};
 
 /// Number of committed entries that a new leader is checked for. Earlier ones follow from these.
@@ -44,6 +47,8 @@ pub struct Invariants {
     /// All committed entries.
     pub committed: Committed,
     states: machines_agree::States,
+    /// What clients were told, in runs with packages.
+    pub answers: answers_stay::Answers,
     /// Attempts and outcomes.
     pub effects: effects_happen::Effects,
 }
@@ -128,7 +133,8 @@ impl World {
 
     /// Checks the state of a state machine.
     pub fn check_state(&mut self, slot: usize, place: (u64, u64)) {
-        self.invariants.states.check(slot, place);
+        let past = self.slots[slot].machine.as_ref().map(|it| it.state().past).unwrap_or_default();
+        self.invariants.states.check(slot, place, past);
         self.check_leased_keys(slot, place.0);
     }
 

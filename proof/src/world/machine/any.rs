@@ -8,6 +8,7 @@ use bytes::Bytes;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::Entry;
 use protocol::machine::failure::SWITCHING;
+use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 use state_machine::attachment::Attachment;
 use state_machine::machine::{
@@ -51,6 +52,14 @@ impl Machine for AnyMachine {
 
     fn program_version(&self) -> Option<Version> {
         self.shelf(|shelf| shelf.running)?
+    }
+
+    fn surroundings(&self) -> Surroundings {
+        self.0.surroundings()
+    }
+
+    fn is_durable(&self) -> bool {
+        self.0.is_durable()
     }
 
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {

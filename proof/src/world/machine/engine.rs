@@ -1,6 +1,6 @@
 //! The real in-memory engine over a simulated disk. It also maintains a digest of the state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -10,17 +10,22 @@ use state_machine::machine::{LogId, MachineError, RestoreFailure};
 
 use super::super::trace::digest;
 use super::disk::MachineDisk;
+use crate::kv_program::Package;
 
 /// Only a wrong copy has this key. No client reads it, and the digest leaves it out.
 const DRIFT_KEY: &[u8] = b"drift";
 /// The store expects the index of the last change before each value.
 const DRIFT_INDEX: [u8; 8] = 1_u64.to_le_bytes();
 
+/// The entries that the new package has refused on the way to a state. With the log, it fixes that state.
+pub type Past = Arc<BTreeSet<u64>>;
+
 /// Observable state of a state machine.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct MachineState {
     /// Digest of the state.
     pub digest: u64,
+    pub past: Past,
     /// Whether the state has a key that correct copies lack.
     pub is_wrong: bool,
     /// Whether a restore is in progress.
@@ -33,7 +38,7 @@ pub struct SharedState(Arc<Mutex<MachineState>>);
 
 impl SharedState {
     pub fn get(&self) -> MachineState {
-        *self.lock()
+        self.lock().clone()
     }
 
     /// Shows an empty state.
@@ -51,6 +56,7 @@ pub struct WorldEngine {
     memory: MemoryEngine,
     disk: MachineDisk,
     digest: u64,
+    past: Past,
     view: SharedState,
 }
 
@@ -61,7 +67,8 @@ impl WorldEngine {
     /// The disk returns an error.
     pub fn open(disk: MachineDisk, view: SharedState) -> Result<Self, MachineError> {
         let (pairs, applied) = disk.load()?;
-        let mut engine = Self { memory: MemoryEngine::new(), disk, digest: 0, view };
+        let (memory, past) = (MemoryEngine::new(), Past::default());
+        let mut engine = Self { memory, disk, digest: 0, past, view };
         let loaded = engine.memory.begin_restore();
         let loaded = loaded.and_then(|()| engine.memory.write_restore(pairs.into_iter().collect()));
         loaded
@@ -73,7 +80,7 @@ impl WorldEngine {
 
     fn show(&self) {
         let mut view = self.view.lock();
-        view.digest = self.digest;
+        (view.digest, view.past) = (self.digest, Arc::clone(&self.past));
         view.is_wrong = matches!(self.memory.get(DRIFT_KEY), Ok(Some(_)));
     }
 
@@ -81,6 +88,8 @@ impl WorldEngine {
         let pairs = self.memory.pairs_from(Bound::Unbounded);
         let weights = pairs.flatten().map(|(key, value)| weight(&key, &value));
         self.digest = weights.fold(0, u64::wrapping_add);
+        let pairs = self.memory.pairs_from(Bound::Unbounded).flatten();
+        self.past = Arc::new(pairs.filter_map(|(key, _)| Package::refused_entry(&key)).collect());
         self.show();
     }
 
@@ -127,6 +136,9 @@ impl Engine for WorldEngine {
         for (key, change) in &changes {
             let after = change.as_ref().map_or(0, |value| weight(key, value));
             self.digest = self.digest.wrapping_sub(self.weigh(key)?).wrapping_add(after);
+            if let Some(entry) = Package::refused_entry(key) {
+                Arc::make_mut(&mut self.past).insert(entry);
+            }
         }
         self.memory.write(changes, applied)?;
         self.show();

@@ -20,7 +20,7 @@ use state_machine::machine::{Machine, MachineError};
 
 use self::any::AnyMachine;
 pub use self::disk::{MachineDisk, MachineFault};
-pub use self::engine::{MachineState, SharedState, WorldEngine};
+pub use self::engine::{MachineState, Past, SharedState, WorldEngine};
 pub use self::performer::{Attempts, Begun, EFFECT_FAULTS, LOST_ATTEMPTS};
 use self::program::new_program;
 pub use self::program::{PROGRAM_FAULTS, Script, breaks_at};

@@ -22,7 +22,7 @@ use super::disk::MachineDisk;
 use super::engine::{SharedState, WorldEngine};
 use super::performer::Attempts;
 use super::shelf::{BREAKING_VERSION, Shelf};
-use crate::kv_program::KvProgram;
+use crate::kv_program::{KvProgram, Package};
 
 /// Time that a program has for an answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
@@ -60,6 +60,10 @@ struct State {
     shelf: Option<Shelf>,
     /// `None`: the program has no timers and effects.
     attempts: Option<Attempts>,
+    /// The installed package. `None`: the program reports no surroundings.
+    package: Option<Package>,
+    /// The package of the running program.
+    loaded: Option<Package>,
 }
 
 impl Script {
@@ -73,6 +77,8 @@ impl Script {
             exceptions: BTreeMap::new(),
             shelf,
             attempts,
+            package: None,
+            loaded: None,
         };
         Self(Arc::new(Mutex::new(state)))
     }
@@ -89,6 +95,22 @@ impl Script {
     /// Uses the attempts, if the program has effects.
     pub fn attempts<T>(&self, with: impl FnOnce(&mut Attempts) -> T) -> Option<T> {
         self.state().attempts.as_mut().map(with)
+    }
+
+    /// Installs a package, for the next start of the program.
+    pub fn install(&self, package: Package) {
+        self.state().package = Some(package);
+    }
+
+    /// Returns whether the program runs with another package than the installed one.
+    pub fn has_outdated_package(&self) -> bool {
+        let state = self.state();
+        state.loaded.is_some() && state.loaded != state.package
+    }
+
+    /// Returns the package of the running program.
+    pub fn package(&self) -> Option<Package> {
+        self.state().loaded
     }
 
     /// Sets the clock before a call to the state machine.
@@ -204,6 +226,9 @@ impl Launcher for ScriptedLauncher {
         let rules = self.script.shelf(|shelf| shelf.launch().ok_or_else(missing)).transpose()?;
         let program = KvProgram::new(engine, self.disk.keeps()).with_rule(rules.map(|it| it.0));
         let program = program.with_plans(self.script.attempts(|_| 1)).with_comparisons();
+        let package = self.script.state().package;
+        self.script.state().loaded = package;
+        let program = program.with_package(package);
         let (script, disk, view) = (self.script.clone(), self.disk.clone(), self.view.clone());
         Ok(RunningProgram { program, rules, script, disk, view })
     }
@@ -308,6 +333,7 @@ impl Conversation for RunningProgram {
 impl Drop for RunningProgram {
     fn drop(&mut self) {
         self.view.clear();
+        self.script.state().loaded = None;
         self.script.shelf(|shelf| shelf.running = None);
         // After a power failure, the whole machine ends soon.
         if !self.disk.is_dead() {

@@ -1,0 +1,57 @@
+//! The tasks around the checks of results. Models `process::results`.
+
+use protocol::client::operator::Plea;
+use raft::consensus::NodeId;
+use raft::counters::ResultNews;
+use raft::pipeline::digest_entries::ExtraEvent;
+use rand::RngExt;
+
+use super::World;
+use super::event::{Body, Event};
+
+impl World {
+    /// Passes on what the checks have found, once a tick.
+    pub fn publish_results(&mut self, slot: usize) {
+        let (process, here) = (self.raft_of(slot), &mut self.slots[slot]);
+        let Some(raft) = &mut here.raft else { return };
+        let (news, plea) = (raft.entries.result_news(), raft.entries.take_plea());
+        let before = std::mem::replace(&mut raft.news, news.clone());
+        let ResultNews { difference, is_doubtful, all_void_at, .. } = news;
+        let (node, sync) = (here.node, here.sync);
+        if is_doubtful != here.is_doubted {
+            let delay = self.rng.random_range(0..sync);
+            self.at(delay, Event::NoteDoubt(process, is_doubtful));
+        }
+        match difference {
+            Some(text) if before.difference.is_none() => self.check_stop(slot, &text),
+            None if all_void_at.is_some() => self.begin_snapshot(slot),
+            Some(_) | None => {}
+        }
+        if let Some((leader, plea)) = plea
+            && let Some(&to) = self.places.get(&leader)
+        {
+            self.send(slot, to, Body::Plea(node, plea));
+        }
+    }
+
+    /// Takes the plea of a node. If it needs a new snapshot, only its repetition gets that.
+    pub fn hear_plea(&mut self, slot: usize, from: NodeId, plea: Plea) {
+        let Some(raft) = &mut self.slots[slot].raft else { return };
+        let status = raft.entries.commits().status();
+        match plea {
+            Plea::Snapshot { from }
+                if raft.store.newest().is_none_or(|it| it.meta.last.index.0 < from) =>
+            {
+                if status.is_attached() && status.applied.0 >= from {
+                    self.begin_snapshot(slot);
+                }
+            }
+            _ => raft.entries.handle_extra(ExtraEvent::Plea(from, plea)),
+        }
+    }
+
+    /// Returns whether the node has stopped its copy because of a result.
+    pub fn is_stopped(&self, slot: usize) -> bool {
+        self.slots[slot].raft.as_ref().is_some_and(|raft| raft.news.difference.is_some())
+    }
+}
