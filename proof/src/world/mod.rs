@@ -197,7 +197,9 @@ impl World {
             Event::FollowVersions(process) => self.follow_versions(process.slot),
             Event::Upgrade => self.upgrade(),
             Event::Poll(process) => self.poll(process.slot),
-            Event::NoteDoubt(process, is_doubted) => self.slots[process.slot].is_doubted = is_doubted,
+            Event::NoteDoubt(process, is_doubted) => {
+                self.slots[process.slot].is_doubted = is_doubted
+            }
             Event::Feature(feature) => self.exercise(feature),
         }
     }

@@ -19,8 +19,11 @@ impl World {
         let ResultNews { difference, is_doubtful, all_void_at, .. } = news;
         let (node, sync) = (here.node, here.sync);
         if is_doubtful != here.is_doubted {
-            let delay = self.rng.random_range(0..sync);
+            // Before the next tick, so that the changes stay in order.
+            let delay = self.rng.random_range(0..sync.min(here.tick));
             self.at(delay, Event::NoteDoubt(process, is_doubtful));
+        } else if is_doubtful {
+            raft.entries.handle_extra(ExtraEvent::DoubtNoted);
         }
         match difference {
             Some(text) if before.difference.is_none() => self.check_stop(slot, &text),

@@ -23,7 +23,11 @@ pub(crate) struct ResultMark {
     pub(crate) checksums: Vec<u32>,
     /// Checksum of the leader's surroundings.
     pub(crate) surroundings: u32,
-    /// Those surroundings and the running version, if the log names others.
+    /// Whether the leader has computed one of these results in other surroundings than the log named
+    /// at its entry. Then equal copies may have other results.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_foreign: bool,
+    /// The leader's surroundings and the running version, if the log names others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) changed: Option<(Option<Version>, Surroundings)>,
 }
@@ -44,8 +48,10 @@ impl ResultMark {
         self.checksums.iter().rev().nth(from_end).copied().filter(|checksum| *checksum != 0)
     }
 
-    pub(crate) fn results(&self) -> usize {
-        self.checksums.iter().filter(|checksum| **checksum != 0).count()
+    /// Returns the entries that have a checksum, the newest first.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Index> {
+        let all = (0..=self.last.0).rev().zip(self.checksums.iter().rev());
+        all.filter(|(_, checksum)| **checksum != 0).map(|(entry, _)| Index(entry))
     }
 }
 

@@ -56,7 +56,8 @@ impl fmt::Display for Tagged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Results(mark) => {
-                write!(f, "checksums of results up to entry {}: {}", mark.last, mark.results())?;
+                let (last, count) = (mark.last, mark.entries().count());
+                write!(f, "checksums of results up to entry {last}: {count}")?;
                 mark.changed.as_ref().map_or(Ok(()), |_| f.write_str("; other surroundings"))
             }
             Self::Unproven { .. } => f.write_str("the results of this version are not checked"),
@@ -82,14 +83,18 @@ mod tests {
     fn tagged_entry_has_a_name_and_may_get_more_fields() {
         let changed = Some((Some(Version(3)), Surroundings::new([("tax".into(), "1".into())])));
         let (last, seen, checksums) = (Index(7), Index(9), vec![0xab, 0]);
-        let mark = ResultMark { last, seen, checksums, surroundings: 5, changed };
+        let mark =
+            ResultMark { last, seen, checksums, surroundings: 5, is_foreign: false, changed };
         assert_eq!(
             [5, 6, 7, 8].map(|at| mark.checksum_at(Index(at))),
             [None, Some(0xab), None, None]
         );
+        let foreign = ResultMark { is_foreign: true, changed: None, ..mark.clone() };
+        let flagged = r#"{"results":{"last":7,"seen":9,"checksums":"000000ab00000000","surroundings":5,"is_foreign":true}}"#;
         let marked = r#"{"results":{"last":7,"seen":9,"checksums":"000000ab00000000","surroundings":5,"changed":[3,{"tax":"1"}]}}"#;
         for (entry, body) in [
             (Tagged::Results(mark), marked),
+            (Tagged::Results(foreign), flagged),
             (Tagged::Unproven { version: Some(Version(3)) }, r#"{"unproven":{"version":3}}"#),
             (Tagged::Void {}, r#"{"void":{}}"#),
         ] {

@@ -28,7 +28,10 @@ const OUTVOTED_PAUSE_MS: u64 = 60_000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unmarked {
     pub(crate) id: LogId,
+    /// 0: the state machine has applied the entry, but its result is lost.
     pub(crate) checksum: u32,
+    /// Checksum of the surroundings in which it was computed.
+    pub(crate) surroundings: u32,
     /// Whether this node may have applied the entry before.
     pub(crate) is_replay: bool,
     /// Whether the log names other surroundings for it.
@@ -62,7 +65,7 @@ pub(crate) struct Checks<'a> {
     pub(crate) surroundings: (&'a Surroundings, u32),
     /// The term of the last mark, and the checksum of its surroundings.
     pub(crate) last_mark: Option<(Term, u32)>,
-    /// Whether a snapshot waits.
+    /// Whether a snapshot or a comparison waits.
     pub(crate) is_awaited: bool,
     /// An entry whose result differs from the leader's, in the same surroundings.
     pub(crate) odd: Option<Index>,
@@ -80,8 +83,8 @@ pub(crate) struct Results {
     granted: Option<Tagged>,
     /// Whether the copy was stopped at the last run.
     is_stopped: bool,
-    /// The last difference, when it was last seen, and the surroundings that the log named then.
-    last: Option<(Arc<str>, u64, Option<u32>)>,
+    /// The last difference, when it was last seen, and the surroundings of the log and the copy then.
+    last: Option<(Arc<str>, u64, [Option<u32>; 2])>,
     pause_ms: u64,
     /// The odd entry for which a comparison was asked, and the end of the log then.
     compared_for: Option<(Index, Index)>,
@@ -95,6 +98,7 @@ impl Results {
             || view.is_draining
             || view.copy.attached.is_none()
             || view.copy.versions.needs_snapshot
+            || checks.unmarked.front().is_some_and(|it| it.is_foreign)
             || checks.unmarked.len() as u64 >= MAX_MARKED_ENTRIES;
         // Followers vouch for their results once they know the surroundings of this leader.
         let is_unknown = checks.is_checked
@@ -166,18 +170,19 @@ impl Results {
         let was_stopped = std::mem::replace(&mut self.is_stopped, difference.is_some());
         let Difference { finding, repair_from, .. } = difference?;
         let logged = view.copy.checks.last_mark.map(|(_, surroundings)| surroundings);
-        // With other surroundings on the leader, the cause may be gone.
+        let known = [logged, Some(view.copy.checks.surroundings.1)];
+        // With other surroundings here or on the leader, the cause may be gone.
         let is_again = self
             .last
             .as_ref()
-            .is_some_and(|(_, at_ms, then)| *then == logged && now_ms < at_ms + HOUR_MS);
+            .is_some_and(|(_, at_ms, then)| *then == known && now_ms < at_ms + HOUR_MS);
         if !is_again {
             (self.pause_ms, self.next_plea_ms) = (0, now_ms);
         } else if !was_stopped {
             self.pause_ms = (2 * self.pause_ms).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
             self.next_plea_ms = now_ms + self.pause_ms;
         }
-        self.last = Some((Arc::clone(finding), now_ms, logged));
+        self.last = Some((Arc::clone(finding), now_ms, known));
         Some(Plea::Snapshot { from: repair_from.0 })
     }
 
@@ -267,6 +272,7 @@ pub(crate) fn mark(view: &View<'_>) -> Option<OwnEntry> {
         seen: view.sessions.last_index(),
         checksums: (first.0..=last.0).map(checksum).collect(),
         surroundings: surroundings.1,
+        is_foreign: checks.unmarked.iter().any(|it| it.is_foreign),
         changed: is_changed.then(|| (version, surroundings.0.clone())),
     })))
 }

@@ -16,6 +16,7 @@ use crate::consensus::NodeId;
 use crate::counters::ResultNews;
 use crate::membership::start_over;
 use crate::pipeline::ask;
+use crate::pipeline::digest_entries::ExtraEvent;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -61,6 +62,9 @@ pub(super) async fn follow_news(shared: Shared, mut is_noted: bool) {
                 }
                 Err(_stopping) => return,
             }
+        }
+        if let Some(orders) = shared.leaving.orders().filter(|_| is_noted && now.is_doubtful) {
+            drop(orders.send(ExtraEvent::DoubtNoted).await);
         }
         logged = now;
         if timeout(RETRY_PAUSE, news.changed()).await.is_ok_and(|changed| changed.is_err()) {

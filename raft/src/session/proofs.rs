@@ -23,7 +23,7 @@ pub(crate) struct Proofs {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Recorded {
     pub(crate) version: Option<Version>,
-    /// Earlier entries of this version had other ones.
+    /// The entry that has named them. Copies may have applied earlier ones in other surroundings.
     since: Index,
     pub(crate) checksum: u32,
     pub(crate) surroundings: Surroundings,
@@ -35,7 +35,7 @@ impl Proofs {
             Tagged::Results(mark) => {
                 let Some((version, surroundings)) = mark.changed.clone() else { return };
                 let since = self.recorded(version).map_or(Index(0), |old| {
-                    if old.checksum == mark.surroundings { old.since } else { mark.last.next() }
+                    if old.checksum == mark.surroundings { old.since } else { index }
                 });
                 self.recorded =
                     Some(Recorded { version, since, checksum: mark.surroundings, surroundings });
@@ -59,7 +59,7 @@ impl Proofs {
         self.recorded.as_ref().filter(|it| it.version.is_none() || it.version == version)
     }
 
-    /// Whether the leader of this entry is known to have had surroundings with another checksum.
+    /// Whether the log may have named surroundings with another checksum at this entry.
     pub(crate) fn had_others(&self, entry: Index, version: Option<Version>, checksum: u32) -> bool {
         self.recorded(version).is_some_and(|it| entry < it.since || it.checksum != checksum)
     }

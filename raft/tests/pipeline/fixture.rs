@@ -54,6 +54,8 @@ pub(crate) struct Node<M> {
     pub(crate) clock_ms: u64,
     /// While set, the state machine answers only pings, and `calls` wait.
     pub(crate) is_paused: bool,
+    /// Whether the data directory takes the note that the state is doubtful.
+    pub(crate) notes_doubt: bool,
     calls: VecDeque<MachineTask>,
 }
 
@@ -71,6 +73,7 @@ impl<M: Machine> Node<M> {
             answers: Vec::new(),
             clock_ms: 1_000,
             is_paused: false,
+            notes_doubt: false,
             calls: VecDeque::new(),
         }
     }
@@ -116,6 +119,9 @@ impl<M: Machine> Node<M> {
     fn tick(&mut self) -> Vec<Envelope> {
         self.answers.extend(self.machine.tick());
         self.machine.told().into_iter().for_each(|agenda| self.stage.handle_extra(agenda));
+        if self.notes_doubt && self.stage.result_news().is_doubtful {
+            self.stage.handle_extra(ExtraEvent::DoubtNoted);
+        }
         self.inbox.push(EntriesEvent::Tick);
         let inbox = std::mem::take(&mut self.inbox);
         let mut sent = settle_at(&mut self.stage, inbox, self.clock_ms).send;

@@ -19,17 +19,26 @@ use crate::support::membership;
 type Node = fixture::Node<Shop>;
 
 /// Answers everything with its tax. Its states are always equal.
-struct Shop(u32);
+#[derive(Default)]
+struct Shop {
+    tax: u32,
+    loses_results: bool,
+    comparisons: usize,
+}
 
 impl Machine for Shop {
     fn execute(&mut self, task: MachineTask) -> Option<MachineEvent> {
-        let result = CommandResult::Done(self.0.to_string().into());
+        let result = CommandResult::Done(self.tax.to_string().into());
         match task {
+            MachineTask::Apply { .. } if self.loses_results => None,
             MachineTask::Apply { entries, .. } => Some(MachineEvent::Applied {
                 results: vec![result; entries.decode().unwrap().len()],
             }),
             MachineTask::Query { query, .. } => Some(MachineEvent::Answered { query, result }),
-            MachineTask::Checksum(index) => Some(MachineEvent::Checksum { index, checksum: Ok(0) }),
+            MachineTask::Checksum(index) => {
+                self.comparisons += 1;
+                Some(MachineEvent::Checksum { index, checksum: Ok(0) })
+            }
             other @ (MachineTask::Queries { .. }
             | MachineTask::Review(_)
             | MachineTask::Restore(_)
@@ -42,11 +51,19 @@ impl Machine for Shop {
 impl Node {
     /// `package`: what the program reports about the package with the tax.
     fn shop(id: NodeId, log: Restored, tax: u32, package: &str) -> Self {
-        let mut node = Self::new(id, log, commits(), Shop(tax));
-        let surroundings = Surroundings::new([("tax".to_owned(), package.to_owned())]);
-        node.stage.handle_extra(ExtraEvent::Machine(Arc::new(surroundings), false));
-        node.answers.push(attached(0, LogId::default(), "shop", ""));
+        let mut node = Self::new(id, log, commits(), Shop { tax, ..Shop::default() });
+        node.notes_doubt = true;
+        node.attach(package, 0);
         node
+    }
+
+    /// Starts the program. It is durable if it has `applied` an entry.
+    fn attach(&mut self, package: &str, applied: u64) {
+        let surroundings = Surroundings::new([("tax".to_owned(), package.to_owned())]);
+        self.stage.handle_extra(ExtraEvent::Machine(Arc::new(surroundings), applied > 0));
+        let term = self.stage.raft().term_at(Index(applied)).unwrap_or_default();
+        self.answers.push(attached(0, LogId::new(term, Index(applied)), "shop", ""));
+        self.machine.loses_results = false;
     }
 
     fn alone_with_tax() -> Self {
@@ -93,6 +110,14 @@ fn cluster(tax: u32, package: &str) -> [Node; 3] {
         _ => Node::shop(id, Restored::default(), tax, package),
     };
     three(start, 200)
+}
+
+/// Submits a command to node 1, and returns its entry. Only the first one in a second gets its mark.
+fn buy(nodes: &mut [Node; 3]) -> u64 {
+    let entry = nodes[0].end() + 1;
+    nodes[0].submit(Kind::Apply, "buy");
+    run(nodes, 20);
+    entry
 }
 
 #[test]
@@ -165,8 +190,7 @@ fn last_second_of_a_leader_is_replayed_only_in_the_same_surroundings() {
 #[test]
 fn answer_of_the_leader_stands_although_both_followers_have_another_package() {
     let mut nodes = cluster(7, "2.0");
-    nodes[0].submit(Kind::Apply, "buy");
-    run(&mut nodes, 20);
+    buy(&mut nodes);
     assert_eq!(nodes[0].difference(), None);
     for node in &mut nodes[1..] {
         assert_contains!(
@@ -201,8 +225,7 @@ fn answer_of_the_leader_stands_although_both_followers_have_another_package() {
 fn follower_in_other_surroundings_shows_no_result_before_its_mark() {
     let mut nodes = cluster(19, "2.0");
     for _ in 0..2 {
-        nodes[0].submit(Kind::Apply, "buy");
-        run(&mut nodes, 20);
+        buy(&mut nodes);
     }
     assert_contains!(nodes[1].read(true), "NotLeader");
     run(&mut nodes, 100);
@@ -213,9 +236,8 @@ fn follower_in_other_surroundings_shows_no_result_before_its_mark() {
 #[test]
 fn leader_marks_its_last_answers_before_it_hands_over() {
     let mut nodes = cluster(19, "2.0");
-    nodes[0].submit(Kind::Apply, "buy");
-    run(&mut nodes, 20);
-    nodes[1].machine.0 = 7;
+    buy(&mut nodes);
+    nodes[1].machine.tax = 7;
     let mut answer = nodes[0].submit(Kind::Apply, "buy");
     run(&mut nodes, 1);
     let (target, reply) = (Some(NodeId(2)), oneshot::channel().0);
@@ -239,5 +261,96 @@ fn name_of_the_host_in_a_result_stops_nobody_also_not_in_a_replay() {
         assert_eq!(node.difference(), None);
         assert_contains!(node.stage.result_news().warning.unwrap(), "a replay is not checked");
         assert_eq!(node.stage.commits().applied().0, end + 1);
+    }
+}
+
+/// Found by the simulator.
+#[test]
+fn result_that_the_leader_has_lost_is_trusted_only_in_its_surroundings() {
+    for (package, is_stopped) in [("1.0", false), ("2.0", true)] {
+        let mut nodes = cluster(19, package);
+        nodes[0].machine.loses_results = true;
+        let entry = buy(&mut nodes);
+        nodes[0].attach("1.0", entry);
+        run(&mut nodes, 20);
+        assert_eq!(nodes[1].difference().is_some(), is_stopped);
+    }
+}
+
+/// Found by the simulator.
+#[test]
+fn command_in_other_surroundings_waits_for_the_note_and_must_not_lose_its_result() {
+    let mut nodes = cluster(19, "2.0");
+    nodes[1].notes_doubt = false;
+    nodes[2].machine.loses_results = true;
+    let entry = buy(&mut nodes);
+    assert_eq!(nodes[1].stage.commits().applied().0, entry - 1);
+    nodes[1].notes_doubt = true;
+    nodes[2].attach("2.0", entry);
+    run(&mut nodes, 20);
+    assert_eq!(nodes[1].stage.commits().applied().0, nodes[0].end());
+    assert_contains!(nodes[2].difference().unwrap(), "may have given a wrong result");
+}
+
+#[test]
+fn result_keeps_its_surroundings_when_the_package_is_put_back() {
+    let mut nodes = cluster(19, "2.0");
+    buy(&mut nodes);
+    nodes[1].machine.tax = 7;
+    let entry = buy(&mut nodes);
+    nodes[1].attach("1.0", entry);
+    run(&mut nodes, 100);
+    assert_contains!(nodes[1].difference().unwrap(), format!("entry {entry} gives another"));
+}
+
+/// Found by the simulator.
+#[test]
+fn failed_leader_gives_up_its_last_results_if_its_successor_has_another_package() {
+    for (package, is_stopped) in [("1.0", false), ("2.0", true)] {
+        let mut nodes = cluster(19, package);
+        buy(&mut nodes);
+        let entry = buy(&mut nodes);
+        nodes[0].restart_with(19, "1.0");
+        nodes[0].answers.clear();
+        run(&mut nodes, 400);
+        nodes[0].attach("1.0", entry);
+        run(&mut nodes, 20);
+        assert_eq!(nodes[0].difference().is_some(), is_stopped);
+    }
+}
+
+/// Otherwise two followers with another package outvote the leader.
+#[test]
+fn checksum_of_a_state_counts_only_after_the_marks_of_its_results() {
+    let mut nodes = cluster(19, "2.0");
+    buy(&mut nodes);
+    nodes[1].machine.tax = 7;
+    let entry = buy(&mut nodes);
+    nodes[0].ask(|reply| EntriesEvent::Compare { asks: true, reply });
+    let mut counts = [false; 3];
+    for _ in 0..50 {
+        run(&mut nodes, 1);
+        for (node, counts) in nodes.iter_mut().zip(&mut counts) {
+            let ours =
+                node.ask(|reply| EntriesEvent::Greet { peer: NodeId(1), heard: None, reply });
+            *counts |= ours.greeting.findings.unwrap().checksums.iter().any(|it| it.0.0 > entry);
+        }
+    }
+    assert_eq!((nodes[1].machine.comparisons, counts), (1, [true, false, true]));
+}
+
+#[test]
+fn copy_that_differs_again_waits_for_its_repair_only_until_its_package_changes() {
+    let mut nodes = cluster(7, "2.0");
+    let entry = buy(&mut nodes);
+    nodes[1].attach("2.0", 0);
+    nodes[1].machine.loses_results = true;
+    run(&mut nodes, 20);
+    nodes[1].attach("2.0", 0);
+    run(&mut nodes, 20);
+    for (package, pleads) in [("2.0", false), ("1.0", true)] {
+        nodes[1].attach(package, entry);
+        nodes[1].pass_ms(50);
+        assert_eq!(nodes[1].stage.take_plea().is_some(), pleads);
     }
 }

@@ -52,8 +52,14 @@ pub enum Feature {
 
 impl Feature {
     /// All features.
-    pub const ALL: [Self; 6] =
-        [Self::Comparisons, Self::Quarantine, Self::Room, Self::Leases, Self::RecentReads, Self::Packages];
+    pub const ALL: [Self; 6] = [
+        Self::Comparisons,
+        Self::Quarantine,
+        Self::Room,
+        Self::Leases,
+        Self::RecentReads,
+        Self::Packages,
+    ];
 
     /// Returns the counters that must be above zero after many runs with this feature.
     pub fn counters(self) -> &'static [&'static str] {

@@ -219,9 +219,10 @@ impl World {
                 self.coverage.count("answers that have changed, and may");
             }
             let outcome = match (shown, &operation.outcome) {
-                (Shown::Result { entry, .. }, &(Outcome::Ok { at, .. } | Outcome::Refused { at }))
-                    if truth.contains(entry) || !wrong.is_empty() =>
-                {
+                (
+                    Shown::Result { entry, .. },
+                    &(Outcome::Ok { at, .. } | Outcome::Refused { at }),
+                ) if truth.contains(entry) || !wrong.is_empty() => {
                     let applied = Outcome::Ok { at, answer: Answer::Applied };
                     if truth.contains(entry) { Outcome::Refused { at } } else { applied }
                 }
@@ -231,7 +232,8 @@ impl World {
             self.clients.history.push(Operation { outcome, ..operation.clone() });
         }
         let members = self.invariants.committed.newest_membership().into_iter();
-        for slot in members.flat_map(|it| it.nodes.keys()).filter_map(|node| self.places.get(node)) {
+        for slot in members.flat_map(|it| it.nodes.keys()).filter_map(|node| self.places.get(node))
+        {
             let entry = self.past_in(*slot).and_then(|(at, it)| first_difference(&it, &truth, at));
             assert_eq!(entry, None, "slot {slot} keeps another result of this entry");
         }

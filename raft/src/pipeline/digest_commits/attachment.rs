@@ -62,7 +62,7 @@ impl DigestCommits {
         self.machine = Machine::Attached;
         self.reason = Arc::from(ATTACHED);
         self.maybe_applied.clear();
-        self.results.begin(applied.index);
+        self.results.begin(self.applied.index.max(self.switching.saved), applied.index);
         self.discarded_at = None;
         self.switching.has_withheld = false;
         self.batches.begin(applied.index, Pace::new(self.can, self.health.timeout_ticks()));

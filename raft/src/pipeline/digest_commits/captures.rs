@@ -51,6 +51,7 @@ impl DigestCommits {
             && self.is_checked_up_to(at_least)
             && let Some((capture, _)) = self.captures.waiting.take()
         {
+            self.results.captured = self.results.captured.max(at_least);
             drop(capture.reply.send(Ok(self.sessions.session_table())));
         }
     }

@@ -134,17 +134,34 @@ impl DigestCommits {
         }
     }
 
+    /// Copies in other surroundings must not outvote the one whose answers the log keeps. So a checksum
+    /// counts only when the results before it have passed their marks.
+    fn checked_checksums(&self) -> impl Iterator<Item = (Index, u64)> {
+        let counts = |at| at <= self.highest_applied && self.results.is_marked_up_to(at);
+        self.checksums.found.iter().copied().filter(move |(at, _)| counts(*at))
+    }
+
+    pub(super) fn withholds_checksum(&self) -> bool {
+        self.is_attached() && self.checked_checksums().count() < self.checksums.found.len()
+    }
+
+    pub(super) fn forget_unchecked_checksums(&mut self) {
+        self.checksums.found = self.checked_checksums().collect();
+    }
+
     pub(super) fn findings(&self) -> Findings {
-        let Checksums { wanted, asked_at, found, is_urgent, .. } = &self.checksums;
+        let Checksums { wanted, asked_at, is_urgent, .. } = &self.checksums;
         let will_reach = |at| self.applied.index < at && !self.health.is_broken();
         let has_checksum = Capabilities::of_type(self.sessions.machine()).has_user_code();
         let may_have_one = *is_urgent || self.is_attached() && has_checksum;
         Findings {
             seen: self.sessions.last_index(),
             is_due: may_have_one && self.checksums.is_due(self.now),
-            is_busy: asked_at.is_some() || wanted.is_some_and(will_reach),
+            is_busy: asked_at.is_some()
+                || wanted.is_some_and(will_reach)
+                || self.withholds_checksum(),
             differs: self.checksums.difference.is_some() || self.has_wrong_results(),
-            checksums: found.iter().copied().collect(),
+            checksums: self.checked_checksums().collect(),
         }
     }
 }

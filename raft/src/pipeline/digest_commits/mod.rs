@@ -11,6 +11,7 @@ mod batches;
 mod callers;
 mod captures;
 mod checksums;
+mod doubt;
 mod events;
 mod health;
 mod pace;
@@ -230,16 +231,17 @@ impl DigestCommits {
             }
             return;
         }
-        if let Some(tagged) = tagged.as_ref().filter(|_| index > self.sessions.last_index()) {
+        let is_new = index > self.sessions.last_index();
+        if let Some(tagged) = tagged.as_ref().filter(|_| is_new) {
             self.sessions.fold_tagged(index, tagged);
         }
-        if index > self.sessions.last_index() || waiting.is_some() {
+        if is_new || waiting.is_some() {
             let answer = self.fold(index, command.as_ref());
             if let Some(waiting) = waiting {
                 self.answer(index, waiting, answer);
             }
         }
-        self.take_marks(entry.id, tagged);
+        self.take_marks(entry.id, tagged, is_new);
         if self.is_attached() && index > self.last_given() && self.is_before_switch(index) {
             let mut prepared = self.sessions.prepare(entry.id, command, self.can.has_agenda);
             if prepared.header.kind == EntryKind::Command
@@ -251,6 +253,12 @@ impl DigestCommits {
             }
             if self.can.keeps_failed_work_at(self.sessions.level_at(index)) {
                 self.batches.keeping_from.get_or_insert(index);
+            }
+            if prepared.header.kind == EntryKind::Command
+                && self.is_checked(index)
+                && self.is_foreign(index)
+            {
+                self.results.doubt.add_risk(index);
             }
             self.batches.push(prepared);
         }
@@ -290,7 +298,7 @@ impl DigestCommits {
         self.judge_results();
         self.follow_difference();
         self.follow_switches();
-        let held = self.held();
+        let held = self.held().into_iter().chain(self.results.doubt.held()).min();
         while let Some((sent, entries)) =
             self.batches.next_batch(self.now, self.checksums.wanted, held)
         {
@@ -452,7 +460,7 @@ impl DigestCommits {
             MachineEvent::Restored { applied } => {
                 self.checksums.is_touched = true;
                 if let Machine::Restoring { since } = self.machine {
-                    self.results.forget_state();
+                    self.forget_state();
                     self.checksums.note_restore(self.now - since);
                     self.machine = Machine::Attaching { applied };
                 }

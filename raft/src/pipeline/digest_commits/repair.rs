@@ -22,7 +22,7 @@ impl DigestCommits {
     #[doc(hidden)]
     #[must_use]
     pub fn with_doubt(mut self, is_doubted: bool) -> Self {
-        self.results.is_doubted = is_doubted;
+        self.results.doubt.is_doubted = is_doubted;
         self
     }
 
@@ -55,7 +55,7 @@ impl DigestCommits {
             entry: suspect.entry,
             finding: finding.into(),
             text: text.into(),
-            repair_from: self.batches.given().max(suspect.entry).max(self.switching.saved.next()),
+            repair_from: self.batches.given().max(suspect.entry).max(suspect.captured.next()),
             since: self.now,
         });
     }
@@ -96,13 +96,13 @@ impl DigestCommits {
         applied: Index,
         snapshot: Option<&SnapshotMeta>,
     ) -> bool {
-        let difference = self.results.difference.as_ref();
-        // Its own snapshot can be wrong, if that has come before the mark.
-        if applied == Index(0) && difference.is_none_or(|it| it.entry > self.switching.saved) {
-            self.results.forget_state();
-            return false;
+        if applied == Index(0) {
+            self.forget_state();
+        } else if applied > self.applied.index {
+            self.results.doubt.note_lost_results(applied);
         }
-        if difference.is_none() && !self.results.is_doubted {
+        let difference = self.results.difference.as_ref();
+        if difference.is_none() && !self.results.doubt.is_doubted {
             return false;
         }
         let from = difference.map_or(applied, |it| it.repair_from.max(applied));
@@ -111,14 +111,20 @@ impl DigestCommits {
         } else if let Some(difference) = &mut self.results.difference {
             (difference.repair_from, self.reason) = (from, Arc::clone(&difference.text));
         } else if self.results.is_durable {
-            self.results.suspect(Suspect { entry: applied, seen: applied, cause: Cause::Doubt });
+            self.results.suspect(self.results.new_suspect(applied, applied, Cause::Doubt));
             self.judge_results();
-            self.results.is_doubted &=
+            self.results.doubt.is_doubted &=
                 !self.results.suspects.is_empty() && !self.has_wrong_results();
         } else {
             self.discard("entries whose results were not checked");
         }
         true
+    }
+
+    /// The newest snapshot replaces the state.
+    pub(super) fn forget_state(&mut self) {
+        self.forget_unchecked_checksums();
+        self.results.forget_state(self.switching.saved);
     }
 
     /// Takes the results from the session table of a healthy copy, for the retries of clients.

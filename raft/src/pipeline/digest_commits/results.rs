@@ -6,15 +6,18 @@
 //! the log that it had at its start.
 //!
 //! A result without a mark is *vouched for* if nothing speaks against it: it was computed beside the
-//! leader's, in the same surroundings. Only then may a read or a snapshot show it.
+//! leader's, in the same surroundings. Only then may a read or a snapshot show it. If the leader
+//! fails, its successor may still mark another one. Such a mark [says so](ResultMark::is_foreign).
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use protocol::machine::CommandResult;
 use protocol::machine::surroundings::Surroundings;
 
 use super::DigestCommits;
+use super::doubt::Doubt;
 use crate::command::{MARKS_LEVEL, ResultMark, Tagged};
 use crate::consensus::{Index, LogId, Term};
 use crate::control::{Checks, Difference, Unmarked};
@@ -45,8 +48,11 @@ pub(in crate::pipeline) struct Results {
     /// The first result with [`Cause::Unknown`].
     pub(in crate::pipeline) odd: Option<Suspect>,
     pub(super) difference: Option<Difference>,
-    /// The last process had a state that must not be used, and that state may have outlived it.
-    pub(super) is_doubted: bool,
+    pub(in crate::pipeline) doubt: Doubt,
+    /// The state has these entries, but their results have not arrived in this process.
+    unseen: Range<Index>,
+    /// Last entry of the newest snapshot of this node, also of one that is still being written.
+    pub(super) captured: Index,
 }
 
 /// A result that may contradict an answer.
@@ -56,6 +62,8 @@ pub(in crate::pipeline) struct Suspect {
     /// As in its mark.
     pub(super) seen: Index,
     pub(super) cause: Cause,
+    /// The snapshots up to this entry are older than the suspicion, so they may have the result.
+    pub(super) captured: Index,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,9 +75,9 @@ pub(super) enum Cause {
     /// It differs between running copies in the same surroundings. That stops nobody: a released
     /// program may put the name of its host into a result.
     Unknown,
-    /// It is replayed in other surroundings, and has no checksum.
+    /// It is computed in other surroundings, and the mark or this copy has no checksum.
     Unprovable,
-    /// See [`Results::is_doubted`].
+    /// See [`Doubt`].
     Doubt,
 }
 
@@ -83,15 +91,21 @@ impl Suspect {
 impl Results {
     /// Returns what is wrong with a result, by the mark that covers it.
     fn compare(&self, result: &Unmarked, mark: &ResultMark) -> Option<Suspect> {
-        let cause = match mark.checksum_at(result.id.index) {
+        let is_foreign =
+            result.is_foreign || mark.is_foreign || result.surroundings != mark.surroundings;
+        let cause = match mark.checksum_at(result.id.index).filter(|_| result.checksum != 0) {
             Some(checksum) if checksum == result.checksum => return None,
             Some(_) if result.is_replay => Cause::Replay,
-            Some(_) if mark.surroundings != self.surroundings.1 => Cause::Surroundings,
+            Some(_) if is_foreign => Cause::Surroundings,
             Some(_) => Cause::Unknown,
-            None if result.is_replay && result.is_foreign => Cause::Unprovable,
+            None if is_foreign => Cause::Unprovable,
             None => return None,
         };
-        Some(Suspect { entry: result.id.index, seen: mark.seen, cause })
+        Some(self.new_suspect(result.id.index, mark.seen, cause))
+    }
+
+    pub(super) fn new_suspect(&self, entry: Index, seen: Index, cause: Cause) -> Suspect {
+        Suspect { entry, seen, cause, captured: self.captured }
     }
 
     /// Keeps the first suspect of a mark: what excuses it also excuses the later ones.
@@ -110,16 +124,30 @@ impl Results {
     }
 
     /// The state machine gets the entries after `applied`, and their marks with them.
-    pub(super) fn begin(&mut self, applied: Index) {
+    /// `seen` is the last entry whose result has arrived, or that a snapshot has brought.
+    pub(super) fn begin(&mut self, seen: Index, applied: Index) {
         self.forget_from(applied.next());
         self.expected.clear();
+        self.doubt.begin();
+        if applied > seen {
+            self.unseen = seen.next()..applied.next();
+            // The followers wait for a mark of these entries, too.
+            self.last_mark.take_if(|_| self.leads_in.is_some());
+        }
     }
 
-    /// The state is gone, and so is all that spoke against it.
-    pub(super) fn forget_state(&mut self) {
+    /// The snapshot at `saved` replaces the state. All that spoke only against the state is gone.
+    pub(super) fn forget_state(&mut self, saved: Index) {
         self.unmarked.clear();
-        self.suspects.clear();
-        (self.difference, self.is_doubted) = (None, false);
+        self.suspects.retain(|it| it.entry.max(saved) <= it.captured);
+        self.difference.take_if(|_| self.suspects.is_empty());
+        (self.unseen, self.captured) = (Range::default(), saved);
+        self.doubt.forget_state();
+    }
+
+    /// Whether nothing speaks against the state after this entry, and no result waits for its mark.
+    pub(super) fn is_marked_up_to(&self, entry: Index) -> bool {
+        self.suspects.is_empty() && self.unmarked.front().is_none_or(|it| it.id.index > entry)
     }
 
     fn is_beside_leader(&self, term: Term) -> bool {
@@ -145,27 +173,54 @@ impl DigestCommits {
     }
 
     /// Whether results of this entry are marked and checked.
-    fn is_checked(&self, entry: Index) -> bool {
+    pub(super) fn is_checked(&self, entry: Index) -> bool {
         self.can.has_user_code()
             && self.sessions.level_at(entry) >= MARKS_LEVEL
             && !self.sessions.proofs().is_unproven(self.sessions.version_at(entry))
     }
 
-    /// Call it for each entry that is taken, before it is queued.
-    pub(super) fn take_marks(&mut self, id: LogId, tagged: Option<Tagged>) {
+    /// Whether the state machine has other surroundings than the log names for this entry.
+    pub(super) fn is_foreign(&self, entry: Index) -> bool {
+        let (version, own) = (self.sessions.version_at(entry), self.results.surroundings.1);
+        self.sessions.proofs().had_others(entry, version, own)
+    }
+
+    /// Returns the first entry of the mark at `at` that this copy has vouched for, and cannot compare.
+    fn first_unseen(&self, at: Index, mark: &ResultMark, is_new: bool) -> Option<Index> {
+        let Results { unmarked, unseen, captured, .. } = &self.results;
+        // A session table or a state that has passed the mark was checked against it.
+        let is_next = self.is_attached() && at > self.applied.index;
+        let has = |entry: &Index| is_new && entry <= captured || is_next && unseen.contains(entry);
+        let lacks_result =
+            |entry: &_| unmarked.binary_search_by_key(entry, |it| it.id.index).is_err();
+        mark.is_foreign.then(|| mark.entries().filter(has).filter(lacks_result).last())?
+    }
+
+    /// Call it for each entry that is taken, before it is queued. `is_new`: the session table did not
+    /// have it before.
+    pub(super) fn take_marks(&mut self, id: LogId, tagged: Option<Tagged>, is_new: bool) {
         self.results.taken_term = id.term;
         let Some(Tagged::Results(mark)) = tagged else { return };
         let is_awaited = self.is_attached() && !self.switching.has_withheld;
         let is_awaited = (is_awaited || self.last_given() > self.applied.index)
             && self.applied.index < mark.last;
-        let results = &mut self.results;
+        let (unseen, results) = (self.first_unseen(id.index, &mark, is_new), &mut self.results);
         results.last_mark = Some((id.term, mark.surroundings));
+        if let Some(entry) = unseen {
+            results.suspect(results.new_suspect(entry, mark.seen, Cause::Unprovable));
+        }
         while let Some(result) = results.unmarked.pop_front_if(|it| it.id.index <= mark.last) {
             if let Some(suspect) = results.compare(&result, &mark) {
                 results.suspect(suspect);
             }
         }
+        for result in &mut results.unmarked {
+            result.is_foreign |= result.surroundings != mark.surroundings;
+        }
         if is_awaited {
+            if mark.is_foreign {
+                results.doubt.add_risk(id.index);
+            }
             results.expected.push_back(mark);
         }
         self.judge_results();
@@ -178,20 +233,20 @@ impl DigestCommits {
             return true;
         }
         while self.results.expected.pop_front_if(|mark| mark.last < id.index).is_some() {}
+        self.results.doubt.note_applied(id.index);
         let version = self.sessions.version_at(id.index);
         // Otherwise the state is about to be rebuilt.
         let is_current = self.applied_quarantined(id.index).is_none()
             && self.switching.running.zip(version).is_none_or(|(runs, named)| runs == named);
-        if let Some(checksum) = result.and_then(ResultMark::checksum_of)
+        if let Some(checksum) = result.map(|it| ResultMark::checksum_of(it).unwrap_or(0))
             && self.results.difference.is_none()
             && is_current
             && self.is_checked(id.index)
         {
-            let results = &mut self.results;
+            let (is_foreign, results) = (self.is_foreign(id.index), &mut self.results);
             let is_replay = id.index <= self.highest_applied || Some(id.index) <= results.inherited;
-            let is_foreign =
-                self.sessions.proofs().had_others(id.index, version, results.surroundings.1);
-            let result = Unmarked { id, checksum, is_replay, is_foreign };
+            let surroundings = results.surroundings.1;
+            let result = Unmarked { id, checksum, surroundings, is_replay, is_foreign };
             let suspect = results.expected.front().map(|mark| results.compare(&result, mark));
             match suspect {
                 Some(Some(suspect)) => results.suspect(suspect),
@@ -241,11 +296,11 @@ impl DigestCommits {
             if !self.is_checked(id.index) {
                 self.results.unmarked.clear();
             } else if is_replay && is_foreign && self.writes_marks() {
-                self.results.suspect(Suspect {
-                    entry: id.index,
-                    seen: id.index,
-                    cause: Cause::Unprovable,
-                });
+                self.results.suspect(self.results.new_suspect(
+                    id.index,
+                    id.index,
+                    Cause::Unprovable,
+                ));
             }
         }
         let Results { suspects, odd, .. } = &mut self.results;
@@ -267,11 +322,13 @@ impl DigestCommits {
 
     /// Whether the state after this applied entry may be shown.
     pub(super) fn is_checked_up_to(&self, entry: Index) -> bool {
-        let Results { unmarked, suspects, is_doubted, .. } = &self.results;
+        let Results { unmarked, suspects, doubt, .. } = &self.results;
         let count = unmarked.partition_point(|it| it.id.index <= entry);
         // Each objection holds for the first ones, or for the last ones.
         let mut ends = count.checked_sub(1).into_iter().flat_map(|last| [0, last]);
-        !is_doubted && suspects.is_empty() && ends.all(|at| self.is_vouched_for(&unmarked[at]))
+        !doubt.is_doubted
+            && suspects.is_empty()
+            && ends.all(|at| self.is_vouched_for(&unmarked[at]))
     }
 
     /// Whether a query may be asked now. It sees the batches in flight, too.
@@ -292,9 +349,10 @@ impl DigestCommits {
 
     /// Whether the state must not be used after a restart of this process, which loses the results.
     fn is_doubtful(&self) -> bool {
-        let Results { unmarked, suspects, is_doubted, leads_in, .. } = &self.results;
-        let is_foreign = leads_in.is_none() && unmarked.back().is_some_and(|it| it.is_foreign);
-        *is_doubted || is_foreign || !suspects.is_empty()
+        let Results { unmarked, suspects, doubt, .. } = &self.results;
+        let is_foreign =
+            unmarked.front().into_iter().chain(unmarked.back()).any(|it| it.is_foreign);
+        doubt.is_open() || is_foreign || !suspects.is_empty()
     }
 
     pub(super) fn checks(&self) -> Checks<'_> {
@@ -306,7 +364,7 @@ impl DigestCommits {
             unmarked: &results.unmarked,
             surroundings: (&results.surroundings.0, results.surroundings.1),
             last_mark: results.last_mark,
-            is_awaited: self.captures.is_waiting(),
+            is_awaited: self.captures.is_waiting() || self.withholds_checksum(),
             odd: results.odd.map(|it| it.entry),
             difference: results.difference.as_ref(),
             is_doubtful: self.is_doubtful(),

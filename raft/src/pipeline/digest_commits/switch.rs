@@ -71,6 +71,7 @@ impl DigestCommits {
     /// Records the last entry of the newest snapshot.
     pub fn note_snapshot(&mut self, last: Index) {
         self.switching.saved = last;
+        self.results.captured = self.results.captured.max(last);
     }
 
     pub(super) fn versions(&self) -> Versions {

@@ -48,6 +48,7 @@ impl DigestEntries {
             ExtraEvent::Machine(surroundings, is_durable) => {
                 self.commits.describe_machine(surroundings, is_durable);
             }
+            ExtraEvent::DoubtNoted => self.commits.results.doubt.note_written(),
             ExtraEvent::Plea(node, plea) => {
                 let (controllers, view) = self.view();
                 if controllers.results.hear(&view, node, plea) {
@@ -75,11 +76,13 @@ impl DigestEntries {
         self.plea.take()
     }
 
-    /// Returns what the checks of results have found.
+    /// Returns what the checks of results have found. Answer a doubt with [`ExtraEvent::DoubtNoted`].
     #[doc(hidden)]
     pub fn result_news(&mut self) -> ResultNews {
         let (controllers, view) = self.view();
-        controllers.results.news(&view)
+        let news = controllers.results.news(&view);
+        self.commits.results.doubt.want_note(news.is_doubtful);
+        news
     }
 
     pub(super) fn view(&mut self) -> (&mut Controllers, View<'_>) {

@@ -215,6 +215,8 @@ pub enum ExtraEvent {
     FinishEffects(watch::Sender<bool>),
     /// The surroundings of the state machine that attaches next, and whether its state is durable.
     Machine(Arc<Surroundings>, bool),
+    /// The data directory says that the state is doubtful.
+    DoubtNoted,
     /// This node asks the leader for help.
     Plea(NodeId, Plea),
     /// An operator accepts the results of a replay. Gets whether this node leads, and waits for that.
