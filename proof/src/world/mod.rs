@@ -198,7 +198,7 @@ impl World {
             Event::Upgrade => self.upgrade(),
             Event::Poll(process) => self.poll(process.slot),
             Event::NoteDoubt(process, is_doubted) => {
-                self.slots[process.slot].is_doubted = is_doubted
+                self.slots[process.slot].is_doubted = is_doubted;
             }
             Event::Feature(feature) => self.exercise(feature),
         }

@@ -41,15 +41,15 @@ impl World {
     pub fn hear_plea(&mut self, slot: usize, from: NodeId, plea: Plea) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         let status = raft.entries.commits().status();
-        match plea {
-            Plea::Snapshot { from }
-                if raft.store.newest().is_none_or(|it| it.meta.last.index.0 < from) =>
-            {
-                if status.is_attached() && status.applied.0 >= from {
-                    self.begin_snapshot(slot);
-                }
+        let saved = raft.store.newest().map_or(0, |newest| newest.meta.last.index.0);
+        if let Plea::Snapshot { from: entry } = plea
+            && saved < entry
+        {
+            if status.is_attached() && status.applied.0 >= entry {
+                self.begin_snapshot(slot);
             }
-            _ => raft.entries.handle_extra(ExtraEvent::Plea(from, plea)),
+        } else {
+            raft.entries.handle_extra(ExtraEvent::Plea(from, plea));
         }
     }
 

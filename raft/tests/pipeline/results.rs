@@ -354,3 +354,17 @@ fn copy_that_differs_again_waits_for_its_repair_only_until_its_package_changes()
         assert_eq!(nodes[1].stage.take_plea().is_some(), pleads);
     }
 }
+
+/// Found by the simulator.
+#[test]
+fn further_results_of_a_wrong_copy_do_not_end_the_checks() {
+    let mut nodes = cluster(19, "1.0");
+    buy(&mut nodes);
+    let entry = buy(&mut nodes);
+    nodes[1].machine.tax = 7;
+    nodes[1].attach("1.0", entry - 1);
+    buy(&mut nodes);
+    run(&mut nodes, 300);
+    assert_contains!(nodes[1].difference().unwrap(), format!("entry {entry} gives another"));
+    assert_eq!(nodes[0].stage.result_news().warning, None);
+}

@@ -148,7 +148,7 @@ impl World {
                 CommandResult::Refused(bytes) => Said::Refused(bytes),
                 CommandResult::Skipped => continue,
             };
-            self.invariants.answers.results.entry(entry).or_default().push((said, past.clone()));
+            self.invariants.answers.results.entry(entry).or_default().push((said, Past::clone(&past)));
         }
     }
 
@@ -165,7 +165,7 @@ impl World {
 
     /// Records the package of a leader.
     pub(super) fn note_package(&mut self, slot: usize, term: Term) {
-        let package = self.slots[slot].script.as_ref().and_then(Script::package);
+        let package = self.slots[slot].script.as_ref().and_then(Script::loaded);
         self.invariants.answers.led.extend(package.map(|it| (term, it != Package::Old)));
     }
 

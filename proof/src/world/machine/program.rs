@@ -109,7 +109,7 @@ impl Script {
     }
 
     /// Returns the package of the running program.
-    pub fn package(&self) -> Option<Package> {
+    pub fn loaded(&self) -> Option<Package> {
         self.state().loaded
     }
 

@@ -111,7 +111,8 @@ impl Results {
     /// Keeps the first suspect of a mark: what excuses it also excuses the later ones.
     pub(super) fn suspect(&mut self, suspect: Suspect) {
         if suspect.cause == Cause::Unknown {
-            self.odd.get_or_insert(suspect);
+            // A state that is wrong already explains it.
+            self.odd = self.odd.or(Some(suspect).filter(|_| self.suspects.is_empty()));
         } else if self.suspects.last().is_none_or(|last| last.seen != suspect.seen) {
             self.suspects.truncate(MAX_SUSPECTS - 1);
             self.suspects.push(suspect);
@@ -238,12 +239,14 @@ impl DigestCommits {
         // Otherwise the state is about to be rebuilt.
         let is_current = self.applied_quarantined(id.index).is_none()
             && self.switching.running.zip(version).is_none_or(|(runs, named)| runs == named);
+        let is_foreign = self.is_foreign(id.index);
         if let Some(checksum) = result.map(|it| ResultMark::checksum_of(it).unwrap_or(0))
+            && (checksum != 0 || is_foreign)
             && self.results.difference.is_none()
             && is_current
             && self.is_checked(id.index)
         {
-            let (is_foreign, results) = (self.is_foreign(id.index), &mut self.results);
+            let results = &mut self.results;
             let is_replay = id.index <= self.highest_applied || Some(id.index) <= results.inherited;
             let surroundings = results.surroundings.1;
             let result = Unmarked { id, checksum, surroundings, is_replay, is_foreign };
