@@ -16,6 +16,7 @@
 //! only when the cluster has that level.
 
 mod actions;
+mod checks;
 mod clock;
 mod condition;
 mod divergence;
@@ -36,6 +37,7 @@ mod upgrade;
 mod view;
 
 pub(crate) use self::actions::{Actions, OwnEntry};
+pub(crate) use self::checks::{Checks, Difference, Unmarked};
 pub(crate) use self::clock::Clock;
 pub use self::condition::{Condition, Verdicts, role_name};
 pub(crate) use self::divergence::comparison;
@@ -43,7 +45,7 @@ pub(crate) use self::own_copy::OwnCopy;
 pub use self::own_copy::{Findings, OwnFiles, Raised, Trial, Versions};
 pub use self::reports::Majority;
 pub(crate) use self::reports::{Reports, Said};
-pub(crate) use self::results::{Checks, Difference, Unmarked, mark};
+pub(crate) use self::results::mark;
 pub use self::switches::{Standing, Wish};
 pub(crate) use self::upgrade::standing;
 pub(crate) use self::view::View;

@@ -6,7 +6,7 @@ use protocol::machine::agenda::{self, Agenda};
 use protocol::machine::versions::{self, Offer, Version};
 use serde::{Deserialize, Serialize};
 
-use super::results::Checks;
+use super::checks::Checks;
 use crate::consensus::Index;
 use crate::session::Sessions;
 

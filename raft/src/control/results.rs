@@ -1,17 +1,16 @@
 //! Keeps the log's account of what clients were told: writes the marks, and asks the leader for help
 //! when the results of this copy differ.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use protocol::client::operator::Plea;
-use protocol::machine::surroundings::Surroundings;
 
 use super::actions::{Actions, OwnEntry};
+use super::checks::Difference;
 use super::divergence;
 use super::view::{HOUR_MS, View};
 use crate::command::{MAX_MARKED_ENTRIES, ResultMark, Tagged};
-use crate::consensus::{Index, LogId, MachineState, NodeId, Term};
+use crate::consensus::{Index, MachineState, NodeId};
 use crate::counters::ResultNews;
 
 /// Time between two marks. The first one after a pause comes at once.
@@ -23,56 +22,6 @@ const FIRST_PAUSE_MS: u64 = 4_000;
 const MAX_PAUSE_MS: u64 = 600_000;
 /// A copy that was outvoted asks for no further comparison in this time.
 const OUTVOTED_PAUSE_MS: u64 = 60_000;
-
-/// A result that no mark has covered yet.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Unmarked {
-    pub(crate) id: LogId,
-    /// 0: the state machine has applied the entry, but its result is lost.
-    pub(crate) checksum: u32,
-    /// Checksum of the surroundings in which it was computed.
-    pub(crate) surroundings: u32,
-    /// Whether this node may have applied the entry before.
-    pub(crate) is_replay: bool,
-    /// Whether the log names other surroundings for it.
-    pub(crate) is_foreign: bool,
-}
-
-/// Why a copy is stopped.
-#[derive(Debug)]
-pub(crate) struct Difference {
-    pub(crate) entry: Index,
-    /// For operators: what was found, and the same with what to do.
-    pub(crate) finding: Arc<str>,
-    pub(crate) text: Arc<str>,
-    /// A snapshot must contain this entry: a state machine cannot be restored to an earlier one.
-    pub(crate) repair_from: Index,
-    /// In ticks.
-    pub(crate) since: u64,
-}
-
-/// What the second stage knows about the results of this copy.
-#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(crate) struct Checks<'a> {
-    /// Whether the results of the next entry will be checked.
-    pub(crate) is_checked: bool,
-    /// Whether this node leads, and nothing speaks against its results.
-    pub(crate) may_mark: bool,
-    /// Whether the copy has applied the entries of all earlier leaders.
-    pub(crate) is_current: bool,
-    pub(crate) unmarked: &'a VecDeque<Unmarked>,
-    /// With their checksum.
-    pub(crate) surroundings: (&'a Surroundings, u32),
-    /// The term of the last mark, and the checksum of its surroundings.
-    pub(crate) last_mark: Option<(Term, u32)>,
-    /// Whether a snapshot or a comparison waits.
-    pub(crate) is_awaited: bool,
-    /// An entry whose result differs from the leader's, in the same surroundings.
-    pub(crate) odd: Option<Index>,
-    pub(crate) difference: Option<&'a Difference>,
-    /// Whether the state must not be used after a restart of `raft`.
-    pub(crate) is_doubtful: bool,
-}
 
 /// Times are running time.
 #[derive(Debug, Default)]

@@ -368,3 +368,16 @@ fn further_results_of_a_wrong_copy_do_not_end_the_checks() {
     assert_contains!(nodes[1].difference().unwrap(), format!("entry {entry} gives another"));
     assert_eq!(nodes[0].stage.result_news().warning, None);
 }
+
+#[test]
+fn leader_names_new_surroundings_only_after_its_replay() {
+    let mut node = Node::alone_with_tax();
+    node.submit(Kind::Apply, "buy");
+    node.pass_ms(100);
+    (node.machine.tax, node.notes_doubt) = (7, false);
+    node.attach("2.0", 0);
+    node.pass_ms(100);
+    node.notes_doubt = true;
+    node.pass_ms(100);
+    assert_contains!(node.difference().unwrap(), "tax was 1.0, and is 2.0");
+}

@@ -5,6 +5,7 @@
 //! faults, all machines get the old one. `invariants::answers_stay` has the checks.
 
 use protocol::level::KNOWN;
+use raft::consensus::MachineState;
 use raft::pipeline::digest_entries::ExtraEvent;
 use rand::RngExt;
 use rand::seq::SliceRandom;
@@ -98,7 +99,8 @@ impl World {
 
     fn has_healthy_copy(&self, slot: usize) -> bool {
         let raft = self.slots[slot].raft.as_ref();
-        raft.is_some_and(|raft| raft.entries.commits().status().is_attached())
+        let state = raft.map(|raft| raft.entries.raft().status().machine);
+        matches!(state, Some(MachineState::Works | MachineState::Recovering))
     }
 
     /// Does what the message of a stopped copy says, if no healthy one is left.

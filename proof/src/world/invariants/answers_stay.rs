@@ -148,7 +148,12 @@ impl World {
                 CommandResult::Refused(bytes) => Said::Refused(bytes),
                 CommandResult::Skipped => continue,
             };
-            self.invariants.answers.results.entry(entry).or_default().push((said, Past::clone(&past)));
+            self.invariants
+                .answers
+                .results
+                .entry(entry)
+                .or_default()
+                .push((said, Past::clone(&past)));
         }
     }
 

@@ -334,6 +334,12 @@ impl DigestCommits {
             && ends.all(|at| self.is_vouched_for(&unmarked[at]))
     }
 
+    /// Whether this node leads, and its copy has passed all that was applied before.
+    fn leads_past_replay(&self) -> bool {
+        self.results.leads_in == Some(self.applied.term)
+            && self.applied.index >= self.highest_applied
+    }
+
     /// Whether a query may be asked now. It sees the batches in flight, too.
     pub(super) fn may_show_state(&self) -> bool {
         let results = &self.results;
@@ -341,7 +347,7 @@ impl DigestCommits {
             return true;
         }
         // A linearizable read waits for the first entry of this term, and so for all checks.
-        if results.leads_in == Some(self.applied.term) {
+        if self.leads_past_replay() {
             return results.suspects.is_empty();
         }
         let is_new = self.applied.index >= self.highest_applied
@@ -363,7 +369,7 @@ impl DigestCommits {
         Checks {
             is_checked: self.is_checked(self.applied.index.next()),
             may_mark: self.writes_marks() && results.suspects.is_empty(),
-            is_current: self.is_attached() && results.leads_in == Some(self.applied.term),
+            is_current: self.is_attached() && self.leads_past_replay(),
             unmarked: &results.unmarked,
             surroundings: (&results.surroundings.0, results.surroundings.1),
             last_mark: results.last_mark,
