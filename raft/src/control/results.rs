@@ -216,12 +216,14 @@ pub(crate) fn mark(view: &View<'_>) -> Option<OwnEntry> {
     let is_changed = checks.is_current
         && view.copy.running.is_none_or(|it| Some(it) == version)
         && are_changed(view);
+    let recorded = view.sessions.proofs().recorded(view.sessions.version_at(first));
+    let named_at = recorded.map_or(Index(0), |it| it.named_at);
     Some(OwnEntry::Tagged(Tagged::Results(ResultMark {
         last,
         seen: view.sessions.last_index(),
         checksums: (first.0..=last.0).map(checksum).collect(),
         surroundings: surroundings.1,
-        is_foreign: checks.unmarked.iter().any(|it| it.is_foreign),
+        is_foreign: checks.unmarked.iter().any(|it| it.is_foreign || it.id.index < named_at),
         changed: is_changed.then(|| (version, surroundings.0.clone())),
     })))
 }

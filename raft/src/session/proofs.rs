@@ -23,8 +23,11 @@ pub(crate) struct Proofs {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Recorded {
     pub(crate) version: Option<Version>,
-    /// The entry that has named them. Copies may have applied earlier ones in other surroundings.
+    /// Earlier entries of this version had other ones.
     since: Index,
+    /// The mark that has replaced those. Followers have relied on them up to here.
+    #[serde(default)]
+    pub(crate) named_at: Index,
     pub(crate) checksum: u32,
     pub(crate) surroundings: Surroundings,
 }
@@ -34,11 +37,13 @@ impl Proofs {
         match entry {
             Tagged::Results(mark) => {
                 let Some((version, surroundings)) = mark.changed.clone() else { return };
-                let since = self.recorded(version).map_or(Index(0), |old| {
-                    if old.checksum == mark.surroundings { old.since } else { index }
-                });
-                self.recorded =
-                    Some(Recorded { version, since, checksum: mark.surroundings, surroundings });
+                let checksum = mark.surroundings;
+                let (since, named_at) = match self.recorded(version) {
+                    Some(old) if old.checksum == checksum => (old.since, old.named_at),
+                    Some(_) => (mark.last.next(), index),
+                    None => (Index(0), Index(0)),
+                };
+                self.recorded = Some(Recorded { version, since, named_at, checksum, surroundings });
             }
             Tagged::Unproven { version } => self.unproven = vec![*version],
             Tagged::Void {} => self.void(Index(0), index),
@@ -59,7 +64,7 @@ impl Proofs {
         self.recorded.as_ref().filter(|it| it.version.is_none() || it.version == version)
     }
 
-    /// Whether the log may have named surroundings with another checksum at this entry.
+    /// Whether the leader of this entry is known to have had surroundings with another checksum.
     pub(crate) fn had_others(&self, entry: Index, version: Option<Version>, checksum: u32) -> bool {
         self.recorded(version).is_some_and(|it| entry < it.since || it.checksum != checksum)
     }
