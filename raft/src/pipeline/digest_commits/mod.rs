@@ -429,6 +429,7 @@ impl DigestCommits {
                 self.can = Capabilities::of(&name, &version);
                 self.levels.note_machine(self.can.level);
                 self.detach("attaching");
+                self.results.note_attached();
                 self.machine_name = name;
                 self.switching.running = self.can.program;
                 self.reads.are_batched = self.can.takes_many_reads;

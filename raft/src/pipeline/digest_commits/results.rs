@@ -33,6 +33,8 @@ pub(in crate::pipeline) struct Results {
     /// Of the last attached state machine, and their checksum.
     pub(super) surroundings: (Arc<Surroundings>, u32),
     pub(super) is_durable: bool,
+    /// The same of the state machine that attaches next.
+    described: (Arc<Surroundings>, bool),
     /// The term in which this node leads.
     leads_in: Option<Term>,
     /// Term of the last entry that was taken.
@@ -89,6 +91,12 @@ impl Suspect {
 }
 
 impl Results {
+    /// The description holds only from now on: results of the last state machine may have been queued.
+    pub(super) fn note_attached(&mut self) {
+        let (it, is_durable) = &self.described;
+        (self.surroundings, self.is_durable) = ((Arc::clone(it), it.checksum()), *is_durable);
+    }
+
     /// Returns what is wrong with a result, by the mark that covers it.
     fn compare(&self, result: &Unmarked, mark: &ResultMark) -> Option<Suspect> {
         let is_foreign =
@@ -163,8 +171,7 @@ impl DigestCommits {
         it: Arc<Surroundings>,
         is_durable: bool,
     ) {
-        let checksum = it.checksum();
-        (self.results.surroundings, self.results.is_durable) = ((it, checksum), is_durable);
+        self.results.described = (it, is_durable);
     }
 
     /// Records the term in which this node leads, and the end of its log.
