@@ -74,6 +74,8 @@ fn followers_whose_replay_differs_are_restored_in_place() {
             cluster.until_told(&["status", "--all"], &format!("node{node}: this copy was stopped"));
         assert!(all.contains("Changed: tax was "), "{all}");
     }
+    // Both differ again, and ask the same leader again.
+    assert_eq!(cluster.client(&["submit", "another"]), "119\n");
     cluster.until_told(&["compare"], "All 3 copies");
     cluster.make_leader(2);
     assert_eq!(cluster.client(&["query", "invoice"]), "119\n");

@@ -34,7 +34,9 @@ pub(super) async fn carry_pleas(shared: Shared, mut pleas: mpsc::Receiver<(NodeI
         };
         let mut leaders = shared.leader.clone();
         tokio::select! {
-            Err(error) = call => tracing::debug!(%error, ?plea, "the leader has not taken a plea"),
+            answer = call => if let Err(error) = answer {
+                tracing::debug!(%error, ?plea, "the leader has not taken a plea");
+            },
             _ = leaders.wait_for(|now| *now != Some(leader)) => {}
         }
     }
