@@ -86,9 +86,11 @@ async fn accept_results(cluster: &Description) -> Infallible {
         if let Some((leader, _)) = raft_client::Client::new(cluster.client_options()).leader().await
             && let Ok(leader) =
                 Operator::connect(&leader, credentials.as_ref(), 0, connect_timeout).await
-            && leader.call(&Request::Recompute, STALL_LIMIT).await == Ok(true)
+            && leader.call(&Request::Recompute { unchecked: false }, STALL_LIMIT).await == Ok(true)
         {
             print("Old commands give other results now. They are accepted (--recompute).\n");
+            // The other copies are restored from the accepted one.
+            tokio::time::sleep(STALL_LIMIT).await;
         }
         tokio::time::sleep(5 * INTERVAL).await;
     }

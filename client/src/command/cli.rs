@@ -159,7 +159,11 @@ pub(crate) enum Verb {
     ///
     /// A cluster waits when a replay contradicts what clients were told. It is safer to undo the change
     /// that `status` names. After this command, earlier answers may no longer be true.
-    Recompute,
+    Recompute {
+        /// Check the results of this version no more, because they can never be repeated
+        #[arg(long)]
+        unchecked: bool,
+    },
     /// List the effects of the program that wait, such as mails; retry, drop or resume them
     Effects {
         #[command(subcommand)]
@@ -262,7 +266,7 @@ impl Verb {
                 | Self::Leave { .. }
                 | Self::Snapshot { .. }
                 | Self::Quarantine { .. }
-                | Self::Recompute
+                | Self::Recompute { .. }
                 | Self::RotateKey { .. }
                 | Self::LogFilter { filter: Some(_) }
         )

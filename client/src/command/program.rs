@@ -19,8 +19,8 @@ use crate::{Client, Options};
 /// Default time limit of `compare`. Each copy must save its whole state.
 const COMPARE_TIMEOUT: Duration = Duration::from_mins(2);
 const RECOMPUTE_TIMEOUT: Duration = Duration::from_secs(10);
-const NOTHING_TO_ACCEPT: &str = "nothing was changed: the copy of the leader is not stopped by a \
-    difference. Other copies are restored from it. `outrigger status --all` shows them";
+const NOTHING_TO_ACCEPT: &str = "nothing was changed: no copy is stopped, or another one may still be \
+    healthy, and restore it. See `outrigger status --all`. If none works, try again in 10 s";
 const UNVERSIONED: &str =
     "Outrigger keeps no versions of it, so it must never change what an old command does";
 
@@ -40,12 +40,16 @@ pub(super) async fn compare(client: &Client, common: &Common) -> Result<Report, 
     Ok(Report::new(verdict(&comparison).map_err(CliError::NotEqual)?, json))
 }
 
-pub(super) async fn recompute(client: &Client, common: &Common) -> Result<Report, CliError> {
+pub(super) async fn recompute(
+    client: &Client,
+    unchecked: bool,
+    common: &Common,
+) -> Result<Report, CliError> {
     let (leader, _) = nodes::leader(client).await?;
     let Options { credentials, connect_timeout, .. } = client.options();
     let leader = Operator::connect(&leader, credentials.as_ref(), 0, *connect_timeout).await?;
     let limit = common.timeout_or(RECOMPUTE_TIMEOUT);
-    if !leader.call::<bool>(&Request::Recompute, limit).await? {
+    if !leader.call::<bool>(&Request::Recompute { unchecked }, limit).await? {
         return Err(CallError::Failed(NOTHING_TO_ACCEPT.to_owned()).into());
     }
     let text = "The leader accepts the new results. Earlier answers may no longer be true";

@@ -46,7 +46,8 @@ pub enum Request {
     /// A node asks its leader for help.
     Plea { node: u64, plea: Plea },
     /// Lets the leader accept the results of a replay. Returns whether it has waited for that.
-    Recompute,
+    /// With `unchecked`, the results of this version are no longer checked.
+    Recompute { unchecked: bool },
     /// Lists timers and failed work, once the entry `after` is applied. Returns [`Timers`].
     Timers { selection: Selection, after: u64 },
     /// Lets the leader run this failed work again. Returns the index of the last event.

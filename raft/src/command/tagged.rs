@@ -12,6 +12,7 @@ use protocol::machine::versions::Version;
 use serde::{Deserialize, Serialize};
 
 use super::{HEADER_BYTES, ResultMark};
+use crate::consensus::NodeId;
 
 const KIND: u8 = 12;
 /// The log has checksums of results from this level on.
@@ -26,15 +27,19 @@ pub(crate) enum Tagged {
     Unproven {
         version: Option<Version>,
     },
-    /// The marks so far are void.
-    Void {},
+    /// The marks so far are void. With a node, its copy replaces all others: each has replayed from
+    /// another snapshot.
+    Void {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        by: Option<NodeId>,
+    },
 }
 
 impl Tagged {
     /// The first level that has this entry.
     pub(crate) fn level(&self) -> Level {
         match self {
-            Self::Results(_) | Self::Unproven { .. } | Self::Void {} => MARKS_LEVEL,
+            Self::Results(_) | Self::Unproven { .. } | Self::Void { .. } => MARKS_LEVEL,
         }
     }
 
@@ -61,7 +66,7 @@ impl fmt::Display for Tagged {
                 mark.changed.as_ref().map_or(Ok(()), |_| f.write_str("; other surroundings"))
             }
             Self::Unproven { .. } => f.write_str("the results of this version are not checked"),
-            Self::Void {} => f.write_str("the checksums of earlier results are void"),
+            Self::Void { .. } => f.write_str("the checksums of earlier results are void"),
         }
     }
 }
@@ -96,14 +101,17 @@ mod tests {
             (Tagged::Results(mark), marked),
             (Tagged::Results(foreign), flagged),
             (Tagged::Unproven { version: Some(Version(3)) }, r#"{"unproven":{"version":3}}"#),
-            (Tagged::Void {}, r#"{"void":{}}"#),
+            (Tagged::Void { by: Some(NodeId(2)) }, r#"{"void":{"by":2}}"#),
         ] {
             let encoded = entry.encode();
             assert_eq!(encoded, payload(body));
             assert_eq!((Command::time_ms_of(&encoded), Command::decode(&encoded)), (0, None));
             assert_eq!(Tagged::decode(&encoded), Some(entry));
         }
-        assert_eq!(Tagged::decode(&payload(r#"{"void":{"more":true}}"#)), Some(Tagged::Void {}));
+        assert_eq!(
+            Tagged::decode(&payload(r#"{"void":{"more":true}}"#)),
+            Some(Tagged::Void { by: None })
+        );
         assert_eq!(Tagged::decode(&payload(&marked.replace("000000ab", "ab"))), None);
     }
 }

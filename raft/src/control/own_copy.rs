@@ -49,8 +49,6 @@ pub(crate) struct OwnCopy<'a> {
 
     pub(crate) checks: Checks<'a>,
     pub(crate) findings: Findings,
-    /// Whether a comparison holds up the commands for long.
-    pub(crate) is_comparison_costly: bool,
     /// The newest comparison in the log.
     pub(crate) compared: Index,
     /// Why that has given no checksum.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use protocol::client::operator::Plea;
+use protocol::machine::versions::Version;
 
 use super::actions::{Actions, OwnEntry};
 use super::checks::Difference;
@@ -20,7 +21,9 @@ const PLEA_INTERVAL_MS: u64 = 500;
 /// A copy that differs again waits for its next repair, twice as long each time.
 const FIRST_PAUSE_MS: u64 = 4_000;
 const MAX_PAUSE_MS: u64 = 600_000;
-/// A copy that was outvoted asks for no further comparison in this time.
+/// After this time without a working leader, a copy that has not taken over is not healthy.
+const STUCK_MS: u64 = 10_000;
+/// After a comparison that has outvoted a copy, this one asks for no further one in this time.
 const OUTVOTED_PAUSE_MS: u64 = 60_000;
 
 /// Times are running time.
@@ -28,8 +31,10 @@ const OUTVOTED_PAUSE_MS: u64 = 60_000;
 pub(crate) struct Results {
     next_mark_ms: u64,
     next_plea_ms: u64,
-    /// What a peer or an operator has asked for.
+    /// What a peer or an operator has asked for, until it is written.
     granted: Option<Tagged>,
+    /// Since when this node leads with a copy that does not work.
+    stuck_since_ms: Option<u64>,
     /// Whether the copy was stopped at the last run.
     is_stopped: bool,
     /// The last difference, when it was last seen, and the surroundings of the log and the copy then.
@@ -70,10 +75,15 @@ impl Results {
                 actions.plea = Some((leader, plea));
             }
         }
-        actions.propose.extend(self.granted.take().map(OwnEntry::Tagged));
+        self.granted.take_if(|_| !view.leads());
+        actions.propose.extend(self.granted.clone().map(OwnEntry::Tagged));
+        let is_stuck = view.leads() && matches!(view.status.machine, MachineState::Broken { .. });
+        self.stuck_since_ms = self.stuck_since_ms.or(Some(view.now_ms())).filter(|_| is_stuck);
     }
 
     pub(super) fn note_written(&mut self, entry: &OwnEntry, now_ms: u64) {
+        self.granted
+            .take_if(|granted| matches!(entry, OwnEntry::Tagged(written) if written == granted));
         if matches!(entry, OwnEntry::Tagged(Tagged::Results(mark)) if !mark.checksums.is_empty()) {
             self.next_mark_ms = now_ms + MARK_INTERVAL_MS;
         }
@@ -90,12 +100,13 @@ impl Results {
             }
             Plea::Unproven { entry } => {
                 let version = view.sessions.version_at(Index(entry));
-                let is_new = !view.sessions.proofs().is_unproven(version);
-                self.granted = is_new.then_some(Tagged::Unproven { version });
+                if version == newest_version(view) && !view.sessions.proofs().is_unproven(version) {
+                    self.granted = Some(Tagged::Unproven { version });
+                }
             }
             Plea::Void { entry } => {
                 let is_new = view.sessions.proofs().all_void_at() < Some(Index(entry));
-                self.granted = is_new.then_some(Tagged::Void {});
+                self.granted = self.granted.take().or(is_new.then_some(Tagged::Void { by: None }));
             }
             _ => {}
         }
@@ -103,15 +114,27 @@ impl Results {
     }
 
     /// An operator accepts the results of a replay. Returns whether the cluster waits for that.
-    pub(crate) fn recompute(&mut self, view: &View<'_>) -> bool {
-        let differs =
-            |peer| view.says(peer).and_then(|it| it.findings.as_ref()).is_some_and(|it| it.differs);
-        // A leader that is broken for another reason has no working successor, either.
-        let is_broken = matches!(view.status.machine, MachineState::Broken { .. });
-        let waits = view.is_in_charge()
-            && (view.copy.checks.difference.is_some() || is_broken && view.peers().any(differs));
-        self.granted = waits.then_some(Tagged::Void {});
-        waits
+    pub(crate) fn recompute(&mut self, view: &View<'_>, is_unchecked: bool) -> bool {
+        let own = view.status.id;
+        // `None`: the node is silent.
+        let differs = |node| {
+            let of_peer = || Some(view.says(node)?.findings.as_ref()?.differs);
+            if node == own { Some(view.copy.checks.difference.is_some()) } else { of_peer() }
+        };
+        let voters = || std::iter::once(own).chain(view.status.membership.voters.iter().copied());
+        // Another copy may be healthy, and only still replay.
+        let is_hopeless = voters().all(|voter| differs(voter) != Some(false))
+            || self.stuck_since_ms.is_some_and(|since_ms| view.now_ms() >= since_ms + STUCK_MS);
+        let by = voters().find(|voter| differs(*voter) == Some(true));
+        if !view.is_in_charge() || !is_hopeless || by.is_none() {
+            return false;
+        }
+        let version = view.sessions.version_at(view.copy.applied);
+        // The copies that are replaced do not wait for another choice.
+        self.stuck_since_ms = None;
+        self.granted =
+            Some(if is_unchecked { Tagged::Unproven { version } } else { Tagged::Void { by } });
+        true
     }
 
     fn plea_for_repair(&mut self, view: &View<'_>) -> Option<Plea> {
@@ -138,15 +161,11 @@ impl Results {
     /// Different results of running copies stop nobody. A comparison of the states says who is right.
     fn plea_about_odd(&mut self, view: &View<'_>, actions: &mut Actions) -> Option<Plea> {
         let odd = view.copy.checks.odd?;
-        let unproven = Some(Plea::Unproven { entry: odd.0 });
         if view.now_ms() < self.outvoted_until_ms || view.copy.findings.differs {
             actions.forget_odd = true;
             return None;
         }
         let Some((_, asked_at)) = self.compared_for.filter(|(entry, _)| *entry == odd) else {
-            if view.copy.is_comparison_costly {
-                return unproven;
-            }
             (self.compared_for, actions.compare) = (Some((odd, view.sessions.last_index())), true);
             return None;
         };
@@ -154,9 +173,12 @@ impl Results {
             return None;
         }
         match divergence::vote(view)? {
-            divergence::Vote::Undecided => unproven,
-            divergence::Vote::OtherIsOutvoted => Some(Plea::Void { entry: asked_at.0 }),
-            divergence::Vote::OwnIsOutvoted => {
+            divergence::Vote::Undecided => Some(Plea::Unproven { entry: odd.0 }),
+            divergence::Vote::OtherIsOutvoted if newest_version(view).is_some() => {
+                Some(Plea::Void { entry: asked_at.0 })
+            }
+            // Without versions, no copy is rebuilt: a rolling upgrade may be in progress.
+            divergence::Vote::OtherIsOutvoted | divergence::Vote::OwnIsOutvoted => {
                 self.outvoted_until_ms = view.now_ms() + OUTVOTED_PAUSE_MS;
                 None
             }
@@ -167,9 +189,9 @@ impl Results {
         let checks = &view.copy.checks;
         let proofs = view.sessions.proofs();
         let repaired = self.last.as_ref().filter(|(_, at_ms, _)| view.now_ms() < at_ms + HOUR_MS);
-        let warning = if proofs.is_unproven(view.sessions.version_at(Index(u64::MAX))) {
+        let warning = if proofs.is_unproven(newest_version(view)) {
             Some(
-                "this version of the program gives other results on each node, so a replay is not \
+                "this version of the program does not always give the same result, so a replay is not \
                  checked. Keep the name of the host, the clock and random numbers out of the results"
                     .to_owned(),
             )
@@ -194,12 +216,18 @@ impl Results {
     }
 }
 
+fn newest_version(view: &View<'_>) -> Option<Version> {
+    view.sessions.version_at(Index(u64::MAX))
+}
+
 /// Whether the log names other surroundings than those of this copy. It need not name empty ones.
 fn are_changed(view: &View<'_>) -> bool {
     let (version, own) =
         (view.sessions.version_at(view.copy.applied.next()), view.copy.checks.surroundings.1);
     let recorded = view.sessions.proofs().recorded(version);
-    recorded.map_or(own != 0, |it| (it.version, it.checksum) != (version, own))
+    // At a switch, the old version is still attached.
+    view.copy.running.zip(version).is_none_or(|(runs, named)| runs == named)
+        && recorded.map_or(own != 0, |it| (it.version, it.checksum) != (version, own))
 }
 
 /// Returns the mark for the oldest results that have none, if this node may write it.
@@ -213,9 +241,7 @@ pub(crate) fn mark(view: &View<'_>) -> Option<OwnEntry> {
     let checksum =
         |entry| unmarked.next_if(|it| it.id.index.0 == entry).map_or(0, |it| it.checksum);
     let (surroundings, version) = (checks.surroundings, view.sessions.version_at(applied.next()));
-    let is_changed = checks.is_current
-        && view.copy.running.is_none_or(|it| Some(it) == version)
-        && are_changed(view);
+    let is_changed = checks.is_current && are_changed(view);
     let recorded = view.sessions.proofs().recorded(view.sessions.version_at(first));
     let named_at = recorded.map_or(Index(0), |it| it.named_at);
     Some(OwnEntry::Tagged(Tagged::Results(ResultMark {

@@ -107,6 +107,7 @@ impl DigestEntries {
         let Status { id, membership, last, .. } = raft.status();
         commits.note_snapshot(raft.snapshot().map_or(Index(0), |snapshot| snapshot.last.index));
         commits.inherit(tail, last.index);
+        commits.results.node = Some(id);
         let mut stage = Self {
             raft: Some(raft),
             now: 0,
@@ -214,7 +215,9 @@ impl DigestEntries {
         let status = self.raft().status();
         let leads = status.role == RoleName::Leader;
         let successor = || self.autopilot.successor(&status, &BTreeSet::new(), None);
-        waiting > 0 || leads && (self.commits.has_results_to_mark() || successor().is_some())
+        waiting > 0
+            || self.commits.awaits_mark()
+            || leads && (self.commits.has_results_to_mark() || successor().is_some())
     }
 
     /// Refuses the requests that are in the queue when this stage has stopped.

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::AUTHOR;
 use crate::api::server::Shared;
+use crate::backoff::Backoff;
 use crate::consensus::NodeId;
 use crate::counters::ResultNews;
 use crate::membership::start_over;
@@ -20,9 +21,12 @@ use crate::pipeline::digest_entries::ExtraEvent;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_mins(2);
 
 /// A plea that is lost is repeated by its controller.
 pub(super) async fn carry_pleas(shared: Shared, mut pleas: mpsc::Receiver<(NodeId, Plea)>) {
+    // A snapshot that fails can hold up the only healthy copy.
+    let mut backoff = Backoff::new(RETRY_PAUSE, MAX_PAUSE);
     while let Some((leader, plea)) = pleas.recv().await {
         let address = shared.routes.borrow().get(&leader).map(|route| route.address.clone());
         let Some(endpoint) = address.map(Endpoint::Tcp) else { continue };
@@ -32,11 +36,17 @@ pub(super) async fn carry_pleas(shared: Shared, mut pleas: mpsc::Receiver<(NodeI
             let peer = Operator::connect(&endpoint, Some(&credentials), cluster, CONNECT_TIMEOUT);
             peer.await?.call::<()>(&request, MAX_DEADLINE).await
         };
+        let plead = async {
+            if let Err(error) = call.await {
+                tracing::warn!(%error, ?plea, "the leader cannot help this copy; retrying");
+                sleep(backoff.next()).await;
+            } else {
+                backoff.reset();
+            }
+        };
         let mut leaders = shared.leader.clone();
         tokio::select! {
-            answer = call => if let Err(error) = answer {
-                tracing::debug!(%error, ?plea, "the leader has not taken a plea");
-            },
+            () = plead => {}
             _ = leaders.wait_for(|now| *now != Some(leader)) => {}
         }
     }
@@ -78,13 +88,13 @@ pub(super) async fn follow_news(shared: Shared, mut is_noted: bool) {
 /// After marks were made void, only a snapshot keeps the accepted results from changing again.
 pub(super) async fn save_after_voids(shared: Shared) {
     let mut news = shared.metrics.results.subscribe();
-    let mut tried = None;
-    loop {
-        let is_due = |now: &ResultNews| now.all_void_at > tried && now.difference.is_none();
-        let Ok(at) = news.wait_for(is_due).await.map(|now| now.all_void_at) else { return };
-        tried = at;
+    let mut backoff = Backoff::new(RETRY_PAUSE, MAX_PAUSE);
+    let is_due = |now: &ResultNews| now.all_void_at.is_some() && now.difference.is_none();
+    while news.wait_for(is_due).await.is_ok() {
         // The task that takes snapshots reports a failure.
-        drop(ask(&shared.snapshot_requests, |request| request).await);
-        sleep(RETRY_PAUSE).await;
+        if ask(&shared.snapshot_requests, |request| request).await.is_some_and(|it| it.is_ok()) {
+            backoff.reset();
+        }
+        sleep(backoff.next()).await;
     }
 }

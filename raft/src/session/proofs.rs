@@ -6,7 +6,7 @@ use protocol::machine::versions::Version;
 use serde::{Deserialize, Serialize};
 
 use crate::command::Tagged;
-use crate::consensus::Index;
+use crate::consensus::{Index, NodeId};
 
 /// Snapshots contain it as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +17,8 @@ pub(crate) struct Proofs {
     unproven: Vec<Option<Version>>,
     /// The first entry whose result may have changed, and the entry that has changed it.
     voids: Vec<(Index, Index)>,
+    /// The node whose copy an operator has last accepted, and the entry that says so.
+    accepted: Option<(NodeId, Index)>,
 }
 
 /// The surroundings of the leaders.
@@ -46,7 +48,10 @@ impl Proofs {
                 self.recorded = Some(Recorded { version, since, named_at, checksum, surroundings });
             }
             Tagged::Unproven { version } => self.unproven = vec![*version],
-            Tagged::Void {} => self.void(Index(0), index),
+            Tagged::Void { by } => {
+                self.void(Index(0), index);
+                self.accepted = by.map(|node| (node, index)).or(self.accepted);
+            }
         }
     }
 
@@ -57,6 +62,7 @@ impl Proofs {
 
     pub(super) fn compacted(&mut self, base: Index) {
         self.voids.retain(|(_, at)| *at > base);
+        self.accepted.take_if(|(_, at)| *at <= base);
     }
 
     /// Returns the newest surroundings of this version. Another version loads other packages.
@@ -76,6 +82,11 @@ impl Proofs {
     /// Whether the result of `entry` may have changed after the entry `seen`.
     pub(crate) fn is_void(&self, entry: Index, seen: Index) -> bool {
         self.voids.iter().any(|(from, at)| *from <= entry && seen < *at)
+    }
+
+    /// Returns the entry at which the copy of another node has replaced that of this one.
+    pub(crate) fn replaced_at(&self, node: NodeId) -> Option<Index> {
+        self.accepted.filter(|(by, _)| *by != node).map(|(_, at)| at)
     }
 
     /// The last entry that has made all earlier marks void.

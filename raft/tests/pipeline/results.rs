@@ -5,7 +5,8 @@ use std::sync::Arc;
 use protocol::client::Outcome;
 use protocol::machine::CommandResult;
 use protocol::machine::surroundings::Surroundings;
-use raft::command::Kind;
+use protocol::machine::versions::Version;
+use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, Message, NodeId, Restored, RoleName};
 use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_commits::{Capture, CommitsEvent, MachineEvent, MachineTask};
@@ -179,7 +180,7 @@ fn last_second_of_a_leader_is_replayed_only_in_the_same_surroundings() {
     node.pass_ms(2_000);
     assert_contains!(
         node.read(false),
-        format!("entry {entry} was answered in other"),
+        format!("entry {entry} may have been answered in other"),
         "tax was 1.0"
     );
     node.restart_with(19, "1.0");
@@ -380,4 +381,87 @@ fn leader_names_new_surroundings_only_after_its_replay() {
     node.notes_doubt = true;
     node.pass_ms(100);
     assert_contains!(node.difference().unwrap(), "tax was 1.0, and is 2.0");
+}
+
+#[test]
+fn accepted_copy_replaces_the_others_but_not_a_healthy_one() {
+    let recompute = |node: &mut Node| {
+        let (reply, mut has_waited) = oneshot::channel();
+        node.stage.handle_extra(ExtraEvent::Recompute(reply));
+        has_waited.try_recv().unwrap()
+    };
+    let mut nodes = cluster(7, "2.0");
+    nodes[0].submit(Kind::Apply, "buy");
+    run(&mut nodes, 20);
+    assert_eq!(nodes.each_mut().map(recompute), [false; 3]);
+    nodes[0].restart_with(7, "2.0");
+    run(&mut nodes, 300);
+    let accepted = nodes.each_mut().map(recompute);
+    assert_eq!(accepted.iter().filter(|it| **it).count(), 1);
+    run(&mut nodes, 100);
+    for (node, is_accepted) in nodes.iter_mut().zip(accepted) {
+        let is_replaced = node.difference().map(|it| it.contains("another copy were accepted"));
+        assert_eq!(is_replaced, (!is_accepted).then_some(true));
+    }
+}
+
+#[test]
+fn results_that_can_never_be_repeated_are_accepted_once() {
+    let mut node = Node::alone_with_tax();
+    for random in [7, 8] {
+        node.submit(Kind::Apply, "buy");
+        node.pass_ms(2_000);
+        node.restart_with(random, "1.0");
+        node.pass_ms(2_000);
+        let (reply, mut has_waited) = oneshot::channel();
+        node.stage.handle_extra(ExtraEvent::RecomputeUnchecked(reply));
+        assert_eq!(has_waited.try_recv(), Ok(random == 7));
+        assert_eq!(node.read(false), random.to_string());
+    }
+}
+
+#[test]
+fn leader_writes_nothing_while_its_old_version_waits_at_a_switch() {
+    let mut node = Node::alone_with_tax();
+    node.restart_with(19, "1.0");
+    node.answers = vec![attached(0, LogId::default(), "shop", &Version(1).added_to("1"))];
+    node.pass_ms(2_000);
+    let end = node.end();
+    for (version, from) in [(1, Some(Index(1))), (2, None)] {
+        node.submit(Kind::Switch, Command::switch_body(Version(version), from));
+        node.pass_ms(1_000);
+    }
+    assert_eq!(node.end() - end, 3, "two switches, and the surroundings of the first version");
+}
+
+#[test]
+fn leader_gives_no_result_after_its_last_mark() {
+    let mut nodes = cluster(19, "2.0");
+    nodes[0].is_paused = true;
+    let mut answer = nodes[0].submit(Kind::Apply, "buy");
+    // A query that runs keeps a slow state machine from counting as broken.
+    let (query, backlog, (reply, _read)) = ("".into(), Backlog::default(), oneshot::channel());
+    nodes[0].inbox.push(EntriesEvent::Query { query, timeout_ticks: 500, backlog, reply });
+    run(&mut nodes, 5);
+    let (target, reply) = (Some(NodeId(2)), oneshot::channel().0);
+    nodes[0].inbox.push(EntriesEvent::TransferLeadership { target, timeout_ticks: 200, reply });
+    run(&mut nodes, 150);
+    nodes[0].is_paused = false;
+    run(&mut nodes, 5);
+    assert_contains!(format!("{:?}", answer.try_recv()), "CommittedNotApplied");
+}
+
+#[test]
+fn follower_in_other_surroundings_stops_only_after_its_results_have_their_mark() {
+    let mut nodes = cluster(19, "2.0");
+    let buy = |nodes: &mut [Node; 3]| {
+        nodes[0].submit(Kind::Apply, "buy");
+        run(nodes, 5);
+        nodes[1].stage.is_drained()
+    };
+    (0..5).for_each(|_| _ = buy(&mut nodes));
+    nodes[1].inbox.push(EntriesEvent::Drain);
+    assert!(!buy(&mut nodes));
+    assert!((0..30).any(|_| buy(&mut nodes)));
+    assert!(!nodes[1].stage.result_news().is_doubtful);
 }

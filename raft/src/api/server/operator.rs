@@ -50,9 +50,11 @@ impl ClientServer {
             Request::ForgetBackups { schedule } => json!(self.forget_backups(&schedule).await?),
             Request::StaleSnapshot => json!(self.stale_snapshot(due).await?),
             Request::Plea { node, plea } => json!(self.hear_plea(due, NodeId(node), plea).await?),
-            Request::Recompute => {
+            Request::Recompute { unchecked } => {
+                let event =
+                    if unchecked { ExtraEvent::RecomputeUnchecked } else { ExtraEvent::Recompute };
                 let orders = self.shared.leaving.orders().ok_or(CallError::Stopping)?;
-                let waited = ask(orders, ExtraEvent::Recompute).await.ok_or(CallError::Stopping)?;
+                let waited = ask(orders, event).await.ok_or(CallError::Stopping)?;
                 if waited {
                     tracing::warn!(client = %self.client, "an operator accepts the results of the replay");
                 }

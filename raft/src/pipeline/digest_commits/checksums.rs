@@ -67,7 +67,7 @@ impl Checksums {
     }
 
     /// Whether the copies are compared only when an operator asks.
-    pub(super) fn is_costly(&self) -> bool {
+    fn is_costly(&self) -> bool {
         self.slow >= SLOW_BUDGET_TICKS
     }
 

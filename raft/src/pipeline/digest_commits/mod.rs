@@ -275,6 +275,7 @@ impl DigestCommits {
             }
             Some(it) if it.kind == Kind::Switch && self.sessions.switches().newest().is_some() => {
                 self.checksums.note_switch();
+                self.results.odd = None;
                 self.results.forget_from(it.switch().1.unwrap_or(index));
                 let corrected =
                     switch::corrected_entry(it).filter(|at| self.batches.has_taken(*at));
@@ -299,6 +300,10 @@ impl DigestCommits {
         self.follow_difference();
         self.follow_switches();
         let held = self.held().into_iter().chain(self.results.doubt.held()).min();
+        let held = if self.is_fed_no_more() { Some(Index(0)) } else { held };
+        if self.is_fed_no_more() && self.batches.nothing_in_flight() {
+            self.results.doubt.begin();
+        }
         while let Some((sent, entries)) =
             self.batches.next_batch(self.now, self.checksums.wanted, held)
         {
@@ -378,7 +383,6 @@ impl DigestCommits {
             is_beyond_repair: self.is_beyond_repair(),
             findings: self.findings(),
             checks: self.checks(),
-            is_comparison_costly: self.checksums.is_costly(),
             compared: self.checksums.newest,
             no_checksum: self.checksums.problem.as_deref(),
             is_comparison_urgent: self.checksums.is_urgent,
@@ -388,6 +392,11 @@ impl DigestCommits {
             report: self.reviews.report.as_ref(),
             agenda: self.reviews.agenda.as_ref(),
         }
+    }
+
+    /// Tells all callers that wait for a result to ask again.
+    pub(super) fn give_up_callers(&mut self) {
+        self.callers.give_up("the leadership has moved", false, |_| true);
     }
 
     /// Last entry that the state machine has applied.
@@ -448,7 +457,9 @@ impl DigestCommits {
             MachineEvent::Applied { results } => self.digest_results(results),
             MachineEvent::Answered { query, result } => {
                 self.checksums.is_touched = true;
-                self.reads.answer(query, [outcome(result)]);
+                // A replay before the query may have turned out wrong.
+                let is_usable = self.results.suspects.is_empty();
+                self.reads.answer(query, is_usable.then(|| outcome(result)));
             }
             MachineEvent::AnsweredSome { call, results } => {
                 self.checksums.is_touched = true;
@@ -482,7 +493,7 @@ impl DigestCommits {
                 waiting.answer(Ok((index, Outcome::Done(Bytes::new()))));
             }
             CallerAnswer::ResultOf(source)
-                if source.first <= self.applied.index && !self.has_wrong_results() =>
+                if source.first <= self.applied.index && self.may_show_state() =>
             {
                 waiting.answer(Ok((source.first, self.sessions.outcome_of(source))));
             }
@@ -531,10 +542,8 @@ impl DigestCommits {
             self.callers.give_up(&self.no_result_reason(), false, |_| true);
             self.reads.give_up(leader);
         } else if self.is_stuck && self.health.is_broken_for_long(self.now) && !self.expects_skip()
+            || self.is_stopped_for_long()
         {
-            self.callers.give_up(&self.reason, true, |_| true);
-            self.reads.refuse_all(&self.reason);
-        } else if self.is_stopped_for_long() {
             self.callers.give_up(&self.reason, true, |_| true);
             self.reads.refuse_all(&self.reason);
         }

@@ -60,12 +60,15 @@ impl DigestCommits {
         });
     }
 
-    fn explain(&self, Suspect { entry, cause, .. }: Suspect) -> String {
+    fn explain(&self, Suspect { entry, cause, seen, .. }: Suspect) -> String {
         let what = match cause {
+            Cause::Replaced => {
+                return format!("at entry {seen}, the results of another copy were accepted");
+            }
             Cause::Replay => "gives another result than when it was answered",
             Cause::Surroundings | Cause::Unknown => "gives another result here than on the leader",
             Cause::Unprovable => {
-                "was answered in other surroundings, and its result cannot be checked"
+                "may have been answered in other surroundings, and its result cannot be checked"
             }
             Cause::Doubt => "or an earlier one may have given a wrong result before the restart",
         };

@@ -19,7 +19,7 @@ use protocol::machine::surroundings::Surroundings;
 use super::DigestCommits;
 use super::doubt::Doubt;
 use crate::command::{MARKS_LEVEL, ResultMark, Tagged};
-use crate::consensus::{Index, LogId, Term};
+use crate::consensus::{Index, LogId, NodeId, Term};
 use crate::control::{Checks, Difference, Unmarked};
 use crate::session::Sessions;
 
@@ -35,6 +35,9 @@ pub(in crate::pipeline) struct Results {
     pub(super) is_durable: bool,
     /// The same of the state machine that attaches next.
     described: (Arc<Surroundings>, bool),
+    pub(in crate::pipeline) node: Option<NodeId>,
+    /// Whether this process is about to end.
+    pub(in crate::pipeline) is_stopping: bool,
     /// The term in which this node leads.
     leads_in: Option<Term>,
     /// Term of the last entry that was taken.
@@ -44,7 +47,7 @@ pub(in crate::pipeline) struct Results {
     /// Term of the last mark, and the checksum of its leader's surroundings.
     last_mark: Option<(Term, u32)>,
     unmarked: VecDeque<Unmarked>,
-    /// Marks whose results are still to come. The limit for queued entries also limits these.
+    /// Marks whose results are still to come. There is at most one for each queued entry, and one more.
     expected: VecDeque<ResultMark>,
     pub(super) suspects: Vec<Suspect>,
     /// The first result with [`Cause::Unknown`].
@@ -79,6 +82,8 @@ pub(super) enum Cause {
     Unknown,
     /// It is computed in other surroundings, and the mark or this copy has no checksum.
     Unprovable,
+    /// An operator has accepted the results of another copy.
+    Replaced,
     /// See [`Doubt`].
     Doubt,
 }
@@ -86,7 +91,8 @@ pub(super) enum Cause {
 impl Suspect {
     fn is_excused(&self, sessions: &Sessions) -> bool {
         let proofs = sessions.proofs();
-        proofs.is_unproven(sessions.version_at(self.entry)) || proofs.is_void(self.entry, self.seen)
+        self.cause != Cause::Replaced && proofs.is_unproven(sessions.version_at(self.entry))
+            || proofs.is_void(self.entry, self.seen)
     }
 }
 
@@ -209,9 +215,10 @@ impl DigestCommits {
     pub(super) fn take_marks(&mut self, id: LogId, tagged: Option<Tagged>, is_new: bool) {
         self.results.taken_term = id.term;
         let Some(Tagged::Results(mark)) = tagged else { return };
-        let is_awaited = self.is_attached() && !self.switching.has_withheld;
-        let is_awaited = (is_awaited || self.last_given() > self.applied.index)
-            && self.applied.index < mark.last;
+        // After a switch, the state machine gets no further entries.
+        let awaited = self.results.expected.back().map_or(self.applied.index, |last| last.last);
+        let is_fed = self.is_attached() && !self.switching.has_withheld;
+        let is_awaited = (is_fed || self.last_given() > awaited) && self.applied.index < mark.last;
         let (unseen, results) = (self.first_unseen(id.index, &mark, is_new), &mut self.results);
         results.last_mark = Some((id.term, mark.surroundings));
         if let Some(entry) = unseen {
@@ -291,11 +298,25 @@ impl DigestCommits {
 
     /// Whether the leader writes marks for its results.
     pub(in crate::pipeline) fn marks_results(&self) -> bool {
-        self.is_attached() && self.is_checked(self.applied.index.next())
+        self.is_attached() && !self.health.is_broken() && self.is_checked(self.applied.index.next())
+    }
+
+    /// Whether a node that stops must wait for a mark. Otherwise its durable state would be doubted.
+    pub(in crate::pipeline) fn awaits_mark(&self) -> bool {
+        self.is_fed_no_more()
+            && self.other_leader.is_some()
+            && (!self.results.unmarked.is_empty() || !self.batches.nothing_in_flight())
+    }
+
+    pub(super) fn is_fed_no_more(&self) -> bool {
+        self.results.is_stopping
+            && self.results.leads_in.is_none()
+            && self.is_attached()
+            && self.is_foreign(self.applied.index.next())
     }
 
     pub(in crate::pipeline) fn has_results_to_mark(&self) -> bool {
-        self.writes_marks() && self.results.suspects.is_empty() && !self.results.unmarked.is_empty()
+        self.checks().may_mark && !self.results.unmarked.is_empty()
     }
 
     /// Drops the suspects that the log has excused, and stops the copy for any other one.
@@ -312,6 +333,12 @@ impl DigestCommits {
                     Cause::Unprovable,
                 ));
             }
+        }
+        let replaced_at =
+            self.results.node.and_then(|node| self.sessions.proofs().replaced_at(node));
+        if let Some(at) = replaced_at.filter(|at| *at > self.switching.saved) {
+            let (entry, cause) = (at.prev(), Cause::Replaced);
+            self.results.suspect(Suspect { entry, seen: at, cause, captured: entry });
         }
         let Results { suspects, odd, .. } = &mut self.results;
         suspects.retain(|it| !it.is_excused(&self.sessions));

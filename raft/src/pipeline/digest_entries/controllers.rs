@@ -57,7 +57,11 @@ impl DigestEntries {
             }
             ExtraEvent::Recompute(reply) => {
                 let (controllers, view) = self.view();
-                _ = reply.send(controllers.results.recompute(&view));
+                _ = reply.send(controllers.results.recompute(&view, false));
+            }
+            ExtraEvent::RecomputeUnchecked(reply) => {
+                let (controllers, view) = self.view();
+                _ = reply.send(controllers.results.recompute(&view, true));
             }
             ExtraEvent::FailedWork(listing) => {
                 self.controllers.timers.failed_work.note_listing(listing.map(|it| *it));

@@ -221,6 +221,8 @@ pub enum ExtraEvent {
     Plea(NodeId, Plea),
     /// An operator accepts the results of a replay. Gets whether this node leads, and waits for that.
     Recompute(Reply<bool>),
+    /// The same, and the results of this version are no longer checked.
+    RecomputeUnchecked(Reply<bool>),
     /// What the state machine has listed. `None` if it keeps no failed work.
     FailedWork(Option<Box<Worded<Listing>>>),
     /// Removes a node that does not answer. Repeat it until the node is out.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use protocol::client::operation::OperationError;
 
-use super::{DigestEntries, EntriesActions};
+use super::{DigestEntries, EntriesActions, core};
 use crate::consensus::{
     Envelope, Index, Input, MachineState, MembershipChange, Message, NodeId, ProposalId, RoleName,
     Status,
@@ -15,7 +15,7 @@ use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::pipeline::{Reply, StageError};
 
 /// A transfer waits this long for the results of the last commands.
-const RESULTS_TICKS: u64 = 20;
+const RESULTS_TICKS: u64 = 100;
 
 /// An operator's election or transfer: the node that should lead, and the event for the core.
 pub(super) type TransferStart = Result<(NodeId, Input), StageError<OperationError>>;
@@ -79,7 +79,7 @@ impl DigestEntries {
 
     /// Stops accepting requests, and transfers leadership.
     pub(super) fn drain(&mut self, actions: &mut EntriesActions) {
-        self.handover.is_draining = true;
+        (self.handover.is_draining, self.commits.results.is_stopping) = (true, true);
         let status = self.status_with_transfer();
         if status.role == RoleName::Leader && !is_reconfiguring(&status) {
             self.hand_over(&status, None, actions);
@@ -125,6 +125,12 @@ impl DigestEntries {
             return;
         }
         self.handover.next = None;
+        if leads && awaits_results {
+            // No mark would cover their results. The next leader answers their retries.
+            let raft = core(self.raft.as_ref());
+            self.pending.expire(u64::MAX, true, |id| id.index <= raft.commit_index());
+            self.commits.give_up_callers();
+        }
         if leads {
             self.mark_results(actions);
             self.step(Input::Transfer(successor), actions);
