@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_client::{Client, Options};
+use replica::state::{Context, InMemory, Outcome, State};
 use replica::{Config, Machine, Notice, Replica, ReplicaError, settings};
 use state_machine::kv::{Kv, MemoryEngine};
 use state_machine::machine::{Bytes, CommandResult, Entry, LogId, MachineError, RestoreFailure};
@@ -59,6 +60,47 @@ async fn dropped_replica_stops_and_loses_nothing() {
     replica.stop().await.unwrap();
     let last = async { while notices.next().await.is_some() {} };
     timeout(TIMEOUT, last).await.expect("the stream ends with the replica");
+}
+
+/// Counts the timers that have begun. Each one panics after that.
+#[derive(PartialEq, serde::Serialize, serde::Deserialize)]
+struct Halves(u64);
+
+impl State for Halves {
+    const NAME: &str = "halves";
+
+    fn apply(&mut self, command: &[u8], context: &mut Context) -> Outcome {
+        if context.timer.is_some() {
+            self.0 += 1;
+            panic!("a bug");
+        }
+        if command == b"set" {
+            context.after(Duration::ZERO, "");
+        }
+        self.query(command)
+    }
+
+    fn query(&self, _query: &[u8]) -> Outcome {
+        Ok(self.0.to_string().into())
+    }
+}
+
+#[tokio::test]
+async fn replica_goes_on_without_the_changes_of_a_timer_that_panics() {
+    let directory = tempfile::tempdir().unwrap();
+    let replica = Replica::start(alone(directory.path()), InMemory::new(Halves(0))).await.unwrap();
+    // Until the level has risen, the changes stay, also in the rebuilt state.
+    let undone = async {
+        loop {
+            let before = replica.submit("set").await.unwrap().result;
+            if replica.submit("get").await.unwrap().result == before {
+                return before;
+            }
+        }
+    };
+    let count = timeout(TIMEOUT, undone).await.unwrap();
+    assert_eq!(Some(replica.query("").await.unwrap().result), count);
+    replica.stop().await.unwrap();
 }
 
 #[tokio::test]
