@@ -26,7 +26,8 @@ const LOGGED_REFUSALS: usize = 100;
 pub(crate) struct Mishaps {
     /// The work that has caused a rebuild, by its entry. Only entries after the snapshot are here.
     spoilers: BTreeMap<u64, Vec<Work>>,
-    /// A snapshot spares later replays these rebuilds.
+    /// After a failure. A replay would need the rebuild again. And with a corrected library, the work
+    /// would succeed in the past, which no result shows.
     wants_snapshot: AtomicBool,
     /// By id.
     unlogged: BTreeMap<String, Work>,
@@ -57,7 +58,6 @@ impl Mishaps {
     /// Notes that the state has passed these entries.
     pub(crate) fn passed(&mut self, entries: RangeInclusive<u64>) {
         for work in self.spoilers(entries).cloned().collect::<Vec<_>>() {
-            *self.wants_snapshot.get_mut() = true;
             self.failed(work);
         }
     }
@@ -77,6 +77,7 @@ impl Mishaps {
 
     /// Remembers the error until the log has it.
     pub(crate) fn failed(&mut self, mut work: Work) {
+        *self.wants_snapshot.get_mut() = true;
         work.error.get_or_insert_default();
         let work = one_lined(work);
         if self.unlogged.get(&work.id).is_none_or(|known| known.index <= work.index) {

@@ -64,7 +64,7 @@ async fn programs_continue_after_quarantine() {
     let mut cluster = Cluster::form(3, FRAGILE).await;
     let through = cluster.endpoints();
     assert_eq!(succeed(&through, &["submit", "one"]), "1");
-    ask(&through, &["--timeout-ms=5000", "submit", "crash"]).fails(5, "cannot apply this");
+    ask(&through, &["--timeout-ms=60000", "submit", "crash"]).fails(5, "cannot apply this");
 
     // The status names the entry and the command.
     let advice = "outrigger quarantine ";
