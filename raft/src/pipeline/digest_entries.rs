@@ -168,6 +168,8 @@ impl DigestEntries {
     ) -> EntriesActions {
         self.clock.advance(clock_ms, steady_ms);
         self.freshness.advance(clock_ms, steady_ms);
+        self.commits
+            .note_missed_ticks((steady_ms / self.tick_ms.max(1)).saturating_sub(self.now + 1));
         let mut actions = EntriesActions::default();
         let (mut proposals, tick_before) = (Vec::new(), self.now);
         for event in events.drain(..) {
@@ -271,12 +273,12 @@ impl DigestEntries {
             }
             EntriesEvent::Submit(submission) => self.admit(submission, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
-                let expires = self.now.saturating_add(timeout_ticks);
+                let expires = self.commits.deadline(timeout_ticks);
                 self.read(Read::new(query, expires, backlog, reply));
             }
             EntriesEvent::CopyAge(reply) => drop(reply.send(self.copy_age())),
             EntriesEvent::QueryCopy { query, index, timeout_ticks, backlog, reply } => {
-                let expires = self.now.saturating_add(timeout_ticks);
+                let expires = self.commits.deadline(timeout_ticks);
                 self.read_copy(Read::new(query, expires, backlog, reply), index);
             }
             EntriesEvent::Proven(mark) => self.freshness.note(mark, self.commits.applied()),
@@ -380,7 +382,7 @@ impl DigestEntries {
         let status = raft.status();
         let leads_elsewhere = status.leader.is_some_and(|leader| leader != status.id);
         let machine_is_broken = matches!(status.machine, MachineState::Broken { .. });
-        self.pending.expire(now, machine_is_broken && leads_elsewhere, |id| {
+        self.pending.expire(self.commits.deadline(0), machine_is_broken && leads_elsewhere, |id| {
             id.index <= raft.commit_index() && raft.term_at(id.index) == Some(id.term)
         });
         self.peers_waiting.retain(|_, (reply, expires)| *expires > now && !reply.is_closed());
@@ -389,7 +391,7 @@ impl DigestEntries {
     fn admit(&mut self, submission: Submission, proposals: &mut Vec<Proposal>) {
         let Submission { kind, session, sequence, acked_below, body, timeout_ticks, reply } =
             submission;
-        let expires = self.now.saturating_add(timeout_ticks);
+        let expires = self.commits.deadline(timeout_ticks);
         let command_id = CommandId::new(session, sequence).filter(|_| kind == Kind::Apply);
         let ticket = self.commands_waiting.issue();
         let waiting = Waiting { reply, expires, ticket, command_id, checksum: checksum(&body) };

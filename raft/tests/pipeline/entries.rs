@@ -471,3 +471,16 @@ fn only_voter_cannot_leave() {
     assert!(matches!(ask(&mut leader(1024), leave), Ok(LeaveAnswer::Refused { .. })));
     assert_eq!(ask(&mut stage(1024), leave), Err(None));
 }
+
+/// Found on a busy machine: the client gave up first, and so never learned that its command is committed.
+#[test]
+fn missed_ticks_count_for_the_timeout_of_a_caller() {
+    let mut trio = super::fixture::Trio::led_by_us();
+    let (event, mut answer) = submission("late".into());
+    trio.tell(event);
+    trio.pass(10);
+    answer.try_recv().unwrap_err();
+    let mut ticks = std::iter::repeat_with(|| EntriesEvent::Tick).take(5).collect();
+    trio.stage.handle_at(&mut ticks, 1_000, 60_000);
+    assert_matches!(answer.try_recv(), Ok(Err(Final(SubmitError::CommittedNotApplied { .. }))));
+}

@@ -130,6 +130,8 @@ pub struct DigestCommits {
     /// The leader, if it is another node.
     other_leader: Option<NodeId>,
     now: u64,
+    /// Ticks that a busy or suspended process has left out.
+    missed: u64,
     /// The cluster's time, for queries. The first stage sets it.
     pub(super) time_ms: u64,
 }
@@ -177,6 +179,7 @@ impl DigestCommits {
             caught_up_at: Index(0),
             other_leader: None,
             now: 0,
+            missed: 0,
             time_ms: 0,
         }
     }
@@ -327,6 +330,16 @@ impl DigestCommits {
         if now.is_multiple_of(HOUSEKEEPING_TICKS) {
             self.expire();
         }
+    }
+
+    pub(super) fn note_missed_ticks(&mut self, missed: u64) {
+        self.missed = self.missed.max(missed);
+    }
+
+    /// Returns when a caller's timeout ends. Missed ticks count: they also pass for the client, which
+    /// would otherwise give up before it learns that its command is committed.
+    pub(super) fn deadline(&self, timeout_ticks: u64) -> u64 {
+        (self.now + self.missed).saturating_add(timeout_ticks)
     }
 
     /// Sets the leader; `None` if this node leads or no leader is known.
@@ -579,7 +592,7 @@ impl DigestCommits {
     }
 
     fn expire(&mut self) {
-        let (now, reason) = (self.now, self.no_result_reason());
+        let (now, reason) = (self.deadline(0), self.no_result_reason());
         let is_stuck = self.poison().is_some();
         self.callers.give_up(&reason, is_stuck, |waiting| waiting.expires <= now);
         self.reads.expire(now, &reason);
