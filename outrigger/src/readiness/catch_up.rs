@@ -93,7 +93,9 @@ impl Progress {
             (self.highest_applied, self.advanced, self.failure) = (applied, now, None);
         }
         let state = MachineState::of(machine);
-        if self.has_worked && !state.is_normal() {
+        // That it has ended says less than the reason of the attempt before.
+        let is_news = state != MachineState::Ended || self.failure.is_none();
+        if self.has_worked && !state.is_normal() && is_news {
             self.failure = Some(machine.to_owned());
         }
         let work = if state == MachineState::RestoringSnapshot {
@@ -132,6 +134,16 @@ mod tests {
             let work = progress.work(machine, applied, 9, now);
             assert_eq!(work.is_some(), waits, "{machine} {applied}");
         }
+    }
+
+    #[test]
+    fn next_end_does_not_hide_the_reason_of_the_last_one() {
+        let (now, reason) = (Instant::now(), "no answer to restore");
+        let mut progress = Progress::new(9, now);
+        for machine in ["restoring the snapshot at index 3", reason, sentence("status/ended")] {
+            progress.work(machine, 0, 9, now);
+        }
+        assert_eq!(progress.failure.as_deref(), Some(reason));
     }
 
     #[test]

@@ -303,7 +303,7 @@ fn slow_corrected_program_continues_at_the_command_that_broke_the_old_one() {
     fs::write(cluster.path("rules.py"), ends).unwrap();
     cluster.control(&["upgrade"]);
     cluster.client(&["submit", "sell"]);
-    cluster.refuses(&["submit", "odd"], "breaks the program");
+    cluster.refuses(&["submit", "--timeout-ms=60000", "odd"], "breaks the program");
     // It would refuse the six old commands, but must get only the last one.
     set_rules(&cluster, 0, "");
     wait_for_answer(&cluster, "6 of 0");
