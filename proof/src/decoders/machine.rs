@@ -208,11 +208,17 @@ pub(super) fn restore_seeds() -> Vec<Vec<u8>> {
 pub(super) fn batch(bytes: &[u8]) -> bool {
     let batch = EntryBlob::from_bytes(Bytes::copy_from_slice(bytes));
     let Ok(entries) = batch.decode() else { return false };
-    let mut again = EntryBlobBuilder::new();
+    let mut again = Vec::new();
     for entry in &entries {
-        again.push(&entry.header, &entry.command);
+        let mut record = EntryBlobBuilder::new();
+        // The mark is no part of the decoded entry.
+        if EntryBlob::from_bytes(batch.as_bytes().slice(again.len()..)).unmarked() == 0 {
+            record.mark_keeping();
+        }
+        record.push(&entry.header, &entry.command);
+        again.extend_from_slice(record.finish().as_bytes());
     }
-    assert_eq!(again.finish().as_bytes(), bytes, "the batch has a second encoding");
+    assert_eq!(again, bytes, "the batch has a second encoding");
     !entries.is_empty()
 }
 
