@@ -70,6 +70,11 @@ impl Proofs {
         self.recorded.as_ref().filter(|it| it.version.is_none() || it.version == version)
     }
 
+    /// Returns the checksum of the newest surroundings, of any version.
+    pub(crate) fn newest_surroundings(&self) -> Option<u32> {
+        self.recorded.as_ref().map(|it| it.checksum)
+    }
+
     /// Whether the leader of this entry is known to have had surroundings with another checksum.
     pub(crate) fn had_others(&self, entry: Index, version: Option<Version>, checksum: u32) -> bool {
         self.recorded(version).is_some_and(|it| entry < it.since || it.checksum != checksum)

@@ -465,3 +465,22 @@ fn follower_in_other_surroundings_stops_only_after_its_results_have_their_mark()
     assert!((0..30).any(|_| buy(&mut nodes)));
     assert!(!nodes[1].stage.result_news().is_doubtful);
 }
+
+/// Found by the simulator.
+#[test]
+fn copy_in_other_surroundings_keeps_no_result_of_a_new_version_before_its_first_mark() {
+    let mut nodes = cluster(7, "2.0");
+    let switch = |version| Command::switch_body(Version(version), Some(Index(1)));
+    nodes[0].submit(Kind::Switch, switch(1));
+    run(&mut nodes, 20);
+    nodes[0].answers.push(MachineEvent::Detached { reason: String::new(), poison: None });
+    nodes[0].submit(Kind::Switch, switch(2));
+    run(&mut nodes, 5);
+    let at_least = Index(buy(&mut nodes));
+    nodes[1].pass_ms(3_000);
+    let stage = &mut nodes[1].stage;
+    assert_eq!((stage.raft().leader(), stage.commits().applied()), (None, at_least));
+    let (reply, mut table) = oneshot::channel();
+    stage.digest_commits(&mut vec![CommitsEvent::Capture(Capture { at_least, reply })]);
+    assert_eq!(table.try_recv().unwrap_err(), TryRecvError::Empty);
+}

@@ -352,7 +352,10 @@ impl DigestCommits {
 
     fn is_vouched_for(&self, result: &Unmarked) -> bool {
         // Without a leader, no mark will come.
-        let is_last_word = self.other_leader.is_none() && self.has_seen_all();
+        let is_last_word = self.other_leader.is_none()
+            && self.has_seen_all()
+            // The log may not name the surroundings of a new version yet.
+            && self.sessions.proofs().newest_surroundings().is_none_or(|it| it == result.surroundings);
         !result.is_foreign
             && (is_last_word || !result.is_replay && self.results.is_beside_leader(result.id.term))
     }
