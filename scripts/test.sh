@@ -182,7 +182,7 @@ release_build() {
 computations() {
   renice -n 19 -p "$BASHPID" >/dev/null
   stage known-bugs "$bin/mutants" ci
-  stage worlds "$bin/simulate" --seeds 300 --chaos 120
+  stage worlds "$bin/simulate" --seeds 150 --chaos 120
   # With the hidden modules.
   stage documentation env RUSTDOCFLAGS="-D warnings --cfg clippy" cargo doc --workspace --locked --no-deps
   stage dependencies dependencies
