@@ -324,6 +324,7 @@ class Runner {
   #runWork(work, step, attempts = 0) {
     if (work.outcome && !this.#machine.performed) return false;
     const { ids } = step;
+    if ((this.news.worked ??= []).at(-1) !== step.index) this.news.worked.push(step.index);
     if (!this.failing.has(`${step.index} ${work.id}`)) {
       const problem = this.#call(work, step);
       if (!problem) return false;

@@ -29,7 +29,7 @@ async function start(t, fields = '{}', helper = './outrigger') {
   /** Applies commands and events at this time. The first index is 1. */
   machine.at = (time_ms, ...contents) => machine.ask('apply', {
     entries: contents.map((one) => ({ index: ++index, time_ms, [typeof one === 'string' ? 'command' : 'event']: one })),
-  });
+  }).then(({ worked, ...answer }) => ((machine.worked = worked), answer));
   machine.look = async (query) => (await machine.ask('query', { query, time_ms: 77 })).result;
   machine.save = async (file) => {
     assert.deepEqual(await machine.ask('snapshot', { file }), { file: true });
@@ -134,6 +134,12 @@ test('entry sets nothing after its command has ended', () => {
   let old;
   new Simulation({ state: 0, perform() {}, apply(_, entry) { old = entry; } }).submit('');
   for (const method of ['after', 'cancel', 'effect']) assert.throws(() => old[method]('a', 1), /entry 1 has ended/);
+});
+
+test('answer names the entries at which timers have run', async (t) => {
+  const machine = await start(t);
+  await machine.at(0, 'e.after("0", 0), e.after("0", 0)', '0', '0');
+  assert.deepEqual(machine.worked, [2]);
 });
 
 test('timer that fails is undone and dropped, with a warning', async (t) => {

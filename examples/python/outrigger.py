@@ -498,6 +498,8 @@ class _Program:
         """Runs a timer or an outcome. Returns whether it has failed, and is kept."""
         place, number = {"index": fields["index"], "time_ms": fields["time_ms"]}, self.agenda.number
         entry, key = Entry(self.machine.cluster, place), _id_of(work)
+        if (worked := self.news.setdefault("worked", []))[-1:] != [entry.index]:
+            worked.append(entry.index)
         if (entry.index, key) not in self.failing:
             if not (problem := self.call(work, entry)):
                 return False

@@ -42,11 +42,13 @@ APPLIED = {"index": 9, "term": 1}
 
 
 def entry(program: Program, time_ms: int, what=None) -> dict:
-    """Applies a command, or an event, which is a dict. Returns the whole answer."""
+    """Applies a command, or an event, which is a dict. Returns the answer without `worked`."""
     program.index += 1
     field = {"command": what} if isinstance(what, str) else {"event": what or {}}
     entries = [{"index": program.index, "time_ms": time_ms, "session": "5e", **field}]
-    return program.ask("apply", entries=entries, upto={"index": program.index, "term": 1})
+    answer = program.ask("apply", entries=entries, upto={"index": program.index, "term": 1})
+    answer.pop("worked", None)
+    return answer
 
 
 def log(program: Program) -> list:
@@ -163,6 +165,13 @@ class Timers(TimeTest):
                 self.assertEqual(answer.pop("refusals")[0]["error"], "no")
             self.assertEqual((answer, log(program)), ({"results": ["served"]}, left))
         self.assertIn("Traceback", program.end()[1])
+
+    def test_answer_names_the_entries_at_which_timers_have_run(self):
+        commands = ["e.after('0'), e.after('0')", "0", "0"]
+        entries = [{"index": index, "time_ms": 0, "command": command}
+                   for index, command in enumerate(commands, 1)]
+        answer = self.evaluator().ask("apply", entries=entries, upto={"index": 3, "term": 1})
+        self.assertEqual(answer["worked"], [2])
 
     def test_error_of_the_machine_in_a_timer_ends_the_program(self):
         program = self.evaluator()

@@ -39,6 +39,15 @@ pub struct ResultNews {
     pub is_doubtful: bool,
     /// An applied entry that has made the earlier marks void, if no snapshot contains it.
     pub all_void_at: Option<Index>,
+    /// An applied entry that has named other surroundings, if a replay would begin before it.
+    pub moved_at: Option<Index>,
+}
+
+impl ResultNews {
+    /// Whether a replay would pass entries that cannot be checked any more.
+    pub fn wants_snapshot(&self) -> bool {
+        self.difference.is_none() && self.all_void_at.or(self.moved_at).is_some()
+    }
 }
 
 /// Counts callers or connections. Each has a [`Ticket`] until it ends.

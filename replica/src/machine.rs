@@ -133,6 +133,10 @@ impl<M: Machine> Machine for Observed<M> {
         self.machine.effects(from, limit)
     }
 
+    fn take_worked(&self) -> Vec<u64> {
+        self.machine.take_worked()
+    }
+
     fn has_timers(&self) -> bool {
         self.machine.has_timers()
     }

@@ -49,6 +49,7 @@ impl Machine for AnyMachine {
         query_at(query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError>;
         agenda() -> Option<Agenda>;
         effects(from: Position, limit: usize) -> Result<Listed, MachineError>;
+        take_worked() -> Vec<u64>;
         has_timers() -> bool;
         timers(selection: &Selection) -> Result<Worded<Listing>, MachineError>;
         is_quick() -> bool;

@@ -159,6 +159,12 @@ pub trait Machine: Send + 'static {
         Ok(Ok(Vec::new()))
     }
 
+    /// Returns the entries since the last call at which a timer or an outcome may have run. No result
+    /// shows what they did, so `raft` replays them only in the same [surroundings](Self::surroundings).
+    fn take_worked(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
     /// Returns whether it can keep [failed work](protocol::machine::timers), and list its timers.
     /// That must not change between two calls of `start`. A wrapper forwards this method, the next
     /// two, and `start`, `recover` and `is_running`.

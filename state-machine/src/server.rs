@@ -92,12 +92,16 @@ impl<M: Machine> Connection<M> {
 
     async fn apply_call(&self, request: Apply) -> Result<CommandResult, AccessError> {
         let (tell, mut told) = oneshot::channel();
-        let tell =
-            |machine: &M| drop(tell.send(machine.agenda().map(|it| (machine.applied().index, it))));
+        let tell = |machine: &M| {
+            let agenda = machine.agenda().map(|it| (machine.applied().index, it));
+            drop(tell.send((agenda, machine.take_worked())));
+        };
         match self.apply_and(request, tell).await {
-            Ok(applied) => Ok(CommandResult::Done(
-                ApplyAnswer::new(applied, told.try_recv().ok().flatten()).encode(),
-            )),
+            Ok(applied) => {
+                let mut answer = ApplyAnswer::new(applied, None);
+                (answer.agenda, answer.worked) = told.try_recv().unwrap_or_default();
+                Ok(CommandResult::Done(answer.encode()))
+            }
             Err(ApplyError::Access(error)) => Err(error),
             Err(error) => Ok(CommandResult::Refused(error.to_string().into())),
         }

@@ -153,9 +153,13 @@ impl Trial {
         Ok(self.call(self.machine.client.apply(within(APPLY_LIMIT), request)).await?.results)
     }
 
-    /// Returns the warning of one of these entries. After an error in a timer, a program only warns.
+    /// Returns the warning of one of these entries. A trial lets a program drop work that fails, and warn:
+    /// to keep it can need a rebuild. The cluster would keep it, so the text must not say otherwise.
     pub(super) async fn warning_of(&self, entries: &[Entry]) -> Option<String> {
-        let (text, at_ms) = self.review(None).await.ok()?.agenda.warning?;
+        let (mut text, at_ms) = self.review(None).await.ok()?.agenda.warning?;
+        if self.can.keeps_failed_work {
+            text = text.replacen(" and was dropped", "", 1).replacen("; its changes stay", "", 1);
+        }
         entries.iter().any(|entry| entry.header.time_ms == at_ms).then_some(text)
     }
 

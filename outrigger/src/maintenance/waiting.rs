@@ -1,4 +1,4 @@
-//! Tries the timers and effects that the old version leaves to the new one: one of each kind.
+//! Tries the timers, effects and failed work that the old version leaves to the new one: one of each kind.
 //!
 //! The new version first takes over the state, as at the switch. After its own run of the newest
 //! commands, it would have its own timers.
@@ -88,7 +88,8 @@ pub(super) async fn run([old, new]: &[Trial; 2], history: &History) -> String {
 impl Preview<'_> {
     async fn run(&mut self) -> Result<()> {
         let Agenda { wake_at_ms, effects: count, .. } = self.old.review(None).await?.agenda;
-        if wake_at_ms.is_none() && count == 0 {
+        let failed = self.failed().await?;
+        if wake_at_ms.is_none() && count == 0 && failed.0.chosen.is_empty() {
             return Ok(());
         }
         self.new.take_over(self.old).await.context("the new version did not get the state")?;
@@ -99,13 +100,34 @@ impl Preview<'_> {
         }
         // Before the timers add more. But an outcome often cancels a timer, so these run first.
         let effects = self.effects().await?;
+        // As after the switch, it runs first.
+        self.try_all("failed work", failed.0, failed.1).await?;
         if agenda.wake_at_ms.is_some() && self.new.lists_timers() {
             let (timers, count) = self.timers().await?;
-            self.try_all("timers", timers, count).await?;
+            self.try_all("waiting timers", timers, count).await?;
         } else if agenda.wake_at_ms.is_some() {
             self.let_time_pass().await?;
         }
-        self.try_all("effects (with an empty result)", effects, agenda.effects).await
+        self.try_all("waiting effects (with an empty result)", effects, agenda.effects).await
+    }
+
+    /// Also returns how much work has failed.
+    async fn failed(&self) -> Result<(Samples, u64)> {
+        let mut samples = Samples::default();
+        if !self.old.lists_timers() || !self.new.lists_timers() {
+            return Ok((samples, 0));
+        }
+        let listing = self.old.timers(Selection::first(0, MAX_LISTED)).await?;
+        for work in listing.failed {
+            let kind = work.command.as_ref().map(|command| kind_of(command.as_bytes()));
+            samples.add(format!("{kind:?} {:?}", work.effect), || Sample {
+                name: work.name(),
+                event: Event::retry(&work.id),
+                id: work.id,
+                place: None,
+            });
+        }
+        Ok((samples, listing.failed_count))
     }
 
     async fn effects(&self) -> Result<Samples> {
@@ -179,7 +201,7 @@ impl Preview<'_> {
         let verdict = if self.new.lists_timers() { "refuses or fails at" } else { "fails at" };
         let found =
             if findings.is_empty() { "none".to_owned() } else { findings.len().to_string() };
-        self.say(&format!("Tried {kinds} of waiting {what}: the new version {verdict} {found}."));
+        self.say(&format!("Tried {kinds} of {what}: the new version {verdict} {found}."));
         self.text.extend(findings.into_iter().take(MAX_SHOWN_FINDINGS));
         if samples.seen < count {
             self.say(&format!("The kinds are those of {} of the {count} that wait.", samples.seen));

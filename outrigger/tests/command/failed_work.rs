@@ -76,7 +76,12 @@ fn failed_outcome_leaves_no_change_and_runs_with_the_next_version() {
 
     fs::write(cluster.path("shop.py"), SHOP.replace("int(effect.result)", "effect.result"))
         .unwrap();
-    cluster.control(&["upgrade"]);
+    let trial = cluster.control(&["upgrade"]);
+    assert!(
+        trial.contains("2 kinds of failed work: the new version refuses or fails at 1"),
+        "{trial}"
+    );
+    assert!(!trial.contains("dropped"), "{trial}");
     cluster.until_told(&["query"], "served paid ch_123");
     cluster.until_told(&["--output=json", "timers"], "\"attempts\":2");
     let json: Value = serde_json::from_str(&cluster.client(&["--output=json", "timers"])).unwrap();

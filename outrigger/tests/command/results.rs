@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::harness::cluster::Cluster;
 use crate::harness::command::is_installed;
+use crate::harness::wait::wait_until;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 /// Each node has its own installed packages.
@@ -19,8 +20,10 @@ import tax
 class Shop(Machine):
     state = {}
     def apply(self, command, entry):
+        if command == "soon":
+            return entry.after("fee")
         self.state[command] = 100 + tax.VAT
-        return self.state[command]
+        return None if entry.timer else self.state[command]
     def query(self, query):
         return self.state[query]
 
@@ -104,4 +107,41 @@ fn only_copy_waits_until_the_change_is_undone_or_accepted() {
         }
         cluster.until_told(&["query", "invoice"], &(100 + vat).to_string());
     }
+}
+
+/// Found by trying it as a new user would.
+#[test]
+fn changed_package_cannot_rewrite_what_a_timer_has_done() {
+    let Some(cluster) = start("1") else { return };
+    cluster.control(&["snapshot"]);
+    cluster.client(&["submit", "soon"]);
+    cluster.until_told(&["query", "fee"], "119");
+    install(&cluster, &[1], 7);
+    crash_program(&cluster, 1);
+    let status = cluster.until_told(&["status"], "Changed: tax was ");
+    assert!(status.contains("has run a timer"), "{status}");
+    cluster.refuses(&["query", "fee"], "has run a timer");
+    install(&cluster, &[1], 19);
+    crash_program(&cluster, 1);
+    cluster.until_told(&["query", "fee"], "119");
+}
+
+#[test]
+fn timer_of_the_leader_stands_although_both_followers_run_another_package() {
+    let Some(cluster) = start("3") else { return };
+    cluster.make_leader(1);
+    install(&cluster, &[2, 3], 7);
+    for node in [2, 3] {
+        cluster.succeed(node, &["snapshot"]);
+        crash_program(&cluster, node);
+        cluster.until_told(&["compare"], "All 3 copies");
+    }
+    cluster.client(&["submit", "soon"]);
+    for node in [2, 3] {
+        let says = || cluster.succeed(node, &["status"]);
+        wait_until("it is restored", || says().contains("runs again"));
+        assert!(says().contains("has left another state"), "{}", says());
+    }
+    cluster.make_leader(2);
+    assert_eq!(cluster.client(&["query", "fee"]), "119\n");
 }

@@ -307,7 +307,7 @@ pub enum LinkEvent {
     /// The description of a state machine, and the event that it is attached.
     Attached(u64, ExtraEvent, MachineEvent),
     /// The answer to a batch, and the agenda in it.
-    Applied(u64, Applied, Option<ExtraEvent>),
+    Applied(u64, Applied, Vec<ExtraEvent>),
     /// The connection is closed.
     Down(u64, String),
     /// The state machine rejected the attachment or the snapshot.

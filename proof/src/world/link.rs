@@ -158,9 +158,9 @@ impl World {
             LinkEvent::Event(attachment, event) if attachment == current => {
                 self.send_to_commits(slot, CommitsEvent::Machine(event));
             }
-            LinkEvent::Applied(attachment, applied, agenda) if attachment == current => {
-                if let Some(agenda) = agenda.filter(|_| raft.link.is_up) {
-                    raft.entries.handle_extra(agenda);
+            LinkEvent::Applied(attachment, applied, extras) if attachment == current => {
+                for extra in extras.into_iter().filter(|_| raft.link.is_up) {
+                    raft.entries.handle_extra(extra);
                 }
                 self.on_applied(slot, applied);
             }
@@ -370,10 +370,13 @@ impl World {
             let agenda = machine.map(|it| it.host.machine()).and_then(|machine| {
                 Some(ExtraEvent::Agenda(Index(machine.applied().index), machine.agenda()?))
             });
+            let worked =
+                self.slots[slot].machine.as_ref().map(|it| it.host.machine().take_worked());
+            let extras = agenda.into_iter().chain(worked.map(ExtraEvent::Worked)).collect();
             let event = match answer {
                 Ok(applied) => {
                     self.note_results(slot, &applied);
-                    LinkEvent::Applied(ticket.1, applied, agenda)
+                    LinkEvent::Applied(ticket.1, applied, extras)
                 }
                 Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
             };

@@ -16,7 +16,8 @@ impl World {
         let Some(raft) = &mut here.raft else { return };
         let (news, plea) = (raft.entries.result_news(), raft.entries.take_plea());
         let before = std::mem::replace(&mut raft.news, news.clone());
-        let ResultNews { difference, is_doubtful, all_void_at, .. } = news;
+        let wants_snapshot = news.wants_snapshot();
+        let ResultNews { difference, is_doubtful, .. } = news;
         let (node, sync) = (here.node, here.sync);
         if is_doubtful != here.is_doubted {
             // Before the next tick, so that the changes stay in order.
@@ -27,7 +28,7 @@ impl World {
         }
         match difference {
             Some(text) if before.difference.is_none() => self.check_stop(slot, &text),
-            None if all_void_at.is_some() => self.begin_snapshot(slot),
+            None if wants_snapshot => self.begin_snapshot(slot),
             Some(_) | None => {}
         }
         if let Some((leader, plea)) = plea

@@ -43,6 +43,9 @@ pub struct ApplyAnswer {
     pub applied: Applied,
     /// An entry, usually the last one of the batch, and the agenda after it.
     pub agenda: Option<(u64, Agenda)>,
+    /// The entries at which a timer or an outcome may have run, also of the batches that have waited
+    /// for this one. Only a state machine with surroundings must name them.
+    pub worked: Vec<u64>,
 }
 
 impl Call {
@@ -77,7 +80,7 @@ impl Call {
 impl ApplyAnswer {
     /// Joins the parts.
     pub fn new(applied: Applied, agenda: Option<(u64, Agenda)>) -> Self {
-        Self { applied, agenda }
+        Self { applied, agenda, worked: Vec::new() }
     }
 
     /// Returns its bytes.
@@ -92,15 +95,15 @@ impl ApplyAnswer {
             let (warning, warned_at_ms) = warning.unzip();
             Plans { index, wake_at_ms, effects, warning, warned_at_ms }
         });
-        let results = results.collect();
-        Outcomes { first_index, results, durable_index, wants_snapshot, agenda }
+        let (results, worked) = (results.collect(), self.worked);
+        Outcomes { first_index, results, durable_index, wants_snapshot, agenda, worked }
             .encode_to_vec()
             .into()
     }
 
     /// Returns `None` for bytes that are no such answer.
     pub fn decode(bytes: Bytes) -> Option<Self> {
-        let Outcomes { first_index, results, durable_index, wants_snapshot, agenda } =
+        let Outcomes { first_index, results, durable_index, wants_snapshot, agenda, worked } =
             Outcomes::decode(bytes).ok()?;
         let results = results.into_iter().map(|Outcome { done, refused }| {
             let result = done.map(CommandResult::Done).or(refused.map(CommandResult::Refused));
@@ -110,7 +113,8 @@ impl ApplyAnswer {
             (index, Agenda { wake_at_ms, effects, warning: warning.zip(warned_at_ms) })
         });
         let results = results.collect();
-        Some(Self::new(Applied { first_index, results, durable_index, wants_snapshot }, agenda))
+        let applied = Applied { first_index, results, durable_index, wants_snapshot };
+        Some(Self { applied, agenda, worked })
     }
 }
 
@@ -190,6 +194,8 @@ struct Outcomes {
     wants_snapshot: bool,
     #[prost(message, optional, tag = 5)]
     agenda: Option<Plans>,
+    #[prost(uint64, repeated, tag = 7)]
+    worked: Vec<u64>,
 }
 
 #[derive(Message)]
@@ -234,7 +240,9 @@ mod tests {
                          \x2a\x0b\x08\x09\x10\0\x18\x01\x22\x01w\x28\x03";
         assert_eq!(answer.clone().encode(), recorded[..]);
         let later = [&recorded[..], b"\x32\x01x"].concat();
-        assert_eq!(ApplyAnswer::decode(later.into()), Some(answer));
+        assert_eq!(ApplyAnswer::decode(later.into()), Some(answer.clone()));
+        let with_work = [&recorded[..], b"\x3a\x02\x07\x09"].concat();
+        assert_eq!(ApplyAnswer { worked: vec![7, 9], ..answer }.encode(), with_work);
         assert_eq!(ApplyAnswer::decode(recorded[..9].into()), None);
 
         let selection = Selection { waiting: 1, skip: 2, failed: 3, only: Some("i".into()) };

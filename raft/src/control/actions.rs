@@ -8,6 +8,7 @@ use protocol::level::Level;
 use protocol::machine::agenda::{self, Event, Position, Review};
 use protocol::machine::versions::Version;
 
+use super::checks::Confirmation;
 use super::own_copy::Raised;
 use crate::command::{Command, Kind, Tagged};
 use crate::consensus::{Index, NodeId};
@@ -33,6 +34,8 @@ pub(crate) struct Actions {
     pub(crate) compare: bool,
     /// Forget the result that differs from the leader's.
     pub(crate) forget_odd: bool,
+    /// What the other copies say about the unconfirmed state after this entry.
+    pub(crate) confirmation: Option<(Index, Confirmation)>,
 }
 
 /// An entry that the leader writes by itself.

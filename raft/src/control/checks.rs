@@ -34,11 +34,22 @@ pub(crate) struct Difference {
     pub(crate) since: u64,
 }
 
+/// What the comparison says about a state that was computed in other surroundings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Confirmation {
+    Equal,
+    Differs,
+    /// No copy that could confirm it has a checksum.
+    Unknown,
+}
+
 /// What the second stage knows about the results of this copy.
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Checks<'a> {
     /// Whether the results of the next entry will be checked.
     pub(crate) is_checked: bool,
+    /// Whether the state survives a restart of the program.
+    pub(crate) is_durable: bool,
     /// Whether this node leads, and nothing speaks against its results.
     pub(crate) may_mark: bool,
     /// Whether the copy has applied the entries of all earlier leaders, and is not in a replay.
@@ -52,6 +63,8 @@ pub(crate) struct Checks<'a> {
     pub(crate) is_awaited: bool,
     /// An entry whose result differs from the leader's, in the same surroundings.
     pub(crate) odd: Option<Index>,
+    /// The newest checksum of the state, if another copy must confirm it.
+    pub(crate) unconfirmed: Option<(Index, u64)>,
     pub(crate) difference: Option<&'a Difference>,
     /// Whether the state must not be used after a restart of `raft`.
     pub(crate) is_doubtful: bool,

@@ -13,6 +13,7 @@ use protocol::client::health::Comparison;
 use protocol::machine::failure::name_entries;
 
 use super::actions::{Actions, OwnEntry};
+use super::checks::Confirmation;
 use super::condition::Verdicts;
 use super::own_copy::Findings;
 use super::view::{HOUR_MS, View};
@@ -50,6 +51,7 @@ impl Divergence {
     }
 
     pub(super) fn run(&mut self, view: &View<'_>, actions: &mut Actions) {
+        actions.confirmation = confirmation(view);
         self.judge(view, actions);
         self.rebuild(view, actions);
         let (copy, machine) = (&view.copy, view.sessions.machine());
@@ -110,7 +112,8 @@ impl Divergence {
         let (first, last) = (self.agreed.next(), view.copy.applied.max(index));
         format!(
             "the copy of this node differed from the majority at entry {index}. If it has led, its \
-             answers to {} may be wrong. Usual causes: the clock, or a query that changes the state \
+             answers to {} may be wrong. Usual causes: the clock, a changed library, or a query that \
+             changes the state \
              (docs/repairs.md)",
             name_entries(&(first.0..=last.0))
         )
@@ -150,6 +153,23 @@ impl Divergence {
             outvoted_at: is_outvoted.then_some(self.agreed),
         }
     }
+}
+
+/// A follower's state is confirmed by the leader's, and the leader's by that of any other node.
+fn confirmation(view: &View<'_>) -> Option<(Index, Confirmation)> {
+    let ((index, own), leader) = (view.copy.checks.unconfirmed?, view.status.leader?);
+    let mut others = checksums_at(view, index);
+    others.retain(|node, _| *node != view.status.id && (view.leads() || *node == leader));
+    if others.values().any(|sum| *sum == own) {
+        return Some((index, Confirmation::Equal));
+    }
+    let is_over = if view.leads() {
+        of_peers(view).all(|it| has_told(it, index))
+    } else {
+        has_told(findings_of(view, leader)?, index)
+    };
+    let verdict = if others.is_empty() { Confirmation::Unknown } else { Confirmation::Differs };
+    is_over.then_some((index, verdict))
 }
 
 /// Returns the newest comparison, and whether it is complete.
@@ -205,9 +225,11 @@ fn checksums_at(view: &View<'_>, index: Index) -> BTreeMap<NodeId, u64> {
 
 /// Whether no node that answers will tell another checksum for this entry.
 fn is_complete(view: &View<'_>, index: Index) -> bool {
-    of_peers(view).chain([&view.copy.findings]).all(|it| {
-        it.seen >= index && !it.is_busy || it.checksums.iter().any(|(at, _)| *at >= index)
-    })
+    of_peers(view).chain([&view.copy.findings]).all(|it| has_told(it, index))
+}
+
+fn has_told(it: &Findings, index: Index) -> bool {
+    it.seen >= index && !it.is_busy || it.checksums.iter().any(|(at, _)| *at >= index)
 }
 
 fn majority(checksums: &BTreeMap<NodeId, u64>, membership: &Membership) -> Option<u64> {

@@ -205,13 +205,15 @@ impl Results {
                 format!("this copy was stopped within the last hour, and runs again: {what}")
             })
         };
+        let unsaved = view.status.snapshot_index.next()..=view.copy.applied;
+        let is_unsaved = |at: &Index| unsaved.contains(at);
+        let named_at = proofs.recorded(newest_version(view)).map(|it| it.named_at);
         ResultNews {
             difference: checks.difference.map(|it| Arc::clone(&it.text)),
             warning,
             is_doubtful: checks.is_doubtful,
-            all_void_at: proofs
-                .all_void_at()
-                .filter(|at| (view.status.snapshot_index.next()..=view.copy.applied).contains(at)),
+            all_void_at: proofs.all_void_at().filter(is_unsaved),
+            moved_at: named_at.filter(|at| !checks.is_durable && is_unsaved(at)),
         }
     }
 }

@@ -85,11 +85,12 @@ pub(super) async fn follow_news(shared: Shared, mut is_noted: bool) {
     }
 }
 
-/// After marks were made void, only a snapshot keeps the accepted results from changing again.
+/// After marks were made void, only a snapshot keeps the accepted results from changing again. After a
+/// change of the surroundings, it spares the next replay all that ran in the old ones.
 pub(super) async fn save_after_voids(shared: Shared) {
     let mut news = shared.metrics.results.subscribe();
     let mut backoff = Backoff::new(RETRY_PAUSE, MAX_PAUSE);
-    let is_due = |now: &ResultNews| now.all_void_at.is_some() && now.difference.is_none();
+    let is_due = ResultNews::wants_snapshot;
     while news.wait_for(is_due).await.is_ok() {
         // The task that takes snapshots reports a failure.
         if ask(&shared.snapshot_requests, |request| request).await.is_some_and(|it| it.is_ok()) {

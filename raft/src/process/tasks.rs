@@ -92,6 +92,12 @@ impl Extras {
         Some(ExtraEvent::Machine(Arc::clone(&known.surroundings), known.is_durable))
     }
 
+    /// The link notes the entries with work before it passes on their results.
+    fn worked(&self) -> Option<ExtraEvent> {
+        let entries = std::mem::take(&mut *self.machine.borrow().worked());
+        (!entries.is_empty()).then_some(ExtraEvent::Worked(entries))
+    }
+
     fn take(&mut self, leads: bool) -> impl Iterator<Item = ExtraEvent> {
         self.machine.borrow().is_agenda_wanted.store(leads, Ordering::Relaxed);
         let agenda = self.machine.borrow().agenda.clone();
@@ -164,6 +170,9 @@ impl PipelineTask {
             let waiting = std::iter::from_fn(|| self.commits.try_recv().ok());
             commits_events.extend(waiting.take(BATCH_EVENTS));
             extras.description().into_iter().for_each(|event| self.stage.handle_extra(event));
+            if !commits_events.is_empty() {
+                extras.worked().into_iter().for_each(|event| self.stage.handle_extra(event));
+            }
             let actions = self.stage.digest_commits_in_bulk(&mut commits_events);
             reporter.report(&actions.events, &actions.send);
             if let Some(state) = actions.machine {

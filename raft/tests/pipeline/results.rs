@@ -19,12 +19,14 @@ use crate::support::membership;
 
 type Node = fixture::Node<Shop>;
 
-/// Answers everything with its tax. Its states are always equal.
+/// Answers everything with its tax.
 #[derive(Default)]
 struct Shop {
     tax: u32,
     loses_results: bool,
     comparisons: usize,
+    /// The checksum of its state.
+    state: u64,
 }
 
 impl Machine for Shop {
@@ -38,7 +40,7 @@ impl Machine for Shop {
             MachineTask::Query { query, .. } => Some(MachineEvent::Answered { query, result }),
             MachineTask::Checksum(index) => {
                 self.comparisons += 1;
-                Some(MachineEvent::Checksum { index, checksum: Ok(0) })
+                Some(MachineEvent::Checksum { index, checksum: Ok(self.state) })
             }
             other @ (MachineTask::Queries { .. }
             | MachineTask::Review(_)
@@ -483,4 +485,58 @@ fn copy_in_other_surroundings_keeps_no_result_of_a_new_version_before_its_first_
     let (reply, mut table) = oneshot::channel();
     stage.digest_commits(&mut vec![CommitsEvent::Capture(Capture { at_least, reply })]);
     assert_eq!(table.try_recv().unwrap_err(), TryRecvError::Empty);
+}
+
+/// Found by trying it as a new user would: after a crash, a changed library rewrote the fee of a timer.
+#[test]
+fn timer_is_replayed_only_in_the_same_surroundings() {
+    let mut node = Node::alone_with_tax();
+    let entry = node.end() + 1;
+    node.submit(Kind::Apply, "buy");
+    node.pass_ms(100);
+    for (package, is_stopped) in [("2.0", true), ("1.0", false)] {
+        node.restart_with(19, package);
+        node.stage.handle_extra(ExtraEvent::Worked(vec![entry]));
+        node.pass_ms(2_000);
+        if is_stopped {
+            assert_contains!(node.read(false), format!("entry {entry} has run a timer"), "tax was");
+        } else {
+            assert_eq!(node.read(false), "19");
+        }
+    }
+}
+
+#[test]
+fn change_of_the_surroundings_asks_for_a_snapshot() {
+    let mut node = Node::alone_with_tax();
+    assert!(!node.stage.result_news().wants_snapshot());
+    node.restart_with(19, "2.0");
+    node.pass_ms(2_000);
+    assert!(node.stage.result_news().wants_snapshot());
+}
+
+/// Found in the same trial: the comparison rebuilt the only copy that was right.
+#[test]
+fn copies_that_have_replayed_in_other_surroundings_outvote_nobody() {
+    for (replaying, state) in [(&[1, 2][..], 0), (&[1, 2], 7), (&[0], 7), (&[0, 1, 2], 7)] {
+        let mut nodes = cluster(19, "1.0");
+        buy(&mut nodes);
+        for &node in replaying {
+            let detached = MachineEvent::Detached { reason: "crashed".to_owned(), poison: None };
+            nodes[node].answers.push(detached);
+            nodes[node].attach("2.0", 0);
+            nodes[node].machine.state = state;
+        }
+        run(&mut nodes, 20);
+        nodes[0].ask(|reply| EntriesEvent::Compare { asks: true, reply });
+        run(&mut nodes, 200);
+        for (place, node) in nodes.iter_mut().enumerate() {
+            let is_wrong = state != 0 && replaying.len() < 3 && replaying.contains(&place);
+            let says_so = node.difference().map(|it| it.contains("has left another state"));
+            assert_eq!(says_so, is_wrong.then_some(true), "node {place} of {replaying:?}");
+            let ours =
+                node.ask(|reply| EntriesEvent::Greet { peer: NodeId(1), heard: None, reply });
+            assert_eq!(ours.greeting.findings.unwrap().checksums.is_empty(), is_wrong);
+        }
+    }
 }

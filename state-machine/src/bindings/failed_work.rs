@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::machine::entries::Entry;
+use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::timers::Work;
 use serde::Deserialize;
 
@@ -52,6 +52,20 @@ pub(super) fn note(mishaps: &mut Mishaps, answer: &Answer, first: u64, entries: 
     for (index, entry) in (first..).zip(entries) {
         entry.event().iter().for_each(|event| mishaps.note_event(index, event));
     }
+}
+
+/// Returns those of these entries at which work may have run. They begin at `first`. An event always
+/// counts, because a released helper file names none.
+pub(super) fn worked(answer: &Answer, first: u64, entries: &[Entry]) -> impl Iterator<Item = u64> {
+    let named =
+        answer.worked.as_array().into_iter().flatten().filter_map(serde_json::Value::as_u64);
+    // The fields of an answer that is too long are unknown.
+    let is_event = |it: &Entry| {
+        answer.is_too_long || it.header.kind == EntryKind::Skip && !it.command.is_empty()
+    };
+    let events = (first..).zip(entries).filter(move |(_, it)| is_event(it)).map(|(index, _)| index);
+    let all = first..first + entries.len() as u64;
+    named.filter(move |index| all.contains(index)).take(entries.len()).chain(events)
 }
 
 fn works(list: &serde_json::Value) -> impl Iterator<Item = Work> {

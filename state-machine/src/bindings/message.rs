@@ -342,6 +342,8 @@ pub struct Answer {
     pub(super) failures: serde_json::Value,
     pub(super) refusals: serde_json::Value,
     pub(super) work: serde_json::Value,
+    /// The entries at which a timer or an outcome has run. Any value, for the same reason.
+    pub(super) worked: serde_json::Value,
     pub(super) max_line_bytes: Option<usize>,
     /// Body of a frame. `results`, `result` and `state` are in it.
     #[serde(skip)]

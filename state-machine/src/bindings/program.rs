@@ -45,6 +45,8 @@ const MIN_LINE_BYTES: usize = 1 << 10;
 const ENVELOPE_BYTES: usize = 256;
 /// Longest JSON text of one byte: `\u0000`.
 const MAX_ESCAPE_BYTES: usize = 6;
+/// More than all batches in flight have. A released server never asks for the entries with work.
+const MAX_WORKED: usize = 1 << 18;
 
 /// An effect worker: it performs the effects of a program. Simulations have a scripted one.
 pub trait Performer: Send + 'static {
@@ -107,6 +109,8 @@ pub struct Program<L: Launcher> {
     /// Whether work that fails at the next entries is kept.
     keeps: bool,
     mishaps: Mishaps,
+    /// See [`Machine::take_worked`].
+    worked: Cell<Vec<u64>>,
     /// Checksum of the surroundings at the last start.
     last_surroundings: u32,
     /// `None` in trials and checks, so they cannot carry out an effect.
@@ -143,6 +147,7 @@ impl<L: Launcher> Program<L> {
             warning: None,
             keeps: false,
             mishaps: Mishaps::default(),
+            worked: Cell::default(),
             last_surroundings: 0,
             effect_worker: None,
         })
@@ -404,6 +409,11 @@ impl<L: Launcher> Program<L> {
             self.timing.applied(self.launcher.now() - began);
             if let Ok(answer) = &answer {
                 running.update(answer, time_ms);
+                if running.agenda.is_some() && running.surroundings.checksum() != 0 {
+                    let worked = self.worked.get_mut();
+                    worked.drain(..worked.len().saturating_sub(MAX_WORKED));
+                    worked.extend(failed_work::worked(answer, first, &entries[..taken]));
+                }
                 if running.keeping.is_some() {
                     failed_work::note(&mut self.mishaps, answer, first, &entries[..taken]);
                 }
@@ -554,6 +564,10 @@ impl<L: Launcher> Machine for Program<L> {
 
     fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
         Ok(self.running()?.effects(from, limit, self.answer_limit)?)
+    }
+
+    fn take_worked(&self) -> Vec<u64> {
+        self.worked.take()
     }
 
     fn has_timers(&self) -> bool {

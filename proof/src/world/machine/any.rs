@@ -58,6 +58,10 @@ impl Machine for AnyMachine {
         self.0.surroundings()
     }
 
+    fn take_worked(&self) -> Vec<u64> {
+        self.0.take_worked()
+    }
+
     fn is_durable(&self) -> bool {
         self.0.is_durable()
     }

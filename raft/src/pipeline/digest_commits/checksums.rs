@@ -13,6 +13,8 @@ use crate::consensus::Index;
 const KEPT_CHECKSUMS: usize = 4;
 /// The pause between two comparisons is at least this many times as long as the last one took.
 const PAUSE_FACTOR: u64 = 10;
+/// A copy in other surroundings is compared after this many ticks, for each that the last comparison took.
+const FOREIGN_PAUSE_FACTOR: u64 = 100;
 /// A comparison or a restore is slow from this many ticks on: 1 s by default.
 const SLOW_TICKS: u64 = 100;
 /// Slow comparisons in a row may hold up the commands for this long. Then they end, until one that an
@@ -39,6 +41,8 @@ pub(in crate::pipeline) struct Checksums {
     failures: u32,
     /// Whether the program has run since the newest comparison. Even a query may change its state.
     pub(super) is_touched: bool,
+    /// Whether it has run in other surroundings since then.
+    pub(super) is_foreign: bool,
     /// An operator has asked, or another version has begun.
     pub(in crate::pipeline) is_urgent: bool,
     found: VecDeque<(Index, u64)>,
@@ -52,6 +56,7 @@ impl Checksums {
     pub(super) fn note_comparison(&mut self, index: Index, now: u64) {
         (self.newest, self.newest_at, self.wanted) = (index, now, Some(index));
         (self.is_urgent, self.is_touched, self.problem) = (false, false, None);
+        self.is_foreign = false;
     }
 
     pub(super) fn note_switch(&mut self) {
@@ -104,9 +109,17 @@ impl Checksums {
 
     fn is_due(&self, now: u64) -> bool {
         let is_over = |interval: u64| now >= self.newest_at + (interval << self.failures);
+        let is_wanted = |interval| {
+            self.is_touched && is_over(interval)
+                || self.is_foreign && is_over(FOREIGN_PAUSE_FACTOR * self.took.max(1))
+        };
         self.is_rested(now)
-            && (self.is_urgent
-                || self.is_touched && !self.is_costly() && self.interval.is_some_and(is_over))
+            && (self.is_urgent || !self.is_costly() && self.interval.is_some_and(is_wanted))
+    }
+
+    /// Forgets the checksums from `first` on, and before `end`.
+    pub(super) fn forget_between(&mut self, first: Index, end: Index) {
+        self.found.retain(|(at, _)| !(first..end).contains(at));
     }
 }
 
@@ -141,12 +154,28 @@ impl DigestCommits {
         self.checksums.found.iter().copied().filter(move |(at, _)| counts(*at))
     }
 
+    fn told_checksums(&self) -> impl Iterator<Item = (Index, u64)> {
+        self.checked_checksums().filter(|(at, _)| !self.results.unconfirmed.withholds(*at))
+    }
+
+    pub(super) fn unconfirmed_checksum(&self) -> Option<(Index, u64)> {
+        self.checked_checksums().last().filter(|(at, _)| self.results.unconfirmed.covers(*at))
+    }
+
     pub(super) fn withholds_checksum(&self) -> bool {
         self.is_attached() && self.checked_checksums().count() < self.checksums.found.len()
     }
 
+    /// The followers tell theirs only when the leader is not busy, and the leader waits for them.
+    fn awaits_leader(&self) -> bool {
+        self.other_leader.is_some()
+            && self
+                .unconfirmed_checksum()
+                .is_some_and(|it| self.results.unconfirmed.withholds(it.0))
+    }
+
     pub(super) fn forget_unchecked_checksums(&mut self) {
-        self.checksums.found = self.checked_checksums().collect();
+        self.checksums.found = self.told_checksums().collect();
     }
 
     pub(super) fn findings(&self) -> Findings {
@@ -159,9 +188,10 @@ impl DigestCommits {
             is_due: may_have_one && self.checksums.is_due(self.now),
             is_busy: asked_at.is_some()
                 || wanted.is_some_and(will_reach)
-                || self.withholds_checksum(),
+                || self.withholds_checksum()
+                || self.awaits_leader(),
             differs: self.checksums.difference.is_some() || self.has_wrong_results(),
-            checksums: self.checked_checksums().collect(),
+            checksums: self.told_checksums().collect(),
         }
     }
 }

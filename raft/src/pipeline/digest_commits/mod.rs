@@ -22,6 +22,7 @@ mod results;
 mod reviews;
 mod stall;
 mod switch;
+mod unconfirmed;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -70,6 +70,11 @@ impl DigestCommits {
             Cause::Unprovable => {
                 "may have been answered in other surroundings, and its result cannot be checked"
             }
+            Cause::Work => {
+                "has run a timer or the outcome of an effect in other surroundings, and no result \
+                 shows whether a replay does the same"
+            }
+            Cause::State => "or a later one has left another state here than on a healthy copy",
             Cause::Doubt => "or an earlier one may have given a wrong result before the restart",
         };
         let recorded = self.sessions.proofs().recorded(self.sessions.version_at(entry));

@@ -9,7 +9,7 @@
 //! leader's, in the same surroundings. Only then may a read or a snapshot show it. If the leader
 //! fails, its successor may still mark another one. Such a mark [says so](ResultMark::is_foreign).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -18,6 +18,7 @@ use protocol::machine::surroundings::Surroundings;
 
 use super::DigestCommits;
 use super::doubt::Doubt;
+use super::unconfirmed::Unconfirmed;
 use crate::command::{MARKS_LEVEL, ResultMark, Tagged};
 use crate::consensus::{Index, LogId, NodeId, Term};
 use crate::control::{Checks, Difference, Unmarked};
@@ -54,6 +55,9 @@ pub(in crate::pipeline) struct Results {
     pub(in crate::pipeline) odd: Option<Suspect>,
     pub(super) difference: Option<Difference>,
     pub(in crate::pipeline) doubt: Doubt,
+    pub(super) unconfirmed: Unconfirmed,
+    /// Entries in flight at which a timer or an outcome has run.
+    pub(in crate::pipeline) worked: BTreeSet<Index>,
     /// The state has these entries, but their results have not arrived in this process.
     unseen: Range<Index>,
     /// Last entry of the newest snapshot of this node, also of one that is still being written.
@@ -82,6 +86,10 @@ pub(super) enum Cause {
     Unknown,
     /// It is computed in other surroundings, and the mark or this copy has no checksum.
     Unprovable,
+    /// A timer or an outcome is replayed in other surroundings. No result shows what it has done.
+    Work,
+    /// The results are equal, but the [state](super::unconfirmed) is not.
+    State,
     /// An operator has accepted the results of another copy.
     Replaced,
     /// See [`Doubt`].
@@ -158,11 +166,21 @@ impl Results {
         self.difference.take_if(|_| self.suspects.is_empty());
         (self.unseen, self.captured) = (Range::default(), saved);
         self.doubt.forget_state();
+        self.unconfirmed = Unconfirmed::default();
     }
 
     /// Whether nothing speaks against the state after this entry, and no result waits for its mark.
     pub(super) fn is_marked_up_to(&self, entry: Index) -> bool {
         self.suspects.is_empty() && self.unmarked.front().is_none_or(|it| it.id.index > entry)
+    }
+
+    /// Returns whether work has run at this entry, and forgets it with all earlier ones.
+    fn take_work(&mut self, entry: Index) -> bool {
+        let mut has_worked = false;
+        while self.worked.first().is_some_and(|first| *first <= entry) {
+            has_worked = self.worked.pop_first() == Some(entry);
+        }
+        has_worked
     }
 
     fn is_beside_leader(&self, term: Term) -> bool {
@@ -184,6 +202,9 @@ impl DigestCommits {
     pub(in crate::pipeline) fn follow_core(&mut self, leads_in: Option<Term>, last: Index) {
         let inherited = self.results.inherited.unwrap_or(self.inherited);
         (self.results.leads_in, self.results.inherited) = (leads_in, Some(inherited.min(last)));
+        if leads_in.is_some() {
+            self.results.unconfirmed.note_leading();
+        }
     }
 
     /// Whether results of this entry are marked and checked.
@@ -253,21 +274,24 @@ impl DigestCommits {
         // Otherwise the state is about to be rebuilt.
         let is_current = self.applied_quarantined(id.index).is_none()
             && self.switching.running.zip(version).is_none_or(|(runs, named)| runs == named);
-        let is_foreign = self.is_foreign(id.index);
+        let (is_foreign, has_worked) =
+            (self.is_foreign(id.index), self.results.take_work(id.index));
+        if !is_current || !self.is_checked(id.index) {
+            return self.results.difference.is_none();
+        }
+        let is_replay =
+            id.index <= self.highest_applied || Some(id.index) <= self.results.inherited;
         if let Some(checksum) = result.map(|it| ResultMark::checksum_of(it).unwrap_or(0))
             && (checksum != 0 || is_foreign)
             && self.results.difference.is_none()
-            && is_current
-            && self.is_checked(id.index)
         {
             let results = &mut self.results;
-            let is_replay = id.index <= self.highest_applied || Some(id.index) <= results.inherited;
             let surroundings = results.surroundings.1;
             let result = Unmarked { id, checksum, surroundings, is_replay, is_foreign };
             let suspect = results.expected.front().map(|mark| results.compare(&result, mark));
             match suspect {
                 Some(Some(suspect)) => results.suspect(suspect),
-                Some(None) => return true,
+                Some(None) => {}
                 None => {
                     results
                         .unmarked
@@ -275,11 +299,28 @@ impl DigestCommits {
                     results.unmarked.push_back(result);
                 }
             }
-            if suspect.is_some() || is_replay && is_foreign {
+            if suspect.map_or(is_replay && is_foreign, |suspect| suspect.is_some()) {
                 self.judge_results();
             }
         }
+        if is_foreign && (has_worked || result.is_some()) && self.results.difference.is_none() {
+            self.note_foreign_run(id.index, is_replay, has_worked);
+        }
         self.results.difference.is_none()
+    }
+
+    /// The program has run in other surroundings, and may have done what no result shows.
+    fn note_foreign_run(&mut self, entry: Index, is_replay: bool, has_worked: bool) {
+        // Without versions, the copies also differ during a rolling upgrade.
+        let may_compare =
+            self.results.leads_in.is_none() && self.sessions.version_at(entry).is_some();
+        if is_replay && has_worked {
+            self.results.suspect(self.results.new_suspect(entry, entry, Cause::Work));
+            self.judge_results();
+        } else if is_replay || may_compare {
+            self.results.unconfirmed.add(entry, is_replay);
+            self.checksums.is_foreign = true;
+        }
     }
 
     /// Whether this stage has taken all that it knows to be in the log.
@@ -405,6 +446,7 @@ impl DigestCommits {
         let results = &self.results;
         Checks {
             is_checked: self.is_checked(self.applied.index.next()),
+            is_durable: results.is_durable,
             may_mark: self.writes_marks() && results.suspects.is_empty(),
             is_current: self.is_attached() && self.leads_past_replay(),
             unmarked: &results.unmarked,
@@ -412,6 +454,7 @@ impl DigestCommits {
             last_mark: results.last_mark,
             is_awaited: self.captures.is_waiting() || self.withholds_checksum(),
             odd: results.odd.map(|it| it.entry),
+            unconfirmed: self.unconfirmed_checksum(),
             difference: results.difference.as_ref(),
             is_doubtful: self.is_doubtful(),
         }

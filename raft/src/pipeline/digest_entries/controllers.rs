@@ -7,7 +7,7 @@ use protocol::client::operator::Plea;
 
 use super::{DigestEntries, EntriesActions, ExtraEvent, core};
 use crate::consensus::{
-    Envelope, Input, Message, NodeId, Proposal, ProposalId, ReadId, RoleName, Token,
+    Envelope, Index, Input, Message, NodeId, Proposal, ProposalId, ReadId, RoleName, Token,
 };
 use crate::control::{self, Actions, Controllers, OwnEntry, View};
 use crate::counters::ResultNews;
@@ -47,6 +47,9 @@ impl DigestEntries {
             ExtraEvent::FinishEffects(caller) => self.controllers.timers.finish_effects(caller),
             ExtraEvent::Machine(surroundings, is_durable) => {
                 self.commits.describe_machine(surroundings, is_durable);
+            }
+            ExtraEvent::Worked(entries) => {
+                self.commits.results.worked.extend(entries.into_iter().map(Index));
             }
             ExtraEvent::DoubtNoted => self.commits.results.doubt.note_written(),
             ExtraEvent::Plea(node, plea) => {
@@ -118,6 +121,7 @@ impl DigestEntries {
             plea,
             compare,
             forget_odd,
+            confirmation,
         } = controllers.run(&view, is_housekeeping);
         self.commits.reviews.report = None;
         if !propose.is_empty() {
@@ -143,6 +147,9 @@ impl DigestEntries {
         self.plea = plea.or(self.plea);
         self.commits.checksums.is_urgent |= compare;
         self.commits.results.odd.take_if(|_| forget_odd);
+        if let Some((entry, confirmation)) = confirmation {
+            self.commits.confirm(entry, confirmation);
+        }
         self.send_repairs(actions);
     }
 

@@ -1,7 +1,7 @@
 //! What the state machine reported about itself when it was last attached.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -40,6 +40,10 @@ pub struct KnownMachine {
     pub(crate) is_agenda_wanted: Arc<AtomicBool>,
     /// From the last answer to a batch: an entry, and the agenda after it.
     pub(crate) agenda: Option<(Index, Agenda)>,
+    /// From the answers to batches, until the stage takes them: see [`ExtraEvent::Worked`].
+    ///
+    /// [`ExtraEvent::Worked`]: crate::pipeline::digest_entries::ExtraEvent::Worked
+    worked: Arc<Mutex<Vec<u64>>>,
     /// The newest connection, and the boot number for its calls.
     pub(super) connection: Option<(StateMachineServiceClient, u64)>,
 }
@@ -55,15 +59,22 @@ impl KnownMachine {
             is_durable: info.durable_index > 0,
             is_agenda_wanted: Arc::default(),
             agenda: None,
+            worked: Arc::default(),
             connection: Some((client.clone(), boot)),
         }
     }
 
-    /// Whether the answer to the next batch shall have the agenda. That costs a copy of the batch.
+    /// Whether the answer to the next batch shall have the agenda, and the entries with work. That
+    /// costs a copy of the batch.
     pub(super) fn tells_agenda(&self) -> bool {
         self.can.takes_apply_call
             && self.can.has_agenda
-            && self.is_agenda_wanted.load(Ordering::Relaxed)
+            && (self.is_agenda_wanted.load(Ordering::Relaxed)
+                || self.surroundings.parts().next().is_some())
+    }
+
+    pub(crate) fn worked(&self) -> MutexGuard<'_, Vec<u64>> {
+        self.worked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Refuses requests for the key-value store if this is another state machine. `cluster`: type

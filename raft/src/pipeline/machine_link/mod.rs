@@ -254,6 +254,8 @@ impl Link {
                 "state machine attached"
             );
         }
+        // The last results of the old connection may still wait for the stage.
+        known.worked().append(&mut self.known.borrow().worked());
         self.known.send_replace(known);
         self.send(MachineEvent::Attached {
             attachment,
@@ -371,15 +373,15 @@ async fn describe(
     info: &contract::Info,
     boot: u64,
 ) -> Result<KnownMachine, Down> {
-    let known = KnownMachine::new(info, client, boot);
+    let mut known = KnownMachine::new(info, client, boot);
     if !known.can.takes_describe_call {
         return Ok(known);
     }
     let request = MachineRequest::Call(calls::Call::Describe(boot)).into_query();
     let broken = match while_alive(client, client.query(deadline(MAX_DEADLINE), request)).await {
         Ok(Ok(CommandResult::Done(it))) if let Some(it) = Description::decode(it.clone()) => {
-            let surroundings = Arc::new(it.surroundings);
-            return Ok(KnownMachine { surroundings, is_durable: it.is_durable, ..known });
+            (known.surroundings, known.is_durable) = (Arc::new(it.surroundings), it.is_durable);
+            return Ok(known);
         }
         Ok(Ok(_)) => "its answer is invalid".to_owned(),
         Ok(Err(contract::QueryError::Access(AccessError::Stopping))) => return Err(Down::Ended),
@@ -410,7 +412,7 @@ async fn apply(
         Some(_) | None => Down::Broken(format!("did not apply entry {first}: {what}")),
     };
     let silent = |error| Down::Broken(format!("no answer to entry {first}: {error}"));
-    let ApplyAnswer { applied, agenda, .. } = if has_call {
+    let ApplyAnswer { applied, agenda, worked, .. } = if has_call {
         let request = MachineRequest::Call(calls::Call::Apply(request)).into_query();
         match client.query(deadline(limit), request).await.map_err(silent)? {
             Ok(CommandResult::Done(it)) if let Some(answer) = ApplyAnswer::decode(it.clone()) => {
@@ -439,6 +441,7 @@ async fn apply(
         known.wants_snapshot = applied.wants_snapshot;
         known.is_durable |= applied.durable_index > 0;
         known.agenda = agenda.map(|(index, agenda)| (Index(index), agenda));
+        known.worked().extend(worked);
         // Its readers look by themselves. A change would make `notices` repeat its notices.
         false
     });

@@ -1,0 +1,68 @@
+//! Equal results can hide different states. So a copy that has run the program in other surroundings
+//! than the log names is *unconfirmed*: it asks for a comparison, and tells its checksum only when it
+//! knows that of a copy that counts. Otherwise two such copies would outvote the one that was right.
+//!
+//! For a follower, the leader counts. A leader is unconfirmed only after a replay, and then any copy counts.
+
+use std::ops::RangeInclusive;
+
+use super::DigestCommits;
+use super::results::Cause;
+use crate::consensus::Index;
+use crate::control::Confirmation;
+
+#[derive(Debug, Default)]
+pub(super) struct Unconfirmed {
+    /// From the first to the last entry that has run in other surroundings.
+    entries: Option<RangeInclusive<Index>>,
+    /// The last of them that was a replay.
+    replayed: Index,
+    /// Checksums up to this entry are told, because nobody can confirm them.
+    told: Index,
+}
+
+impl Unconfirmed {
+    pub(super) fn add(&mut self, entry: Index, is_replay: bool) {
+        self.entries = Some(self.entries.as_ref().map_or(entry, |it| *it.start())..=entry);
+        if is_replay {
+            self.replayed = entry;
+        }
+    }
+
+    /// What a leader has run for the first time is the truth.
+    pub(super) fn note_leading(&mut self) {
+        self.entries.take_if(|it| *it.start() > self.replayed);
+    }
+
+    /// Whether the state after this entry is unconfirmed.
+    pub(super) fn covers(&self, entry: Index) -> bool {
+        self.entries.as_ref().is_some_and(|it| *it.start() <= entry)
+    }
+
+    pub(super) fn withholds(&self, entry: Index) -> bool {
+        self.covers(entry) && entry > self.told
+    }
+}
+
+impl DigestCommits {
+    pub(in crate::pipeline) fn confirm(&mut self, entry: Index, confirmation: Confirmation) {
+        let results = &mut self.results;
+        let Some((first, last)) =
+            results.unconfirmed.entries.clone().map(RangeInclusive::into_inner)
+        else {
+            return;
+        };
+        self.checksums.forget_between(first, entry);
+        match confirmation {
+            Confirmation::Equal => {
+                results.unconfirmed.entries = Some(entry.next()..=last).filter(|it| !it.is_empty());
+            }
+            Confirmation::Unknown => results.unconfirmed.told = entry,
+            Confirmation::Differs => {
+                self.checksums.forget_between(entry, entry.next());
+                results.suspect(results.new_suspect(first, entry, Cause::State));
+                self.judge_results();
+            }
+        }
+    }
+}
