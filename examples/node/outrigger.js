@@ -106,7 +106,7 @@ function serve(machine) {
           max_line_bytes: 16 << 20,
           ...describeFiles(),
           compare: machine.compareAs ?? (machine.snapshot ? 'unordered' : 'json'),
-          can: ['events', 'timers'],
+          can: ['events', 'timers', 'worked'],
           ...runner.agenda.summary(),
         };
       case 'apply': {

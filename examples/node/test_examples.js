@@ -113,7 +113,7 @@ test('counter speaks the protocol', async (t) => {
   const counter = new Program(t, 'counter.js');
   const modules = ['counter.js', 'outrigger.js'].map((name) => path.join(__dirname, name));
   const surroundings = { node: process.versions.node };
-  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216, modules, surroundings, compare: 'json', can: ['events', 'timers'] });
+  assert.deepEqual(await counter.hello(), { max_line_bytes: 16777216, modules, surroundings, compare: 'json', can: ['events', 'timers', 'worked'] });
   assert.deepEqual(await counter.apply('5', 'x', '-1'), ['5', { refused: 'not a number' }, '4']);
   assert.deepEqual(await counter.apply({ base64: '/w==' }), [{ refused: 'not UTF-8 text' }]);
   assert.deepEqual(await counter.apply(), []);

@@ -274,19 +274,10 @@ def run(machine):
     """
     if isinstance(machine, type):
         raise TypeError(f"run needs an object, not a class: write run({machine.__name__}())")
-    if os.environ.get("PYTHONHASHSEED") != "0":
-        # By default, the order of a set is different in each process.
-        os.environ["PYTHONHASHSEED"] = "0"
-        os.execv(sys.executable, [sys.executable, *_interpreter_arguments()])
-    _avoid_stale_bytecode()
-    if sys.flags.ignore_environment:
-        warnings.warn("with -E or -I, the order of a set is different on each node")
+    reading, writing = _take_over_process()
     machine.check()
     program = _Program(machine)
-    requests, answers = os.fdopen(os.dup(0), "rb", buffering=0), os.fdopen(os.dup(1), "wb")
-    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-    os.dup2(2, 1)
-    sys.stdout = sys.stderr
+    requests, answers = os.fdopen(reading, "rb", buffering=0), os.fdopen(writing, "wb")
 
     def send(request, answer):
         text = json.dumps({"id": request["id"], **answer}, ensure_ascii=False)
@@ -309,6 +300,22 @@ def run(machine):
             if request["op"] == "apply":
                 machine.check(types=False)
             send(request, answer)
+
+
+def _take_over_process() -> tuple[int, int]:
+    """Can start the program again. Returns the descriptors for requests and answers."""
+    if os.environ.get("PYTHONHASHSEED") != "0":
+        # By default, the order of a set is different in each process.
+        os.environ["PYTHONHASHSEED"] = "0"
+        os.execv(sys.executable, [sys.executable, *_interpreter_arguments()])
+    _avoid_stale_bytecode()
+    if sys.flags.ignore_environment:
+        warnings.warn("with -E or -I, the order of a set is different on each node")
+    pipes = os.dup(0), os.dup(1)
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    os.dup2(2, 1)
+    sys.stdout = sys.stderr
+    return pipes
 
 
 def _lines(requests, saver):
@@ -402,7 +409,7 @@ class _Program:
         machine = self.machine
         machine.cluster = request["cluster"]
         answer: dict[str, Any] = {"protocol": 1, "name": type(machine).__name__,
-                                  "max_line_bytes": 1 << 24, "can": ["events", "timers"]}
+                                  "max_line_bytes": 1 << 24, "can": ["events", "timers", "worked"]}
         if not self.is_test:  # Before `open`: what that imports can depend on the data.
             files = _Files(machine)
             answer.update(files.for_hello())

@@ -80,7 +80,7 @@ class TimeTest(ProgramTest):
 class Timers(TimeTest):
     def test_timer_fires_once_and_never_early(self):
         program = self.evaluator()
-        self.assertEqual(program.hello["can"], ["events", "timers"])
+        self.assertEqual(program.hello["can"], ["events", "timers", "worked"])
         self.assertNotIn("wake_at_ms", program.hello)
         command = "log([e.timer, e.index, e.time_ms, e.session])"
         answer = entry(program, 1000, f"r = [e.timer, e.after({command!r}, seconds=1.5, ms=1)]")

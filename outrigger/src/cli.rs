@@ -91,6 +91,9 @@ enum Verb {
     /// Write man pages to a directory
     #[command(hide = true)]
     ManPages { directory: PathBuf },
+    /// Keep tables for the test of a program, which is on standard input and output
+    #[command(hide = true)]
+    SimulateTables { directory: PathBuf },
     /// Supervise the cluster in a directory. `outrigger dev` does this
     #[command(hide = true)]
     Supervise { directory: PathBuf },
@@ -191,6 +194,10 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
         }
         Verb::ManPages { directory } => {
             clap_mangen::generate_to(definition(), directory)?;
+            Ok(ExitCode::SUCCESS)
+        }
+        Verb::SimulateTables { directory } => {
+            state_machine::simulate_tables(&directory, io::stdin().lock(), io::stdout().lock())?;
             Ok(ExitCode::SUCCESS)
         }
         Verb::Supervise { directory } => cluster::supervise(&directory),

@@ -29,7 +29,7 @@ const LAYERS: [(&str, &str); 7] = [
     (
         "state-machine",
         "checksum crash_point files mutex attachment=machine any_machine mishaps host worker kv \
-         register server settings bindings=daemon=repair=versions state process test_support lib \
+         register server settings tables bindings=daemon=repair=versions state process test_support lib \
          main",
     ),
     ("replica", "notice machine replica=thread lib"),

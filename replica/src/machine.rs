@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::compat::Worded;
+use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::{self as contract, LogId, ValidationResult};
 use state_machine::attachment::Attachment;
@@ -133,8 +134,8 @@ impl<M: Machine> Machine for Observed<M> {
         self.machine.effects(from, limit)
     }
 
-    fn take_worked(&self) -> Vec<u64> {
-        self.machine.take_worked()
+    fn take_traces(&self) -> Vec<Trace> {
+        self.machine.take_traces()
     }
 
     fn has_timers(&self) -> bool {

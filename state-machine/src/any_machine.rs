@@ -6,9 +6,11 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use protocol::compat::Worded;
+use protocol::machine::calls::Trace;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::Version;
+use tokio::sync::oneshot;
 
 use crate::machine::{
     Agenda, Attachment, Attempt, Bytes, CommandResult, Comparable, Effect, Entry, Listed, LogId,
@@ -47,9 +49,11 @@ impl Machine for AnyMachine {
         durable_index() -> u64;
         query(query: &Bytes) -> Result<CommandResult, MachineError>;
         query_at(query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError>;
+        has_tables() -> bool;
+        query_beside(query: &Bytes, time_ms: u64) -> Option<oneshot::Receiver<CommandResult>>;
         agenda() -> Option<Agenda>;
         effects(from: Position, limit: usize) -> Result<Listed, MachineError>;
-        take_worked() -> Vec<u64>;
+        take_traces() -> Vec<Trace>;
         has_timers() -> bool;
         timers(selection: &Selection) -> Result<Worded<Listing>, MachineError>;
         is_quick() -> bool;

@@ -30,9 +30,11 @@ use tracing::{debug, info, warn};
 use crate::any_machine::AnyMachine;
 use crate::attachment::AttachmentFile;
 use crate::bindings::LOCK_FILE;
-use crate::bindings::effect_workers::EffectWorkers;
+use crate::bindings::effect_workers::{EffectWorkers, Open};
 use crate::bindings::process::CommandLine;
+use crate::bindings::program::with_tables::WithTables;
 use crate::bindings::program::{Launcher, Program};
+use crate::bindings::query_workers::QueryWorkers;
 use crate::bindings::socket::SocketLauncher;
 use crate::files::{create_directory, replace_file};
 use crate::host::Host;
@@ -172,7 +174,8 @@ pub(crate) async fn run_with(
         let runner = Runner { command, answer_timeout, launcher };
         if runner.command.is_empty() {
             // It has a supervisor of its own. Its files cannot be moved: it may be running.
-            return run_machine(process, |directory| runner.open(directory, None), stop).await;
+            let open = |directory: &Path| Ok(WithTables::new(runner.open(directory, None)?, None));
+            return run_machine(process, open, stop).await;
         }
         return run_program(process, runner, versions, stop).await;
     }
@@ -223,7 +226,7 @@ async fn run_program<L: Launcher>(
     let keeper =
         has_versions.then(|| Keeper::new(Arc::<Runner<L>>::clone(&runner), &config)).transpose()?;
     let choice = keeper.as_ref().map(|keeper| keeper.choice.clone());
-    let effects = config.data_dir.join("effects");
+    let [effects, queries] = ["effects", "queries"].map(|name| config.data_dir.join(name));
     let open = |directory: &Path| {
         let _ = locked.send(());
         let program = runner.open(directory, choice.clone())?;
@@ -231,7 +234,9 @@ async fn run_program<L: Launcher>(
             let choice = choice.as_ref().zip(version).map(|(choice, it)| choice.apart(it));
             runner.open(directory, choice).map_err(|error| MachineError::Program(error.to_string()))
         };
-        Ok(program.with_performer(EffectWorkers::new(effects, Arc::new(open_worker))))
+        let open_worker: Arc<Open<L>> = Arc::new(open_worker);
+        let program = program.with_performer(EffectWorkers::new(effects, Arc::clone(&open_worker)));
+        Ok(WithTables::new(program, Some(QueryWorkers::new(queries, open_worker))))
     };
     let versions = async {
         is_locked.await.ok()?;

@@ -15,6 +15,7 @@
 //! | [`attachment`] | the owner of a state machine's data |
 //! | `repair` | sets damaged data aside, so that raft rebuilds it |
 //! | [`kv`], [`register`] | two state machines |
+//! | `tables` | the database that the node keeps for a program with tables |
 //! | [`bindings`] | programs in other languages |
 //! | `versions` | the copies of a program's versions, and their trials |
 //! | [`worker`], [`server`], [`daemon`], [`settings`], `process`, `any_machine` | the process |
@@ -51,6 +52,7 @@ pub mod server;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod settings;
 pub mod state;
+mod tables;
 #[cfg(test)]
 mod test_support;
 mod versions;
@@ -58,6 +60,8 @@ mod versions;
 pub mod worker;
 
 pub use process::{main, open_and_serve, serve};
+#[cfg_attr(not(clippy), doc(hidden))]
+pub use tables::simulation::simulate_tables;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub use versions::executable::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, has_versions};
 #[cfg_attr(not(clippy), doc(hidden))]

@@ -10,12 +10,14 @@ use std::time::Duration;
 pub use bytes::Bytes;
 use protocol::compat::Worded;
 pub use protocol::machine::agenda::{Agenda, Attempt, Effect, Event, Position};
+use protocol::machine::calls::Trace;
 pub use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::Version;
 pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
 use thiserror::Error;
+use tokio::sync::oneshot;
 
 pub use crate::attachment::Attachment;
 
@@ -144,6 +146,23 @@ pub trait Machine: Send + 'static {
         self.query(query)
     }
 
+    /// Returns whether its node keeps tables for it.
+    #[doc(hidden)]
+    fn has_tables(&self) -> bool {
+        false
+    }
+
+    /// Begins a query that holds up no command. It may see later entries. `None` if it cannot.
+    #[doc(hidden)]
+    fn query_beside(
+        &self,
+        query: &Bytes,
+        time_ms: u64,
+    ) -> Option<oneshot::Receiver<CommandResult>> {
+        let _ = (query, time_ms);
+        None
+    }
+
     /// Returns when the state needs an entry, and how many effects wait in it. With `Some`, `apply`
     /// also gets [events](Entry::event). That must not change between two calls of `start`.
     fn agenda(&self) -> Option<Agenda> {
@@ -159,9 +178,9 @@ pub trait Machine: Send + 'static {
         Ok(Ok(Vec::new()))
     }
 
-    /// Returns the entries since the last call at which a timer or an outcome may have run. No result
-    /// shows what they did, so `raft` replays them only in the same [surroundings](Self::surroundings).
-    fn take_worked(&self) -> Vec<u64> {
+    /// Returns what the entries since the last call have done beyond their results.
+    #[doc(hidden)]
+    fn take_traces(&self) -> Vec<Trace> {
         Vec::new()
     }
 
@@ -299,6 +318,9 @@ pub trait Machine: Send + 'static {
         Ok(())
     }
 }
+
+/// More than all batches in flight have. A released server never takes the traces.
+pub(crate) const MAX_TRACES: usize = 1 << 18;
 
 /// Effects by position, or why they cannot be listed.
 pub type Listed = Worded<Vec<Effect>>;

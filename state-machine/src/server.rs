@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use futures_util::future::Either;
 use protocol::compat::{Capabilities, MachineRequest};
 use protocol::machine::agenda::Review;
 use protocol::machine::calls::{ApplyAnswer, Call, Description};
@@ -94,12 +95,12 @@ impl<M: Machine> Connection<M> {
         let (tell, mut told) = oneshot::channel();
         let tell = |machine: &M| {
             let agenda = machine.agenda().map(|it| (machine.applied().index, it));
-            drop(tell.send((agenda, machine.take_worked())));
+            drop(tell.send((agenda, machine.take_traces())));
         };
         match self.apply_and(request, tell).await {
             Ok(applied) => {
                 let mut answer = ApplyAnswer::new(applied, None);
-                (answer.agenda, answer.worked) = told.try_recv().unwrap_or_default();
+                (answer.agenda, answer.traces) = told.try_recv().unwrap_or_default();
                 Ok(CommandResult::Done(answer.encode()))
             }
             Err(ApplyError::Access(error)) => Err(error),
@@ -139,6 +140,26 @@ impl<M: Machine> Connection<M> {
             Ok(sum) => CommandResult::Done(sum.to_be_bytes().to_vec().into()),
             Err(reason) => CommandResult::Refused(reason.into()),
         })
+    }
+
+    async fn read(
+        &self,
+        request: Query,
+        time_ms: Option<u64>,
+    ) -> Result<CommandResult, QueryError> {
+        self.check_attached(request.boot)?;
+        let asked = self.machine.ask(request.query.len(), move |host| {
+            let may_begin = host.check_query(&request).is_ok();
+            let begin = |time_ms| host.machine().query_beside(&request.query, time_ms);
+            Ok(match time_ms.filter(|_| may_begin).and_then(begin) {
+                Some(answer) => Either::Left(answer),
+                None => Either::Right(host.query_at(&request, time_ms)?),
+            })
+        });
+        match asked.await? {
+            Either::Left(answer) => Ok(answer.await.map_err(|_gone| AccessError::Stopping)?),
+            Either::Right(answer) => answer,
+        }
     }
 
     /// Answers a call of the key-value store with many reads.
@@ -242,10 +263,7 @@ impl<M: Machine> StateMachineService for Connection<M> {
                 self.check_attached(boot)?;
                 Ok(self.machine.ask(bytes, move |host| host.timers(selection)).await??)
             }
-            MachineRequest::Read(request, time_ms) => {
-                self.check_attached(request.boot)?;
-                self.machine.ask(bytes, move |host| host.query_at(&request, time_ms)).await?
-            }
+            MachineRequest::Read(request, time_ms) => self.read(request, time_ms).await,
             MachineRequest::ReadMany(queries) => self.queries(bytes, queries).await,
             MachineRequest::Checksum(index) => Ok(self.checksum(index).await?),
             MachineRequest::Review(boot, review) => Ok(self.review(boot, review).await?),

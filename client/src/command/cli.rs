@@ -79,6 +79,11 @@ pub(crate) enum Verb {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         text: Vec<OsString>,
     },
+    /// Read the tables of a program with one statement of SQL
+    Sql {
+        /// For example: 'SELECT * FROM orders LIMIT 5'
+        statement: String,
+    },
     /// Print the committed entries of the log
     ///
     /// Prints one entry per line: index, term, time, session and command. The log contains no

@@ -22,6 +22,7 @@ mod quoting;
 mod read;
 mod rotation;
 mod run;
+mod sql;
 mod status;
 mod timers;
 mod top;

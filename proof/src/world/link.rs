@@ -370,9 +370,9 @@ impl World {
             let agenda = machine.map(|it| it.host.machine()).and_then(|machine| {
                 Some(ExtraEvent::Agenda(Index(machine.applied().index), machine.agenda()?))
             });
-            let worked =
-                self.slots[slot].machine.as_ref().map(|it| it.host.machine().take_worked());
-            let extras = agenda.into_iter().chain(worked.map(ExtraEvent::Worked)).collect();
+            let traces =
+                self.slots[slot].machine.as_ref().map(|it| it.host.machine().take_traces());
+            let extras = agenda.into_iter().chain(traces.map(ExtraEvent::Traces)).collect();
             let event = match answer {
                 Ok(applied) => {
                     self.note_results(slot, &applied);

@@ -15,6 +15,7 @@ const APPLY_CALL: &str = "call.apply";
 const DESCRIBE_CALL: &str = "call.describe";
 const TIMERS_CALL: &str = "call.timers";
 const TIMERS: &str = "timers";
+const TABLES: &str = "tables";
 
 /// Ask this, and never compare the type of a state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub struct Capabilities {
     pub takes_timers_call: bool,
     /// It keeps [failed work](timers), and lists its timers.
     pub keeps_failed_work: bool,
+    /// Its node keeps [tables](crate::machine::tables) for it. Its queries run beside the commands.
+    pub has_tables: bool,
     kind: Kind,
 }
 
@@ -66,6 +69,7 @@ impl Capabilities {
             takes_describe_call: has(DESCRIBE_CALL),
             takes_timers_call: has(TIMERS_CALL),
             keeps_failed_work: has(TIMERS),
+            has_tables: has(TABLES),
             kind,
         }
     }
@@ -106,6 +110,11 @@ impl Capabilities {
     /// Adds the mark of a state machine that keeps failed work.
     pub fn announce_timers(version: &mut String) {
         add(version, &format!("+{TIMERS}"));
+    }
+
+    /// Adds the mark of a program with tables.
+    pub fn announce_tables(version: &mut String) {
+        add(version, &format!("+{TABLES}"));
     }
 
     /// Whether work that fails at an entry of this level is kept.

@@ -43,9 +43,28 @@ pub struct ApplyAnswer {
     pub applied: Applied,
     /// An entry, usually the last one of the batch, and the agenda after it.
     pub agenda: Option<(u64, Agenda)>,
-    /// The entries at which a timer or an outcome may have run, also of the batches that have waited
-    /// for this one. Only a state machine with surroundings must name them.
-    pub worked: Vec<u64>,
+    /// Also those of the batches that have waited for this one.
+    pub traces: Vec<Trace>,
+}
+
+/// An entry that has done more than its result shows.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Trace {
+    /// The entry.
+    #[prost(uint64, tag = 1)]
+    pub index: u64,
+    /// A checksum of all that it has written. `None`: a timer or an outcome has run, and nobody
+    /// knows what it did.
+    #[prost(fixed32, optional, tag = 2)]
+    pub writes: Option<u32>,
+}
+
+impl Trace {
+    /// Joins the parts.
+    pub fn new(index: u64, writes: Option<u32>) -> Self {
+        Self { index, writes }
+    }
 }
 
 impl Call {
@@ -80,7 +99,7 @@ impl Call {
 impl ApplyAnswer {
     /// Joins the parts.
     pub fn new(applied: Applied, agenda: Option<(u64, Agenda)>) -> Self {
-        Self { applied, agenda, worked: Vec::new() }
+        Self { applied, agenda, traces: Vec::new() }
     }
 
     /// Returns its bytes.
@@ -95,15 +114,15 @@ impl ApplyAnswer {
             let (warning, warned_at_ms) = warning.unzip();
             Plans { index, wake_at_ms, effects, warning, warned_at_ms }
         });
-        let (results, worked) = (results.collect(), self.worked);
-        Outcomes { first_index, results, durable_index, wants_snapshot, agenda, worked }
+        let (results, traces) = (results.collect(), self.traces);
+        Outcomes { first_index, results, durable_index, wants_snapshot, agenda, traces }
             .encode_to_vec()
             .into()
     }
 
     /// Returns `None` for bytes that are no such answer.
     pub fn decode(bytes: Bytes) -> Option<Self> {
-        let Outcomes { first_index, results, durable_index, wants_snapshot, agenda, worked } =
+        let Outcomes { first_index, results, durable_index, wants_snapshot, agenda, traces } =
             Outcomes::decode(bytes).ok()?;
         let results = results.into_iter().map(|Outcome { done, refused }| {
             let result = done.map(CommandResult::Done).or(refused.map(CommandResult::Refused));
@@ -114,7 +133,7 @@ impl ApplyAnswer {
         });
         let results = results.collect();
         let applied = Applied { first_index, results, durable_index, wants_snapshot };
-        Some(Self { applied, agenda, worked })
+        Some(Self { applied, agenda, traces })
     }
 }
 
@@ -194,8 +213,8 @@ struct Outcomes {
     wants_snapshot: bool,
     #[prost(message, optional, tag = 5)]
     agenda: Option<Plans>,
-    #[prost(uint64, repeated, tag = 7)]
-    worked: Vec<u64>,
+    #[prost(message, repeated, tag = 7)]
+    traces: Vec<Trace>,
 }
 
 #[derive(Message)]
@@ -241,8 +260,11 @@ mod tests {
         assert_eq!(answer.clone().encode(), recorded[..]);
         let later = [&recorded[..], b"\x32\x01x"].concat();
         assert_eq!(ApplyAnswer::decode(later.into()), Some(answer.clone()));
-        let with_work = [&recorded[..], b"\x3a\x02\x07\x09"].concat();
-        assert_eq!(ApplyAnswer { worked: vec![7, 9], ..answer }.encode(), with_work);
+        let with_work = [&recorded[..], b"\x3a\x07\x08\x07\x15\x09\0\0\0"].concat();
+        assert_eq!(
+            ApplyAnswer { traces: vec![Trace::new(7, Some(9))], ..answer }.encode(),
+            with_work
+        );
         assert_eq!(ApplyAnswer::decode(recorded[..9].into()), None);
 
         let selection = Selection { waiting: 1, skip: 2, failed: 3, only: Some("i".into()) };

@@ -25,6 +25,8 @@ pub mod snapshot;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod surroundings;
 #[cfg_attr(not(clippy), doc(hidden))]
+pub mod tables;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod timers;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod versions;

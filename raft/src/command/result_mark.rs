@@ -43,6 +43,18 @@ impl ResultMark {
         Some(crc32c::crc32c_append(kind, bytes).max(1))
     }
 
+    /// Like [`Self::checksum_of`], together with the checksum of what the entry has written.
+    pub(crate) fn checksum_with(
+        result: Option<&CommandResult>,
+        writes: Option<u32>,
+    ) -> Option<u32> {
+        let own = result.and_then(Self::checksum_of);
+        let Some(writes) = writes else { return own };
+        // A result that is lost must not look like another one.
+        let own = if result.is_some() { own? } else { 0 };
+        Some(crc32c::crc32c_append(own, &writes.to_be_bytes()).max(1))
+    }
+
     pub(crate) fn checksum_at(&self, entry: Index) -> Option<u32> {
         let from_end = usize::try_from(self.last.0.checked_sub(entry.0)?).ok()?;
         self.checksums.iter().rev().nth(from_end).copied().filter(|checksum| *checksum != 0)
@@ -79,5 +91,8 @@ mod tests {
         let checksums =
             [done, refused, CommandResult::Skipped].map(|it| ResultMark::checksum_of(&it));
         assert_eq!(checksums, [Some(3_930_013_037), Some(1_178_910), None]);
+        let results = [None, Some(&CommandResult::Skipped)];
+        let with_writes = results.map(|it| ResultMark::checksum_with(it, Some(0)));
+        assert_eq!(with_writes, [Some(0x4867_4bc7), None]);
     }
 }

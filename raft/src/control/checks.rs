@@ -9,6 +9,7 @@ use crate::consensus::{Index, LogId, Term};
 
 /// A result that no mark has covered yet.
 #[derive(Clone, Copy, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Unmarked {
     pub(crate) id: LogId,
     /// 0: the state machine has applied the entry, but its result is lost.
@@ -19,6 +20,10 @@ pub(crate) struct Unmarked {
     pub(crate) is_replay: bool,
     /// Whether the log names other surroundings for it.
     pub(crate) is_foreign: bool,
+    /// False if only a timer or an outcome has run.
+    pub(crate) has_result: bool,
+    /// Whether a timer or an outcome has run that clients may have seen long ago.
+    pub(crate) repeats_work: bool,
 }
 
 /// Why a copy is stopped.

@@ -155,20 +155,24 @@ impl Divergence {
     }
 }
 
-/// A follower's state is confirmed by the leader's, and the leader's by that of any other node.
+/// A follower's state is confirmed by the leader's. The leader's must equal all others: one that is
+/// equal may have replayed in the same wrong way.
 fn confirmation(view: &View<'_>) -> Option<(Index, Confirmation)> {
     let ((index, own), leader) = (view.copy.checks.unconfirmed?, view.status.leader?);
-    let mut others = checksums_at(view, index);
-    others.retain(|node, _| *node != view.status.id && (view.leads() || *node == leader));
-    if others.values().any(|sum| *sum == own) {
-        return Some((index, Confirmation::Equal));
-    }
     let is_over = if view.leads() {
         of_peers(view).all(|it| has_told(it, index))
     } else {
         has_told(findings_of(view, leader)?, index)
     };
-    let verdict = if others.is_empty() { Confirmation::Unknown } else { Confirmation::Differs };
+    let mut others = checksums_at(view, index);
+    others.retain(|node, _| *node != view.status.id && (view.leads() || *node == leader));
+    let verdict = if others.values().any(|sum| *sum != own) {
+        Confirmation::Differs
+    } else if others.is_empty() && view.peers().next().is_some() {
+        Confirmation::Unknown
+    } else {
+        Confirmation::Equal
+    };
     is_over.then_some((index, verdict))
 }
 
@@ -181,7 +185,10 @@ pub(crate) fn comparison(view: &View<'_>) -> (Comparison, bool) {
     copies.sort();
     let (majority, problem) =
         (majority(&checksums, members), view.copy.no_checksum.map(str::to_owned));
-    (Comparison { index: index.0, copies, majority, problem }, is_complete(view, index))
+    let is_withheld = view.copy.checks.unconfirmed.is_some_and(|(at, _)| at == index)
+        && !checksums.contains_key(&view.status.id);
+    let comparison = Comparison { index: index.0, copies, majority, problem };
+    (comparison, is_complete(view, index) && !is_withheld)
 }
 
 /// What a comparison says about the copy of this node.

@@ -38,7 +38,8 @@ struct Tracked {
 impl Effects {
     /// Timers can add more effects than commands can. Those are listed when there is room again.
     pub(super) fn has_room(&self) -> bool {
-        self.waiting.len() < MAX_WAITING_EFFECTS
+        // With tables, the limit is one for each name. A receiver that is down must not hide the others.
+        self.waiting.len() < 10 * MAX_WAITING_EFFECTS
     }
 
     pub(super) fn add(&mut self, position: Position, summary: Summary, now_ms: u64) {

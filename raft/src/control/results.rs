@@ -251,7 +251,10 @@ pub(crate) fn mark(view: &View<'_>) -> Option<OwnEntry> {
         seen: view.sessions.last_index(),
         checksums: (first.0..=last.0).map(checksum).collect(),
         surroundings: surroundings.1,
-        is_foreign: checks.unmarked.iter().any(|it| it.is_foreign || it.id.index < named_at),
+        is_foreign: checks
+            .unmarked
+            .iter()
+            .any(|it| it.has_result && (it.is_foreign || it.id.index < named_at)),
         changed: is_changed.then(|| (version, surroundings.0.clone())),
     })))
 }

@@ -92,10 +92,10 @@ impl Extras {
         Some(ExtraEvent::Machine(Arc::clone(&known.surroundings), known.is_durable))
     }
 
-    /// The link notes the entries with work before it passes on their results.
-    fn worked(&self) -> Option<ExtraEvent> {
-        let entries = std::mem::take(&mut *self.machine.borrow().worked());
-        (!entries.is_empty()).then_some(ExtraEvent::Worked(entries))
+    /// The link notes the traces of entries before it passes on their results.
+    fn traces(&self) -> Option<ExtraEvent> {
+        let entries = std::mem::take(&mut *self.machine.borrow().traces());
+        (!entries.is_empty()).then_some(ExtraEvent::Traces(entries))
     }
 
     fn take(&mut self, leads: bool) -> impl Iterator<Item = ExtraEvent> {
@@ -171,7 +171,7 @@ impl PipelineTask {
             commits_events.extend(waiting.take(BATCH_EVENTS));
             extras.description().into_iter().for_each(|event| self.stage.handle_extra(event));
             if !commits_events.is_empty() {
-                extras.worked().into_iter().for_each(|event| self.stage.handle_extra(event));
+                extras.traces().into_iter().for_each(|event| self.stage.handle_extra(event));
             }
             let actions = self.stage.digest_commits_in_bulk(&mut commits_events);
             reporter.report(&actions.events, &actions.send);

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use protocol::client::Outcome;
 use protocol::machine::CommandResult;
+use protocol::machine::agenda::Event;
+use protocol::machine::calls::Trace;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
@@ -496,7 +498,7 @@ fn timer_is_replayed_only_in_the_same_surroundings() {
     node.pass_ms(100);
     for (package, is_stopped) in [("2.0", true), ("1.0", false)] {
         node.restart_with(19, package);
-        node.stage.handle_extra(ExtraEvent::Worked(vec![entry]));
+        node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, None)]));
         node.pass_ms(2_000);
         if is_stopped {
             assert_contains!(node.read(false), format!("entry {entry} has run a timer"), "tax was");
@@ -538,5 +540,63 @@ fn copies_that_have_replayed_in_other_surroundings_outvote_nobody() {
                 node.ask(|reply| EntriesEvent::Greet { peer: NodeId(1), heard: None, reply });
             assert_eq!(ours.greeting.findings.unwrap().checksums.is_empty(), is_wrong);
         }
+    }
+}
+
+/// Returns the entry of an event at which node 1 runs a timer.
+fn fire_timer(leader: &mut Node) -> u64 {
+    let entry = leader.end() + 1;
+    leader.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, None)]));
+    leader.submit(Kind::Event, Event::default().encode());
+    entry
+}
+
+/// Found by review.
+#[test]
+fn copy_that_was_down_does_not_run_an_old_timer_in_other_surroundings() {
+    let mut nodes = cluster(19, "1.0");
+    let (id, short_log) = nodes[2].stored();
+    let entry = fire_timer(&mut nodes[0]);
+    run(&mut nodes, 20);
+    nodes[..2].iter_mut().for_each(|node| node.restart_with(19, "2.0"));
+    nodes[2] = Node::shop(id, short_log, 19, "2.0");
+    for node in &mut nodes {
+        node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, None)]));
+    }
+    run(&mut nodes, 500);
+    for node in &mut nodes {
+        assert_contains!(node.difference().unwrap(), format!("entry {entry} has run a timer"));
+    }
+}
+
+/// Found by review: the last node of a cluster that is stopped writes a wake-up that nobody applies.
+#[test]
+fn timer_that_no_leader_has_run_may_run_in_other_surroundings() {
+    let mut nodes = cluster(19, "1.0");
+    let entry = fire_timer(&mut nodes[0]);
+    nodes[0].pass_ms(10);
+    nodes[0].restart_with(19, "2.0");
+    for node in &mut nodes[1..] {
+        node.restart_with(19, "2.0");
+    }
+    for node in &mut nodes {
+        node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, None)]));
+    }
+    run(&mut nodes, 500);
+    assert_eq!(nodes.each_mut().map(Node::difference), [None, None, None]);
+}
+
+#[test]
+fn replay_that_writes_something_else_differs_although_its_result_is_equal() {
+    let mut node = Node::alone_with_tax();
+    let entry = node.end() + 1;
+    node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, Some(1))]));
+    node.submit(Kind::Apply, "buy");
+    node.pass_ms(100);
+    for (writes, differs) in [(2, true), (1, false)] {
+        node.restart_with(19, "2.0");
+        node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, Some(writes))]));
+        node.pass_ms(2_000);
+        assert_eq!(node.difference().is_some(), differs);
     }
 }

@@ -1,5 +1,6 @@
 //! What a program and `state-machine` tell each other about [failed work](protocol::machine::timers).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use protocol::machine::entries::{Entry, EntryKind};
@@ -37,6 +38,23 @@ impl<C: Conversation> Running<C> {
         Ok(())
     }
 
+    /// Returns those of these entries at which work may have run. They begin at `first`.
+    pub(super) fn worked(
+        &self,
+        answer: &Answer,
+        first: u64,
+        entries: &[Entry],
+    ) -> impl Iterator<Item = u64> {
+        let named = answer.worked.as_array().into_iter().flatten();
+        let named: BTreeSet<_> = named.filter_map(serde_json::Value::as_u64).collect();
+        let has_worked = move |(index, entry): &(u64, &Entry)| {
+            let is_event = entry.header.kind == EntryKind::Skip && !entry.command.is_empty();
+            // The fields of an answer that is too long are unknown.
+            answer.is_too_long || if self.names_work { named.contains(index) } else { is_event }
+        };
+        (first..).zip(entries).filter(has_worked).map(|(index, _)| index)
+    }
+
     /// Takes from an answer what it says about the state after it. `time_ms`: of its last entry, or 0.
     pub(super) fn update(&mut self, answer: &Answer, time_ms: u64) {
         self.agenda.iter_mut().for_each(|agenda| answer.update(agenda, time_ms));
@@ -52,20 +70,6 @@ pub(super) fn note(mishaps: &mut Mishaps, answer: &Answer, first: u64, entries: 
     for (index, entry) in (first..).zip(entries) {
         entry.event().iter().for_each(|event| mishaps.note_event(index, event));
     }
-}
-
-/// Returns those of these entries at which work may have run. They begin at `first`. An event always
-/// counts, because a released helper file names none.
-pub(super) fn worked(answer: &Answer, first: u64, entries: &[Entry]) -> impl Iterator<Item = u64> {
-    let named =
-        answer.worked.as_array().into_iter().flatten().filter_map(serde_json::Value::as_u64);
-    // The fields of an answer that is too long are unknown.
-    let is_event = |it: &Entry| {
-        answer.is_too_long || it.header.kind == EntryKind::Skip && !it.command.is_empty()
-    };
-    let events = (first..).zip(entries).filter(move |(_, it)| is_event(it)).map(|(index, _)| index);
-    let all = first..first + entries.len() as u64;
-    named.filter(move |index| all.contains(index)).take(entries.len()).chain(events)
 }
 
 fn works(list: &serde_json::Value) -> impl Iterator<Item = Work> {

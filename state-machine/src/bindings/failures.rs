@@ -63,6 +63,12 @@ impl Failures {
         reason
     }
 
+    /// Records a failure at this entry that need not be its fault. Returns the reason.
+    pub(super) fn at_entry(&mut self, reason: &str, entry: u64) -> String {
+        self.blame(Some(entry..=entry));
+        at_entries(&reason, Some(&(entry..=entry)))
+    }
+
     /// Records that the program failed while it applied these entries.
     fn blame(&mut self, entries: Option<RangeInclusive<u64>>) {
         let Some(entries) = entries else { return };

@@ -45,6 +45,16 @@ pub struct Message {
 }
 
 impl Message {
+    /// Takes the members of a JSON object, without braces.
+    pub(super) fn of_members(encoding: Encoding, id: u64, members: &[u8]) -> Self {
+        let json = [format!(r#"{{"id":{id},"#).as_bytes(), members, b"}\n"].concat();
+        let head = match encoding {
+            Encoding::Lines => json,
+            Encoding::Frames => frame::head(json.trim_ascii_end(), 0),
+        };
+        Self { head, body: Bytes::new() }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.head.len() + self.body.len()
     }
@@ -344,6 +354,11 @@ pub struct Answer {
     pub(super) work: serde_json::Value,
     /// The entries at which a timer or an outcome has run. Any value, for the same reason.
     pub(super) worked: serde_json::Value,
+    /// These four are of a program with tables. Any values, for the same reason.
+    pub(super) tables: serde_json::Value,
+    pub(super) ask: Option<Box<RawValue>>,
+    pub(super) value: Option<Box<RawValue>>,
+    pub(super) kind: Option<AnyText>,
     pub(super) max_line_bytes: Option<usize>,
     /// Body of a frame. `results`, `result` and `state` are in it.
     #[serde(skip)]

@@ -12,6 +12,7 @@
 //! | [`process`] | the conversation with a running program: requests, answers, deadlines |
 //! | [`socket`] | waits for a program to connect to the Unix socket |
 //! | `effect_workers` | further processes of the program, which perform its effects |
+//! | `query_workers` | further processes of a program with tables, which answer its queries |
 //! | `child` | the child process: its start and its end |
 //! | [`executable`], `stderr` | why a file cannot run; what the program prints |
 //! | `lock`, `processes` | ends an earlier copy of the program; the processes of the system |
@@ -42,6 +43,7 @@ mod lock;
 mod message;
 mod processes;
 mod progress;
+pub(crate) mod query_workers;
 mod running;
 mod snapshot;
 mod stderr;

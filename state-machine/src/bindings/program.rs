@@ -5,12 +5,14 @@ use std::ffi::OsString;
 use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use protocol::compat::Worded;
 use protocol::machine::agenda::{Agenda, Attempt, Effect, Position};
+use protocol::machine::calls::Trace;
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
@@ -30,9 +32,10 @@ use super::timing::{CHECK_INTERVAL, EFFECT_FACTOR, Timing};
 use crate::attachment::Attachment;
 use crate::files::create_directory;
 use crate::machine::{
-    Comparable, Equality, Listed, Machine, MachineError, RestoreFailure, failed_attempt,
+    Comparable, Equality, Listed, MAX_TRACES, Machine, MachineError, RestoreFailure, failed_attempt,
 };
 use crate::mishaps::Mishaps;
+use crate::tables::Declaration;
 use crate::versions::choice::Choice;
 use crate::versions::{Introduction, Package};
 
@@ -45,8 +48,6 @@ const MIN_LINE_BYTES: usize = 1 << 10;
 const ENVELOPE_BYTES: usize = 256;
 /// Longest JSON text of one byte: `\u0000`.
 const MAX_ESCAPE_BYTES: usize = 6;
-/// More than all batches in flight have. A released server never asks for the entries with work.
-const MAX_WORKED: usize = 1 << 18;
 
 /// An effect worker: it performs the effects of a program. Simulations have a scripted one.
 pub trait Performer: Send + 'static {
@@ -109,8 +110,7 @@ pub struct Program<L: Launcher> {
     /// Whether work that fails at the next entries is kept.
     keeps: bool,
     mishaps: Mishaps,
-    /// See [`Machine::take_worked`].
-    worked: Cell<Vec<u64>>,
+    traces: Cell<Vec<Trace>>,
     /// Checksum of the surroundings at the last start.
     last_surroundings: u32,
     /// `None` in trials and checks, so they cannot carry out an effect.
@@ -147,7 +147,7 @@ impl<L: Launcher> Program<L> {
             warning: None,
             keeps: false,
             mishaps: Mishaps::default(),
-            worked: Cell::default(),
+            traces: Cell::default(),
             last_surroundings: 0,
             effect_worker: None,
         })
@@ -207,8 +207,10 @@ impl<L: Launcher> Program<L> {
             equality: None,
             can_validate: false,
             wants_notices: false,
+            names_work: false,
             agenda: None,
             keeping: None,
+            tables: None,
             owner: *owner,
             encoding,
             max_line_bytes: match encoding {
@@ -242,11 +244,20 @@ impl<L: Launcher> Program<L> {
             }
             running.max_line_bytes = bytes;
         }
+        // A released program may use the name for something else.
+        if answer.can.iter().any(|name| name == "tables") {
+            let declaration = Declaration::read(answer.name.as_deref(), &answer.tables);
+            running.tables =
+                Some(Arc::new(declaration.map_err(|it| ProgramError::Reported(it.to_string()))?));
+            running.max_line_bytes = MAX_LINE_BYTES;
+        }
         if let Some((choice, plan)) = self.versions.as_ref().zip(plan) {
             let modules = answer.modules.as_array().into_iter().flatten();
             let modules = modules.filter_map(|module| Some(module.as_str()?.into())).collect();
             let package = Package::from_hello(&answer.package);
-            let introduction = Introduction { name: answer.name.clone(), modules, package };
+            let migrations = running.tables.as_ref().and_then(|it| it.directory.clone());
+            let introduction =
+                Introduction { name: answer.name.clone(), modules, package, migrations };
             running.version = choice.started(plan, &introduction).map_err(failed)?;
         }
         let parts = answer.surroundings.as_object().into_iter().flatten();
@@ -256,6 +267,7 @@ impl<L: Launcher> Program<L> {
         running.equality = Equality::from_hello(&answer.compare, running.is_durable);
         running.can_validate = answer.can.iter().any(|name| name == "validate");
         running.wants_notices = answer.can.iter().any(|name| name == "notice");
+        running.names_work = answer.can.iter().any(|name| name == "worked");
         let agenda = Agenda { warning: self.warning.clone(), ..Agenda::default() };
         running.agenda = answer.can.iter().any(|name| name == "events").then_some(agenda);
         let has_timers = running.agenda.is_some() && answer.can.iter().any(|name| name == "timers");
@@ -410,9 +422,10 @@ impl<L: Launcher> Program<L> {
             if let Ok(answer) = &answer {
                 running.update(answer, time_ms);
                 if running.agenda.is_some() && running.surroundings.checksum() != 0 {
-                    let worked = self.worked.get_mut();
-                    worked.drain(..worked.len().saturating_sub(MAX_WORKED));
-                    worked.extend(failed_work::worked(answer, first, &entries[..taken]));
+                    let traces = self.traces.get_mut();
+                    traces.drain(..traces.len().saturating_sub(MAX_TRACES));
+                    let worked = running.worked(answer, first, &entries[..taken]);
+                    traces.extend(worked.map(|index| Trace::new(index, None)));
                 }
                 if running.keeping.is_some() {
                     failed_work::note(&mut self.mishaps, answer, first, &entries[..taken]);
@@ -566,8 +579,8 @@ impl<L: Launcher> Machine for Program<L> {
         Ok(self.running()?.effects(from, limit, self.answer_limit)?)
     }
 
-    fn take_worked(&self) -> Vec<u64> {
-        self.worked.take()
+    fn take_traces(&self) -> Vec<Trace> {
+        self.traces.take()
     }
 
     fn has_timers(&self) -> bool {
@@ -725,3 +738,4 @@ impl From<ProgramError> for MachineError {
 
 #[cfg(test)]
 mod tests;
+pub(crate) mod with_tables;

@@ -1,6 +1,7 @@
 //! Requests to a running program, and the checks of its answers.
 
 use std::cell::{Cell, RefCell};
+use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,7 @@ use super::failed_work::Keeping;
 use super::message::{Answer, AnyText, Encoding, MAX_LINE_BYTES, Message, Request};
 use crate::attachment::Attachment;
 use crate::machine::{Equality, Listed};
+use crate::tables::Declaration;
 
 /// Sends messages to a running program.
 pub trait Conversation: Send + 'static {
@@ -57,6 +59,7 @@ pub trait Conversation: Send + 'static {
 }
 
 /// A running program, and the fields of its answer to `hello`.
+#[allow(clippy::struct_excessive_bools, reason = "each is announced by itself")]
 pub(super) struct Running<C> {
     pub(super) conversation: RefCell<C>,
     pub(super) last_id: Cell<u64>,
@@ -68,10 +71,14 @@ pub(super) struct Running<C> {
     pub(super) equality: Option<Equality>,
     pub(super) can_validate: bool,
     pub(super) wants_notices: bool,
+    /// It names the entries at which timers and outcomes have run.
+    pub(super) names_work: bool,
     /// `None`: it has not asked for events.
     pub(super) agenda: Option<Agenda>,
     /// `None`: it keeps no failed work, and lists no timers.
     pub(super) keeping: Option<Keeping>,
+    /// `None`: it owns its state.
+    pub(super) tables: Option<Arc<Declaration>>,
     pub(super) owner: Attachment,
     pub(super) encoding: Encoding,
     /// Longest line or body.

@@ -178,6 +178,9 @@ impl<M: Machine, T> Host<M, T> {
         if self.machine.has_timers() {
             Capabilities::announce_timers(&mut version);
         }
+        if self.machine.has_tables() {
+            Capabilities::announce_tables(&mut version);
+        }
         Info {
             name: name.to_owned(),
             version,
@@ -385,7 +388,7 @@ impl<M: Machine, T> Host<M, T> {
         Ok(Ok(Answers(results)))
     }
 
-    fn check_query(&self, request: &Query) -> Result<(), QueryError> {
+    pub(crate) fn check_query(&self, request: &Query) -> Result<(), QueryError> {
         self.check_boot(request.boot)?;
         let bytes = request.query.len() as u64;
         if request.query.len() > MAX_RESULT_BYTES {

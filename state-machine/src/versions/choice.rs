@@ -99,6 +99,7 @@ impl Choice {
                     (Ok(kept), Some(needed)) if kept != needed => {
                         Err(VersionError::Missing(needed))
                     }
+                    (Err(error @ VersionError::MigrationsOutside(_)), _) => Err(error),
                     (Err(_), None) => return Ok(None),
                     (kept, _) => kept,
                 }

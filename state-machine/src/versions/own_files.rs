@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::bindings::executable;
+use crate::tables::Declaration;
 
 const MAX_FILES: usize = 10_000;
 const MAX_TOTAL_BYTES: u64 = 1 << 30;
@@ -109,6 +110,24 @@ impl Named {
             }
         }
         files
+    }
+
+    /// Returns the files that count because of where they are: the package, and the migrations.
+    pub(super) fn listed_files(&self, migrations: Option<&Place>) -> Vec<Place> {
+        let mut files = self.package_files();
+        if let Some((number, path)) = migrations
+            && let Some(root) = self.roots.get(*number)
+        {
+            let found = Declaration::files_in(&root.join(path)).unwrap_or_default();
+            files.extend(found.iter().filter_map(|it| Some((*number, path.join(it.file_name()?)))));
+        }
+        files
+    }
+
+    pub(super) fn place_of_directory(&self, directory: &Path) -> Option<Place> {
+        let directory = directory.canonicalize().ok()?;
+        let below = |(number, root)| Some((number, directory.strip_prefix(root).ok()?.to_owned()));
+        self.roots.iter().enumerate().find_map(below)
     }
 
     /// The named files, without the rest of the command.

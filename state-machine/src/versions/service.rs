@@ -24,6 +24,7 @@ use super::choice::{Choice, Situation};
 use super::store::{VersionError, VersionStore};
 use crate::attachment::{ATTACHMENT_FILE, Attachment};
 use crate::bindings::program::Launcher;
+use crate::bindings::program::with_tables::WithTables;
 use crate::daemon::{DaemonError, Runner, run_machine};
 use crate::machine::Machine;
 use crate::mutex::locked;
@@ -70,7 +71,8 @@ impl<L: Launcher> Starter for Runner<L> {
     }
 
     fn probe(&self, directory: &Path, choice: Choice) -> Result<(), DaemonError> {
-        Ok(self.open(&directory.join("machine"), Some(choice))?.start(&NO_OWNER)?)
+        let program = self.open(&directory.join("machine"), Some(choice))?;
+        Ok(WithTables::new(program, None).start(&NO_OWNER)?)
     }
 
     fn serve_trial(
@@ -80,7 +82,8 @@ impl<L: Launcher> Starter for Runner<L> {
         stop: oneshot::Receiver<()>,
     ) -> TrialEnd {
         Box::pin(async move {
-            let open = |directory: &Path| self.open(directory, Some(choice));
+            let open =
+                |directory: &Path| Ok(WithTables::new(self.open(directory, Some(choice))?, None));
             run_machine(config, open, stop.map(drop)).await
         })
     }

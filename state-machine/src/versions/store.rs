@@ -45,6 +45,8 @@ pub(crate) struct Introduction {
     pub(crate) name: Option<String>,
     pub(crate) modules: Vec<PathBuf>,
     pub(crate) package: Option<Package>,
+    /// The directory of the migrations of a program with tables.
+    pub(crate) migrations: Option<PathBuf>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -60,6 +62,9 @@ struct Manifest {
     /// From `hello`, with that command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     package: Option<Package>,
+    /// A further file in this directory makes another version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    migrations: Option<Place>,
 }
 
 /// What is known about the package that the command of this process runs.
@@ -85,6 +90,8 @@ pub(crate) enum VersionError {
         file.display()
     )]
     Mixed { version: Version, file: PathBuf },
+    #[error("the migrations belong to the program's version, so {} must be in or below its directory", .0.display())]
+    MigrationsOutside(PathBuf),
     #[error("a file of the program was changed while it started")]
     Changed,
     #[error(
@@ -194,7 +201,10 @@ impl VersionStore {
         self.manifest(version).is_some_and(|kept| {
             let Some((named, _)) = self.originals(&kept) else { return false };
             (kept.named.places(), &kept.named.package) == (named.places(), &named.package)
-                && named.package_files().iter().all(|file| kept.files.contains(file))
+                && named
+                    .listed_files(kept.migrations.as_ref())
+                    .iter()
+                    .all(|file| kept.files.contains(file))
                 && checksum(&named.roots, &kept.files).ok() == Some(version)
         })
     }
@@ -223,7 +233,12 @@ impl VersionStore {
         let with_package = it.package.as_ref().and_then(|it| it.named_by(&self.command));
         let package = with_package.as_ref().and(it.package.clone());
         let named = with_package.unwrap_or_else(|| self.named());
-        let files = named.with_modules(&it.modules)?;
+        let outside = |directory: &Path| VersionError::MigrationsOutside(directory.to_owned());
+        let place =
+            |directory| named.place_of_directory(directory).ok_or_else(|| outside(directory));
+        let migrations = it.migrations.as_deref().map(place).transpose()?;
+        let mut files = named.with_modules(&it.modules)?;
+        files.extend(named.listed_files(migrations.as_ref()));
         let first = named.places().into_iter().chain(&files).next().ok_or(VersionError::NoFiles)?;
         let name = it.name.clone().unwrap_or_else(|| first.1.to_string_lossy().into_owned());
         let version = checksum(&named.roots, &files)?;
@@ -234,8 +249,15 @@ impl VersionStore {
         let is_new = intact.is_none();
         let tails = intact
             .map_or_else(|| named.roots.iter().map(|root| tail(root)).collect(), |it| it.tails);
-        let manifest =
-            Manifest { name, command: self.command.clone(), named, files, tails, package };
+        let manifest = Manifest {
+            name,
+            command: self.command.clone(),
+            named,
+            files,
+            tails,
+            package,
+            migrations,
+        };
         if is_new {
             self.copy_in(version, &manifest, &manifest.named.roots)?;
         }
@@ -311,8 +333,8 @@ impl VersionStore {
         let kept = self.manifest(version).filter(|_| self.is_intact(version));
         let kept = kept.ok_or(VersionError::Missing(version))?;
         let (roots, mut command) = (copy_roots(&kept, &self.path(version)), kept.command.clone());
-        // What the package has got since then belongs to another version.
-        let newer = kept.named.package_files();
+        // What the package and the migrations have got since then belongs to another version.
+        let newer = kept.named.listed_files(kept.migrations.as_ref());
         let newer = newer.iter().flat_map(|(number, path)| {
             path.ancestors().map(|path| kept.named.roots[*number].join(path))
         });
@@ -378,7 +400,12 @@ impl VersionStore {
         let Named { roots, files, package } = &kept.named;
         let fits =
             files.iter().all(|(at, place)| *at < kept.command.len() && kept.files.contains(place))
-                && kept.files.iter().chain(package).all(|(number, _)| *number < roots.len());
+                && kept
+                    .files
+                    .iter()
+                    .chain(package)
+                    .chain(&kept.migrations)
+                    .all(|(number, _)| *number < roots.len());
         (fits && kept.tails.len() == roots.len()).then_some(kept)
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::machine::CommandResult;
+use protocol::machine::calls::Trace;
 use protocol::machine::entries::Entry;
 use protocol::machine::failure::SWITCHING;
 use protocol::machine::surroundings::Surroundings;
@@ -58,8 +59,8 @@ impl Machine for AnyMachine {
         self.0.surroundings()
     }
 
-    fn take_worked(&self) -> Vec<u64> {
-        self.0.take_worked()
+    fn take_traces(&self) -> Vec<Trace> {
+        self.0.take_traces()
     }
 
     fn is_durable(&self) -> bool {

@@ -160,6 +160,7 @@ fn check_token(api: &Api, request: &Request) -> Result<(), Problem> {
     let needed = match *request.method() {
         Method::GET | Method::HEAD => Role::Read,
         _ if request.uri().path() == "/v1/query" => Role::Read,
+        _ if request.uri().path().starts_with("/v1/query/") => Role::Read,
         _ => Role::Write,
     };
     let (token, keys) = (bearer_token(request.headers()), api.shared().node.keys());

@@ -35,6 +35,8 @@ pub(super) struct Api {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestOptions {
     command_id: SessionHeaders,
+    /// Whether the command has an idempotency key.
+    has_key: bool,
     forward: bool,
     for_kv: bool,
     after_index: u64,
@@ -59,9 +61,14 @@ impl RequestOptions {
         Ok(Self { after_index: after_index.unwrap_or_default(), max_stale_ms, ..self })
     }
 
+    pub(super) fn with_key(self) -> Self {
+        Self { has_key: true, ..self }
+    }
+
     /// Corrects the outcome of a failed attempt: an earlier attempt may have been applied.
     fn with_earlier_attempts(self, problem: Problem) -> Problem {
-        if self.command_id.session == 0 { problem } else { problem.after_earlier_attempts() }
+        let may_be_retry = self.command_id.session != 0 || self.has_key;
+        if may_be_retry { problem.after_earlier_attempts() } else { problem }
     }
 
     /// Reads the body of a write, up to `limit_bytes`.
@@ -169,6 +176,7 @@ impl Api {
         };
         Ok(RequestOptions {
             command_id: headers::command_id(&head.headers)?,
+            has_key: false,
             forward: headers::forward(&head.headers)?,
             for_kv: head.uri.path().starts_with("/v1/kv"),
             after_index: 0,

@@ -9,6 +9,7 @@
 //! | `routes` | which handler serves which route |
 //! | `kv`, `kv_json`, `kv_watch` | handlers of the key-value store |
 //! | `raw` | handlers for any state machine, and for sessions |
+//! | `tables` | handlers for programs with tables |
 //! | `log`, `watch` | committed entries, in pages and as a stream |
 //! | `httpraft` | routes for clients of the program `httpraft` |
 //! | `status`, `health`, `prometheus` | handlers for monitoring |
@@ -41,6 +42,7 @@ mod raw;
 mod resources;
 mod routes;
 mod status;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod unread;

@@ -6,6 +6,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use protocol::client::{QueryError, SubmitError};
 use protocol::kv::json::with_bytes;
+use protocol::machine::tables::{Refusal, UNKNOWN_NAME};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -167,6 +168,16 @@ impl Problem {
     /// Adds the log index of the command, or the index up to which a read saw the log.
     pub(super) fn at(self, index: u64) -> Self {
         Self { index: Some(index), ..self }
+    }
+
+    /// Unpacks the refusal of a program with tables. Its kind becomes the member `error`.
+    pub(super) fn with_refusal(self) -> Self {
+        let refusal = Refusal::parse(self.detail.as_bytes());
+        let Some(refusal) = refusal.filter(|_| self.kind == Kind::RefusedByMachine) else {
+            return self;
+        };
+        let kind = if refusal.error == UNKNOWN_NAME { Kind::NoSuchRoute } else { self.kind };
+        Self { kind, detail: refusal.detail, ..self }.with("error", refusal.error)
     }
 
     /// Adds the URL of the leader.

@@ -11,7 +11,7 @@ use super::api::Api;
 use super::problem::{Kind, Problem};
 use super::{
     access, body, cors, health, httpraft, https, kv, kv_json, log, page, prometheus, raw, status,
-    watch,
+    tables, watch,
 };
 use crate::api::server::Shared;
 
@@ -26,6 +26,9 @@ fn router(api: Api) -> Router {
         .route("/v1/overview", get(page::overview))
         .route("/v1/submit", post(raw::submit))
         .route("/v1/query", post(raw::query))
+        .route("/v1/call/{name}", post(tables::call))
+        .route("/v1/query/{name}", get(tables::get).post(tables::query))
+        .route("/v1/openapi.json", get(tables::openapi))
         .route("/v1/sessions", post(raw::open_session))
         .route("/v1/sessions/{session}", put(raw::change_session).delete(raw::change_session))
         .route("/v1/kv", get(kv_json::list).post(kv_json::apply).route_layer(hold_document()))
@@ -91,7 +94,8 @@ impl Routers {
 }
 
 async fn no_such_route() -> Problem {
-    let detail = "the routes are /v1/submit, /v1/query, /v1/sessions, /v1/sessions/ID, /v1/kv, \
+    let detail = "the routes are /v1/submit, /v1/query, /v1/call/NAME, /v1/query/NAME, \
+                  /v1/openapi.json, /v1/sessions, /v1/sessions/ID, /v1/kv, \
                   /v1/kv/KEY, /v1/log, /v1/watch, /v1/status, /v1/members, /v1/overview, /request, \
                   /log, /livez, /readyz, /metrics, and / for people";
     Problem::new(Kind::NoSuchRoute, detail)

@@ -41,8 +41,9 @@ pub(in crate::pipeline) struct Checksums {
     failures: u32,
     /// Whether the program has run since the newest comparison. Even a query may change its state.
     pub(super) is_touched: bool,
-    /// Whether it has run in other surroundings since then.
-    pub(super) is_foreign: bool,
+    /// The last entry that it has run in other surroundings, and the last that has got a checksum.
+    pub(super) foreign: Index,
+    summed: Index,
     /// An operator has asked, or another version has begun.
     pub(in crate::pipeline) is_urgent: bool,
     found: VecDeque<(Index, u64)>,
@@ -56,7 +57,6 @@ impl Checksums {
     pub(super) fn note_comparison(&mut self, index: Index, now: u64) {
         (self.newest, self.newest_at, self.wanted) = (index, now, Some(index));
         (self.is_urgent, self.is_touched, self.problem) = (false, false, None);
-        self.is_foreign = false;
     }
 
     pub(super) fn note_switch(&mut self) {
@@ -86,7 +86,7 @@ impl Checksums {
         }
         match checksum {
             Ok(checksum) => {
-                self.failures = 0;
+                (self.failures, self.summed) = (0, index);
                 self.found.drain(..self.found.len().saturating_sub(KEPT_CHECKSUMS - 1));
                 self.found.push_back((index, checksum));
             }
@@ -111,7 +111,9 @@ impl Checksums {
         let is_over = |interval: u64| now >= self.newest_at + (interval << self.failures);
         let is_wanted = |interval| {
             self.is_touched && is_over(interval)
-                || self.is_foreign && is_over(FOREIGN_PAUSE_FACTOR * self.took.max(1))
+                || self.foreign > self.summed
+                    && self.failures < MAX_DOUBLINGS
+                    && is_over(FOREIGN_PAUSE_FACTOR * self.took.max(1))
         };
         self.is_rested(now)
             && (self.is_urgent || !self.is_costly() && self.interval.is_some_and(is_wanted))

@@ -247,7 +247,11 @@ impl DigestCommits {
         }
         self.take_marks(entry.id, tagged, is_new);
         if self.is_attached() && index > self.last_given() && self.is_before_switch(index) {
+            let runs = command.as_ref().filter(|it| matches!(it.kind, Kind::Apply | Kind::Event));
+            let time_ms = runs.map(|it| it.time_ms).filter(|_| self.can.has_tables);
             let mut prepared = self.sessions.prepare(entry.id, command, self.can.has_agenda);
+            // Migrations run at the first entry with a time. A later quarantine must not change which.
+            prepared.header.time_ms = time_ms.unwrap_or(prepared.header.time_ms);
             if prepared.header.kind == EntryKind::Command
                 && let Some(reason) =
                     self.can.refusal(&prepared.command, self.sessions.level_at(index))
@@ -258,7 +262,7 @@ impl DigestCommits {
             if self.can.keeps_failed_work_at(self.sessions.level_at(index)) {
                 self.batches.keeping_from.get_or_insert(index);
             }
-            if prepared.header.kind == EntryKind::Command
+            if (prepared.header.kind == EntryKind::Command || time_ms.is_some())
                 && self.is_checked(index)
                 && self.is_foreign(index)
             {
@@ -453,6 +457,7 @@ impl DigestCommits {
                 self.levels.note_machine(self.can.level);
                 self.detach("attaching");
                 self.results.note_attached();
+                self.results.has_tables = self.can.has_tables;
                 self.machine_name = name;
                 self.switching.running = self.can.program;
                 self.reads.are_batched = self.can.takes_many_reads;
@@ -464,7 +469,9 @@ impl DigestCommits {
                 None => self.detach(&reason),
             },
             MachineEvent::Alive => {
-                if self.reads.can_be_running(self.applied.index) || self.checksums.is_awaited() {
+                let is_reading =
+                    self.reads.can_be_running(self.applied.index) || self.checksums.is_awaited();
+                if is_reading && !self.can.has_tables {
                     self.health.is_busy(self.now);
                 }
             }
@@ -547,7 +554,8 @@ impl DigestCommits {
     fn update_health(&mut self) -> Option<MachineState> {
         let has_answered = std::mem::take(&mut self.has_answered);
         let applied = self.applied.index;
-        let is_idle = applied >= self.sessions.last_index() && self.reads.are_answered();
+        let is_idle = applied >= self.sessions.last_index()
+            && (self.can.has_tables || self.reads.are_answered());
         let is_well =
             self.is_attached() && (is_idle || has_answered && applied >= self.caught_up_at);
         let is_well = is_well || self.is_excused_by_switch();

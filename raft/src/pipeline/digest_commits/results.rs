@@ -9,11 +9,12 @@
 //! leader's, in the same surroundings. Only then may a read or a snapshot show it. If the leader
 //! fails, its successor may still mark another one. Such a mark [says so](ResultMark::is_foreign).
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
 use protocol::machine::CommandResult;
+use protocol::machine::calls::Trace;
 use protocol::machine::surroundings::Surroundings;
 
 use super::DigestCommits;
@@ -34,6 +35,7 @@ pub(in crate::pipeline) struct Results {
     /// Of the last attached state machine, and their checksum.
     pub(super) surroundings: (Arc<Surroundings>, u32),
     pub(super) is_durable: bool,
+    pub(super) has_tables: bool,
     /// The same of the state machine that attaches next.
     described: (Arc<Surroundings>, bool),
     pub(in crate::pipeline) node: Option<NodeId>,
@@ -41,6 +43,8 @@ pub(in crate::pipeline) struct Results {
     pub(in crate::pipeline) is_stopping: bool,
     /// The term in which this node leads.
     leads_in: Option<Term>,
+    /// The term of the first leader that this process has known.
+    first_term: Option<Term>,
     /// Term of the last entry that was taken.
     taken_term: Term,
     /// How much of the log from the start of this process is left.
@@ -48,16 +52,17 @@ pub(in crate::pipeline) struct Results {
     /// Term of the last mark, and the checksum of its leader's surroundings.
     last_mark: Option<(Term, u32)>,
     unmarked: VecDeque<Unmarked>,
-    /// Marks whose results are still to come. There is at most one for each queued entry, and one more.
-    expected: VecDeque<ResultMark>,
+    /// Marks whose results are still to come, with their terms. There is at most one for each queued
+    /// entry, and one more.
+    expected: VecDeque<(Term, ResultMark)>,
     pub(super) suspects: Vec<Suspect>,
     /// The first result with [`Cause::Unknown`].
     pub(in crate::pipeline) odd: Option<Suspect>,
     pub(super) difference: Option<Difference>,
     pub(in crate::pipeline) doubt: Doubt,
     pub(super) unconfirmed: Unconfirmed,
-    /// Entries in flight at which a timer or an outcome has run.
-    pub(in crate::pipeline) worked: BTreeSet<Index>,
+    /// The [traces](protocol::machine::calls::Trace) of the entries in flight.
+    pub(in crate::pipeline) traces: BTreeMap<Index, Option<u32>>,
     /// The state has these entries, but their results have not arrived in this process.
     unseen: Range<Index>,
     /// Last entry of the newest snapshot of this node, also of one that is still being written.
@@ -79,7 +84,7 @@ pub(in crate::pipeline) struct Suspect {
 pub(super) enum Cause {
     /// It differs, and the entry may have been applied here before.
     Replay,
-    /// It differs, and so do the surroundings.
+    /// It differs, and so do the surroundings. Or the program has tables: no released one has.
     Surroundings,
     /// It differs between running copies in the same surroundings. That stops nobody: a released
     /// program may put the name of its host into a result.
@@ -111,16 +116,21 @@ impl Results {
         (self.surroundings, self.is_durable) = ((Arc::clone(it), it.checksum()), *is_durable);
     }
 
-    /// Returns what is wrong with a result, by the mark that covers it.
-    fn compare(&self, result: &Unmarked, mark: &ResultMark) -> Option<Suspect> {
+    /// Returns what is wrong with a result, by the mark that covers it, which is of this term.
+    fn compare(&self, result: &Unmarked, term: Term, mark: &ResultMark) -> Option<Suspect> {
+        // Only the leader of the entry is sure to have run it in the surroundings of its mark.
+        let has_moved = term == result.id.term && result.surroundings != mark.surroundings;
+        if result.repeats_work && has_moved {
+            return Some(self.new_suspect(result.id.index, mark.seen, Cause::Work));
+        }
         let is_foreign =
             result.is_foreign || mark.is_foreign || result.surroundings != mark.surroundings;
         let cause = match mark.checksum_at(result.id.index).filter(|_| result.checksum != 0) {
             Some(checksum) if checksum == result.checksum => return None,
             Some(_) if result.is_replay => Cause::Replay,
-            Some(_) if is_foreign => Cause::Surroundings,
+            Some(_) if is_foreign || self.has_tables => Cause::Surroundings,
             Some(_) => Cause::Unknown,
-            None if is_foreign => Cause::Unprovable,
+            None if is_foreign && result.has_result => Cause::Unprovable,
             None => return None,
         };
         Some(self.new_suspect(result.id.index, mark.seen, cause))
@@ -174,13 +184,16 @@ impl Results {
         self.suspects.is_empty() && self.unmarked.front().is_none_or(|it| it.id.index > entry)
     }
 
-    /// Returns whether work has run at this entry, and forgets it with all earlier ones.
-    fn take_work(&mut self, entry: Index) -> bool {
-        let mut has_worked = false;
-        while self.worked.first().is_some_and(|first| *first <= entry) {
-            has_worked = self.worked.pop_first() == Some(entry);
+    /// Returns the trace of this entry, and forgets it with all earlier ones.
+    fn take_trace(&mut self, entry: Index) -> Option<Trace> {
+        while let Some(first) = self.traces.first_entry().filter(|it| *it.key() <= entry) {
+            if let (index, writes) = first.remove_entry()
+                && index == entry
+            {
+                return Some(Trace::new(index.0, writes));
+            }
         }
-        has_worked
+        None
     }
 
     fn is_beside_leader(&self, term: Term) -> bool {
@@ -198,11 +211,15 @@ impl DigestCommits {
         self.results.described = (it, is_durable);
     }
 
-    /// Records the term in which this node leads, and the end of its log.
-    pub(in crate::pipeline) fn follow_core(&mut self, leads_in: Option<Term>, last: Index) {
+    /// Records the term, whether this node leads in it, and the end of its log.
+    pub(in crate::pipeline) fn follow_core(&mut self, term: Term, leads: bool, last: Index) {
+        if leads || self.other_leader.is_some() {
+            self.results.first_term.get_or_insert(term);
+        }
+        let leads_in = leads.then_some(term);
         let inherited = self.results.inherited.unwrap_or(self.inherited);
         (self.results.leads_in, self.results.inherited) = (leads_in, Some(inherited.min(last)));
-        if leads_in.is_some() {
+        if leads {
             self.results.unconfirmed.note_leading();
         }
     }
@@ -237,7 +254,8 @@ impl DigestCommits {
         self.results.taken_term = id.term;
         let Some(Tagged::Results(mark)) = tagged else { return };
         // After a switch, the state machine gets no further entries.
-        let awaited = self.results.expected.back().map_or(self.applied.index, |last| last.last);
+        let awaited =
+            self.results.expected.back().map_or(self.applied.index, |(_, last)| last.last);
         let is_fed = self.is_attached() && !self.switching.has_withheld;
         let is_awaited = (is_fed || self.last_given() > awaited) && self.applied.index < mark.last;
         let (unseen, results) = (self.first_unseen(id.index, &mark, is_new), &mut self.results);
@@ -246,7 +264,7 @@ impl DigestCommits {
             results.suspect(results.new_suspect(entry, mark.seen, Cause::Unprovable));
         }
         while let Some(result) = results.unmarked.pop_front_if(|it| it.id.index <= mark.last) {
-            if let Some(suspect) = results.compare(&result, &mark) {
+            if let Some(suspect) = results.compare(&result, id.term, &mark) {
                 results.suspect(suspect);
             }
         }
@@ -257,7 +275,7 @@ impl DigestCommits {
             if mark.is_foreign {
                 results.doubt.add_risk(id.index);
             }
-            results.expected.push_back(mark);
+            results.expected.push_back((id.term, mark));
         }
         self.judge_results();
     }
@@ -268,58 +286,66 @@ impl DigestCommits {
         if !self.can.has_user_code() {
             return true;
         }
-        while self.results.expected.pop_front_if(|mark| mark.last < id.index).is_some() {}
+        while self.results.expected.pop_front_if(|(_, mark)| mark.last < id.index).is_some() {}
         self.results.doubt.note_applied(id.index);
         let version = self.sessions.version_at(id.index);
         // Otherwise the state is about to be rebuilt.
         let is_current = self.applied_quarantined(id.index).is_none()
             && self.switching.running.zip(version).is_none_or(|(runs, named)| runs == named);
-        let (is_foreign, has_worked) =
-            (self.is_foreign(id.index), self.results.take_work(id.index));
-        if !is_current || !self.is_checked(id.index) {
-            return self.results.difference.is_none();
-        }
-        let is_replay =
-            id.index <= self.highest_applied || Some(id.index) <= self.results.inherited;
-        if let Some(checksum) = result.map(|it| ResultMark::checksum_of(it).unwrap_or(0))
-            && (checksum != 0 || is_foreign)
+        let trace = self.results.take_trace(id.index);
+        if is_current
+            && (result.is_some() || trace.is_some())
             && self.results.difference.is_none()
+            && self.is_checked(id.index)
         {
-            let results = &mut self.results;
-            let surroundings = results.surroundings.1;
-            let result = Unmarked { id, checksum, surroundings, is_replay, is_foreign };
-            let suspect = results.expected.front().map(|mark| results.compare(&result, mark));
-            match suspect {
-                Some(Some(suspect)) => results.suspect(suspect),
-                Some(None) => {}
-                None => {
-                    results
-                        .unmarked
-                        .drain(..results.unmarked.len().saturating_sub(MAX_UNMARKED - 1));
-                    results.unmarked.push_back(result);
-                }
-            }
-            if suspect.map_or(is_replay && is_foreign, |suspect| suspect.is_some()) {
-                self.judge_results();
-            }
-        }
-        if is_foreign && (has_worked || result.is_some()) && self.results.difference.is_none() {
-            self.note_foreign_run(id.index, is_replay, has_worked);
+            self.check_run(id, result, trace);
         }
         self.results.difference.is_none()
     }
 
-    /// The program has run in other surroundings, and may have done what no result shows.
-    fn note_foreign_run(&mut self, entry: Index, is_replay: bool, has_worked: bool) {
+    /// Checks an entry at which the program has run.
+    fn check_run(&mut self, id: LogId, result: Option<&CommandResult>, trace: Option<Trace>) {
+        let (is_foreign, writes) = (self.is_foreign(id.index), trace.and_then(|it| it.writes));
+        let has_versions = self.sessions.version_at(id.index).is_some();
+        let (results, was_applied) = (&mut self.results, id.index <= self.highest_applied);
+        let is_replay = was_applied || Some(id.index) <= results.inherited;
         // Without versions, the copies also differ during a rolling upgrade.
-        let may_compare =
-            self.results.leads_in.is_none() && self.sessions.version_at(entry).is_some();
-        if is_replay && has_worked {
-            self.results.suspect(self.results.new_suspect(entry, entry, Cause::Work));
+        if is_foreign
+            && writes.is_none()
+            && (is_replay || has_versions && results.leads_in.is_none())
+        {
+            results.unconfirmed.add(id.index, is_replay);
+            self.checksums.foreign = id.index;
+        }
+        let has_worked = trace.is_some() && writes.is_none();
+        let checksum = ResultMark::checksum_with(result, writes).unwrap_or(0);
+        if checksum == 0 && !is_foreign && !has_worked {
+            return;
+        }
+        let result = Unmarked {
+            id,
+            checksum,
+            surroundings: results.surroundings.1,
+            is_replay,
+            is_foreign,
+            has_result: result.is_some() || writes.is_some(),
+            repeats_work: has_worked
+                && (is_replay || results.first_term.is_none_or(|it| id.term < it)),
+        };
+        let suspect = if let Some((term, mark)) = results.expected.front() {
+            let Some(suspect) = results.compare(&result, *term, mark) else { return };
+            Some(suspect)
+        } else {
+            results.unmarked.drain(..results.unmarked.len().saturating_sub(MAX_UNMARKED - 1));
+            results.unmarked.push_back(result);
+            let is_known = has_worked && was_applied && is_foreign;
+            is_known.then(|| results.new_suspect(id.index, id.index, Cause::Work))
+        };
+        if let Some(suspect) = suspect {
+            results.suspect(suspect);
+        }
+        if suspect.is_some() || is_replay && is_foreign {
             self.judge_results();
-        } else if is_replay || may_compare {
-            self.results.unconfirmed.add(entry, is_replay);
-            self.checksums.is_foreign = true;
         }
     }
 
@@ -362,18 +388,15 @@ impl DigestCommits {
 
     /// Drops the suspects that the log has excused, and stops the copy for any other one.
     pub(super) fn judge_results(&mut self) {
-        if let Some(Unmarked { id, is_replay, is_foreign, .. }) =
-            self.results.unmarked.front().copied()
+        if self.results.unmarked.front().is_some_and(|it| !self.is_checked(it.id.index)) {
+            self.results.unmarked.clear();
+        }
+        let mut replayed =
+            self.results.unmarked.iter().take_while(|it| it.is_replay && it.is_foreign);
+        if self.writes_marks()
+            && let Some(entry) = replayed.find(|it| it.has_result).map(|it| it.id.index)
         {
-            if !self.is_checked(id.index) {
-                self.results.unmarked.clear();
-            } else if is_replay && is_foreign && self.writes_marks() {
-                self.results.suspect(self.results.new_suspect(
-                    id.index,
-                    id.index,
-                    Cause::Unprovable,
-                ));
-            }
+            self.results.suspect(self.results.new_suspect(entry, entry, Cause::Unprovable));
         }
         let replaced_at =
             self.results.node.and_then(|node| self.sessions.proofs().replaced_at(node));

@@ -2,7 +2,7 @@
 //! than the log names is *unconfirmed*: it asks for a comparison, and tells its checksum only when it
 //! knows that of a copy that counts. Otherwise two such copies would outvote the one that was right.
 //!
-//! For a follower, the leader counts. A leader is unconfirmed only after a replay, and then any copy counts.
+//! For a follower, the leader counts. A leader is unconfirmed only after a replay, and then all copies count.
 
 use std::ops::RangeInclusive;
 

@@ -88,8 +88,8 @@ impl DigestEntries {
     fn run_second_stage(&mut self, events: &mut Vec<CommitsEvent>, takes: bool) -> EntriesActions {
         let applied_before = self.commits.applied();
         let raft = core(self.raft.as_ref());
-        let leads_in = (raft.role() == RoleName::Leader).then(|| raft.hard_state().term);
-        self.commits.follow_core(leads_in, raft.last().index);
+        let leads = raft.role() == RoleName::Leader;
+        self.commits.follow_core(raft.hard_state().term, leads, raft.last().index);
         self.commits.handle(events);
         if let Some(last) = self.raft().snapshot().map(|snapshot| snapshot.last.index) {
             self.commits.note_snapshot(last);

@@ -48,8 +48,9 @@ impl DigestEntries {
             ExtraEvent::Machine(surroundings, is_durable) => {
                 self.commits.describe_machine(surroundings, is_durable);
             }
-            ExtraEvent::Worked(entries) => {
-                self.commits.results.worked.extend(entries.into_iter().map(Index));
+            ExtraEvent::Traces(traces) => {
+                let traces = traces.into_iter().map(|it| (Index(it.index), it.writes));
+                self.commits.results.traces.extend(traces);
             }
             ExtraEvent::DoubtNoted => self.commits.results.doubt.note_written(),
             ExtraEvent::Plea(node, plea) => {

@@ -215,8 +215,8 @@ pub enum ExtraEvent {
     FinishEffects(watch::Sender<bool>),
     /// The surroundings of the state machine that attaches next, and whether its state is durable.
     Machine(Arc<Surroundings>, bool),
-    /// A timer or an outcome may have run at these entries. It must come before their results.
-    Worked(Vec<u64>),
+    /// They must come before the results of their entries.
+    Traces(Vec<protocol::machine::calls::Trace>),
     /// The data directory says that the state is doubtful.
     DoubtNoted,
     /// This node asks the leader for help.

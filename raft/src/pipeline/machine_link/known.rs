@@ -9,6 +9,7 @@ use protocol::client::SubmitError;
 use protocol::compat::{Capabilities, MachineRequest, Worded};
 use protocol::machine::agenda::Agenda;
 use protocol::machine::calls::Call;
+use protocol::machine::calls::Trace;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::{
@@ -40,10 +41,10 @@ pub struct KnownMachine {
     pub(crate) is_agenda_wanted: Arc<AtomicBool>,
     /// From the last answer to a batch: an entry, and the agenda after it.
     pub(crate) agenda: Option<(Index, Agenda)>,
-    /// From the answers to batches, until the stage takes them: see [`ExtraEvent::Worked`].
+    /// From the answers to batches, until the stage takes them: see [`ExtraEvent::Traces`].
     ///
-    /// [`ExtraEvent::Worked`]: crate::pipeline::digest_entries::ExtraEvent::Worked
-    worked: Arc<Mutex<Vec<u64>>>,
+    /// [`ExtraEvent::Traces`]: crate::pipeline::digest_entries::ExtraEvent::Traces
+    traces: Arc<Mutex<Vec<Trace>>>,
     /// The newest connection, and the boot number for its calls.
     pub(super) connection: Option<(StateMachineServiceClient, u64)>,
 }
@@ -59,22 +60,23 @@ impl KnownMachine {
             is_durable: info.durable_index > 0,
             is_agenda_wanted: Arc::default(),
             agenda: None,
-            worked: Arc::default(),
+            traces: Arc::default(),
             connection: Some((client.clone(), boot)),
         }
     }
 
-    /// Whether the answer to the next batch shall have the agenda, and the entries with work. That
+    /// Whether the answer to the next batch shall have the agenda, and the traces. That
     /// costs a copy of the batch.
     pub(super) fn tells_agenda(&self) -> bool {
         self.can.takes_apply_call
             && self.can.has_agenda
             && (self.is_agenda_wanted.load(Ordering::Relaxed)
+                || self.can.has_tables
                 || self.surroundings.parts().next().is_some())
     }
 
-    pub(crate) fn worked(&self) -> MutexGuard<'_, Vec<u64>> {
-        self.worked.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn traces(&self) -> MutexGuard<'_, Vec<Trace>> {
+        self.traces.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Refuses requests for the key-value store if this is another state machine. `cluster`: type

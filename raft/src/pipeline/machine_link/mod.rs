@@ -255,7 +255,7 @@ impl Link {
             );
         }
         // The last results of the old connection may still wait for the stage.
-        known.worked().append(&mut self.known.borrow().worked());
+        known.traces().append(&mut self.known.borrow().traces());
         self.known.send_replace(known);
         self.send(MachineEvent::Attached {
             attachment,
@@ -412,7 +412,7 @@ async fn apply(
         Some(_) | None => Down::Broken(format!("did not apply entry {first}: {what}")),
     };
     let silent = |error| Down::Broken(format!("no answer to entry {first}: {error}"));
-    let ApplyAnswer { applied, agenda, worked, .. } = if has_call {
+    let ApplyAnswer { applied, agenda, traces, .. } = if has_call {
         let request = MachineRequest::Call(calls::Call::Apply(request)).into_query();
         match client.query(deadline(limit), request).await.map_err(silent)? {
             Ok(CommandResult::Done(it)) if let Some(answer) = ApplyAnswer::decode(it.clone()) => {
@@ -441,7 +441,7 @@ async fn apply(
         known.wants_snapshot = applied.wants_snapshot;
         known.is_durable |= applied.durable_index > 0;
         known.agenda = agenda.map(|(index, agenda)| (Index(index), agenda));
-        known.worked().extend(worked);
+        known.traces().extend(traces);
         // Its readers look by themselves. A change would make `notices` repeat its notices.
         false
     });

@@ -1,0 +1,102 @@
+"""A shop on tables: stock, orders that expire, a charge with three tries, and a mail."""
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from decimal import Decimal
+
+from outrigger import App, Effect, Outcome, Reader, Refused, Transaction
+
+app = App("shop", migrations="migrations")
+
+
+@dataclass
+class Order:
+    id: int
+    item: str
+    customer: str
+    price: Decimal
+    placed: datetime
+    state: str
+
+
+class SoldOut(Refused):
+    """Clients get this class, too."""
+
+
+@app.command
+def restock(tx: Transaction, item: str, price: Decimal, count: int) -> int:
+    """Adds to the stock. Returns how many there are."""
+    if not price.is_finite() or price < 0:
+        raise Refused("not a price")
+    return tx.one(int, """
+        INSERT INTO stock VALUES (?, ?, ?)
+        ON CONFLICT DO UPDATE SET price = excluded.price, count = count + excluded.count
+        RETURNING count""", item, price, count)
+
+
+@app.command
+def place(tx: Transaction, item: str, customer: str) -> Order:
+    """Holds an item for 15 minutes."""
+    price = tx.first(Decimal, """
+        UPDATE stock SET count = count - 1 WHERE item = ? AND count > 0 RETURNING price""", item)
+    if price is None:
+        raise SoldOut(f"no {item} is left")
+    order = tx.one(Order, """
+        INSERT INTO orders (item, customer, price, placed) VALUES (?, ?, ?, ?) RETURNING *""",
+                   item, customer, price, tx.now)
+    tx.after(timedelta(minutes=15), expire, order.id)
+    return order
+
+
+@app.command
+def pay(tx: Transaction, order: int) -> None:
+    """Begins to charge the customer."""
+    if not (found := change(tx, order, "open", "paying")):
+        raise Refused("this order is not open")
+    tx.effect(charge, order, found.price)
+
+
+@app.timer
+def expire(tx: Transaction, order: int) -> None:
+    put_back(tx, change(tx, order, "open", "expired"))
+
+
+@app.effect(tries=3)
+async def charge(effect: Effect, order: int, amount: Decimal) -> str:
+    # Call the bank here. Give it effect.id as its idempotency key: this can run twice.
+    print(f"charging {amount} for order {order}")
+    return f"receipt-{effect.id}"
+
+
+@app.outcome(charge)
+def charged(tx: Transaction, outcome: Outcome[str], order: int, amount: Decimal) -> None:
+    if outcome.error is not None:
+        put_back(tx, change(tx, order, "paying", "declined"))
+    elif paid := change(tx, order, "paying", "paid"):
+        tx.effect(mail, paid.customer, f"You have paid {amount}: {outcome.result}")
+
+
+@app.effect(give_up_after=timedelta(days=1))
+def mail(effect: Effect, to: str, text: str) -> None:
+    print(f"mail {effect.id} to {to}: {text}")
+
+
+@app.query
+def orders(db: Reader, customer: str) -> list[Order]:
+    """The newest 100 orders of a customer."""
+    return db.all(Order, "SELECT * FROM orders WHERE customer = ? ORDER BY id DESC LIMIT 100",
+                  customer)
+
+
+def change(tx: Transaction, order: int, old: str, new: str) -> Order | None:
+    return tx.first(Order, "UPDATE orders SET state = ? WHERE id = ? AND state = ? RETURNING *",
+                    new, order, old)
+
+
+def put_back(tx: Transaction, order: Order | None) -> None:
+    if order:
+        tx.sql("UPDATE stock SET count = count + 1 WHERE item = ?", order.item)
+
+
+if __name__ == "__main__":
+    app.run()

@@ -1,0 +1,235 @@
+"""A program with tables, and its side of the pipe."""
+
+from __future__ import annotations
+
+import inspect
+import os
+import sys
+from collections.abc import Callable, Mapping
+from datetime import timedelta
+from typing import IO, Any, TypeVar, overload
+
+import msgspec
+
+from . import _helper
+from ._helper import Effect, Refused, Unavailable
+from ._tables import MILLISECOND, InvalidArguments, Outcome, Reader, Transaction
+from ._types import describe, encode
+
+# pyright: reportPrivateUsage=false
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+class Request(msgspec.Struct):
+    """The members of all requests that a program with tables reads."""
+
+    op: str = ""
+    id: int = 0
+    cluster: str = ""
+    kind: str = ""
+    name: str = ""
+    args: msgspec.Raw = msgspec.Raw(b"{}")
+    index: int = 0
+    time_ms: int = 0
+    work: str = ""
+    outcome: dict[str, str] = {}  # noqa: RUF012 (A Struct copies it.)
+    effect: msgspec.Raw = msgspec.Raw(b"{}")
+    attempt: int = 0
+    done: Any = None
+
+
+read_request = msgspec.json.Decoder(Request).decode
+
+
+class App:
+    """A program whose data is in tables of the node.
+
+    `migrations` is a directory with files such as `001_tables.sql`, beside the file that creates
+    the app. Or it maps names to SQL, in order.
+
+    All nodes run each command, timer and outcome. These must depend only on their arguments and the
+    tables: no clock, no files, no network, no variable that an earlier call has changed.
+    """
+
+    def __init__(self, name: str, migrations: str | os.PathLike[str] | Mapping[str, str]) -> None:
+        creator = sys._getframe(1).f_globals
+        self.name, self._module, self._cluster = name, creator.get("__name__"), ""
+        if isinstance(migrations, Mapping):
+            listed = [{"name": name, "sql": sql} for name, sql in migrations.items()]
+            self._migrations: dict[str, Any] = {"migrations": listed}
+        else:
+            beside = os.path.dirname(os.path.realpath(creator.get("__file__", "_")))
+            self._migrations = {"directory": os.path.join(beside, migrations)}
+        self._functions: dict[str, tuple[str, Callable[..., Any]]] = {}
+        self._plans: dict[Any, dict[str, Any]] = {}  # How the node is asked for a function.
+        self._effects: dict[str, Callable[..., Any]] = {}  # By the name of their outcome.
+
+    def command(self, function: F) -> F:
+        """`function(tx, …)` changes the tables. Clients call it by its name."""
+        return self._add("command", function, timer=function.__name__)
+
+    def query(self, function: F) -> F:
+        """`function(db, …)` reads. It runs beside the commands, for at most 30 seconds."""
+        return self._add("query", function)
+
+    def timer(self, function: F) -> F:
+        """`function(tx, …)` is for `tx.after`. No client can call it."""
+        return self._add("timer", function, timer=function.__name__)
+
+    @overload
+    def effect(self, function: F, /) -> F: ...
+    @overload
+    def effect(self, *, tries: int | None = None,
+               give_up_after: timedelta | None = None) -> Callable[[F], F]: ...
+    def effect(self, function: Any = None, /, *, tries: int | None = None,
+               give_up_after: timedelta | None = None) -> Any:
+        """`function(effect, …)` acts outside, on the leader's node. It can be `async`.
+
+        After an exception, it is tried again: by default, for ever. `Refused` gives it up.
+        """
+        if tries is not None and tries < 1:
+            raise ValueError(f"tries must be 1 or more, not {tries}")
+        after_ms = None if give_up_after is None else max(give_up_after // MILLISECOND, 0)
+
+        def add(it: F) -> F:
+            return self._add("effect", it, effect=it.__name__, tries=tries, give_up_after_ms=after_ms)
+
+        return add(function) if function else add
+
+    def outcome(self, effect: Callable[..., Any]) -> Callable[[F], F]:
+        """`function(tx, outcome, …)` runs once when this effect has ended, with its arguments."""
+        plan = self._plans.get(effect, {})
+        if "effect" not in plan or "then" in plan:
+            raise TypeError("write @app.outcome(EFFECT), once for a function with @app.effect")
+
+        def add(function: F) -> F:
+            plan["then"], self._effects[function.__name__] = function.__name__, effect
+            return self._add("outcome", function)
+
+        return add
+
+    def _add(self, kind: str, function: F, /, **plan: Any) -> F:
+        name = function.__name__
+        if name in self._functions:
+            raise TypeError(f"the app has two functions with the name {name}")
+        if (kind != "effect" and inspect.iscoroutinefunction(function)
+                or inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)):
+            raise TypeError(f"{name} must not use yield, and only an effect can be async")
+        self._functions[name], self._plans[function] = (kind, function), plan
+        return function
+
+    def run(self) -> None:
+        """Answers Outrigger until standard input ends. From now on, `print` goes to its log."""
+        if sys.stdin.isatty():
+            sys.exit(f"Start this program with: outrigger dev -- python3 {sys.argv[0]}")
+        reading, writing = _helper._take_over_process()
+        requests, answers = os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
+        while line := requests.readline():
+            request = read_request(line)
+            if request.op == "run":
+                self._run(request, requests, answers, _report)
+                continue
+            answer = (self._hello(request) if request.op == "hello"
+                      else self._perform(request) if request.op == "perform"
+                      else {"error": "a program with tables needs Outrigger 0.1.5 or later"})
+            _send(answers, {"id": request.id, **answer})
+
+    def _hello(self, request: Request) -> dict[str, Any]:
+        self._cluster, tables = request.cluster, self._declare()
+        files = _helper._Files(type("App", (), {"__module__": self._module})())
+        if files.late:
+            sys.meta_path.insert(0, files)
+        return {"name": self.name, "can": ["tables"], "tables": tables, **files.for_hello()}
+
+    def _declare(self) -> dict[str, Any]:
+        described = [(kind, describe(function, 2 if kind == "outcome" else 1))
+                     for kind, function in self._functions.values()]
+        public = [(kind, it) for kind, it in described if kind in ("command", "query")]
+        types = [kind for _, it in public for kind in (it.args_type, it.result_type)]
+        schemas, shared = msgspec.json.schema_components(
+            types, ref_template="#/components/schemas/{name}")
+        tables: dict[str, Any] = {**self._migrations, "commands": {}, "queries": {}, "schemas": shared}
+        for (kind, it), args, result in zip(public, schemas[::2], schemas[1::2]):
+            tables["commands" if kind == "command" else "queries"][it.name] = {
+                "description": inspect.getdoc(it.function), "args": args, "result": result}
+        return tables
+
+    def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes],
+             report: Callable[[Exception, Request], str]) -> None:
+        def ask(what: dict[str, Any]) -> Any:
+            if has_ended:
+                raise RuntimeError("the command or query of this object has ended")
+            _send(answers, {"id": request.id, "ask": what})
+            if not (line := requests.readline()):
+                sys.exit(0)
+            return msgspec.json.decode(line)
+
+        has_ended, end = False, dict[str, Any]()
+        try:
+            end = {"value": msgspec.Raw(self._call(request, ask))}
+        except Refused as reason:
+            end = {"refused": _text(str(reason)), "kind": type(reason).__name__}
+        except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
+            end = {"error": _text(report(error, request))}
+        has_ended = True
+        _send(answers, {"id": request.id, **end})
+
+    def _call(self, request: Request, ask: Callable[[dict[str, Any]], Any]) -> bytes:
+        kind, name = request.kind, request.name
+        function = self._find(name, kind, "command" if kind == "timer" else kind)
+        it = describe(function, 2 if kind == "outcome" else 1)
+        try:
+            args = it.read_args(request.args, from_text=kind == "query")
+        except msgspec.ValidationError as error:
+            # Work that an earlier version has left must be kept, and not refused.
+            raise (TypeError if request.work else InvalidArguments)(f"{name}: {error}") from None
+        if kind == "query":
+            return it.write_result(function(Reader(ask, request.time_ms), **args))
+        seed = f"{self._cluster}/{request.index}/{request.work}"
+        tx = Transaction(ask, request.time_ms, request.index, seed, self._plans)
+        if kind != "outcome":
+            return it.write_result(function(tx, **args))
+        text = request.outcome.get("result")
+        result = None if text is None else describe(self._effects[name]).read_result(text)
+        function(tx, Outcome(request.work, result, request.outcome.get("error")), **args)
+        return b"null"
+
+    def _find(self, name: str, *kinds: str) -> Callable[..., Any]:
+        kind, function = self._functions.get(name, ("", print))
+        if kind not in kinds:
+            raise LookupError(f"this version has no {kinds[0]} {name}")
+        return function
+
+    def _perform(self, request: Request) -> dict[str, Any]:
+        effect = Effect(msgspec.json.decode(request.effect), request.attempt)
+        try:
+            it = describe(self._find(effect.name, "effect"))
+            result = it.function(effect, **it.read_args(encode(effect.data)))
+            if inspect.iscoroutine(result):
+                import asyncio  # Slows down the start.
+
+                result = asyncio.run(result)
+        except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
+            if isinstance(error, Refused) and not isinstance(error, Unavailable):
+                return {"result": {"refused": _text(str(error))}}
+            return {"error": _text(_helper._report(error))}
+        try:
+            return {"result": it.write_result(result).decode()}
+        except (TypeError, ValueError) as error:  # Another try would repeat the effect.
+            return {"result": {"refused": _text(f"done, but {error}")}}
+
+
+def _report(error: Exception, request: Request) -> str:
+    if request.kind != "query" and _helper._is_of_the_machine(error):
+        raise error  # The program restarts, and gets the entry again.
+    return _helper._report(error)
+
+
+def _text(text: str) -> str:
+    return text[:1 << 16].encode(errors="replace").decode()
+
+
+def _send(pipe: IO[bytes], message: dict[str, Any]) -> None:
+    pipe.write(encode(message) + b"\n")
+    pipe.flush()

@@ -1,0 +1,102 @@
+"""Clients that call the functions of an `App`, with their types and their refusals."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable, Iterable
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+import msgspec
+
+from ._helper import Client, Refused
+from ._tables import Reader, Transaction
+from ._types import describe, encode
+
+T = TypeVar("T")
+P = ParamSpec("P")
+C = TypeVar("C", bound="Caller")
+
+
+def refusal(reason: str) -> Refused:
+    """Returns a refusal as the class that the program has raised, if this process has that."""
+    try:
+        found = msgspec.json.decode(reason, type=dict[str, str])
+        name, detail = found["error"], found["detail"]
+    except (msgspec.DecodeError, KeyError):  # It comes from the cluster.
+        return Refused(reason)
+    kinds = [Refused]
+    for kind in kinds:  # The list grows meanwhile.
+        kinds += kind.__subclasses__()
+    kind = next((kind for kind in kinds if kind.__name__ == name), Refused)
+    return kind.__new__(kind, detail)  # Its `__init__` can have other parameters.
+
+
+class Caller:
+    """What the clients and `Sandbox` have in common."""
+
+    _key: str | None = None
+
+    def with_key(self: C, key: str) -> C:
+        """Returns a client for one command. For a day, a repetition gets the first answer."""
+        keyed = copy.copy(self)
+        keyed._key = key
+        return keyed
+
+    def _exchange(self, is_query: bool, text: str) -> str:
+        raise NotImplementedError
+
+    def _invoke(self, is_query: bool, function: Callable[..., Any], args: tuple[Any, ...],
+                kwargs: dict[str, Any]) -> Any:
+        it = describe(function)
+        key = b"" if is_query or self._key is None else b" " + encode({"key": self._key})
+        text = f"{it.name} {(it.write_args(args, kwargs) + key).decode()}"
+        return it.read_result(self._exchange(is_query, text))
+
+
+class _Remote(Caller):
+    def __init__(self, endpoints: str | Iterable[str] = "127.0.0.1:6003", timeout: float = 30,
+                 token: str | None = None) -> None:
+        self._client = Client(endpoints, timeout, token)
+
+    def close(self) -> None:
+        """Closes the idle connections."""
+        self._client.close()
+
+    def _exchange(self, is_query: bool, text: str) -> str:
+        try:
+            return str(self._client.query(text) if is_query else self._client.submit(text))
+        except Refused as reason:
+            if type(reason) is not Refused:
+                raise
+            raise refusal(str(reason)) from None
+
+
+class AppClient(_Remote):
+    """Takes the arguments of `Client`, and repeats a request as that does: it is applied once.
+
+    Raises the program's own `Refused`, or `Unavailable`, `Committed` or `Unknown`.
+    """
+
+    def call(self, command: Callable[Concatenate[Transaction, P], T], /,
+             *args: P.args, **kwargs: P.kwargs) -> T:
+        return self._invoke(False, command, args, kwargs)  # type: ignore[no-any-return]
+
+    def query(self, query: Callable[Concatenate[Reader, P], T], /,
+              *args: P.args, **kwargs: P.kwargs) -> T:
+        return self._invoke(True, query, args, kwargs)  # type: ignore[no-any-return]
+
+
+class AsyncAppClient(_Remote):
+    """Like `AppClient`, for asyncio. A command whose task is cancelled may still be applied."""
+
+    async def call(self, command: Callable[Concatenate[Transaction, P], T], /,
+                   *args: P.args, **kwargs: P.kwargs) -> T:
+        import asyncio  # Slows down the start.
+
+        return await asyncio.to_thread(self._invoke, False, command, args, kwargs)
+
+    async def query(self, query: Callable[Concatenate[Reader, P], T], /,
+                    *args: P.args, **kwargs: P.kwargs) -> T:
+        import asyncio
+
+        return await asyncio.to_thread(self._invoke, True, query, args, kwargs)

@@ -1,0 +1,132 @@
+"""Tests of an `App` without a cluster. The node's own code runs as a subprocess."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sysconfig
+import tempfile
+from collections.abc import Callable
+from datetime import datetime, timedelta, timezone
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+import msgspec
+
+from ._app import App, Request, _send, read_request
+from ._client import Caller, refusal
+from ._helper import Effect
+from ._tables import EPOCH, MILLISECOND, Reader, Transaction
+from ._types import describe, encode, from_sql, to_sql
+
+# pyright: reportPrivateUsage=false
+
+T = TypeVar("T")
+P = ParamSpec("P")
+S = TypeVar("S", bound="Sandbox")
+_START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+
+
+class Sandbox(Caller):
+    """Runs an app on empty tables. Time passes only when the test says so, and no effect runs.
+
+        with Sandbox(app) as shop:
+            order = shop.call(place, "tea", "ann")
+            shop.advance(timedelta(minutes=15))
+
+    The test gets all exceptions of the program, also those of timers.
+    """
+
+    def __init__(self, app: App, now: datetime = _START) -> None:
+        path = os.pathsep.join([sysconfig.get_path("scripts"), os.environ.get("PATH", "")])
+        if not (command := shutil.which("outrigger", path=path)):
+            raise FileNotFoundError("the command outrigger is not on the PATH")
+        self._app, self._last = app, dict[str, Any]()
+        self._directory = tempfile.TemporaryDirectory()
+        self._node = subprocess.Popen([command, "simulate-tables", self._directory.name],
+                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        try:
+            self._order(start=[app._declare(), (now - EPOCH) // MILLISECOND])
+        except BaseException:
+            self.close()
+            raise
+
+    def call(self, command: Callable[Concatenate[Transaction, P], T], /,
+             *args: P.args, **kwargs: P.kwargs) -> T:
+        return self._invoke(False, command, args, kwargs)  # type: ignore[no-any-return]
+
+    def query(self, query: Callable[Concatenate[Reader, P], T], /,
+              *args: P.args, **kwargs: P.kwargs) -> T:
+        return self._invoke(True, query, args, kwargs)  # type: ignore[no-any-return]
+
+    def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
+        """Reads, as `outrigger sql` does."""
+        args = encode({"sql": statement, "values": [to_sql(it) for it in values]}).decode()
+        rows = msgspec.json.decode(self._exchange(True, f"outrigger.sql {args}"))["rows"]
+        return [tuple(map(from_sql, row)) for row in rows]
+
+    @property
+    def now(self) -> datetime:
+        return EPOCH + int(self._last["time_ms"]) * MILLISECOND
+
+    def advance(self, time: timedelta) -> None:
+        """Lets time pass. Each timer fires at its own time."""
+        self._order(advance=time // MILLISECOND)
+
+    @property
+    def effects(self) -> list[Effect]:
+        """The effects that wait, the oldest first. `data` has their arguments."""
+        return [Effect({**it, "data": self._effect(it["name"]).read_args(it["args"])}, attempt=1)
+                for it in self._last["effects"]]
+
+    def finish(self, effect: Effect, result: object = None, error: str | None = None) -> None:
+        """Ends an effect, as if it had returned `result`, or was given up with `error`."""
+        if all(it["id"] != effect.id for it in self._last["effects"]):
+            raise ValueError(f"{effect} does not wait")
+        text = self._effect(effect.name).write_result(result).decode() if error is None else None
+        self._order(finish={"effect": effect.id, "result": text, "error": error})
+
+    def upgrade(self, app: App) -> None:
+        """Goes on with another version of the app, and runs its new migrations."""
+        self._order(start=[app._declare(), 0])
+        self._app = app
+
+    def close(self) -> None:
+        if self._node.returncode is None:
+            self._node.communicate()
+        self._directory.cleanup()
+
+    def __enter__(self: S) -> S:  # noqa: PYI019 (Self needs Python 3.11.)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _effect(self, name: str) -> Any:
+        return describe(self._app._find(name, "effect"))
+
+    def _exchange(self, is_query: bool, text: str) -> str:
+        self._order(**{"query" if is_query else "submit": text})
+        if "refused" in self._last:
+            raise refusal(self._last["refused"])
+        return str(self._last["value"])
+
+    def _order(self, **order: Any) -> None:
+        def report(error: Exception, _: Request) -> str:
+            raised.append(error)
+            return repr(error)
+
+        raised, requests, answers = list[Exception](), self._node.stdout, self._node.stdin
+        assert requests and answers
+        _send(answers, order)
+        while (request := read_request(requests.readline())).done is None:
+            self._app._run(request, requests, answers, report)
+        done, known = request.done, {it["id"] for it in self._last.get("failed", ())}
+        problems = [it["error"] for it in done.get("failed", ()) if it["id"] not in known]
+        if "error" in done:
+            problems.append(done["error"])
+        else:
+            self._last.clear()  # `with_key` shares it.
+            self._last.update(done)
+        if raised or problems:
+            raise raised[0] if raised else RuntimeError(problems[0])

@@ -1,0 +1,140 @@
+"""What a command or a query can do. Each method is one request to the node."""
+
+from __future__ import annotations
+
+import functools
+import random
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+
+import msgspec
+
+from ._helper import Effect, Refused
+from ._types import describe, from_row, from_sql, to_sql
+
+T = TypeVar("T")
+P = ParamSpec("P")
+EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+MILLISECOND = timedelta(milliseconds=1)
+
+
+class ConstraintFailed(Refused):
+    """A statement would break UNIQUE, CHECK, NOT NULL or a foreign key, or a trigger refuses it."""
+
+
+class InvalidValue(Refused):
+    """SQL cannot hold this value: NaN, or an integer of more than 64 bits."""
+
+
+class NotFound(Refused):
+    """`one` has found no row."""
+
+
+class InvalidArguments(Refused):
+    """The arguments do not fit the types of the function."""
+
+
+class KeyReused(Refused):
+    """The idempotency key belongs to another command."""
+
+
+class QueryFailed(Refused):
+    """The query has raised an exception, or has taken too long."""
+
+
+class SqlError(Exception):
+    """The statement is wrong, or not allowed."""
+
+
+@dataclass(frozen=True)
+class Outcome(Generic[T]):
+    """How an effect has ended. If it was given up, `error` says why."""
+
+    id: str
+    result: T | None
+    error: str | None
+
+
+class Reader:
+    """The tables as they are at one moment."""
+
+    def __init__(self, ask: Callable[[dict[str, Any]], Any], time_ms: int) -> None:
+        self._ask, self._time_ms = ask, time_ms
+
+    @property
+    def now(self) -> datetime:
+        """The cluster's time, in UTC. Use it in place of the clock."""
+        return EPOCH + self._time_ms * MILLISECOND
+
+    def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
+        """Runs one statement, with a value for each `?`. Returns its rows."""
+        return self._rows(statement, values)[1]
+
+    def all(self, kind: type[T], statement: str, *values: object) -> list[T]:
+        """Returns the rows as dataclasses, or the only column as this type."""
+        columns, rows = self._rows(statement, values)
+        return [from_row(kind, columns, row) for row in rows]
+
+    def first(self, kind: type[T], statement: str, *values: object) -> T | None:
+        """Returns the first row, if there is one."""
+        columns, rows = self._rows(statement, values)
+        return from_row(kind, columns, rows[0]) if rows else None
+
+    def one(self, kind: type[T], statement: str, *values: object) -> T:
+        """Returns the only row. Without one, it refuses with `NotFound`."""
+        rows = self.all(kind, statement, *values)
+        if not rows:
+            raise NotFound("not found")
+        if len(rows) > 1:
+            raise SqlError(f"the statement returns {len(rows)} rows, not one")
+        return rows[0]
+
+    def _rows(self, statement: str, values: Any) -> tuple[list[str], list[tuple[Any, ...]]]:
+        answer = self._request({"sql": statement, "values": [to_sql(it) for it in values]})
+        return answer["columns"], [tuple(map(from_sql, row)) for row in answer["rows"]]
+
+    def _request(self, request: dict[str, Any]) -> Any:
+        answer = self._ask(request)
+        if error := answer.get("error"):
+            kinds = {"ConstraintFailed": ConstraintFailed, "InvalidValue": InvalidValue}
+            raise kinds.get(error["kind"], SqlError)(error["detail"])
+        return answer
+
+
+class Transaction(Reader):
+    """One command. Any exception undoes its statements, timers and effects."""
+
+    def __init__(self, ask: Callable[[dict[str, Any]], Any], time_ms: int, index: int, seed: str,
+                 plans: dict[Any, dict[str, Any]]) -> None:
+        super().__init__(ask, time_ms)
+        self.index = index  # Of its entry in the log.
+        self._seed, self._plans = seed, plans
+
+    @functools.cached_property
+    def random(self) -> random.Random:
+        """Random numbers, the same on all nodes. Clients can predict them: not for secrets."""
+        return random.Random(self._seed)
+
+    def after(self, delay: timedelta, timer: Callable[Concatenate[Transaction, P], object], /,
+              *args: P.args, **kwargs: P.kwargs) -> str:
+        """Calls a timer or a command of the app after this time, once. Returns an id."""
+        return self._plan("timer", timer, args, kwargs, after_ms=max(delay // MILLISECOND, 0))
+
+    def cancel(self, timer: str | None) -> bool:
+        """Cancels a timer, also one that has failed. Returns whether there was one."""
+        return timer is not None and bool(self._request({"cancel": timer})["value"])
+
+    def effect(self, effect: Callable[Concatenate[Effect, P], object], /,
+               *args: P.args, **kwargs: P.kwargs) -> str:
+        """Asks for an effect of the app. It runs after the commit, at least once. Returns its id."""
+        return self._plan("effect", effect, args, kwargs)
+
+    def _plan(self, kind: str, function: Callable[..., object], args: tuple[Any, ...],
+              kwargs: dict[str, Any], **more: int) -> str:
+        if kind not in (plan := self._plans.get(function, {})):
+            raise TypeError(f"{getattr(function, '__name__', function)} needs @app.{kind}")
+        json = describe(function).write_args(args, kwargs)
+        describe(function).read_args(json)  # A mistake shows now, and not when it is due.
+        return str(self._request({**plan, **more, "args": msgspec.Raw(json)})["value"])

@@ -1,0 +1,98 @@
+"""Converts the arguments and results of a program's functions, and the values of SQL."""
+
+from __future__ import annotations
+
+import base64
+import dataclasses
+import functools
+import inspect
+import math
+import typing
+from collections.abc import Callable
+from datetime import datetime, timezone
+from typing import Any
+
+import msgspec
+
+encode = msgspec.json.Encoder().encode
+
+
+class Function:
+    """A function of a program. Its first parameters are given by the library, not by a caller."""
+
+    def __init__(self, function: Callable[..., Any], given: int) -> None:
+        self.function, self.name = function, function.__name__
+        parameters = list(inspect.signature(function).parameters.values())
+        if len(parameters) < given:
+            raise TypeError(f"{self.name} needs {given} parameter(s) before its arguments")
+        self.signature = inspect.Signature(parameters[given:])
+        hints = typing.get_type_hints(function, include_extras=True)
+        fields: list[Any] = []
+        for it in parameters[given:]:
+            if it.kind not in (it.POSITIONAL_OR_KEYWORD, it.KEYWORD_ONLY):
+                raise TypeError(f"{self.name}: each argument needs a name, and {it} has none")
+            default = () if it.default is it.empty else (it.default,)
+            fields.append((it.name, hints.get(it.name, Any), *default))
+        self.args_type = msgspec.defstruct(
+            f"{self.name}_arguments", fields, kw_only=True, forbid_unknown_fields=True)
+        self.result_type: Any = hints.get("return", Any)
+        self._args = msgspec.json.Decoder(self.args_type)
+        self._args_from_text = msgspec.json.Decoder(self.args_type, strict=False)
+        self.read_result: Callable[[Any], Any] = msgspec.json.Decoder(self.result_type).decode
+
+    def write_args(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+        return encode(self.signature.bind(*args, **kwargs).arguments)
+
+    def read_args(self, json: Any, from_text: bool = False) -> dict[str, Any]:
+        decoder = self._args_from_text if from_text else self._args
+        return msgspec.structs.asdict(decoder.decode(json))
+
+    def write_result(self, result: Any) -> bytes:
+        try:
+            self.read_result(json := encode(result))
+        except (TypeError, msgspec.ValidationError) as error:
+            raise TypeError(f"the result of {self.name} is not of its type: {error}") from None
+        return json
+
+
+@functools.cache
+def describe(function: Callable[..., Any], given: int = 1) -> Function:
+    """It is called late, because a type can be defined after the function."""
+    return Function(function, given)
+
+
+def to_sql(value: Any) -> Any:
+    if value is None or type(value) in (int, str, bool):
+        return value
+    if isinstance(value, float):
+        return float(value) if math.isfinite(value) else {"float": str(value)}
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return {"base64": base64.b64encode(value).decode()}  # pyright: ignore
+    if isinstance(value, datetime):  # As text, it can be compared with the times of SQLite.
+        if value.utcoffset() is None:
+            return value.isoformat(" ", "microseconds")
+        return f"{to_sql(value.astimezone(timezone.utc).replace(tzinfo=None))}Z"
+    plain = msgspec.to_builtins(value)
+    if not isinstance(plain, (int, float, str)):
+        raise TypeError(f"SQL has no value of the type {type(value).__name__}: pass JSON text")
+    return plain
+
+
+def from_sql(value: Any) -> Any:
+    if type(value) is not dict:
+        return value
+    ((kind, text),) = typing.cast("dict[str, str]", value).items()
+    return int(text) if kind == "int" else float(text) if kind == "float" else base64.b64decode(text)
+
+
+def from_row(kind: Any, columns: list[str], row: tuple[Any, ...]) -> Any:
+    """A class with fields takes the columns by name, a tuple in order, and any other type only one."""
+    base: Any = typing.get_origin(kind) or kind
+    is_class = inspect.isclass(base)
+    if dataclasses.is_dataclass(base) or is_class and issubclass(base, (dict, msgspec.Struct)):
+        return msgspec.convert(dict(zip(columns, row)), kind, strict=False)
+    if is_class and issubclass(base, tuple):
+        return msgspec.convert(row, kind, strict=False)
+    if len(row) != 1:
+        raise TypeError(f"{kind} takes one column, and the statement has {len(row)}")
+    return msgspec.convert(row[0], kind, strict=False)

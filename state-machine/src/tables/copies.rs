@@ -1,0 +1,219 @@
+//! Snapshots, restores and comparisons. Commands go on while another thread reads the tables.
+//!
+//! A snapshot is a file of SQLite, and then the byte [`KIND`]. It is a copy of the pages, so rowids stay.
+
+use std::fs::{self, File};
+use std::io::{self, Cursor, Read, Write};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use rusqlite::Connection;
+use rusqlite::backup::{Backup, StepResult};
+use xxhash_rust::xxh3::Xxh3;
+
+use super::sql::{Sql, failure, is_damage};
+use super::{Database, Tables, create_or_check, migrations, store_position, values};
+use crate::machine::{Comparable, Equality, LogId, MachineError, NoSnapshot, RestoreFailure};
+
+/// The snapshots of programs that own their state end with other bytes.
+const KIND: &[u8] = b"T";
+/// Begins the names of files that no later process needs.
+const TEMPORARY: &str = "copy-";
+const RESTORED: &str = "copy-restored";
+
+type Stream = Box<dyn Read + Send>;
+type Reading = fn(&Sql, &Database) -> rusqlite::Result<io::Result<Stream>>;
+
+/// Keeps the present state readable. Its stream is made at the first read, which is on another thread.
+enum Pinned {
+    Waiting(Sql, Arc<Database>, Reading),
+    Read(Stream),
+}
+
+impl Read for Pinned {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if let Self::Waiting(sql, database, read) = self {
+            let stream = read(sql, database).unwrap_or_else(|error| {
+                if is_damage(&error) {
+                    database.damage.get_or_init(|| error.to_string());
+                }
+                Err(io::Error::other(error))
+            });
+            let failed =
+                |error| io::Error::other(NoSnapshot(format!("cannot copy the tables: {error}")));
+            *self = Self::Read(stream.map_err(failed)?);
+        }
+        let Self::Read(stream) = self else { unreachable!("replaced above") };
+        stream.read(buffer)
+    }
+}
+
+pub(super) fn remove_temporary(directory: &Path) {
+    for item in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if item.file_name().to_string_lossy().starts_with(TEMPORARY) {
+            drop(fs::remove_file(item.path()));
+        }
+    }
+}
+
+fn copy_pages(from: &Connection, to: &mut Connection) -> rusqlite::Result<()> {
+    if Backup::new(from, to)?.step(-1)? == StepResult::Done {
+        return Ok(());
+    }
+    Err(rusqlite::Error::SqliteFailure(
+        rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_BUSY),
+        None,
+    ))
+}
+
+fn snapshot(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Stream>> {
+    static NUMBER: AtomicU64 = AtomicU64::new(0);
+    let path = database
+        .path
+        .with_file_name(format!("{TEMPORARY}{}", NUMBER.fetch_add(1, Ordering::Relaxed)));
+    let copy = || {
+        let mut copy = Connection::open(&path)?;
+        copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
+        copy_pages(&sql.db, &mut copy)?;
+        sql.roll_back()?;
+        // Damage must not spread to the other nodes. A CHECK can depend on the time.
+        copy.execute_batch("PRAGMA journal_mode = DELETE; PRAGMA ignore_check_constraints = ON")?;
+        match copy.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))? {
+            verdict if verdict == "ok" => Ok(()),
+            damage => Err(rusqlite::Error::SqliteFailure(
+                rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_CORRUPT),
+                Some(damage),
+            )),
+        }
+    };
+    let file = copy().map(|()| File::open(&path));
+    // The open file keeps its content.
+    drop(fs::remove_file(path));
+    Ok(file?.map(|file| Box::new(file.chain(KIND)) as Stream))
+}
+
+/// The pages of equal copies can differ. Nodes of two releases compare this, so it must never change.
+fn checksum(sql: &Sql, _: &Database) -> rusqlite::Result<io::Result<Stream>> {
+    let tables = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name != 'outrigger_position' ORDER BY name";
+    let names: Vec<String> =
+        sql.own(tables)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    let mut sum = Xxh3::new();
+    for name in names {
+        values::add(&mut sum, name.as_str().into());
+        let mut select = sql
+            .db
+            .prepare(&format!("SELECT * FROM \"{}\" NOT INDEXED", name.replace('"', "\"\"")))?;
+        let (columns, mut rows) = (select.column_count(), select.query([])?);
+        while let Some(row) = rows.next()? {
+            (0..columns)
+                .try_for_each(|column| row.get_ref(column).map(|it| values::add(&mut sum, it)))?;
+        }
+    }
+    Ok(Ok(Box::new(Cursor::new(sum.digest().to_le_bytes()))))
+}
+
+fn cannot_store(error: io::Error) -> RestoreFailure {
+    RestoreFailure::CannotStore(MachineError::storage("storing a snapshot")(error))
+}
+
+impl Tables {
+    fn pin(&self, read: Reading) -> Stream {
+        let pinned = Sql::existing(&self.database.path).and_then(|sql| {
+            sql.db.execute_batch("BEGIN")?;
+            sql.db.query_row("SELECT 1 FROM outrigger_position", [], |_| Ok(()))?;
+            Ok(sql)
+        });
+        match pinned {
+            Ok(sql) => Box::new(Pinned::Waiting(sql, Arc::clone(&self.database), read)),
+            Err(error) => Box::new(Unreadable(error.to_string())),
+        }
+    }
+
+    pub(crate) fn snapshot(&self) -> Stream {
+        self.pin(snapshot)
+    }
+
+    pub(crate) fn comparable(&self) -> Comparable {
+        Comparable { saved: self.pin(checksum), equality: Equality::Bytes }
+    }
+
+    fn restored(&self) -> PathBuf {
+        self.database.path.with_file_name(RESTORED)
+    }
+
+    pub(crate) fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
+        self.abandon_restore();
+        self.restoring = Some(File::create_new(self.restored()).map_err(cannot_store)?);
+        Ok(())
+    }
+
+    pub(crate) fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
+        self.restoring.as_mut().ok_or_else(no_restore)?.write_all(bytes).map_err(cannot_store)
+    }
+
+    /// The file is copied into the database, as one transaction. So a query that runs can end.
+    pub(crate) fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
+        let file = self.restoring.take().ok_or_else(no_restore)?;
+        let (end, mut kind) = (file.metadata().map_err(cannot_store)?.len().saturating_sub(1), [0]);
+        if file.read_exact_at(&mut kind, end).is_err() || kind != KIND {
+            let reason = "this program has tables, but the state is of one that has none. Begin a new cluster";
+            return Err(RestoreFailure::BadSnapshot(reason.to_owned()));
+        }
+        file.set_len(end).map_err(cannot_store)?;
+        drop(file);
+        let (received, is_behind) = self.prepare(applied).map_err(|error| match error {
+            MachineError::Storage { .. } => RestoreFailure::CannotStore(error),
+            MachineError::Damaged { what: reason, .. }
+            | MachineError::UnknownFormat(reason)
+            | MachineError::Program(reason) => RestoreFailure::BadSnapshot(reason),
+        })?;
+        let doing = "restoring the tables";
+        copy_pages(&received.db, &mut self.sql.db).map_err(failure(doing)).map_err(|error| {
+            if error.is_disk_full() { RestoreFailure::CannotStore(error) } else { error.into() }
+        })?;
+        drop(received);
+        self.abandon_restore();
+        self.is_behind = is_behind;
+        self.ended.clear();
+        self.load().map_err(failure(doing))?;
+        Ok(self.force_sync()?)
+    }
+
+    /// Opens the received file. Also returns whether it lacks a migration of the program. These are
+    /// tried here, so that no node is ready for a version that cannot take over the data.
+    fn prepare(&self, applied: LogId) -> Result<(Sql, bool), MachineError> {
+        let doing = "reading a snapshot";
+        let sql = Sql::existing(&self.restored()).map_err(failure(doing))?;
+        sql.db.execute_batch("PRAGMA synchronous = OFF").map_err(failure(doing))?;
+        create_or_check(&sql)?;
+        let time_ms =
+            sql.db.query_one("SELECT time_ms FROM outrigger_position", [], |row| row.get(0));
+        let time_ms = time_ms.map(i64::cast_unsigned).map_err(failure(doing))?;
+        let pending = migrations::pending(&sql, &self.declaration)?;
+        migrations::try_out(&sql, pending, time_ms)?;
+        store_position(&sql, applied, time_ms).map_err(failure(doing))?;
+        Ok((sql, !pending.is_empty()))
+    }
+
+    pub(crate) fn abandon_restore(&mut self) {
+        self.restoring = None;
+        for end in ["", "-journal"] {
+            drop(fs::remove_file(self.database.path.with_file_name(format!("{RESTORED}{end}"))));
+        }
+    }
+}
+
+fn no_restore() -> RestoreFailure {
+    RestoreFailure::BadSnapshot("no restore was started".to_owned())
+}
+
+/// A stream that fails when it is read. An error of `Machine::snapshot` would end the process.
+struct Unreadable(String);
+
+impl Read for Unreadable {
+    fn read(&mut self, _buffer: &mut [u8]) -> io::Result<usize> {
+        Err(io::Error::other(NoSnapshot(format!("cannot open the tables: {}", self.0))))
+    }
+}

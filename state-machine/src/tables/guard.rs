@@ -1,0 +1,123 @@
+//! Refuses the SQL that lives outside of the database, or can differ between copies.
+
+use std::time::Instant;
+
+use rusqlite::hooks::AuthAction;
+
+/// Begins the names of the node's tables.
+pub(super) const RESERVED: &str = "outrigger_";
+
+/// Whose statement runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Mode {
+    #[default]
+    Node,
+    Command,
+    Query,
+    /// Like a query, but it may read the node's tables.
+    Operator,
+    Migration,
+}
+
+/// What SQLite's callbacks know about the running statement.
+#[derive(Debug, Default)]
+pub(super) struct Guard {
+    pub(super) mode: Mode,
+    pub(super) deadline: Option<Instant>,
+    pub(super) index: u64,
+    pub(super) time_ms: u64,
+    /// From it, the next random number follows.
+    pub(super) seed: u64,
+    /// Why the statement was not allowed.
+    pub(super) denial: Option<&'static str>,
+    /// After the largest rowid, SQLite would choose random ones.
+    pub(super) has_last_rowid: bool,
+}
+
+const TRANSACTION: &str = "BEGIN, COMMIT, ROLLBACK and SAVEPOINT are not allowed: the node runs each \
+                           command, and the migrations, in one transaction";
+const PRAGMA: &str =
+    "PRAGMA is not allowed. Foreign keys are on; in a migration, they are checked at its end";
+const OUTSIDE: &str = "ATTACH, ANALYZE, and temporary and virtual tables are not allowed";
+const SCHEMA: &str = "only a migration may change the schema";
+const OWN: &str = "names that begin with outrigger_ belong to the node";
+const READ_ONLY: &str = "a query cannot write; use a command";
+const OF_CONNECTION: &str =
+    "changes(), total_changes() and last_insert_rowid() are not allowed; use RETURNING";
+pub(super) const OF_COPY: &str = "this can differ between copies, so it is not allowed";
+
+/// Returns why an action is not allowed.
+#[allow(clippy::wildcard_enum_match_arm, reason = "what is not named is refused")]
+pub(super) fn denial(mode: Mode, action: &AuthAction<'_>) -> Option<&'static str> {
+    let is_migration = mode == Mode::Migration;
+    match *action {
+        _ if mode == Mode::Node => None,
+        AuthAction::Select | AuthAction::Recursive => None,
+        AuthAction::Function { function_name } => of_function(mode, function_name),
+        AuthAction::Read { table_name, column_name } => of_read(mode, table_name, column_name),
+        AuthAction::Insert { table_name }
+        | AuthAction::Update { table_name, .. }
+        | AuthAction::Delete { table_name } => of_write(mode, table_name),
+        AuthAction::Transaction { .. } | AuthAction::Savepoint { .. } => Some(TRANSACTION),
+        // ALTER TABLE checks the old rows with it.
+        AuthAction::Pragma { pragma_name: "quick_check", .. } if is_migration => None,
+        AuthAction::Pragma { .. } => Some(PRAGMA),
+        AuthAction::CreateTable { table_name: name }
+        | AuthAction::CreateIndex { table_name: name, .. }
+        | AuthAction::CreateTrigger { table_name: name, .. }
+        | AuthAction::CreateView { view_name: name }
+        | AuthAction::AlterTable { table_name: name, .. }
+        | AuthAction::DropTable { table_name: name }
+        | AuthAction::DropIndex { table_name: name, .. }
+        | AuthAction::DropTrigger { table_name: name, .. }
+        | AuthAction::DropView { view_name: name }
+        | AuthAction::Reindex { index_name: name } => {
+            if is_migration {
+                begins(name, RESERVED).then_some(OWN)
+            } else {
+                Some(SCHEMA)
+            }
+        }
+        _ => Some(OUTSIDE),
+    }
+}
+
+fn of_function(mode: Mode, name: &str) -> Option<&'static str> {
+    let is = |all: &[&str]| all.iter().any(|start| begins(name, start));
+    if is(&["changes", "total_changes", "last_insert_rowid"]) {
+        return Some(OF_CONNECTION);
+    }
+    let of_build =
+        ["sqlite_version", "sqlite_source", "sqlite_compile", "sqlite_offset", "sqlite_log"];
+    // ALTER TABLE calls other functions of SQLite's own.
+    let is_internal = mode != Mode::Migration && begins(name, "sqlite_");
+    (is(&of_build) || is_internal || is(&["load_extension", "fts", "rtree"])).then_some(OF_COPY)
+}
+
+fn of_read(mode: Mode, table: &str, column: &str) -> Option<&'static str> {
+    let is_of_file =
+        ["dbstat", "sqlite_dbpage", "sqlite_stmt"].iter().any(|it| table.eq_ignore_ascii_case(it));
+    let is_page = mode == Mode::Command && begins(table, "sqlite_") && column == "rootpage";
+    match mode {
+        Mode::Operator => None,
+        _ if is_of_file || is_page => Some(OF_COPY),
+        Mode::Node | Mode::Command | Mode::Query | Mode::Migration => {
+            begins(table, RESERVED).then_some(OWN)
+        }
+    }
+}
+
+fn of_write(mode: Mode, table: &str) -> Option<&'static str> {
+    match mode {
+        // SQLite asks this before it asks about a change of the schema. It refuses a direct write itself.
+        _ if ["sqlite_master", "sqlite_temp_master"].contains(&table) => None,
+        _ if begins(table, RESERVED) => Some(OWN),
+        Mode::Query | Mode::Operator => Some(READ_ONLY),
+        Mode::Command => begins(table, "sqlite_").then_some(SCHEMA),
+        Mode::Node | Mode::Migration => None,
+    }
+}
+
+fn begins(name: &str, start: &str) -> bool {
+    name.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start))
+}

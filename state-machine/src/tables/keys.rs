@@ -1,0 +1,67 @@
+//! Idempotency keys: a command that comes again gets its first result, also if that was a refusal.
+
+use protocol::machine::tables::{Invocation, Refusal};
+use rusqlite::{OptionalExtension, Result, params};
+use serde_json::Value;
+
+use super::sql::Sql;
+use crate::machine::CommandResult;
+
+const LIFE_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// Returns the answer, if the key of this command is in use.
+pub(super) fn earlier(
+    sql: &Sql,
+    command: &Invocation<'_>,
+    time_ms: u64,
+) -> Result<Option<CommandResult>> {
+    let Some(key) = &command.key else { return Ok(None) };
+    let select = "SELECT name, args, is_refused, result FROM outrigger_keys WHERE caller = '' AND key = ? AND end_ms > ?";
+    let found = sql.own(select)?.query_one(params![key, time_ms.cast_signed()], |row| {
+        <(String, String, bool, Vec<u8>)>::try_from(row)
+    });
+    let Some((name, args, is_refused, result)) = found.optional()? else { return Ok(None) };
+    // A client may write the same arguments in another order.
+    let read = |json| serde_json::from_str::<Value>(json).ok();
+    Ok(Some(
+        if name != command.name
+            || args != command.args.get() && read(&args) != read(command.args.get())
+        {
+            let detail =
+                "this idempotency key was used for another command, or with other arguments";
+            Refusal::new("KeyReused", detail).into_result()
+        } else if is_refused {
+            CommandResult::Refused(result.into())
+        } else {
+            CommandResult::Done(result.into())
+        },
+    ))
+}
+
+/// Each new key removes more than one that has ended, so the table does not grow for ever.
+pub(super) fn store(
+    sql: &Sql,
+    command: &Invocation<'_>,
+    time_ms: u64,
+    result: &CommandResult,
+) -> Result<()> {
+    let (Some(key), CommandResult::Done(bytes) | CommandResult::Refused(bytes)) =
+        (&command.key, result)
+    else {
+        return Ok(());
+    };
+    let ended = "DELETE FROM outrigger_keys WHERE rowid IN \
+                 (SELECT rowid FROM outrigger_keys WHERE end_ms <= ? ORDER BY end_ms LIMIT 4)";
+    sql.own(ended)?.execute([time_ms.cast_signed()])?;
+    let (is_refused, end_ms) =
+        (matches!(result, CommandResult::Refused(_)), time_ms.saturating_add(LIFE_MS));
+    let values = params![
+        key,
+        command.name,
+        command.args.get(),
+        is_refused,
+        &bytes[..],
+        end_ms.cast_signed()
+    ];
+    sql.own("REPLACE INTO outrigger_keys VALUES ('', ?, ?, ?, ?, ?, ?)")?.execute(values).map(drop)
+}

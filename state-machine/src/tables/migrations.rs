@@ -1,0 +1,121 @@
+//! Brings the schema to that of the program. A migration runs once, and never backwards.
+//!
+//! The new ones are one transaction, with foreign keys off: otherwise a table that is rebuilt would
+//! lose its children. The keys are checked at the end.
+
+use std::time::{Duration, Instant};
+
+use rusqlite::{OptionalExtension, params};
+
+use super::declaration::{Declaration, Migration};
+use super::guard::Mode;
+use super::sql::{Failure, Sql, failure};
+use crate::machine::MachineError;
+
+/// Time for all new migrations. Commands wait meanwhile.
+const LIMIT: Duration = Duration::from_mins(30);
+const DOING: &str = "migrating the tables";
+
+/// Returns the migrations that the tables lack. An older version may know fewer than they have.
+pub(super) fn pending<'a>(
+    sql: &Sql,
+    declaration: &'a Declaration,
+) -> Result<&'a [Migration], MachineError> {
+    let done = || -> rusqlite::Result<Vec<(String, String)>> {
+        let mut select = sql.own("SELECT name, sql FROM outrigger_migrations ORDER BY number")?;
+        select.query_map([], |row| row.try_into())?.collect()
+    };
+    let done = done().map_err(failure(DOING))?;
+    for (Migration { name, sql }, (was, text)) in declaration.migrations.iter().zip(&done) {
+        let reason = if name != was {
+            format!(
+                "the migration {name} has the place of {was}, which has run. A new one must be the last"
+            )
+        } else if sql != text {
+            format!(
+                "the migration {name} was edited after it has run. Undo the edit, and add a new migration"
+            )
+        } else {
+            continue;
+        };
+        return Err(MachineError::Program(reason));
+    }
+    Ok(declaration.migrations.get(done.len()..).unwrap_or_default())
+}
+
+/// Runs them, and undoes them.
+pub(super) fn try_out(sql: &Sql, pending: &[Migration], time_ms: u64) -> Result<(), MachineError> {
+    sql.guard().time_ms = time_ms;
+    run(sql, pending, "ROLLBACK")
+}
+
+/// The guard has the entry at which they run.
+pub(super) fn apply(sql: &Sql, pending: &[Migration]) -> Result<(), MachineError> {
+    run(sql, pending, "COMMIT")?;
+    sql.note_schema().map_err(failure(DOING))
+}
+
+fn run(sql: &Sql, pending: &[Migration], end: &'static str) -> Result<(), MachineError> {
+    if pending.is_empty() {
+        return Ok(());
+    }
+    sql.guard().deadline = Some(Instant::now() + LIMIT);
+    sql.db.execute_batch("PRAGMA foreign_keys = OFF; BEGIN IMMEDIATE").map_err(failure(DOING))?;
+    let outcome = run_all(sql, pending).and_then(|()| sql.order(end).map_err(failure(DOING)));
+    let ended = sql.roll_back().and_then(|()| sql.db.execute_batch("PRAGMA foreign_keys = ON"));
+    ended.map_err(failure(DOING)).and(outcome)
+}
+
+fn run_all(sql: &Sql, pending: &[Migration]) -> Result<(), MachineError> {
+    let failed = |name: &str, why: Failure| match why {
+        Failure::Rejected { detail, .. } => {
+            MachineError::Program(format!("the migration {name} fails: {detail}"))
+        }
+        Failure::TimeIsOver => MachineError::Program(format!(
+            "the migration {name} takes more than {} minutes",
+            LIMIT.as_secs() / 60
+        )),
+        Failure::Machine(error) => failure(DOING)(error),
+    };
+    sql.guard().has_last_rowid = false;
+    let own = own_names(sql).map_err(failure(DOING))?;
+    for Migration { name, sql: text } in pending {
+        sql.guarded(Mode::Migration, |db| db.execute_batch(text))
+            .map_err(|why| failed(name, why))?;
+        let insert = "INSERT INTO outrigger_migrations VALUES (NULL, ?, ?, ?)";
+        let time_ms = sql.guard().time_ms.cast_signed();
+        sql.own(insert)
+            .and_then(|mut it| it.execute(params![name, text, time_ms]))
+            .map_err(failure(DOING))?;
+    }
+    let last = &pending[pending.len() - 1].name;
+    // The check can find a key that refers to no unique column.
+    let fault = sql.guarded(Mode::Node, |_| fault(sql, own)).map_err(|why| failed(last, why))?;
+    fault.map_or(Ok(()), |fault| {
+        Err(MachineError::Program(format!("after the migration {last}, {fault}")))
+    })
+}
+
+/// Counts the parts of the schema that name a table of the node.
+fn own_names(sql: &Sql) -> rusqlite::Result<i64> {
+    let count = r"SELECT count(*) FROM sqlite_schema WHERE sql LIKE '%outrigger\_%' ESCAPE '\'";
+    sql.own(count)?.query_one([], |row| row.get(0))
+}
+
+fn fault(sql: &Sql, own: i64) -> rusqlite::Result<Option<String>> {
+    if own_names(sql)? != own {
+        return Ok(Some(
+            "the schema has the text outrigger_, which belongs to the node".to_owned(),
+        ));
+    }
+    if sql.guard().has_last_rowid {
+        return Ok(Some(
+            "a row has the rowid 9223372036854775807, which is not allowed".to_owned(),
+        ));
+    }
+    let broken = sql.db.query_row("PRAGMA main.foreign_key_check", [], |row| {
+        let (child, parent): (String, String) = (row.get(0)?, row.get(2)?);
+        Ok(format!("a row of {child} refers to a row of {parent} that does not exist"))
+    });
+    broken.optional()
+}

@@ -1,0 +1,270 @@
+//! Programs with tables: the node keeps the data in SQLite, and the program has only [`Rules`].
+//!
+//! ```text
+//!  entries ─▶ batch ─ run ─▶ the program
+//!               ▲             │ statements, timers, effects
+//!               │             ▼
+//!               └─ result ── run ─▶ sql, work ─▶ tables.sqlite ◀─ queries, copies
+//! ```
+//!
+//! | module | content |
+//! |---|---|
+//! | `declaration` | what a program says about itself; its migrations |
+//! | `batch` | entries in one transaction: due timers, events, commands |
+//! | `run` | one call of the program, and what it may ask for |
+//! | `sql`, `guard`, `functions`, `values` | the statements of a program, the same on all copies |
+//! | `work`, `keys` | timers and effects, and idempotency keys, as rows |
+//! | `migrations` | brings the schema to that of the program |
+//! | `queries`, `openapi` | reads, on connections of their own |
+//! | `copies` | snapshots, restores and comparisons |
+//! | `simulation` | all of this for the tests of a program, without a cluster |
+//!
+//! The node's own tables begin with `outrigger_`. `user_version` names their format.
+
+mod batch;
+mod copies;
+mod declaration;
+mod functions;
+mod guard;
+mod keys;
+mod migrations;
+mod openapi;
+mod queries;
+mod run;
+pub(crate) mod simulation;
+mod sql;
+#[cfg(test)]
+mod tests;
+mod values;
+mod work;
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock};
+use std::time::Duration;
+
+use protocol::machine::calls::Trace;
+use protocol::machine::timers::{Listing, Selection};
+
+pub(crate) use self::batch::Fault;
+pub(crate) use self::declaration::Declaration;
+pub(crate) use self::queries::{QUERY_LIMIT, Reader, query_failed};
+pub(crate) use self::run::{Broken, End, Reply, Rules, Run, Said, request};
+use self::sql::{Sql, failure};
+use crate::files::{create_directory, sync_directory};
+use crate::machine::{Agenda, Effect, LogId, MachineError, Position};
+use crate::mishaps::Mishaps;
+use crate::mutex::locked;
+
+const FORMAT: u32 = 1;
+/// "Otrg".
+const APPLICATION_ID: u32 = 0x4f74_7267;
+const FILE: &str = "tables.sqlite";
+const SCHEMA: &str = include_str!("schema.sql");
+
+/// The file, for other threads.
+#[derive(Debug, Default)]
+pub(crate) struct Database {
+    path: PathBuf,
+    /// What a reader has found.
+    damage: OnceLock<String>,
+    /// Queries share it. One that finds the WAL too long takes it alone.
+    readers: RwLock<()>,
+    /// Counts migrations and restores. A query of a new version waits for them.
+    schemas: Mutex<u64>,
+    new_schema: Condvar,
+}
+
+impl Database {
+    fn note_schema(&self) {
+        *locked(&self.schemas) += 1;
+        self.new_schema.notify_all();
+    }
+}
+
+/// The state of a program with tables. Only this writes to its file.
+pub(crate) struct Tables {
+    sql: Sql,
+    database: Arc<Database>,
+    declaration: Arc<Declaration>,
+    cluster: u128,
+    /// Time for one call of the program.
+    limit: Duration,
+    applied: LogId,
+    /// Of the last entry that had one.
+    time_ms: u64,
+    durable_index: u64,
+    /// Whether the program has a migration that the tables lack.
+    is_behind: bool,
+    agenda: Agenda,
+    /// Whether failed work causes a warning in the agenda, as a trial expects.
+    pub(crate) warns: bool,
+    mishaps: Mishaps,
+    /// How runs have ended that must not be repeated, by entry and number. See [`batch`].
+    ended: BTreeMap<(u64, u64), End>,
+    traces: Cell<Vec<Trace>>,
+    restoring: Option<File>,
+}
+
+impl Tables {
+    /// Opens or creates the database in this directory.
+    pub(crate) fn open(
+        directory: &Path,
+        cluster: u128,
+        limit: Duration,
+    ) -> Result<Self, MachineError> {
+        let doing = "opening the tables";
+        create_directory(directory).map_err(MachineError::storage(doing))?;
+        copies::remove_temporary(directory);
+        let path = directory.join(FILE);
+        let sql = Sql::writer(&path).map_err(failure(doing))?;
+        create_or_check(&sql)?;
+        let database = Database { path, ..Database::default() };
+        let mut tables = Self {
+            sql,
+            database: Arc::new(database),
+            declaration: Arc::default(),
+            cluster,
+            limit,
+            applied: LogId::default(),
+            time_ms: 0,
+            durable_index: 0,
+            is_behind: false,
+            agenda: Agenda::default(),
+            warns: false,
+            mishaps: Mishaps::default(),
+            ended: BTreeMap::new(),
+            traces: Cell::default(),
+            restoring: None,
+        };
+        tables.load().map_err(failure(doing))?;
+        tables.force_sync()?;
+        sync_directory(directory).map_err(MachineError::storage(doing))?;
+        Ok(tables)
+    }
+
+    /// Takes the program that has just started. Its migrations run at the next entry with a time.
+    pub(crate) fn serve(&mut self, declaration: Arc<Declaration>) -> Result<(), MachineError> {
+        let pending = migrations::pending(&self.sql, &declaration)?;
+        if self.applied.index == 0 {
+            // A mistake in the first version must not wait for the log.
+            migrations::try_out(&self.sql, pending, 0)?;
+        }
+        self.is_behind = !pending.is_empty();
+        self.declaration = declaration;
+        Ok(())
+    }
+
+    /// Forgets what another version of the program has done.
+    pub(crate) fn forget_runs(&mut self) {
+        self.ended.clear();
+    }
+
+    fn load(&mut self) -> rusqlite::Result<()> {
+        let position = "SELECT term, entry, time_ms FROM outrigger_position";
+        let (term, index, time_ms) =
+            self.sql.own(position)?.query_one([], |row| <(i64, i64, i64)>::try_from(row))?;
+        self.applied = LogId { term: term.cast_unsigned(), index: index.cast_unsigned() };
+        self.time_ms = time_ms.cast_unsigned();
+        self.sql.note_schema()?;
+        self.database.note_schema();
+        self.agenda.wake_at_ms = work::next_due(&self.sql)?;
+        self.agenda.effects = work::count_effects(&self.sql)?;
+        Ok(())
+    }
+
+    pub(crate) fn database(&self) -> &Arc<Database> {
+        &self.database
+    }
+
+    pub(crate) fn is_behind(&self) -> bool {
+        self.is_behind
+    }
+
+    pub(crate) fn applied(&self) -> LogId {
+        self.applied
+    }
+
+    pub(crate) fn durable_index(&self) -> u64 {
+        self.durable_index
+    }
+
+    pub(crate) fn agenda(&self) -> Agenda {
+        let wake_at_ms = if self.is_behind { Some(0) } else { self.agenda.wake_at_ms };
+        Agenda { wake_at_ms, ..self.agenda.clone() }
+    }
+
+    pub(crate) fn take_traces(&self) -> Vec<Trace> {
+        self.traces.take()
+    }
+
+    /// Reports the damage that another thread has found.
+    pub(crate) fn check(&self) -> Result<(), MachineError> {
+        let damaged = |what: &String| MachineError::Damaged {
+            doing: "reading the tables",
+            what: what.clone(),
+        };
+        self.database.damage.get().map(damaged).map_or(Ok(()), Err)
+    }
+
+    pub(crate) fn effects(
+        &self,
+        from: Position,
+        limit: usize,
+    ) -> Result<Vec<Effect>, MachineError> {
+        work::effects(&self.sql, self.cluster, from, limit).map_err(failure("listing the effects"))
+    }
+
+    /// Whether an effect is given up if this attempt fails, which begins at `now_ms`.
+    pub(crate) fn is_last_try(&self, id: &str, attempt: u32, now_ms: u64) -> bool {
+        // After an error, a later attempt decides.
+        Position::of(id)
+            .is_some_and(|at| work::is_last_try(&self.sql, at, attempt, now_ms).unwrap_or(false))
+    }
+
+    pub(crate) fn timers(&self, selection: &Selection) -> Result<Listing, MachineError> {
+        let listing = work::list(&self.sql, self.cluster, selection);
+        Ok(self.mishaps.complete(listing.map_err(failure("listing the timers"))?))
+    }
+
+    pub(crate) fn sync(&mut self) -> Result<(), MachineError> {
+        if self.durable_index < self.applied.index { self.force_sync() } else { Ok(()) }
+    }
+
+    /// Other commits do not wait for the disk. One that does also waits for all earlier ones.
+    fn force_sync(&mut self) -> Result<(), MachineError> {
+        let commit = format!(
+            "PRAGMA synchronous = FULL; PRAGMA user_version = {FORMAT}; PRAGMA synchronous = NORMAL"
+        );
+        self.sql.db.execute_batch(&commit).map_err(failure("syncing the tables"))?;
+        self.durable_index = self.applied.index;
+        Ok(())
+    }
+}
+
+fn store_position(sql: &Sql, applied: LogId, time_ms: u64) -> rusqlite::Result<()> {
+    let values = [applied.term, applied.index, time_ms].map(u64::cast_signed);
+    sql.own("UPDATE outrigger_position SET term = ?, entry = ?, time_ms = ?")?
+        .execute(values)
+        .map(drop)
+}
+
+fn create_or_check(sql: &Sql) -> Result<(), MachineError> {
+    let doing = "opening the tables";
+    let format = sql.db.pragma_query_value(None, "user_version", |row| row.get(0));
+    match format.map_err(failure(doing))? {
+        0 => {
+            let marks =
+                format!("PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {FORMAT}");
+            sql.db
+                .execute_batch(&format!("BEGIN; {SCHEMA} {marks}; COMMIT"))
+                .map_err(failure(doing))
+        }
+        FORMAT => Ok(()),
+        other => Err(MachineError::UnknownFormat(format!(
+            "the tables have format {other}, and this release reads format {FORMAT}. Use a newer one"
+        ))),
+    }
+}

@@ -1,0 +1,148 @@
+//! A query is one read transaction, on a connection of its own.
+
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use protocol::machine::MAX_RESULT_BYTES;
+use protocol::machine::tables::{Invocation, OPENAPI_QUERY, Refusal, SQL_QUERY};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use xxhash_rust::xxh3::Xxh3;
+
+use super::guard::Mode;
+use super::run::{Answers, Broken, End, Kind, Ran, Rules, Run, too_slow};
+use super::sql::{Failure, Sql, is_damage};
+use super::{Database, Declaration, openapi};
+use crate::machine::CommandResult;
+use crate::mutex::locked;
+
+/// Time for a query.
+pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
+/// Readers that overlap keep SQLite from starting its WAL again. Above this size, new ones wait.
+const MAX_WAL_BYTES: u64 = 256 << 20;
+
+pub(crate) struct Reader {
+    database: Arc<Database>,
+    cluster: u128,
+    sql: Option<Sql>,
+}
+
+#[derive(Deserialize)]
+struct Statement<'a> {
+    sql: String,
+    #[serde(borrow, default)]
+    values: Vec<&'a RawValue>,
+}
+
+/// Returns the answer to a query that is not the client's mistake.
+pub(crate) fn query_failed(detail: impl Into<String>) -> CommandResult {
+    Refusal::new("QueryFailed", detail).into_result()
+}
+
+impl Reader {
+    pub(crate) fn new(database: Arc<Database>, cluster: u128) -> Self {
+        Self { database, cluster, sql: None }
+    }
+
+    /// Answers a query. After a start of the program, it waits for its migrations until `patience`.
+    pub(crate) fn answer(
+        &mut self,
+        (rules, declaration): (&dyn Rules, &Declaration),
+        query: &[u8],
+        time_ms: u64,
+        patience: Instant,
+    ) -> Result<CommandResult, Broken> {
+        let query = match Invocation::parse(query) {
+            Ok(query) if query.name == OPENAPI_QUERY => {
+                return Ok(CommandResult::Done(openapi::describe(declaration).to_string().into()));
+            }
+            Ok(query)
+                if query.name == SQL_QUERY || declaration.queries.contains_key(query.name) =>
+            {
+                query
+            }
+            Ok(query) => return Ok(declaration.unknown("query", query.name).into_result()),
+            Err(refusal) => return Ok(refusal.into_result()),
+        };
+        let ran = self.read(declaration, patience, |sql, index, cluster| {
+            let Invocation { name, args, .. } = &query;
+            if *name == SQL_QUERY {
+                return statement(sql, args, time_ms).map(Ran::Ended);
+            }
+            let run =
+                Run { kind: Kind::Query, name, args, index, time_ms, work: None, outcome: None };
+            Answers::new(sql, &run, cluster, QUERY_LIMIT).run(rules, 0)
+        });
+        Ok(match ran {
+            Ok(Ran::Ended(End::Value(value))) => CommandResult::Done(value),
+            Ok(Ran::Ended(End::Refused(refusal))) => refusal.into_result(),
+            Ok(Ran::Ended(End::Raised(error))) => query_failed(error),
+            Ok(Ran::Broken(broken)) => return Err(broken),
+            Err(error) => {
+                if is_damage(&error) {
+                    self.database.damage.get_or_init(|| error.to_string());
+                }
+                query_failed(format!("this node cannot read its tables: {error}"))
+            }
+        })
+    }
+
+    /// Calls `read` in a transaction, with the last entry that it sees.
+    fn read(
+        &mut self,
+        declaration: &Declaration,
+        patience: Instant,
+        read: impl FnOnce(&Sql, u64, u128) -> rusqlite::Result<Ran>,
+    ) -> rusqlite::Result<Ran> {
+        let Database { path, readers, schemas, new_schema, .. } = &*self.database;
+        let sql = self.sql.take().map_or_else(|| Sql::existing(path), Ok)?;
+        let wal = path.with_extension("sqlite-wal");
+        if wal.metadata().is_ok_and(|it| it.len() > MAX_WAL_BYTES) {
+            let _alone = readers.write().unwrap_or_else(PoisonError::into_inner);
+            sql.db.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()))?;
+        }
+        let _shared = readers.read().unwrap_or_else(PoisonError::into_inner);
+        let ran = loop {
+            let before = *locked(schemas);
+            sql.order("BEGIN")?;
+            let seen =
+                "SELECT entry, (SELECT count(*) FROM outrigger_migrations) FROM outrigger_position";
+            let (index, migrations) =
+                sql.own(seen)?.query_one([], |row| <(i64, u32)>::try_from(row))?;
+            if migrations as usize >= declaration.migrations.len() {
+                break read(&sql, index.cast_unsigned(), self.cluster)?;
+            } else if Instant::now() >= patience {
+                break Ran::Ended(End::Raised("the migrations have not ended yet".to_owned()));
+            }
+            sql.roll_back()?;
+            let left = patience.saturating_duration_since(Instant::now());
+            drop(new_schema.wait_timeout_while(locked(schemas), left, |now| *now == before));
+        };
+        sql.roll_back()?;
+        self.sql = Some(sql);
+        Ok(ran)
+    }
+}
+
+/// Runs the statement of an operator.
+fn statement(sql: &Sql, args: &RawValue, time_ms: u64) -> rusqlite::Result<End> {
+    let refused = |kind, detail| Ok(End::Refused(Refusal::new(kind, detail)));
+    let Statement { sql: text, values } = match serde_json::from_str(args.get()) {
+        Ok(statement) => statement,
+        Err(error) => return refused("InvalidArguments", error.to_string()),
+    };
+    {
+        let mut guard = sql.guard();
+        (guard.deadline, guard.time_ms) = (Some(Instant::now() + QUERY_LIMIT), time_ms);
+    }
+    match sql.statement(Mode::Operator, &text, &values, &mut Xxh3::new()) {
+        Ok(members) if members.len() + 2 > MAX_RESULT_BYTES => refused(
+            "SqlError",
+            format!("the rows have more than {} MiB; add a LIMIT", MAX_RESULT_BYTES >> 20),
+        ),
+        Ok(members) => Ok(End::Value([b"{", &members[..], b"}"].concat().into())),
+        Err(Failure::Rejected { kind, detail, .. }) => refused(kind, detail),
+        Err(Failure::TimeIsOver) => Ok(End::Raised(too_slow(QUERY_LIMIT))),
+        Err(Failure::Machine(error)) => Err(error),
+    }
+}

@@ -1,0 +1,309 @@
+//! One call of the program: what it is told, what it may ask for, and how it ends.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use protocol::machine::MAX_RESULT_BYTES;
+use protocol::machine::agenda::MAX_WAITING_EFFECTS;
+use protocol::machine::failure::one_line;
+use protocol::machine::tables::{self, Refusal};
+use rusqlite::types::ValueRef;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use serde_json::value::RawValue;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+
+use super::guard::Mode;
+use super::sql::{CONSTRAINT, Failure, Sql, rejected};
+use super::values;
+use super::work::{self, MAX_ARGS_BYTES, NewEffect};
+use crate::machine::Position;
+
+/// After the time of a run, a program has this long to end it.
+const GRACE: Duration = Duration::from_secs(1);
+/// Larger numbers are not exact in all readers of JSON.
+const MAX_TIME_MS: u64 = 1 << 53;
+
+/// The rules of a program.
+pub(crate) trait Rules {
+    /// Calls the program, and gives each of its requests to `reply`. The time is over at `deadline`.
+    fn run(&self, run: &Run<'_>, deadline: Instant, reply: &mut Reply<'_>) -> Result<End, Broken>;
+}
+
+/// Takes a request of the program. Returns the members of a JSON object, without braces.
+pub(crate) type Reply<'a> = dyn FnMut(&RawValue) -> Vec<u8> + 'a;
+
+/// The program cannot be used any more.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Broken {
+    #[error("the program has not ended it in time")]
+    Hangs,
+    #[error("a statement or a result has more than 16 MiB")]
+    TooLong,
+    /// The run need not be the cause.
+    #[error("{0}")]
+    Other(String),
+}
+
+/// Encoded as JSON, for the program.
+#[derive(Debug, Serialize)]
+pub(crate) struct Run<'a> {
+    pub(super) kind: Kind,
+    pub(super) name: &'a str,
+    pub(super) args: &'a RawValue,
+    pub(super) index: u64,
+    pub(super) time_ms: u64,
+    /// Of the timer or the effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) work: Option<&'a str>,
+    /// `{"result": …}` or `{"error": …}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) outcome: Option<&'a RawValue>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Kind {
+    Command,
+    Query,
+    Timer,
+    Outcome,
+}
+
+/// How a run has ended. Only a value keeps its changes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum End {
+    Value(Bytes),
+    Refused(Refusal),
+    Raised(String),
+}
+
+/// What a program says during a run: a request, or how the run has ended.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Said {
+    pub(crate) ask: Option<Box<RawValue>>,
+    pub(crate) value: Option<Box<RawValue>>,
+    pub(crate) refused: Option<String>,
+    /// Of the refusal.
+    pub(crate) kind: Option<String>,
+    pub(crate) error: Option<String>,
+}
+
+impl Said {
+    pub(crate) fn into_ask(self) -> Result<Box<RawValue>, End> {
+        Err(match self {
+            Self { error: Some(error), .. } => End::Raised(error),
+            Self { refused: Some(mut detail), kind, .. } => {
+                detail.truncate(detail.floor_char_boundary(MAX_ARGS_BYTES));
+                End::Refused(Refusal::new(one_line(kind.as_deref().unwrap_or("Refused")), detail))
+            }
+            Self { ask: Some(ask), .. } => return Ok(ask),
+            Self { value, .. } => End::Value(
+                value.map_or("null".into(), |it| Box::<str>::from(it).into_string().into()),
+            ),
+        })
+    }
+}
+
+/// Returns the members of the request that begins a run.
+pub(crate) fn request(run: &Run<'_>) -> Vec<u8> {
+    let json = serde_json::to_vec(run).expect("strings and numbers can be encoded");
+    [br#""op":"run","#, &json[1..json.len() - 1]].concat()
+}
+
+/// A request of the program. Untagged enums cannot hold raw JSON.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Ask<'a> {
+    sql: Option<String>,
+    #[serde(borrow, default)]
+    values: Vec<&'a RawValue>,
+    timer: Option<String>,
+    after_ms: Option<u64>,
+    cancel: Option<String>,
+    effect: Option<String>,
+    tries: Option<u32>,
+    give_up_after_ms: Option<u64>,
+    then: Option<String>,
+    args: Option<&'a RawValue>,
+}
+
+/// Answers the requests of one run.
+pub(super) struct Answers<'a> {
+    sql: &'a Sql,
+    run: &'a Run<'a>,
+    cluster: u128,
+    limit: Duration,
+    /// Of the next timer or effect in this entry.
+    pub(super) number: u64,
+    pub(super) writes: Xxh3,
+    /// Whether it has added or removed a timer or an effect.
+    pub(super) has_planned: bool,
+    /// How the run ends, whatever the program says.
+    ended: Option<rusqlite::Result<End>>,
+}
+
+/// What has become of a run.
+pub(super) enum Ran {
+    Ended(End),
+    Broken(Broken),
+}
+
+pub(super) fn too_slow(limit: Duration) -> String {
+    format!("it has taken more than {} s", limit.as_secs())
+}
+
+impl<'a> Answers<'a> {
+    pub(super) fn new(sql: &'a Sql, run: &'a Run<'a>, cluster: u128, limit: Duration) -> Self {
+        Self {
+            sql,
+            run,
+            cluster,
+            limit,
+            number: 0,
+            writes: Xxh3::new(),
+            has_planned: false,
+            ended: None,
+        }
+    }
+
+    /// Calls the program. `place`: the number of this run in its entry.
+    pub(super) fn run(&mut self, rules: &dyn Rules, place: u64) -> rusqlite::Result<Ran> {
+        let (deadline, &Run { index, time_ms, .. }) = (Instant::now() + self.limit, self.run);
+        {
+            let mut guard = self.sql.guard();
+            (guard.deadline, guard.index, guard.time_ms) = (Some(deadline), index, time_ms);
+            (guard.seed, guard.has_last_rowid) = (seed(self.cluster, index, time_ms, place), false);
+        }
+        let end = rules.run(self.run, deadline + GRACE, &mut |ask| self.reply(ask));
+        Ok(match (self.ended.take().transpose()?, end) {
+            (_, Err(broken)) => Ran::Broken(broken),
+            (None, Ok(End::Value(value))) if value.len() > MAX_RESULT_BYTES => {
+                let most = MAX_RESULT_BYTES >> 20;
+                Ran::Ended(End::Raised(format!("its result has more than {most} MiB")))
+            }
+            (Some(end), Ok(_)) | (None, Ok(end)) => Ran::Ended(end),
+        })
+    }
+
+    fn reply(&mut self, ask: &RawValue) -> Vec<u8> {
+        let error = |kind: &str, detail: &str| {
+            format!(r#""error":{}"#, json!({"kind": kind, "detail": detail})).into()
+        };
+        let over = "the transaction has ended";
+        if self.ended.is_some() {
+            return error("SqlError", over);
+        }
+        let answer = match serde_json::from_str(ask.get()) {
+            Ok(ask) => self.answer(&ask),
+            Err(error) => Err(rejected(format!("invalid request: {error}"))),
+        };
+        if self.sql.guard().has_last_rowid {
+            let detail = "the rowid 9223372036854775807 is not allowed";
+            self.ended = Some(Ok(End::Refused(Refusal::new(CONSTRAINT, detail))));
+            return error(CONSTRAINT, detail);
+        }
+        let failure = match answer {
+            Ok(answer) => return answer,
+            Err(failure) => failure,
+        };
+        self.ended = Some(match failure {
+            // OR ROLLBACK, and RAISE(ROLLBACK) in a trigger, leave nothing that the program could go on with.
+            Failure::Rejected { kind, detail, .. } if self.sql.db.is_autocommit() => {
+                Ok(End::Refused(Refusal::new(kind, detail)))
+            }
+            Failure::Rejected { kind, detail, .. } => return error(kind, &detail),
+            Failure::TimeIsOver => Ok(End::Raised(too_slow(self.limit))),
+            Failure::Machine(error) => Err(error),
+        });
+        match &self.ended {
+            Some(Ok(End::Refused(it))) => error(&it.error, &it.detail),
+            Some(Ok(End::Raised(why))) => error("SqlError", why),
+            Some(Ok(End::Value(_)) | Err(_)) | None => error("SqlError", over),
+        }
+    }
+
+    fn answer(&mut self, ask: &Ask<'_>) -> Result<Vec<u8>, Failure> {
+        let is_query = self.run.kind == Kind::Query;
+        if let Some(text) = &ask.sql {
+            let mode = if is_query { Mode::Query } else { Mode::Command };
+            return self.sql.statement(mode, text, &ask.values, &mut self.writes);
+        }
+        if is_query {
+            return Err(rejected("a query cannot have timers or effects; use a command"));
+        }
+        self.has_planned = true;
+        let id = if let Some(id) = &ask.cancel {
+            self.note(["cancel", id], []);
+            let was_there = Position::of(id).map(|at| work::cancel(self.sql, at)).transpose();
+            json!(was_there.map_err(Failure::Machine)?.unwrap_or(false))
+        } else {
+            json!(self.plan(ask)?)
+        };
+        Ok(format!(r#""value":{id}"#).into())
+    }
+
+    /// Adds a timer or an effect. Returns its id.
+    fn plan(&mut self, ask: &Ask<'_>) -> Result<String, Failure> {
+        let Some(name) = ask.timer.as_ref().xor(ask.effect.as_ref()) else {
+            return Err(rejected("a request needs one of sql, timer, cancel and effect"));
+        };
+        if !ask.then.iter().chain([name]).all(|name| tables::is_name(name)) {
+            return Err(rejected("a name has 1 to 100 letters, digits and _"));
+        }
+        let args = tables::arguments(ask.args.map_or("{}", RawValue::get));
+        let Some(args) = args.ok().filter(|it| it.get().len() <= MAX_ARGS_BYTES) else {
+            return Err(rejected(format!(
+                "the arguments of {name} must be an object of at most 64 KiB"
+            )));
+        };
+        let (at, time_ms) = (Position(self.run.index, self.number), self.run.time_ms);
+        let later = |ms: u64| time_ms.saturating_add(ms).min(MAX_TIME_MS);
+        let (give_up_ms, tries) = (ask.give_up_after_ms.map(later), ask.tries);
+        let (kind, then) =
+            (if ask.timer.is_some() { "timer" } else { "effect" }, ask.then.as_deref());
+        self.note(
+            [kind, name, args.get(), then.unwrap_or_default()],
+            [ask.after_ms, give_up_ms, tries.map(u64::from)],
+        );
+        self.number += 1;
+        if ask.timer.is_some() {
+            let at_ms = later(ask.after_ms.unwrap_or(0));
+            work::add_timer(self.sql, at, name, &args, at_ms).map_err(Failure::Machine)?;
+            return Ok(work::timer_id(at));
+        }
+        if self.run.kind == Kind::Command
+            && work::is_full(self.sql, name).map_err(Failure::Machine)?
+        {
+            let detail = format!(
+                "{MAX_WAITING_EFFECTS} effects {name} are waiting: see `outrigger effects`"
+            );
+            self.ended = Some(Ok(End::Refused(Refusal::new("TooManyEffects", &detail))));
+            return Err(rejected(detail));
+        }
+        let effect = NewEffect { name, args: &args, time_ms, tries, give_up_ms, then };
+        work::add_effect(self.sql, at, &effect).map_err(Failure::Machine)?;
+        Ok(work::effect_id(self.cluster, at))
+    }
+
+    fn note<const T: usize, const N: usize>(
+        &mut self,
+        texts: [&str; T],
+        numbers: [Option<u64>; N],
+    ) {
+        let numbers =
+            numbers.map(|it| it.map_or(ValueRef::Null, |it| ValueRef::Integer(it.cast_signed())));
+        texts
+            .into_iter()
+            .map(ValueRef::from)
+            .chain(numbers)
+            .for_each(|it| values::add(&mut self.writes, it));
+    }
+}
+
+/// Returns the first state of the random numbers of a run.
+pub(super) fn seed(cluster: u128, index: u64, time_ms: u64, place: u64) -> u64 {
+    let parts = [cluster, index.into(), time_ms.into(), place.into()];
+    xxh3_64(parts.map(u128::to_le_bytes).as_flattened())
+}

@@ -1,0 +1,169 @@
+//! Tables for the tests of a program: the code of a node, without a cluster.
+//!
+//! The test is the program, too. Both sides write lines of JSON. The test gives an [`Order`]. It then
+//! gets requests as a program does, and at last a line with `done`.
+
+use std::cell::RefCell;
+use std::io::{self, BufRead, Write};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use protocol::machine::timers::{MAX_LISTED, Selection};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use super::run::{Said, request};
+use super::{Broken, Declaration, End, Fault, Reader, Reply, Rules, Run, Tables};
+use crate::machine::{CommandResult, Entry, Event, MachineError, Position};
+
+/// A debugger may hold the test.
+const LIMIT: Duration = Duration::from_hours(1);
+/// Most entries for timers at one time. More mean that timers set timers without a delay.
+const MAX_WAKES: usize = 10_000;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Order {
+    /// With the field of `hello`, and the first time.
+    Start(Value, u64),
+    Submit(String),
+    Query(String),
+    /// Lets this many milliseconds pass.
+    Advance(u64),
+    /// Ends an effect.
+    Finish(Event),
+}
+
+struct Test<R, W> {
+    input: RefCell<R>,
+    output: RefCell<W>,
+}
+
+impl<R: BufRead, W: Write> Test<R, W> {
+    fn write(&self, members: &[u8]) -> io::Result<()> {
+        let mut output = self.output.borrow_mut();
+        output.write_all(&[b"{", members, b"}\n"].concat()).and_then(|()| output.flush())
+    }
+
+    fn read(&self) -> io::Result<String> {
+        let mut line = String::new();
+        self.input.borrow_mut().read_line(&mut line).map(|_| line)
+    }
+
+    fn converse(&self, run: &Run<'_>, reply: &mut Reply<'_>) -> io::Result<End> {
+        self.write(&request(run))?;
+        loop {
+            match serde_json::from_str::<Said>(&self.read()?)?.into_ask() {
+                Ok(ask) => self.write(&reply(&ask))?,
+                Err(end) => return Ok(end),
+            }
+        }
+    }
+}
+
+impl<R: BufRead, W: Write> Rules for Test<R, W> {
+    fn run(&self, run: &Run<'_>, _: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
+        self.converse(run, reply).map_err(|error| Broken::Other(error.to_string()))
+    }
+}
+
+struct Simulation<'a> {
+    rules: &'a dyn Rules,
+    tables: Tables,
+    time_ms: u64,
+}
+
+impl Simulation<'_> {
+    fn obey(&mut self, order: Order) -> Result<CommandResult, MachineError> {
+        match order {
+            Order::Start(tables, time_ms) => {
+                let declaration = Declaration::read(None, &tables).map_err(failed)?;
+                self.time_ms = self.time_ms.max(time_ms).max(1);
+                self.tables.serve(Arc::new(declaration))?;
+                self.apply(Entry::with_event(&Event::default(), 0))
+            }
+            Order::Submit(command) => self.apply(Entry::with_command(command)),
+            Order::Query(query) => {
+                let mut reader = Reader::new(Arc::clone(self.tables.database()), 0);
+                let program = (self.rules, &*self.tables.declaration);
+                reader
+                    .answer(program, query.as_bytes(), self.time_ms, Instant::now())
+                    .map_err(failed)
+            }
+            Order::Advance(ms) => self.advance(self.time_ms.saturating_add(ms)),
+            Order::Finish(event) => self.apply(Entry::with_event(&event, 0)),
+        }
+    }
+
+    /// Each timer fires at its own time.
+    fn advance(&mut self, end_ms: u64) -> Result<CommandResult, MachineError> {
+        let mut wakes = 0;
+        while let Some(at_ms) = self.tables.agenda().wake_at_ms.filter(|at_ms| *at_ms <= end_ms) {
+            (wakes, self.time_ms) =
+                if at_ms > self.time_ms { (0, at_ms) } else { (wakes + 1, self.time_ms) };
+            if wakes > MAX_WAKES {
+                return Err(failed("time cannot pass: timers keep setting timers without a delay"));
+            }
+            self.apply(Entry::with_event(&Event::default(), 0))?;
+        }
+        self.time_ms = end_ms;
+        Ok(CommandResult::Skipped)
+    }
+
+    fn apply(&mut self, mut entry: Entry) -> Result<CommandResult, MachineError> {
+        entry.header.time_ms = self.time_ms;
+        match self.tables.apply(self.rules, &[entry]) {
+            Ok(mut results) => Ok(results.remove(0)),
+            Err(Fault::Command { text: reason, .. } | Fault::Program { reason, .. }) => {
+                Err(failed(reason))
+            }
+            Err(Fault::Machine(error)) => Err(error),
+        }
+    }
+
+    fn report(&mut self, order: &str) -> Result<Value, MachineError> {
+        let result = self.obey(serde_json::from_str(order).map_err(failed)?)?;
+        let (kind, bytes) = match &result {
+            CommandResult::Done(bytes) => ("value", &bytes[..]),
+            CommandResult::Refused(bytes) => ("refused", &bytes[..]),
+            CommandResult::Skipped => ("value", &b"null"[..]),
+        };
+        let effects = self.tables.effects(Position::default(), usize::MAX)?;
+        // As text, so that no number changes.
+        let text = |it: &RawValue| it.get().to_owned();
+        let effects: Vec<_> = effects.iter().map(|it| json!({"id": it.id, "name": it.name, "time_ms": it.time_ms, "args": text(&it.data)})).collect();
+        let failed = self.tables.timers(&Selection::first(0, MAX_LISTED))?.failed;
+        Ok(
+            json!({kind: String::from_utf8_lossy(bytes), "effects": effects, "failed": failed, "time_ms": self.time_ms}),
+        )
+    }
+}
+
+fn failed(reason: impl std::fmt::Display) -> MachineError {
+    MachineError::Program(reason.to_string())
+}
+
+/// Serves one test until its input ends. The tables are in `directory`.
+///
+/// # Errors
+/// The directory or a pipe cannot be used.
+pub fn simulate_tables(
+    directory: &Path,
+    input: impl BufRead,
+    output: impl Write,
+) -> Result<(), MachineError> {
+    let test = Test { input: RefCell::new(input), output: RefCell::new(output) };
+    let tables = Tables::open(directory, 0, LIMIT)?;
+    let mut simulation = Simulation { rules: &test, time_ms: tables.time_ms, tables };
+    loop {
+        let order = test.read().map_err(failed)?;
+        if order.is_empty() {
+            return Ok(());
+        }
+        let done =
+            simulation.report(&order).unwrap_or_else(|error| json!({"error": error.to_string()}));
+        test.write(format!(r#""done":{done}"#).as_bytes()).map_err(failed)?;
+    }
+}

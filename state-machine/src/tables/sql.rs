@@ -1,0 +1,300 @@
+//! A connection to the database, for the statements of the node and those of a program.
+
+use std::cell::Cell;
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use rusqlite::config::DbConfig;
+use rusqlite::hooks::{AuthContext, Authorization};
+use rusqlite::limits::Limit;
+use rusqlite::types::{Value, ValueRef};
+use rusqlite::{
+    CachedStatement, Connection, Error, ErrorCode, OpenFlags, StatementStatus, params_from_iter,
+};
+use serde_json::value::RawValue;
+use xxhash_rust::xxh3::Xxh3;
+
+use super::functions;
+use super::guard::{self, Guard, Mode};
+use super::values::{self, MAX_VALUE_BYTES};
+use crate::machine::MachineError;
+use crate::mutex::locked;
+
+/// The kinds of [`Failure::Rejected`] that a program can tell apart.
+pub(super) const CONSTRAINT: &str = "ConstraintFailed";
+pub(super) const INVALID_VALUE: &str = "InvalidValue";
+const OTHER: &str = "SqlError";
+/// Most rows of one statement. Their JSON has at most [`MAX_VALUE_BYTES`].
+const MAX_ROWS: usize = 100_000;
+/// The library looks for a second statement by recursion.
+const MAX_SEMICOLONS: usize = 100;
+const CACHED_STATEMENTS: usize = 256;
+/// The clock is read after this many instructions of SQLite.
+const INSTRUCTIONS: i32 = 10_000;
+/// Only a checkpoint or a recovery can keep a connection waiting.
+const BUSY_LIMIT: Duration = Duration::from_secs(10);
+
+pub(super) struct Sql {
+    pub(super) db: Connection,
+    guard: Arc<Mutex<Guard>>,
+    /// Whether the schema may have a deferred foreign key.
+    defers: Cell<bool>,
+}
+
+/// Why a statement of a program has no rows.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The same happens on all copies. `code` is the extended one of SQLite, or 0.
+    Rejected {
+        kind: &'static str,
+        code: i32,
+        detail: String,
+    },
+    TimeIsOver,
+    /// The disk, the memory or the file of this node.
+    Machine(Error),
+}
+
+/// Returns a function for `map_err` that adds the failed operation.
+pub(super) fn failure(doing: &'static str) -> impl FnOnce(Error) -> MachineError {
+    move |error| {
+        if is_damage(&error) {
+            return MachineError::Damaged { doing, what: error.to_string() };
+        }
+        let is_full = error.sqlite_error_code() == Some(ErrorCode::DiskFull);
+        let kind = if is_full { io::ErrorKind::StorageFull } else { io::ErrorKind::Other };
+        MachineError::Storage { doing, source: io::Error::new(kind, error) }
+    }
+}
+
+pub(super) fn is_damage(error: &Error) -> bool {
+    matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
+}
+
+fn is_of_machine(code: ErrorCode) -> bool {
+    use ErrorCode::{
+        CannotOpen, DatabaseBusy, DatabaseCorrupt, DiskFull, FileLockingProtocolFailed,
+        NotADatabase, OutOfMemory, PermissionDenied, ReadOnly, SystemIoFailure,
+    };
+    [CannotOpen, DatabaseBusy, DatabaseCorrupt, DiskFull, FileLockingProtocolFailed, NotADatabase]
+        .contains(&code)
+        || [OutOfMemory, PermissionDenied, ReadOnly, SystemIoFailure].contains(&code)
+}
+
+pub(super) fn rejected(detail: impl Into<String>) -> Failure {
+    Failure::Rejected { kind: OTHER, code: 0, detail: detail.into() }
+}
+
+impl Sql {
+    pub(super) fn writer(path: &Path) -> rusqlite::Result<Self> {
+        let sql =
+            Self::open(path, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
+        sql.db.execute_batch(
+            "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA cache_size = -32768;
+             PRAGMA journal_size_limit = 67108864; PRAGMA wal_autocheckpoint = 4000",
+        )?;
+        Ok(sql)
+    }
+
+    /// For a file that exists.
+    pub(super) fn existing(path: &Path) -> rusqlite::Result<Self> {
+        Self::open(path, OpenFlags::SQLITE_OPEN_READ_WRITE)
+    }
+
+    fn open(path: &Path, flags: OpenFlags) -> rusqlite::Result<Self> {
+        let mut db = Connection::open_with_flags(path, flags | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+        let guard = Arc::<Mutex<Guard>>::default();
+        db.busy_timeout(BUSY_LIMIT)?;
+        db.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
+        db.set_limit(Limit::SQLITE_LIMIT_LENGTH, MAX_VALUE_BYTES.try_into().expect("it is small"))?;
+        db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
+        db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, true)?;
+        // A misspelt name in double quotes must not become text.
+        db.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
+        db.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DDL, false)?;
+        functions::replace(&db, &guard)?;
+        let [first, second, third] = [(); 3].map(|()| Arc::clone(&guard));
+        db.authorizer(Some(move |it: AuthContext<'_>| {
+            let mut guard = locked(&first);
+            let denial = guard::denial(guard.mode, &it.action);
+            guard.denial = guard.denial.or(denial);
+            if denial.is_some() { Authorization::Deny } else { Authorization::Allow }
+        }))?;
+        db.progress_handler(
+            INSTRUCTIONS,
+            Some(move || {
+                let guard = locked(&second);
+                guard.mode != Mode::Node && guard.deadline.is_some_and(|at| Instant::now() >= at)
+            }),
+        )?;
+        db.update_hook(Some(move |_, _: &str, _: &str, rowid| {
+            if rowid == i64::MAX {
+                locked(&third).has_last_rowid = true;
+            }
+        }))?;
+        Ok(Self { db, guard, defers: Cell::new(false) })
+    }
+
+    pub(super) fn guard(&self) -> MutexGuard<'_, Guard> {
+        locked(&self.guard)
+    }
+
+    /// Prepares a statement of the node.
+    pub(super) fn own(&self, text: &'static str) -> rusqlite::Result<CachedStatement<'_>> {
+        self.db.prepare_cached(text)
+    }
+
+    /// Runs a statement of the node that has no values.
+    pub(super) fn order(&self, text: &'static str) -> rusqlite::Result<()> {
+        self.own(text)?.execute([]).map(drop)
+    }
+
+    /// Ends the transaction, unless SQLite has done so.
+    pub(super) fn roll_back(&self) -> rusqlite::Result<()> {
+        if self.db.is_autocommit() { Ok(()) } else { self.order("ROLLBACK") }
+    }
+
+    /// Runs SQL of a program, by the rules of `mode`.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the library has many errors")]
+    pub(super) fn guarded<T>(
+        &self,
+        mode: Mode,
+        work: impl FnOnce(&Connection) -> rusqlite::Result<T>,
+    ) -> Result<T, Failure> {
+        self.guard().mode = mode;
+        let outcome = work(&self.db);
+        let mut guard = self.guard();
+        guard.mode = Mode::Node;
+        let denial = guard.denial.take();
+        outcome.map_err(|error| {
+            let (cause, detail) = match &error {
+                Error::SqlInputError { error, msg, .. } => (Some(error), msg.clone()),
+                Error::MultipleStatement => (None, "send one statement at a time".to_owned()),
+                Error::InvalidParameterCount(..) => {
+                    (None, "the number of values is not that of the ?".to_owned())
+                }
+                other => (other.sqlite_error(), other.to_string()),
+            };
+            match cause.map(|it| (it.code, it.extended_code.get())) {
+                Some((ErrorCode::OperationInterrupted, _)) => Failure::TimeIsOver,
+                Some((code, _)) if is_of_machine(code) => Failure::Machine(error),
+                Some((ErrorCode::ConstraintViolation, code)) => {
+                    Failure::Rejected { kind: CONSTRAINT, code, detail }
+                }
+                other => {
+                    let (code, detail) =
+                        (other.map_or(0, |it| it.1), denial.map_or(detail, str::to_owned));
+                    Failure::Rejected { kind: OTHER, code, detail }
+                }
+            }
+        })
+    }
+
+    /// Runs one statement of a program. Returns the members `columns`, `rows` and `changes` of a JSON
+    /// object. One that can write is added to `writes`.
+    pub(super) fn statement(
+        &self,
+        mode: Mode,
+        text: &str,
+        values: &[&RawValue],
+        writes: &mut Xxh3,
+    ) -> Result<Vec<u8>, Failure> {
+        let convert = |(number, it): (u32, &&RawValue)| {
+            values::from_json(it).map_err(|error| Failure::Rejected { kind: INVALID_VALUE, code: 0, detail: format!("value {number}: {error}") })
+        };
+        let values = (1..).zip(values).map(convert).collect::<Result<Vec<Value>, _>>()?;
+        if text.contains('\0') || text.matches(';').count() > MAX_SEMICOLONS {
+            return Err(rejected("send one statement at a time, and pass text as a value"));
+        }
+        let mut can_write = false;
+        // The guard sees a statement only when it is prepared. So each mode has its own in the cache.
+        let outcome = self.guarded(mode, |db| {
+            let mut statement = db.prepare_cached(&format!("/*{}*/{text}", mode as u8))?;
+            can_write = !statement.readonly();
+            if mode == Mode::Command && statement.is_explain() != 0 {
+                return Ok(Err(rejected(guard::OF_COPY)));
+            }
+            rows(&mut statement, &values)
+        });
+        let mut outcome = outcome.flatten();
+        let changes = if can_write && outcome.is_ok() { self.db.changes() } else { 0 };
+        if can_write {
+            let code = if let Err(Failure::Rejected { code, .. }) = outcome { code } else { 0 };
+            let head = [
+                ValueRef::from(text),
+                ValueRef::Integer(changes.cast_signed()),
+                ValueRef::Integer(code.into()),
+            ];
+            head.into_iter()
+                .chain(values.iter().map(ValueRef::from))
+                .for_each(|it| values::add(writes, it));
+        }
+        if let Ok(json) = &mut outcome {
+            json.extend_from_slice(format!(r#","changes":{changes}"#).as_bytes());
+        }
+        outcome
+    }
+
+    /// Call it when the schema has changed, outside of a transaction.
+    pub(super) fn note_schema(&self) -> rusqlite::Result<()> {
+        self.defers
+            .set(self.own("SELECT 1 FROM sqlite_schema WHERE sql LIKE '%deferred%'")?.exists([])?);
+        if !self.defers.get() {
+            return Ok(());
+        }
+        self.db.execute_batch(
+            "CREATE TEMP TABLE IF NOT EXISTS outrigger_parent (id INTEGER PRIMARY KEY);
+             CREATE TEMP TABLE IF NOT EXISTS outrigger_child (
+                 id INTEGER PRIMARY KEY, parent REFERENCES outrigger_parent DEFERRABLE INITIALLY DEFERRED);
+             INSERT OR IGNORE INTO outrigger_child VALUES (1, NULL), (2, NULL)",
+        )
+    }
+
+    /// Whether a commit would fail for a deferred foreign key.
+    ///
+    /// Only unsafe code can read SQLite's count of them. But it looks for the children of a new parent
+    /// only while that count is not 0, and this shows. The version of SQLite is fixed, and a test checks it.
+    pub(super) fn has_broken_key(&self) -> rusqlite::Result<bool> {
+        if !self.defers.get() {
+            return Ok(false);
+        }
+        let mut insert = self.own("INSERT INTO temp.outrigger_parent VALUES (1)")?;
+        insert.execute([])?;
+        let has_looked = insert.reset_status(StatementStatus::FullscanStep) > 0;
+        self.order("DELETE FROM temp.outrigger_parent")?;
+        Ok(has_looked)
+    }
+}
+
+fn rows(
+    statement: &mut CachedStatement<'_>,
+    values: &[Value],
+) -> rusqlite::Result<Result<Vec<u8>, Failure>> {
+    let (mut json, mut count) = (br#""rows":["#.to_vec(), 0);
+    let mut rows = statement.query(params_from_iter(values))?;
+    while let Some(row) = rows.next()? {
+        json.extend_from_slice(if count == 0 { b"[" } else { b",[" });
+        for column in 0..row.as_ref().column_count() {
+            json.extend((column > 0).then_some(b','));
+            if let Err(error) = values::write_json(&mut json, row.get_ref(column)?) {
+                return Ok(Err(rejected(format!("column {}: {error}", column + 1))));
+            }
+            if count == MAX_ROWS || json.len() > MAX_VALUE_BYTES {
+                let most = format!("{MAX_ROWS} rows and {} MiB", MAX_VALUE_BYTES >> 20);
+                return Ok(Err(rejected(format!(
+                    "a statement returns at most {most}; add a LIMIT"
+                ))));
+            }
+        }
+        json.push(b']');
+        count += 1;
+    }
+    drop(rows);
+    // Only now: a statement is prepared again if the schema has changed.
+    json.extend_from_slice(br#"],"columns":"#);
+    serde_json::to_writer(&mut json, &statement.column_names().collect::<Vec<_>>())
+        .expect("memory can be written");
+    Ok(Ok(json))
+}
