@@ -1,6 +1,6 @@
-"""Makes a Python wheel that contains only the program outrigger: wheel.py PROGRAM VERSION DIRECTORY
+"""Makes a Python wheel with the package and a built program: wheel.py PROGRAM VERSION DIRECTORY
 
-`pip install` then puts the program on the path.
+`pip install` then puts the program on the path. pyproject.toml gives the same from the sources.
 """
 
 import base64
@@ -13,13 +13,16 @@ import zipfile
 program, version, directory = sys.argv[1:]
 tag = f"py3-none-linux_{platform.machine()}"
 info = f"outrigger-{version}.dist-info"
+package = pathlib.Path(__file__).resolve().parents[1] / "python/outrigger"
 files = {
+    **{f"outrigger/{it.name}": it.read_bytes() for it in sorted(package.iterdir()) if it.is_file()},
     f"outrigger-{version}.data/scripts/outrigger": pathlib.Path(program).read_bytes(),
     f"{info}/METADATA": f"""Metadata-Version: 2.1
 Name: outrigger
 Version: {version}
 Summary: Replicates your program with Raft
 License: MIT OR Apache-2.0
+Requires-Dist: msgspec>=0.19; python_version >= "3.10"
 """.encode(),
     f"{info}/WHEEL": f"""Wheel-Version: 1.0
 Generator: outrigger

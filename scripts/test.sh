@@ -64,6 +64,13 @@ lacks() { # PROGRAM WHAT_IS_SKIPPED
   ! command -v "$1" >/dev/null && echo "$2: $1 is not installed" >>"$SKIPPED_TESTS"
 }
 
+lacks_module() { # MODULE WHAT_IS_SKIPPED
+  ! "$python" -c "import $1" 2>/dev/null && echo "$2: the Python package $1 is not installed" >>"$SKIPPED_TESTS"
+}
+
+# The Python that has the packages of the tests.
+python=$(dirname "$(command -v pytest || command -v python3)")/python3
+
 # Packages that use the workspace, but do not belong to it.
 outside=(scripts/etcd-bench proof/fuzz)
 
@@ -84,7 +91,9 @@ scripts() {
   lacks mypy "types of Python" && return
   "${mypy[@]}" --strict scripts/etcd_copy.py scripts/{bench,checks,scenarios}/*.py &&
     # The helper file has no annotations. Those that it gets are checked.
-    "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py
+    "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py || return 1
+  lacks_module fastapi "types of the Python package" || lacks_module msgspec "types of the Python package" ||
+    MYPYPATH=python "${mypy[@]}" --strict python/outrigger examples/shop
 }
 
 # Clippy compiles the workspace, so that the lints need no second build.
@@ -155,6 +164,15 @@ page() {
     "$(dirname "$(command -v playwright)")/python3" scripts/scenarios/page.py --late-ms 5000 --outrigger "$packaged/outrigger"
 }
 
+python_package() {
+  lacks pytest python-package || lacks_module msgspec python-package ||
+    PATH=$(realpath "$bin"):$PATH PYTHONPATH=$PWD/python pytest -q -p no:cacheprovider python examples/shop
+}
+
+shop() {
+  lacks_module msgspec shop || "$python" scripts/scenarios/shop.py 20 --upgrades 1 --outrigger "$packaged/outrigger"
+}
+
 # The Dockerfile would build the same program again.
 containers() {
   local code
@@ -169,6 +187,7 @@ containers() {
 examples() {
   stage doc-tests linted test --doc --quiet
   stage smoke env BIN="$bin" scripts/scenarios/smoke.sh
+  stage python-package python_package
   stage examples env BIN="$bin" scripts/scenarios/examples.sh
 }
 
@@ -193,6 +212,7 @@ scenarios_of_operators() {
   stage mishaps scenario mishaps 0
   stage full-disk scenario full_disk
   stage web-service web_service
+  stage shop shop
 }
 
 scenario_of_alerts() {

@@ -5,8 +5,9 @@ from datetime import timedelta
 from decimal import Decimal
 
 import pytest
-from outrigger import Sandbox
 from shop import SoldOut, app, orders, pay, place, restock
+
+from outrigger import Sandbox
 
 
 @pytest.fixture

@@ -63,6 +63,7 @@ mod command {
     mod shortages;
     mod signs;
     mod stopping;
+    mod tables;
     mod typing;
     mod upgrades;
     mod versions;

@@ -33,7 +33,7 @@ class Request(msgspec.Struct):
     index: int = 0
     time_ms: int = 0
     work: str = ""
-    outcome: dict[str, str] = {}  # noqa: RUF012 (A Struct copies it.)
+    outcome: dict[str, str] = {}
     effect: msgspec.Raw = msgspec.Raw(b"{}")
     attempt: int = 0
     done: Any = None
@@ -80,7 +80,7 @@ class App:
     @overload
     def effect(self, function: F, /) -> F: ...
     @overload
-    def effect(self, *, tries: int | None = None,
+    def effect(self, /, *, tries: int | None = None,
                give_up_after: timedelta | None = None) -> Callable[[F], F]: ...
     def effect(self, function: Any = None, /, *, tries: int | None = None,
                give_up_after: timedelta | None = None) -> Any:

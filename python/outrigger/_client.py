@@ -36,7 +36,7 @@ class Caller:
 
     _key: str | None = None
 
-    def with_key(self: C, key: str) -> C:
+    def with_key(self: C, key: str) -> C:  # noqa: PYI019 (Self needs Python 3.11.)
         """Returns a client for one command. For a day, a repetition gets the first answer."""
         keyed = copy.copy(self)
         keyed._key = key
@@ -93,10 +93,12 @@ class AsyncAppClient(_Remote):
                    *args: P.args, **kwargs: P.kwargs) -> T:
         import asyncio  # Slows down the start.
 
-        return await asyncio.to_thread(self._invoke, False, command, args, kwargs)
+        result: T = await asyncio.to_thread(self._invoke, False, command, args, kwargs)
+        return result
 
     async def query(self, query: Callable[Concatenate[Reader, P], T], /,
                     *args: P.args, **kwargs: P.kwargs) -> T:
         import asyncio
 
-        return await asyncio.to_thread(self._invoke, True, query, args, kwargs)
+        result: T = await asyncio.to_thread(self._invoke, True, query, args, kwargs)
+        return result

@@ -268,7 +268,9 @@ impl Tables {
         let error = match self.run(&run, step, batch)? {
             End::Value(_) => return Ok(false),
             // For a client, it is a result. But here nobody would learn that something is left undone.
-            End::Refused(Refusal { error, detail, .. }) if [CONSTRAINT, INVALID_VALUE].contains(&&*error) => {
+            End::Refused(Refusal { error, detail, .. })
+                if [CONSTRAINT, INVALID_VALUE].contains(&&*error) =>
+            {
                 format!("{error}: {detail}")
             }
             End::Refused(Refusal { detail, .. }) => {

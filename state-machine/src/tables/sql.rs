@@ -202,7 +202,11 @@ impl Sql {
         writes: &mut Xxh3,
     ) -> Result<Vec<u8>, Failure> {
         let convert = |(number, it): (u32, &&RawValue)| {
-            values::from_json(it).map_err(|error| Failure::Rejected { kind: INVALID_VALUE, code: 0, detail: format!("value {number}: {error}") })
+            values::from_json(it).map_err(|error| Failure::Rejected {
+                kind: INVALID_VALUE,
+                code: 0,
+                detail: format!("value {number}: {error}"),
+            })
         };
         let values = (1..).zip(values).map(convert).collect::<Result<Vec<Value>, _>>()?;
         if text.contains('\0') || text.matches(';').count() > MAX_SEMICOLONS {

@@ -232,7 +232,10 @@ fn time_and_random_numbers_come_from_the_entry() {
         1
     ]]);
     assert_eq!(node.run(json!([times])), expected.to_string());
-    assert_eq!(node.run(json!(["SELECT abs(random()) % 1000, hex(randomblob(3))"])), r#"[[956,"8EA4EC"]]"#);
+    assert_eq!(
+        node.run(json!(["SELECT abs(random()) % 1000, hex(randomblob(3))"])),
+        r#"[[956,"8EA4EC"]]"#
+    );
     assert_eq!(node.run(json!(["SELECT value FROM json_each('[4]')"])), "[[4]]");
 }
 

@@ -1,0 +1,146 @@
+//! A program with tables, without a library, in real processes.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::harness::cluster::Cluster;
+use crate::harness::command::is_installed;
+use crate::harness::plain_http::{Http, ask};
+use crate::harness::wait::wait_until;
+
+const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_library.py");
+const ADD: &str = r#"add {"name": "tea"}"#;
+const COUNT: &str = r#"count {"name": "tea"}"#;
+/// A query that names a file runs as long as that exists. A command may store the id of its process.
+const MORE: &str = r#"
+import os, time
+TABLES["directory"] = os.path.join(os.path.dirname(os.path.abspath(__file__)), "migrations")
+plain_add, plain_count = add, count
+
+def add(name, amount=1):
+    plain_add(name, os.getpid() if name == "pid" else amount)
+    return "done" if name == "pid" else count(name)
+
+def count(name):
+    if name[0] == "/":
+        open(name, "w").close()
+    while name[0] == "/" and os.path.exists(name):
+        time.sleep(0.01)
+    return plain_count(name)
+
+while line :="#;
+
+fn start(nodes: &str) -> Option<Cluster> {
+    let cluster = is_installed("python3").then(Cluster::new)?;
+    fs::create_dir_all(cluster.path("app/migrations")).unwrap();
+    fs::write(cluster.path("app/counts.py"), EXAMPLE.replace("\nwhile line :=", MORE)).unwrap();
+    migrate(
+        &cluster,
+        "1.sql",
+        "CREATE TABLE counts (name TEXT PRIMARY KEY, count CHECK (count >= 0))",
+    );
+    cluster.start(&["--nodes", nodes, "--", "python3", &cluster.path("app/counts.py")]);
+    Some(cluster)
+}
+
+fn migrate(cluster: &Cluster, name: &str, sql: &str) {
+    fs::write(cluster.path(&format!("app/migrations/{name}")), sql).unwrap();
+}
+
+#[test]
+fn manual_shows_the_whole_example_in_fifty_lines() {
+    assert!(EXAMPLE.lines().count() <= 50);
+    assert!(include_str!("../../../docs/machine-protocol.md").contains(EXAMPLE));
+}
+
+#[test]
+fn tables_survive_a_killed_leader_and_an_exception_restarts_nothing() {
+    let Some(cluster) = start("3") else { return };
+    let call = |node, body| {
+        let reply = ask(&cluster, node, "POST /v1/call/add", &["Idempotency-Key: k"], body);
+        (reply.status, reply.body)
+    };
+    cluster.make_leader(1);
+    assert_eq!(call(2, r#"{"name": "tea"}"#), (200, "1".to_owned()));
+    cluster.refuses(&["submit", r#"add {"name": "tea", "amount": -2}"#], "CHECK constraint failed");
+    cluster.refuses(&["submit", "add"], "raised an exception: TypeError");
+    let logs = cluster.control(&["logs"]);
+    assert!(!logs.contains("program failed"), "{logs}");
+
+    cluster.control(&["kill", "1"]);
+    assert_eq!(cluster.client(&["submit", ADD]), "2\n");
+    assert_eq!(call(3, r#"{"name": "tea"}"#), (200, "1".to_owned()));
+    let (status, problem) = call(3, r#"{"name": "milk"}"#);
+    let problem: Value = serde_json::from_str(&problem).unwrap();
+    assert_eq!((status, &problem["error"]), (422, &"KeyReused".into()));
+    assert_eq!(call(3, "[]").0, 400);
+    assert_eq!(ask(&cluster, 2, "GET /v1/query/count?name=tea", &[], "").body, "2");
+    assert_eq!(ask(&cluster, 2, "POST /v1/query/add", &[], "").status, 404);
+    assert!(ask(&cluster, 2, "GET /v1/openapi.json", &[], "").body.contains("/v1/call/add"));
+    assert_eq!(cluster.client(&["sql", "SELECT * FROM counts"]), "name  count\ntea   2\n");
+    cluster.refuses(&["sql", "DELETE FROM counts"], "refused: a query cannot write");
+    cluster.control(&["start", "1"]);
+    cluster.until_told(&["compare"], "All 3 copies are equal");
+}
+
+#[test]
+fn slow_query_holds_up_no_command_and_no_other_query() {
+    let Some(cluster) = start("1") else { return };
+    let (file, mut http) = (cluster.path("reading"), Http::connect(&cluster, 1).unwrap());
+    let body = format!(r#"{{"name": "{file}"}}"#);
+    let slow = std::thread::spawn(move || http.ask("POST /v1/query/count", &[], &body).unwrap());
+    wait_until("the query runs", || fs::exists(&file).unwrap());
+    assert_eq!([["submit", ADD], ["query", COUNT]].map(|words| cluster.client(&words)), ["1\n"; 2]);
+    fs::remove_file(&file).unwrap();
+    slow.join().unwrap();
+}
+
+#[test]
+fn new_migration_runs_only_with_its_version_and_only_if_the_data_allows_it() {
+    let Some(cluster) = start("1") else { return };
+    for command in [ADD, r#"add {"name": "milk"}"#] {
+        cluster.client(&["submit", command]);
+    }
+    migrate(&cluster, "2.sql", "CREATE UNIQUE INDEX one ON counts (count)");
+    cluster.refuses(&["upgrade"], "the migration 2.sql fails: UNIQUE");
+    // The old version starts from its copy, without the new file.
+    cluster.control(&["kill", "1", "state-machine"]);
+    assert_eq!(cluster.client(&["query", COUNT]), "1\n");
+
+    migrate(&cluster, "2.sql", "UPDATE counts SET count = 10 * count");
+    cluster.control(&["upgrade"]);
+    assert_eq!(cluster.client(&["query", COUNT]), "10\n");
+    migrate(&cluster, "2.sql", "SELECT 1");
+    cluster.refuses(&["upgrade"], "2.sql was edited");
+    fs::remove_file(cluster.path("app/migrations/2.sql")).unwrap();
+    cluster.control(&["upgrade"]);
+    assert_eq!(cluster.client(&["submit", ADD]), "11\n");
+}
+
+#[test]
+fn copy_that_writes_something_else_is_restored_although_its_results_are_equal() {
+    let Some(cluster) = start("3") else { return };
+    cluster.make_leader(1);
+    cluster.client(&["submit", r#"add {"name": "pid"}"#]);
+    let stored = cluster.client(&["sql", "SELECT * FROM counts"]);
+    for node in [2, 3] {
+        wait_until("it is restored", || cluster.succeed(node, &["status"]).contains("runs again"));
+    }
+    cluster.make_leader(2);
+    assert_eq!(cluster.client(&["sql", "SELECT * FROM counts"]), stored);
+}
+
+#[test]
+fn damaged_tables_are_rebuilt() {
+    let Some(cluster) = start("1") else { return };
+    cluster.client(&["submit", ADD]);
+    cluster.control(&["snapshot"]);
+    cluster.client(&["submit", ADD]);
+    cluster.control(&["stop", "1", "state-machine"]);
+    let tables = format!("{}/node1/machine/tables", cluster.data());
+    drop(fs::remove_file(format!("{tables}/tables.sqlite-wal")));
+    fs::write(format!("{tables}/tables.sqlite"), [7; 8192]).unwrap();
+    cluster.control(&["start", "1", "state-machine"]);
+    assert_eq!(cluster.until_told(&["query", COUNT], "2").trim(), "2");
+}
