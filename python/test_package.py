@@ -36,7 +36,14 @@ class Row:
 
 class Odd(Refused):
     def __init__(self, number: int, why: str) -> None:
-        super().__init__(f"{number} is {why}")
+        self.number, self.why = number, why
+
+    def __str__(self) -> str:
+        return f"{self.number} is {self.why}"
+
+
+class NotFound(Refused):
+    """The package has a class of this name, too."""
 
 
 @app.command
@@ -93,7 +100,12 @@ def test_values_keep_their_types_through_sql(box: Sandbox) -> None:
 @pytest.mark.parametrize(("code", "error", "text"), [
     ("refuse(3)", Odd, "^3 is odd$"),
     ("tx.sql('INSERT INTO t SELECT v FROM t')", outrigger.ConstraintFailed, "UNIQUE"),
-    ("tx.one(int, 'SELECT 1 WHERE 0')", outrigger.NotFound, "not found"),
+    ("tx.one(int, 'SELECT 1 WHERE 0')", NotFound, "not found"),
+    ("tx.one(dict, 'SELECT 1 AS a, 2 AS a')", TypeError, "same name"),
+    ("tx.sql('SELECT sum(?) FROM t, json_each(?)', 2**62, '[1, 2]')", Refused, "overflow"),
+    ("tx.sql('SELECT ?', datetime.fromisoformat('0001-01-01T00:00+01:00'))", Refused, "range"),
+    ("tx.effect(mail, 'a' * 70_000)", outrigger.InvalidValue, "64 KiB"),
+    ("[math.inf]", outrigger.InvalidValue, "finite"),
     ("tx.sql('SELECT ?', 2**63)", outrigger.InvalidValue, "64 bits"),
     ("tx.sql('SELECT ?', math.nan)", outrigger.InvalidValue, "NaN"),
     ("tx.sql('SELEC')", outrigger.SqlError, "syntax"),
@@ -115,6 +127,9 @@ def test_arguments_are_checked(box: Sandbox) -> None:
     wrong: Any = 7
     with pytest.raises(outrigger.InvalidArguments, match=r"\$.code"):
         box.call(do, wrong)
+    with pytest.raises(outrigger.InvalidValue, match="finite"):
+        box.call(echo, Row(1, Decimal("NaN"), box.now, b"", Size.LARGE, UUID(int=7), True, ""))
+    assert box.call(do, "tx.first(int, 'SELECT max(v) FROM t WHERE 0') or 7") == 7
     box.with_key("k").call(do, "1")
     with pytest.raises(outrigger.KeyReused):
         box.with_key("k").call(do, "2")
@@ -124,6 +139,13 @@ def test_failed_timer_reaches_the_test(box: Sandbox) -> None:
     box.call(do, "len(tx.after(timedelta(days=1), later, 0))")
     with pytest.raises(ZeroDivisionError):
         box.advance(timedelta(days=1))
+
+
+def test_timer_that_misses_its_row_is_kept(box: Sandbox) -> None:
+    box.call(do, """len(tx.after(timedelta(), do, "tx.one(int, 'SELECT 1 WHERE 0')"))""")
+    with pytest.raises(outrigger.NotFound):
+        box.advance(timedelta())
+    assert box.sql("SELECT attempts FROM outrigger_work") == [(1,)]
 
 
 def test_timer_that_the_next_version_lacks_is_kept(box: Sandbox) -> None:

@@ -3,10 +3,14 @@
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from decimal import Decimal
+from typing import Annotated
+
+from msgspec import Meta
 
 from outrigger import App, Effect, Outcome, Reader, Refused, Transaction
 
 app = App("shop", migrations="migrations")
+Name = Annotated[str, Meta(max_length=200)]
 
 
 @dataclass
@@ -26,7 +30,7 @@ class SoldOut(Refused):
 @app.command
 def restock(tx: Transaction, item: str, price: Decimal, count: int) -> int:
     """Adds to the stock. Returns how many there are."""
-    if not price.is_finite() or price < 0:
+    if not 0 <= price < 1_000_000 or len(str(price)) > 20:
         raise Refused("not a price")
     return tx.one(int, """
         INSERT INTO stock VALUES (?, ?, ?)
@@ -35,7 +39,7 @@ def restock(tx: Transaction, item: str, price: Decimal, count: int) -> int:
 
 
 @app.command
-def place(tx: Transaction, item: str, customer: str) -> Order:
+def place(tx: Transaction, item: str, customer: Name) -> Order:
     """Holds an item for 15 minutes."""
     price = tx.first(Decimal, """
         UPDATE stock SET count = count - 1 WHERE item = ? AND count > 0 RETURNING price""", item)

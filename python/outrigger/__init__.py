@@ -23,7 +23,6 @@ from ._sandbox import Sandbox
 from ._tables import (
     ConstraintFailed,
     InvalidArguments,
-    InvalidValue,
     KeyReused,
     NotFound,
     Outcome,
@@ -32,6 +31,7 @@ from ._tables import (
     SqlError,
     Transaction,
 )
+from ._types import InvalidValue
 
 __all__ = [
     "Answer", "App", "AppClient", "AsyncAppClient", "Client", "Committed", "ConstraintFailed",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import inspect
 import os
 import sys
@@ -13,12 +14,21 @@ import msgspec
 
 from . import _helper
 from ._helper import Effect, Refused, Unavailable
-from ._tables import MILLISECOND, InvalidArguments, Outcome, Reader, Transaction
+from ._tables import (
+    MILLISECOND,
+    InvalidArguments,
+    NotFound,
+    Outcome,
+    QueryFailed,
+    Reader,
+    Transaction,
+)
 from ._types import describe, encode
 
 # pyright: reportPrivateUsage=false
 
 F = TypeVar("F", bound=Callable[..., Any])
+_SHORTAGES = (errno.EIO, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOSPC)
 
 
 class Request(msgspec.Struct):
@@ -168,10 +178,12 @@ class App:
         has_ended, end = False, dict[str, Any]()
         try:
             end = {"value": msgspec.Raw(self._call(request, ask))}
-        except Refused as reason:
-            end = {"refused": _text(str(reason)), "kind": type(reason).__name__}
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
-            end = {"error": _text(report(error, request))}
+            # Work that is refused is dropped. A row that is missing may be a bug.
+            if isinstance(error, Refused) and not (request.work and isinstance(error, NotFound)):
+                end = {"refused": _text(str(error)), "kind": type(error).__name__}
+            else:
+                end = {"error": _text(report(error, request))}
         has_ended = True
         _send(answers, {"id": request.id, **end})
 
@@ -211,18 +223,18 @@ class App:
 
                 result = asyncio.run(result)
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
-            if isinstance(error, Refused) and not isinstance(error, Unavailable):
+            if isinstance(error, Refused) and not isinstance(error, (Unavailable, QueryFailed)):
                 return {"result": {"refused": _text(str(error))}}
             return {"error": _text(_helper._report(error))}
         try:
             return {"result": it.write_result(result).decode()}
-        except (TypeError, ValueError) as error:  # Another try would repeat the effect.
+        except (TypeError, ValueError, Refused) as error:  # Another try would repeat the effect.
             return {"result": {"refused": _text(f"done, but {error}")}}
 
 
 def _report(error: Exception, request: Request) -> str:
-    if request.kind != "query" and _helper._is_of_the_machine(error):
-        raise error  # The program restarts, and gets the entry again.
+    if request.work and getattr(error, "errno", None) in _SHORTAGES:
+        raise error  # The program restarts, and runs it again. About a command, a majority decides.
     return _helper._report(error)
 
 

@@ -8,7 +8,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 import msgspec
 
-from ._helper import Client, Refused
+from ._helper import Client, Refused, Unavailable
 from ._tables import Reader, Transaction
 from ._types import describe, encode
 
@@ -17,7 +17,7 @@ P = ParamSpec("P")
 C = TypeVar("C", bound="Caller")
 
 
-def refusal(reason: str) -> Refused:
+def refusal(reason: str, scope: dict[str, Any]) -> Refused:
     """Returns a refusal as the class that the program has raised, if this process has that."""
     try:
         found = msgspec.json.decode(reason, type=dict[str, str])
@@ -27,8 +27,12 @@ def refusal(reason: str) -> Refused:
     kinds = [Refused]
     for kind in kinds:  # The list grows meanwhile.
         kinds += kind.__subclasses__()
-    kind = next((kind for kind in kinds if kind.__name__ == name), Refused)
-    return kind.__new__(kind, detail)  # Its `__init__` can have other parameters.
+    named = [kind for kind in kinds if kind.__name__ == name and kind is not Unavailable]
+    own: Any = scope[name] if scope.get(name) in named else (*named, Refused)[0]
+    if own.__str__ is not Exception.__str__:  # It may read attributes, which have not travelled.
+        own = type(name, (own,), {"__str__": Exception.__str__})
+    error: Refused = Exception.__new__(own, detail)  # Its `__init__` can have other parameters.
+    return error
 
 
 class Caller:
@@ -42,15 +46,17 @@ class Caller:
         keyed._key = key
         return keyed
 
-    def _exchange(self, is_query: bool, text: str) -> str:
+    def _exchange(self, is_query: bool, text: str, scope: dict[str, Any]) -> str:
         raise NotImplementedError
 
     def _invoke(self, is_query: bool, function: Callable[..., Any], args: tuple[Any, ...],
                 kwargs: dict[str, Any]) -> Any:
         it = describe(function)
         key = b"" if is_query or self._key is None else b" " + encode({"key": self._key})
-        text = f"{it.name} {(it.write_args(args, kwargs) + key).decode()}"
-        return it.read_result(self._exchange(is_query, text))
+        # A set has another order in each process, and a repetition must have the same arguments.
+        json = it.write_args(args, kwargs, "deterministic" if key else None)
+        return it.read_result(self._exchange(is_query, f"{it.name} {(json + key).decode()}",
+                                             getattr(function, "__globals__", {})))
 
 
 class _Remote(Caller):
@@ -62,13 +68,13 @@ class _Remote(Caller):
         """Closes the idle connections."""
         self._client.close()
 
-    def _exchange(self, is_query: bool, text: str) -> str:
+    def _exchange(self, is_query: bool, text: str, scope: dict[str, Any]) -> str:
         try:
             return str(self._client.query(text) if is_query else self._client.submit(text))
         except Refused as reason:
             if type(reason) is not Refused:
                 raise
-            raise refusal(str(reason)) from None
+            raise refusal(str(reason), scope) from None
 
 
 class AppClient(_Remote):

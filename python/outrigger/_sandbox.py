@@ -62,7 +62,7 @@ class Sandbox(Caller):
     def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
         """Reads, as `outrigger sql` does."""
         args = encode({"sql": statement, "values": [to_sql(it) for it in values]}).decode()
-        rows = msgspec.json.decode(self._exchange(True, f"outrigger.sql {args}"))["rows"]
+        rows = msgspec.json.decode(self._exchange(True, f"outrigger.sql {args}", {}))["rows"]
         return [tuple(map(from_sql, row)) for row in rows]
 
     @property
@@ -76,7 +76,7 @@ class Sandbox(Caller):
     @property
     def effects(self) -> list[Effect]:
         """The effects that wait, the oldest first. `data` has their arguments."""
-        return [Effect({**it, "data": self._effect(it["name"]).read_args(it["args"])}, attempt=1)
+        return [Effect({**it, "data": self._effect(it["name"]).read_args(it["args"].encode())}, 1)
                 for it in self._last["effects"]]
 
     def finish(self, effect: Effect, result: object = None, error: str | None = None) -> None:
@@ -105,10 +105,10 @@ class Sandbox(Caller):
     def _effect(self, name: str) -> Any:
         return describe(self._app._find(name, "effect"))
 
-    def _exchange(self, is_query: bool, text: str) -> str:
+    def _exchange(self, is_query: bool, text: str, scope: dict[str, Any]) -> str:
         self._order(**{"query" if is_query else "submit": text})
         if "refused" in self._last:
-            raise refusal(self._last["refused"])
+            raise refusal(self._last["refused"], scope)
         return str(self._last["value"])
 
     def _order(self, **order: Any) -> None:

@@ -12,7 +12,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 import msgspec
 
 from ._helper import Effect, Refused
-from ._types import describe, from_row, from_sql, to_sql
+from ._types import InvalidValue, describe, from_row, from_sql, to_sql
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -22,10 +22,6 @@ MILLISECOND = timedelta(milliseconds=1)
 
 class ConstraintFailed(Refused):
     """A statement would break UNIQUE, CHECK, NOT NULL or a foreign key, or a trigger refuses it."""
-
-
-class InvalidValue(Refused):
-    """SQL cannot hold this value: NaN, or an integer of more than 64 bits."""
 
 
 class NotFound(Refused):
@@ -78,9 +74,9 @@ class Reader:
         return [from_row(kind, columns, row) for row in rows]
 
     def first(self, kind: type[T], statement: str, *values: object) -> T | None:
-        """Returns the first row, if there is one."""
+        """Returns the first row. None if there is none, or if it is only a NULL."""
         columns, rows = self._rows(statement, values)
-        return from_row(kind, columns, rows[0]) if rows else None
+        return from_row(kind, columns, rows[0]) if rows and rows[0] != (None,) else None
 
     def one(self, kind: type[T], statement: str, *values: object) -> T:
         """Returns the only row. Without one, it refuses with `NotFound`."""

@@ -10,11 +10,35 @@ import math
 import typing
 from collections.abc import Callable
 from datetime import datetime, timezone
+from decimal import Decimal
 from typing import Any
 
 import msgspec
 
+from ._helper import Refused
+
 encode = msgspec.json.Encoder().encode
+
+
+class InvalidValue(Refused):
+    """SQL or JSON cannot hold this value, such as NaN, or an integer of more than 64 bits."""
+
+
+def check_finite(value: Any) -> None:
+    """JSON would turn such a float into null. Such a Decimal fails at the first comparison."""
+    values = [msgspec.to_builtins(value, builtin_types=[Decimal])]
+    for it in values:  # The list grows meanwhile.
+        if isinstance(it, (dict, list, tuple)):
+            values += it.values() if isinstance(it, dict) else it  # pyright: ignore
+        elif isinstance(it, (float, Decimal)) and not Decimal(it).is_finite():
+            raise InvalidValue(f"{it} is not a finite number")
+
+
+def encode_exactly(value: Any, order: Any = None) -> bytes:
+    json = msgspec.json.encode(value, order=order)
+    if b"null" in json:
+        check_finite(value)
+    return json
 
 
 class Function:
@@ -40,16 +64,18 @@ class Function:
         self._args_from_text = msgspec.json.Decoder(self.args_type, strict=False)
         self.read_result: Callable[[Any], Any] = msgspec.json.Decoder(self.result_type).decode
 
-    def write_args(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        return encode(self.signature.bind(*args, **kwargs).arguments)
+    def write_args(self, args: tuple[Any, ...], kwargs: dict[str, Any], order: Any = None) -> bytes:
+        return encode_exactly(self.signature.bind(*args, **kwargs).arguments, order)
 
     def read_args(self, json: Any, from_text: bool = False) -> dict[str, Any]:
-        decoder = self._args_from_text if from_text else self._args
-        return msgspec.structs.asdict(decoder.decode(json))
+        args = (self._args_from_text if from_text else self._args).decode(json)
+        if b"nan" in (text := bytes(json).lower()) or b"inf" in text or b"\\u" in text:
+            check_finite(args)
+        return msgspec.structs.asdict(args)
 
     def write_result(self, result: Any) -> bytes:
         try:
-            self.read_result(json := encode(result))
+            self.read_result(json := encode_exactly(result))
         except (TypeError, msgspec.ValidationError) as error:
             raise TypeError(f"the result of {self.name} is not of its type: {error}") from None
         return json
@@ -71,7 +97,10 @@ def to_sql(value: Any) -> Any:
     if isinstance(value, datetime):  # As text, it can be compared with the times of SQLite.
         if value.utcoffset() is None:
             return value.isoformat(" ", "microseconds")
-        return f"{to_sql(value.astimezone(timezone.utc).replace(tzinfo=None))}Z"
+        try:
+            return f"{to_sql(value.astimezone(timezone.utc).replace(tzinfo=None))}Z"
+        except OverflowError:
+            raise InvalidValue(f"{value} is out of range in UTC") from None
     plain = msgspec.to_builtins(value)
     if not isinstance(plain, (int, float, str)):
         raise TypeError(f"SQL has no value of the type {type(value).__name__}: pass JSON text")
@@ -90,6 +119,8 @@ def from_row(kind: Any, columns: list[str], row: tuple[Any, ...]) -> Any:
     base: Any = typing.get_origin(kind) or kind
     is_class = inspect.isclass(base)
     if dataclasses.is_dataclass(base) or is_class and issubclass(base, (dict, msgspec.Struct)):
+        if len(set(columns)) < len(columns):
+            raise TypeError(f"two columns have the same name: {', '.join(columns)}")
         return msgspec.convert(dict(zip(columns, row)), kind, strict=False)
     if is_class and issubclass(base, tuple):
         return msgspec.convert(row, kind, strict=False)

@@ -95,7 +95,7 @@ fn failed_outcome_leaves_no_change_and_runs_with_the_next_version() {
 #[test]
 fn operator_retries_and_drops_failed_work_once_the_helper_file_can_list_it() {
     let helper = fs::read_to_string(HELPER).unwrap();
-    let Some(cluster) = prepare(&helper.replace(r#"["events", "timers"]"#, r#"["events"]"#)) else {
+    let Some(cluster) = prepare(&helper.replace(r#""timers", "worked"]"#, "]")) else {
         return;
     };
     start(&cluster, &["--nodes", "1"]);

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::harness::cluster::Cluster;
@@ -12,7 +13,7 @@ use crate::harness::wait::wait_until;
 const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_library.py");
 const ADD: &str = r#"add {"name": "tea"}"#;
 const COUNT: &str = r#"count {"name": "tea"}"#;
-/// A query that names a file runs as long as that exists. A command may store the id of its process.
+/// A query that names a file writes the id of its process there, and hangs. A command may store the id of its process.
 const MORE: &str = r#"
 import os, time
 TABLES["directory"] = os.path.join(os.path.dirname(os.path.abspath(__file__)), "migrations")
@@ -24,9 +25,10 @@ def add(name, amount=1):
 
 def count(name):
     if name[0] == "/":
-        open(name, "w").close()
-    while name[0] == "/" and os.path.exists(name):
-        time.sleep(0.01)
+        with open(f"{name}.new", "w") as file:
+            file.write(str(os.getpid()))
+        os.rename(file.name, name)
+        time.sleep(600)
     return plain_count(name)
 
 while line :="#;
@@ -92,8 +94,10 @@ fn slow_query_holds_up_no_command_and_no_other_query() {
     let slow = std::thread::spawn(move || http.ask("POST /v1/query/count", &[], &body).unwrap());
     wait_until("the query runs", || fs::exists(&file).unwrap());
     assert_eq!([["submit", ADD], ["query", COUNT]].map(|words| cluster.client(&words)), ["1\n"; 2]);
-    fs::remove_file(&file).unwrap();
-    slow.join().unwrap();
+    // Its process dies. That is no answer of the program.
+    let worker = fs::read_to_string(&file).unwrap().parse().unwrap();
+    kill_process(Pid::from_raw(worker).unwrap(), Signal::KILL).unwrap();
+    assert_eq!(slow.join().unwrap().status, 504);
 }
 
 #[test]

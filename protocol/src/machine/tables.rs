@@ -23,6 +23,8 @@ pub const SQL_QUERY: &str = "outrigger.sql";
 pub const OPENAPI_QUERY: &str = "outrigger.openapi";
 /// The kind of refusal for a name that the program does not have.
 pub const UNKNOWN_NAME: &str = "UnknownName";
+/// The kind of refusal for a query that has met a trouble of its node. No program can give this name.
+pub const UNAVAILABLE: &str = "outrigger.Unavailable";
 /// Longest idempotency key, in bytes.
 pub const MAX_KEY_BYTES: usize = 255;
 const MAX_NAME_BYTES: usize = 100;

@@ -3,6 +3,7 @@
 use protocol::hex::{from_hex, to_hex};
 use protocol::machine::CommandResult;
 use protocol::machine::surroundings::Surroundings;
+use protocol::machine::tables::Refusal;
 use protocol::machine::versions::Version;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -48,8 +49,14 @@ impl ResultMark {
         result: Option<&CommandResult>,
         writes: Option<u32>,
     ) -> Option<u32> {
-        let own = result.and_then(Self::checksum_of);
-        let Some(writes) = writes else { return own };
+        let Some(writes) = writes else { return result.and_then(Self::checksum_of) };
+        let own = match result {
+            // Its text can come from SQLite or from this release. Only its kind must stay.
+            Some(CommandResult::Refused(reason)) if let Some(it) = Refusal::parse(reason) => {
+                Self::checksum_of(&CommandResult::Refused(it.error.into()))
+            }
+            other => other.and_then(Self::checksum_of),
+        };
         // A result that is lost must not look like another one.
         let own = if result.is_some() { own? } else { 0 };
         Some(crc32c::crc32c_append(own, &writes.to_be_bytes()).max(1))
@@ -94,5 +101,9 @@ mod tests {
         let results = [None, Some(&CommandResult::Skipped)];
         let with_writes = results.map(|it| ResultMark::checksum_with(it, Some(0)));
         assert_eq!(with_writes, [Some(0x4867_4bc7), None]);
+        let refusals = [("A", "text"), ("A", "other"), ("B", "text")].map(|(kind, text)| {
+            ResultMark::checksum_with(Some(&Refusal::new(kind, text).into_result()), Some(0))
+        });
+        assert!(refusals[0] == refusals[1] && refusals[0] != refusals[2]);
     }
 }

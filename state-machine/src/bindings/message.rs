@@ -357,6 +357,7 @@ pub struct Answer {
     /// These four are of a program with tables. Any values, for the same reason.
     pub(super) tables: serde_json::Value,
     pub(super) ask: Option<Box<RawValue>>,
+    #[serde(deserialize_with = "even_null")]
     pub(super) value: Option<Box<RawValue>>,
     pub(super) kind: Option<AnyText>,
     pub(super) max_line_bytes: Option<usize>,

@@ -17,7 +17,7 @@ use super::processes::spawn;
 use super::program::{Launcher, Program};
 use crate::machine::{Attachment, Bytes, CommandResult, Machine, MachineError};
 use crate::mutex::locked;
-use crate::tables::{Database, Reader, query_failed};
+use crate::tables::{Broken, Database, Reader, query_failed, unavailable};
 
 const MAX_WORKERS: usize = 8;
 /// More than `raft` sends at a time.
@@ -76,7 +76,7 @@ impl<L: Launcher> QueryWorkers<L> {
         let mut queue = locked(&self.shared.queue);
         queue.jobs.retain(|job| !job.reply.is_closed());
         if queue.jobs.len() >= MAX_JOBS {
-            return drop(job.reply.send(query_failed("too many queries are waiting")));
+            return drop(job.reply.send(unavailable("too many queries are waiting")));
         }
         // The first idle one, so that the processes of the later ones can end.
         if let Some(number) = queue.idle.pop_first() {
@@ -88,7 +88,7 @@ impl<L: Launcher> QueryWorkers<L> {
             match spawn("queries", move || work(&shared, number, &directory, &*open)) {
                 Ok(()) => queue.workers += 1,
                 Err(error) if number == 0 => {
-                    return drop(job.reply.send(query_failed(error.to_string())));
+                    return drop(job.reply.send(unavailable(error.to_string())));
                 }
                 Err(_others_will_do_it) => {}
             }
@@ -114,7 +114,7 @@ fn work<L: Launcher>(shared: &Shared, number: usize, directory: &Path, open: &Op
             let answer = answer(&mut process, &job, directory, open);
             // Before the answer: the next query of its client must not start another process.
             queue = locked(&shared.queue);
-            drop(job.reply.send(answer.unwrap_or_else(|error| query_failed(error.to_string()))));
+            drop(job.reply.send(answer.unwrap_or_else(|error| unavailable(error.to_string()))));
             continue;
         }
         queue.idle.insert(number);
@@ -158,7 +158,12 @@ fn answer<L: Launcher>(
         Err(broken) => {
             // Kills the process.
             program.recover(MachineError::Program(format!("in a query: {broken}")))?;
-            Ok(query_failed(broken.to_string()))
+            let is_to_blame = !matches!(broken, Broken::Other(_));
+            Ok(if is_to_blame {
+                query_failed(broken.to_string())
+            } else {
+                unavailable(broken.to_string())
+            })
         }
     }
 }

@@ -223,6 +223,10 @@ impl<M: Machine, T> Host<M, T> {
         let batch = Batch { first_index: request.first_index, entries, unmarked, ticket };
         let expected = self.machine.applied().index + 1;
         if batch.first_index > expected {
+            if !self.machine.is_running() {
+                // It has followed one that has failed. Nobody would get its results.
+                return Ok(vec![(batch.ticket, Err(AccessError::Stopping.into()))]);
+            }
             let refused = self.waiting.push(now + PREDECESSOR_WAIT, batch).err();
             return Ok(refused.map(|batch| batch.refuse_gap(expected)).into_iter().collect());
         }

@@ -6,12 +6,14 @@
 //! After an exception in a command, the whole batch is undone. `raft` sends it again, without that
 //! command once a majority has failed at it. So no result of the others is lost.
 
+use std::collections::BTreeMap;
+
 use protocol::machine::calls::Trace;
 use protocol::machine::failure::one_line;
 use protocol::machine::tables::{Invocation, Refusal};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::run::{Answers, Broken, End, Kind, Ran, Rules, Run, seed};
+use super::run::{Answers, Broken, End, Kind, Ran, Rules, Run, seed, too_slow};
 use super::sql::{CONSTRAINT, INVALID_VALUE, failure};
 use super::work::{self, Task};
 use super::{Tables, keys, migrations, store_position};
@@ -72,6 +74,8 @@ struct Progress {
     wake_at_ms: Option<u64>,
     /// Whether the timers or effects have changed.
     has_planned: bool,
+    /// The runs that have ended an earlier try of this batch, by entry and number.
+    ended: BTreeMap<(u64, u64), End>,
 }
 
 impl Tables {
@@ -81,17 +85,19 @@ impl Tables {
         entries: &[Entry],
     ) -> Result<Vec<CommandResult>, Fault> {
         self.migrate(entries)?;
+        let mut ended = BTreeMap::new();
         loop {
             let mut batch = Progress {
                 time_ms: self.time_ms,
                 wake_at_ms: self.agenda.wake_at_ms,
+                ended,
                 ..Progress::default()
             };
             let outcome = self.try_batch(rules, entries, &mut batch);
             self.sql.roll_back().map_err(failure("undoing a batch")).map_err(Fault::Machine)?;
             match outcome {
                 Ok(()) => return Ok(batch.results),
-                Err(Stop::Again) => {}
+                Err(Stop::Again) => ended = batch.ended,
                 Err(Stop::Fault(fault)) => return Err(fault),
             }
         }
@@ -159,7 +165,7 @@ impl Tables {
         self.sql.order("COMMIT")?;
         (self.applied, self.time_ms) = (last, batch.time_ms);
         (self.agenda.wake_at_ms, self.agenda.effects) = (batch.wake_at_ms, effects);
-        self.ended.retain(|(index, _), _| *index > last.index);
+        self.stuck.retain(|(index, _), _| *index > last.index);
         let traces = self.traces.get_mut();
         traces.drain(..traces.len().saturating_sub(MAX_TRACES));
         traces.append(&mut batch.traces);
@@ -292,6 +298,14 @@ impl Tables {
         Ok(true)
     }
 
+    /// No majority decides about work. So it counts as failed only the second time: the first can be a
+    /// pause of this machine.
+    fn give_another_try(&mut self, run: &Run<'_>, place: u64, text: String) -> Stop {
+        let reason = format!("{}: {text}", run.name);
+        self.stuck.entry((run.index, place)).and_modify(|it| *it = Some(text)).or_default();
+        Stop::Fault(Fault::Program { entry: run.index, reason })
+    }
+
     /// Calls the program. Unless that ends with a value, nothing has changed.
     fn run(
         &mut self,
@@ -301,8 +315,9 @@ impl Tables {
     ) -> Result<End, Stop> {
         let (entry, place) = (step.index, step.place);
         step.place += 1;
-        if let Some(end) = self.ended.get(&(entry, place)) {
-            return Ok(end.clone());
+        let stuck = self.stuck.get(&(entry, place)).cloned().flatten().map(End::Raised);
+        if let Some(end) = stuck.or_else(|| batch.ended.get(&(entry, place)).cloned()) {
+            return Ok(end);
         }
         self.sql.order("SAVEPOINT run")?;
         let mut answers = Answers::new(&self.sql, run, self.cluster, self.limit);
@@ -316,16 +331,14 @@ impl Tables {
             Ran::Broken(Broken::Other(reason)) => {
                 return Err(Stop::Fault(Fault::Program { entry, reason }));
             }
-            Ran::Broken(broken @ (Broken::Hangs | Broken::TooLong)) => {
+            Ran::Slow if is_command => End::Raised(too_slow(self.limit)),
+            Ran::Broken(broken) if is_command => {
                 let text = broken.to_string();
-                if is_command {
-                    return Err(Stop::Fault(Fault::Command { entry, text, is_broken: true }));
-                }
-                self.ended.insert((entry, place), End::Raised(text.clone()));
-                return Err(Stop::Fault(Fault::Program {
-                    entry,
-                    reason: format!("{}: {text}", run.name),
-                }));
+                return Err(Stop::Fault(Fault::Command { entry, text, is_broken: true }));
+            }
+            Ran::Slow => return Err(self.give_another_try(run, place, too_slow(self.limit))),
+            Ran::Broken(broken) => {
+                return Err(self.give_another_try(run, place, broken.to_string()));
             }
         };
         match &end {
@@ -339,7 +352,7 @@ impl Tables {
             // The caller undoes the whole batch.
             End::Raised(_) if is_command => return Ok(end),
             End::Refused(_) | End::Raised(_) if self.sql.db.is_autocommit() => {
-                self.ended.insert((entry, place), end);
+                batch.ended.insert((entry, place), end);
                 return Err(Stop::Again);
             }
             End::Refused(_) | End::Raised(_) => self.sql.order("ROLLBACK TO run")?,

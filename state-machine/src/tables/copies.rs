@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
+use rusqlite::{Connection, Row};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::sql::{Sql, failure, is_damage};
+use super::sql::{Sql, failure, is_damage, quoted};
 use super::{Database, Tables, create_or_check, migrations, store_position, values};
 use crate::machine::{Comparable, Equality, LogId, MachineError, NoSnapshot, RestoreFailure};
 
@@ -96,15 +96,21 @@ fn snapshot(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Strea
 
 /// The pages of equal copies can differ. Nodes of two releases compare this, so it must never change.
 fn checksum(sql: &Sql, _: &Database) -> rusqlite::Result<io::Result<Stream>> {
-    let tables = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name != 'outrigger_position' ORDER BY name";
-    let names: Vec<String> =
-        sql.own(tables)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    let tables = "SELECT name, wr FROM pragma_table_list WHERE schema = 'main' AND type = 'table' \
+                  AND name NOT IN ('sqlite_schema', 'outrigger_position', 'outrigger_keys') ORDER BY name";
+    let select = |row: &Row<'_>| {
+        let rowid = if row.get(1)? { "" } else { "_rowid_, " };
+        Ok(format!("SELECT {rowid}* FROM {} NOT INDEXED", quoted(&row.get::<_, String>(0)?)))
+    };
+    let mut selects: Vec<String> =
+        sql.own(tables)?.query_map([], select)?.collect::<Result<_, _>>()?;
+    selects.push("SELECT name, sql FROM sqlite_schema ORDER BY name".to_owned());
+    // The text of a refusal can depend on the release.
+    selects.push("SELECT caller, key, end_ms, iif(is_refused, NULL, result) FROM outrigger_keys ORDER BY rowid".to_owned());
     let mut sum = Xxh3::new();
-    for name in names {
-        values::add(&mut sum, name.as_str().into());
-        let mut select = sql
-            .db
-            .prepare(&format!("SELECT * FROM \"{}\" NOT INDEXED", name.replace('"', "\"\"")))?;
+    for select in selects {
+        sum.update(b"\n");
+        let mut select = sql.db.prepare(&select)?;
         let (columns, mut rows) = (select.column_count(), select.query([])?);
         while let Some(row) = rows.next()? {
             (0..columns)
@@ -176,7 +182,7 @@ impl Tables {
         drop(received);
         self.abandon_restore();
         self.is_behind = is_behind;
-        self.ended.clear();
+        self.stuck.clear();
         self.load().map_err(failure(doing))?;
         Ok(self.force_sync()?)
     }

@@ -55,6 +55,8 @@ pub(super) fn denial(mode: Mode, action: &AuthAction<'_>) -> Option<&'static str
         AuthAction::Select | AuthAction::Recursive => None,
         AuthAction::Function { function_name } => of_function(mode, function_name),
         AuthAction::Read { table_name, column_name } => of_read(mode, table_name, column_name),
+        // SQLite reports `CREATE TRIGGER temp.x` only in this way.
+        AuthAction::Insert { table_name: "sqlite_temp_master" } => Some(OUTSIDE),
         AuthAction::Insert { table_name }
         | AuthAction::Update { table_name, .. }
         | AuthAction::Delete { table_name } => of_write(mode, table_name),

@@ -9,7 +9,7 @@ use rusqlite::{OptionalExtension, params};
 
 use super::declaration::{Declaration, Migration};
 use super::guard::Mode;
-use super::sql::{Failure, Sql, failure};
+use super::sql::{Failure, Sql, failure, quoted};
 use crate::machine::MachineError;
 
 /// Time for all new migrations. Commands wait meanwhile.
@@ -112,6 +112,18 @@ fn fault(sql: &Sql, own: i64) -> rusqlite::Result<Option<String>> {
         return Ok(Some(
             "a row has the rowid 9223372036854775807, which is not allowed".to_owned(),
         ));
+    }
+    // A column that cannot be computed for an old row would fail each snapshot.
+    let computed = "SELECT it.name, c.name FROM sqlite_schema it, pragma_table_xinfo(it.name) c \
+                    WHERE it.type = 'table' AND c.hidden = 2";
+    let computed: Vec<(String, String)> =
+        sql.own(computed)?.query_map([], |row| row.try_into())?.collect::<Result<_, _>>()?;
+    for (table, column) in computed {
+        sql.db.query_row(
+            &format!("SELECT count({}) FROM {}", quoted(&column), quoted(&table)),
+            [],
+            |_| Ok(()),
+        )?;
     }
     let broken = sql.db.query_row("PRAGMA main.foreign_key_check", [], |row| {
         let (child, parent): (String, String) = (row.get(0)?, row.get(2)?);

@@ -47,10 +47,11 @@ use std::time::Duration;
 
 use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
+use rusqlite::Connection;
 
 pub(crate) use self::batch::Fault;
 pub(crate) use self::declaration::Declaration;
-pub(crate) use self::queries::{QUERY_LIMIT, Reader, query_failed};
+pub(crate) use self::queries::{QUERY_LIMIT, Reader, query_failed, unavailable};
 pub(crate) use self::run::{Broken, End, Reply, Rules, Run, Said, request};
 use self::sql::{Sql, failure};
 use crate::files::{create_directory, sync_directory};
@@ -102,8 +103,8 @@ pub(crate) struct Tables {
     /// Whether failed work causes a warning in the agenda, as a trial expects.
     pub(crate) warns: bool,
     mishaps: Mishaps,
-    /// How runs have ended that must not be repeated, by entry and number. See [`batch`].
-    ended: BTreeMap<(u64, u64), End>,
+    /// Work that has not ended in time, by entry and number. After the second time, it has its error.
+    stuck: BTreeMap<(u64, u64), Option<String>>,
     traces: Cell<Vec<Trace>>,
     restoring: Option<File>,
 }
@@ -135,7 +136,7 @@ impl Tables {
             agenda: Agenda::default(),
             warns: false,
             mishaps: Mishaps::default(),
-            ended: BTreeMap::new(),
+            stuck: BTreeMap::new(),
             traces: Cell::default(),
             restoring: None,
         };
@@ -159,7 +160,7 @@ impl Tables {
 
     /// Forgets what another version of the program has done.
     pub(crate) fn forget_runs(&mut self) {
-        self.ended.clear();
+        self.stuck.clear();
     }
 
     fn load(&mut self) -> rusqlite::Result<()> {
@@ -179,8 +180,18 @@ impl Tables {
         &self.database
     }
 
-    pub(crate) fn is_behind(&self) -> bool {
-        self.is_behind
+    /// Whether a migration is due on tables that are in use.
+    pub(crate) fn must_change(&self) -> bool {
+        self.is_behind && self.time_ms > 0
+    }
+
+    /// Lets SQLite sort and keep its savepoints on this disk. That holds for the whole process.
+    pub(crate) fn take_temporary_files(&self) -> Result<(), MachineError> {
+        let directory = self.database.path.with_file_name("");
+        let Some(directory) = directory.to_str() else { return Ok(()) };
+        let set = Connection::open_in_memory()
+            .and_then(|it| it.pragma_update(None, "temp_store_directory", directory));
+        set.map_err(failure("opening the tables"))
     }
 
     pub(crate) fn applied(&self) -> LogId {

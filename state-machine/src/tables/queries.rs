@@ -4,7 +4,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use protocol::machine::MAX_RESULT_BYTES;
-use protocol::machine::tables::{Invocation, OPENAPI_QUERY, Refusal, SQL_QUERY};
+use protocol::machine::tables::{Invocation, OPENAPI_QUERY, Refusal, SQL_QUERY, UNAVAILABLE};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::Xxh3;
@@ -34,9 +34,14 @@ struct Statement<'a> {
     values: Vec<&'a RawValue>,
 }
 
-/// Returns the answer to a query that is not the client's mistake.
+/// Returns the answer to a query that has raised an exception, or has taken too long.
 pub(crate) fn query_failed(detail: impl Into<String>) -> CommandResult {
     Refusal::new("QueryFailed", detail).into_result()
+}
+
+/// Returns the answer to a query that may work later, or on another node.
+pub(crate) fn unavailable(detail: impl Into<String>) -> CommandResult {
+    Refusal::new(UNAVAILABLE, detail).into_result()
 }
 
 impl Reader {
@@ -77,12 +82,13 @@ impl Reader {
             Ok(Ran::Ended(End::Value(value))) => CommandResult::Done(value),
             Ok(Ran::Ended(End::Refused(refusal))) => refusal.into_result(),
             Ok(Ran::Ended(End::Raised(error))) => query_failed(error),
+            Ok(Ran::Slow) => query_failed(too_slow(QUERY_LIMIT)),
             Ok(Ran::Broken(broken)) => return Err(broken),
             Err(error) => {
                 if is_damage(&error) {
                     self.database.damage.get_or_init(|| error.to_string());
                 }
-                query_failed(format!("this node cannot read its tables: {error}"))
+                unavailable(format!("this node cannot read its tables: {error}"))
             }
         })
     }
@@ -112,7 +118,10 @@ impl Reader {
             if migrations as usize >= declaration.migrations.len() {
                 break read(&sql, index.cast_unsigned(), self.cluster)?;
             } else if Instant::now() >= patience {
-                break Ran::Ended(End::Raised("the migrations have not ended yet".to_owned()));
+                break Ran::Ended(End::Refused(Refusal::new(
+                    UNAVAILABLE,
+                    "the migrations have not ended yet",
+                )));
             }
             sql.roll_back()?;
             let left = patience.saturating_duration_since(Instant::now());

@@ -5,16 +5,15 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use protocol::machine::MAX_RESULT_BYTES;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
-use protocol::machine::failure::one_line;
 use protocol::machine::tables::{self, Refusal};
 use rusqlite::types::ValueRef;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::guard::Mode;
-use super::sql::{CONSTRAINT, Failure, Sql, rejected};
+use super::sql::{CONSTRAINT, Failure, INVALID_VALUE, LAST_ROWID, Sql, rejected};
 use super::values;
 use super::work::{self, MAX_ARGS_BYTES, NewEffect};
 use crate::machine::Position;
@@ -83,11 +82,16 @@ pub(crate) enum End {
 #[serde(default)]
 pub(crate) struct Said {
     pub(crate) ask: Option<Box<RawValue>>,
+    #[serde(deserialize_with = "even_null")]
     pub(crate) value: Option<Box<RawValue>>,
     pub(crate) refused: Option<String>,
     /// Of the refusal.
     pub(crate) kind: Option<String>,
     pub(crate) error: Option<String>,
+}
+
+fn even_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<Box<RawValue>>, D::Error> {
+    Box::deserialize(json).map(Some)
 }
 
 impl Said {
@@ -96,12 +100,16 @@ impl Said {
             Self { error: Some(error), .. } => End::Raised(error),
             Self { refused: Some(mut detail), kind, .. } => {
                 detail.truncate(detail.floor_char_boundary(MAX_ARGS_BYTES));
-                End::Refused(Refusal::new(one_line(kind.as_deref().unwrap_or("Refused")), detail))
+                let kind = kind.filter(|it| tables::is_name(it));
+                End::Refused(Refusal::new(kind.as_deref().unwrap_or("Refused"), detail))
             }
             Self { ask: Some(ask), .. } => return Ok(ask),
-            Self { value, .. } => End::Value(
-                value.map_or("null".into(), |it| Box::<str>::from(it).into_string().into()),
-            ),
+            Self { value: Some(value), .. } => {
+                End::Value(Box::<str>::from(value).into_string().into())
+            }
+            Self { .. } => {
+                End::Raised("its answer has none of ask, value, refused and error".to_owned())
+            }
         })
     }
 }
@@ -141,12 +149,14 @@ pub(super) struct Answers<'a> {
     /// Whether it has added or removed a timer or an effect.
     pub(super) has_planned: bool,
     /// How the run ends, whatever the program says.
-    ended: Option<rusqlite::Result<End>>,
+    ended: Option<rusqlite::Result<Ran>>,
 }
 
 /// What has become of a run.
 pub(super) enum Ran {
     Ended(End),
+    /// A statement was stopped at the time limit. The program can go on.
+    Slow,
     Broken(Broken),
 }
 
@@ -183,7 +193,8 @@ impl<'a> Answers<'a> {
                 let most = MAX_RESULT_BYTES >> 20;
                 Ran::Ended(End::Raised(format!("its result has more than {most} MiB")))
             }
-            (Some(end), Ok(_)) | (None, Ok(end)) => Ran::Ended(end),
+            (Some(ran), Ok(_)) => ran,
+            (None, Ok(end)) => Ran::Ended(end),
         })
     }
 
@@ -191,36 +202,32 @@ impl<'a> Answers<'a> {
         let error = |kind: &str, detail: &str| {
             format!(r#""error":{}"#, json!({"kind": kind, "detail": detail})).into()
         };
-        let over = "the transaction has ended";
-        if self.ended.is_some() {
-            return error("SqlError", over);
-        }
-        let answer = match serde_json::from_str(ask.get()) {
-            Ok(ask) => self.answer(&ask),
-            Err(error) => Err(rejected(format!("invalid request: {error}"))),
-        };
-        if self.sql.guard().has_last_rowid {
-            let detail = "the rowid 9223372036854775807 is not allowed";
-            self.ended = Some(Ok(End::Refused(Refusal::new(CONSTRAINT, detail))));
-            return error(CONSTRAINT, detail);
-        }
-        let failure = match answer {
-            Ok(answer) => return answer,
-            Err(failure) => failure,
-        };
-        self.ended = Some(match failure {
-            // OR ROLLBACK, and RAISE(ROLLBACK) in a trigger, leave nothing that the program could go on with.
-            Failure::Rejected { kind, detail, .. } if self.sql.db.is_autocommit() => {
-                Ok(End::Refused(Refusal::new(kind, detail)))
+        let refused = |kind, detail| Some(Ok(Ran::Ended(End::Refused(Refusal::new(kind, detail)))));
+        if self.ended.is_none() {
+            match serde_json::from_str(ask.get()).map(|ask| self.answer(&ask)) {
+                // A later release may know it. So no program may catch this, and go on.
+                Err(why) => {
+                    self.ended =
+                        Some(Ok(Ran::Ended(End::Raised(format!("invalid request: {why}")))));
+                }
+                Ok(Err(Failure::TimeIsOver)) => self.ended = Some(Ok(Ran::Slow)),
+                Ok(Err(Failure::Machine(why))) => self.ended = Some(Err(why)),
+                Ok(_) if self.sql.guard().has_last_rowid => {
+                    self.ended = refused(CONSTRAINT, LAST_ROWID.to_owned());
+                }
+                Ok(Ok(answer)) => return answer,
+                // OR ROLLBACK, and RAISE(ROLLBACK) in a trigger, leave nothing that the program could go on with.
+                Ok(Err(Failure::Rejected { kind, detail, .. })) if self.sql.db.is_autocommit() => {
+                    self.ended = refused(kind, detail);
+                }
+                Ok(Err(Failure::Rejected { kind, detail, .. })) => return error(kind, &detail),
             }
-            Failure::Rejected { kind, detail, .. } => return error(kind, &detail),
-            Failure::TimeIsOver => Ok(End::Raised(too_slow(self.limit))),
-            Failure::Machine(error) => Err(error),
-        });
+        }
         match &self.ended {
-            Some(Ok(End::Refused(it))) => error(&it.error, &it.detail),
-            Some(Ok(End::Raised(why))) => error("SqlError", why),
-            Some(Ok(End::Value(_)) | Err(_)) | None => error("SqlError", over),
+            Some(Ok(Ran::Ended(End::Refused(it)))) => error(&it.error, &it.detail),
+            Some(Ok(Ran::Ended(End::Raised(why)))) => error("SqlError", why),
+            Some(Ok(Ran::Slow)) => error("SqlError", &too_slow(self.limit)),
+            Some(Ok(_) | Err(_)) | None => error("SqlError", "the transaction has ended"),
         }
     }
 
@@ -254,9 +261,8 @@ impl<'a> Answers<'a> {
         }
         let args = tables::arguments(ask.args.map_or("{}", RawValue::get));
         let Some(args) = args.ok().filter(|it| it.get().len() <= MAX_ARGS_BYTES) else {
-            return Err(rejected(format!(
-                "the arguments of {name} must be an object of at most 64 KiB"
-            )));
+            let detail = format!("the arguments of {name} must be an object of at most 64 KiB");
+            return Err(Failure::Rejected { kind: INVALID_VALUE, code: 0, detail });
         };
         let (at, time_ms) = (Position(self.run.index, self.number), self.run.time_ms);
         let later = |ms: u64| time_ms.saturating_add(ms).min(MAX_TIME_MS);
@@ -279,7 +285,8 @@ impl<'a> Answers<'a> {
             let detail = format!(
                 "{MAX_WAITING_EFFECTS} effects {name} are waiting: see `outrigger effects`"
             );
-            self.ended = Some(Ok(End::Refused(Refusal::new("TooManyEffects", &detail))));
+            self.ended =
+                Some(Ok(Ran::Ended(End::Refused(Refusal::new("TooManyEffects", &detail)))));
             return Err(rejected(detail));
         }
         let effect = NewEffect { name, args: &args, time_ms, tries, give_up_ms, then };

@@ -25,6 +25,9 @@ use crate::mutex::locked;
 /// The kinds of [`Failure::Rejected`] that a program can tell apart.
 pub(super) const CONSTRAINT: &str = "ConstraintFailed";
 pub(super) const INVALID_VALUE: &str = "InvalidValue";
+pub(super) const LAST_ROWID: &str = "the rowid 9223372036854775807 is not allowed";
+/// With this much free, the disk has not caused SQLite's error "full".
+const ROOM_BYTES: u64 = 16 << 20;
 const OTHER: &str = "SqlError";
 /// Most rows of one statement. Their JSON has at most [`MAX_VALUE_BYTES`].
 const MAX_ROWS: usize = 100_000;
@@ -41,6 +44,8 @@ pub(super) struct Sql {
     guard: Arc<Mutex<Guard>>,
     /// Whether the schema may have a deferred foreign key.
     defers: Cell<bool>,
+    /// Whether a table has AUTOINCREMENT.
+    counts: Cell<bool>,
 }
 
 /// Why a statement of a program has no rows.
@@ -81,6 +86,10 @@ fn is_of_machine(code: ErrorCode) -> bool {
     [CannotOpen, DatabaseBusy, DatabaseCorrupt, DiskFull, FileLockingProtocolFailed, NotADatabase]
         .contains(&code)
         || [OutOfMemory, PermissionDenied, ReadOnly, SystemIoFailure].contains(&code)
+}
+
+pub(super) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 pub(super) fn rejected(detail: impl Into<String>) -> Failure {
@@ -134,7 +143,7 @@ impl Sql {
                 locked(&third).has_last_rowid = true;
             }
         }))?;
-        Ok(Self { db, guard, defers: Cell::new(false) })
+        Ok(Self { db, guard, defers: Cell::new(false), counts: Cell::new(false) })
     }
 
     pub(super) fn guard(&self) -> MutexGuard<'_, Guard> {
@@ -179,6 +188,15 @@ impl Sql {
             };
             match cause.map(|it| (it.code, it.extended_code.get())) {
                 Some((ErrorCode::OperationInterrupted, _)) => Failure::TimeIsOver,
+                // AUTOINCREMENT reports in this way that no rowid is left.
+                Some((ErrorCode::DiskFull, code)) if self.counts.get() && self.has_room() => {
+                    Failure::Rejected { kind: CONSTRAINT, code, detail: LAST_ROWID.to_owned() }
+                }
+                Some((code, extended))
+                    if code == ErrorCode::TooBig || detail == "integer overflow" =>
+                {
+                    Failure::Rejected { kind: INVALID_VALUE, code: extended, detail }
+                }
                 Some((code, _)) if is_of_machine(code) => Failure::Machine(error),
                 Some((ErrorCode::ConstraintViolation, code)) => {
                     Failure::Rejected { kind: CONSTRAINT, code, detail }
@@ -190,6 +208,17 @@ impl Sql {
                 }
             }
         })
+    }
+
+    fn has_room(&self) -> bool {
+        let disk = self.db.path().and_then(|path| rustix::fs::statvfs(path).ok());
+        disk.is_some_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= ROOM_BYTES)
+    }
+
+    /// Whether AUTOINCREMENT has seen the largest rowid, even in a row that was not inserted.
+    pub(super) fn has_counted_all(&self) -> rusqlite::Result<bool> {
+        let select = "SELECT 1 FROM sqlite_sequence WHERE seq >= 9223372036854775807";
+        Ok(self.counts.get() && self.own(select)?.exists([])?)
     }
 
     /// Runs one statement of a program. Returns the members `columns`, `rows` and `changes` of a JSON
@@ -212,7 +241,7 @@ impl Sql {
         if text.contains('\0') || text.matches(';').count() > MAX_SEMICOLONS {
             return Err(rejected("send one statement at a time, and pass text as a value"));
         }
-        let mut can_write = false;
+        let (mut can_write, before) = (false, self.db.total_changes());
         // The guard sees a statement only when it is prepared. So each mode has its own in the cache.
         let outcome = self.guarded(mode, |db| {
             let mut statement = db.prepare_cached(&format!("/*{}*/{text}", mode as u8))?;
@@ -223,7 +252,12 @@ impl Sql {
             rows(&mut statement, &values)
         });
         let mut outcome = outcome.flatten();
-        let changes = if can_write && outcome.is_ok() { self.db.changes() } else { 0 };
+        if can_write && outcome.is_ok() && self.has_counted_all().map_err(Failure::Machine)? {
+            self.guard().has_last_rowid = true;
+        }
+        // Otherwise SQLite may still have the number of an earlier statement.
+        let has_changed = outcome.is_ok() && self.db.total_changes() != before;
+        let changes = if has_changed { self.db.changes() } else { 0 };
         if can_write {
             let code = if let Err(Failure::Rejected { code, .. }) = outcome { code } else { 0 };
             let head = [
@@ -243,6 +277,9 @@ impl Sql {
 
     /// Call it when the schema has changed, outside of a transaction.
     pub(super) fn note_schema(&self) -> rusqlite::Result<()> {
+        self.counts.set(
+            self.own("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'")?.exists([])?,
+        );
         self.defers
             .set(self.own("SELECT 1 FROM sqlite_schema WHERE sql LIKE '%deferred%'")?.exists([])?);
         if !self.defers.get() {

@@ -191,6 +191,28 @@ fn deferred_key_may_be_broken_until_the_end_of_its_command_and_no_longer() {
     assert!(results[0].contains("FOREIGN KEY") && results[1] == "[]", "{results:?}");
 }
 
+/// Found by review: SQLite then says that the disk is full, and every node ended.
+#[test]
+fn largest_rowid_is_refused_also_if_only_autoincrement_has_seen_it() {
+    let mut node = Node::new();
+    let counted = "CREATE TABLE a (id INTEGER PRIMARY KEY AUTOINCREMENT, v UNIQUE); INSERT INTO a VALUES (1, 1)";
+    node.tables.serve(declaration(&[SCHEMA, counted])).unwrap();
+    for more in ["", ", (NULL, 2)"] {
+        let insert = format!("INSERT OR IGNORE INTO a VALUES (9223372036854775807, 1){more}");
+        assert!(node.run(json!([insert])).contains("rowid"));
+    }
+    assert_eq!(node.run(json!(["INSERT INTO a (v) VALUES (2) RETURNING id"])), "[[2]]");
+}
+
+/// Found by review.
+#[test]
+fn refusal_that_has_ended_a_batch_is_forgotten_with_that_batch() {
+    let mut node = Node::new();
+    let insert = call(json!(["INSERT OR ROLLBACK INTO t (v) VALUES (1)"]));
+    node.batch(&[insert.clone(), insert.clone(), call(json!(["raise"]))]).unwrap_err();
+    assert_eq!(node.batch(&[call(json!([])), insert]).unwrap()[1], "[]");
+}
+
 #[test]
 fn values_come_back_exactly() {
     let mut node = Node::new();
@@ -317,7 +339,9 @@ fn each_timer_stands_alone_and_one_that_fails_is_kept() {
     node.run(json!([timer(0, &[&two]), "SELEC"]));
     assert_eq!(node.tables.agenda().wake_at_ms, Some(NOON_MS + 5));
     node.time_ms += 5;
-    assert!(matches!(node.event(&Event::default()), Err(Fault::Program { .. })), "it restarts");
+    for _ in 0..2 {
+        assert!(matches!(node.event(&Event::default()), Err(Fault::Program { .. })), "it restarts");
+    }
     node.event(&Event::default()).unwrap();
     assert_eq!((node.values(), node.tables.agenda().wake_at_ms), ("[[1],[3]]".to_owned(), None));
     let failed = node.failed();
@@ -386,6 +410,8 @@ fn migration_that_fails_on_the_data_changes_nothing_and_its_version_takes_no_sna
         ("DELETE FROM t", "a row of child refers"),
         ("CREATE INDEX i ON t (date(v))", "non-deterministic"),
         ("BEGIN", "one transaction"),
+        ("ALTER TABLE t ADD w AS (json(v || '{'))", "malformed JSON"),
+        ("CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN SELECT 1; END", "temporary"),
         ("ALTER TABLE t RENAME TO outrigger_t", "belongs to the node"),
         ("DROP TABLE outrigger_work", "belong to the node"),
     ] {

@@ -33,6 +33,7 @@ use protocol::compat::Capabilities;
 use protocol::level::{self, Level};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
+use protocol::machine::tables::{Refusal, UNAVAILABLE};
 use protocol::machine::versions::Version;
 
 pub use self::batches::MAX_QUEUED_BYTES;
@@ -476,6 +477,13 @@ impl DigestCommits {
                 }
             }
             MachineEvent::Applied { results } => self.digest_results(results),
+            MachineEvent::Answered { query, result: CommandResult::Refused(reason) }
+                if self.can.has_tables
+                    && let Some(it) =
+                        Refusal::parse(&reason).filter(|it| it.error == UNAVAILABLE) =>
+            {
+                self.reads.fail_call(query, &it.detail);
+            }
             MachineEvent::Answered { query, result } => {
                 self.checksums.is_touched = true;
                 // A replay before the query may have turned out wrong.

@@ -249,6 +249,13 @@ impl Reads {
         self.fail(Read::needs_machine, || StageError::NotLeader { leader: Some(leader) });
     }
 
+    /// Tells the callers of a call that they can try again.
+    pub(super) fn fail_call(&mut self, call: u64, reason: &str) {
+        for id in self.unanswered.remove(&ReadId(call)).map(|sent| sent.reads).unwrap_or_default() {
+            self.end(id, Err(unavailable(reason)));
+        }
+    }
+
     /// Sends the callers whose query was not asked yet to the leader.
     pub(super) fn redirect(&mut self, leader: NodeId) {
         let is_queued = |read: &Read| read.needs_machine() && !read.is_suspect();

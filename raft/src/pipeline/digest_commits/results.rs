@@ -52,9 +52,8 @@ pub(in crate::pipeline) struct Results {
     /// Term of the last mark, and the checksum of its leader's surroundings.
     last_mark: Option<(Term, u32)>,
     unmarked: VecDeque<Unmarked>,
-    /// Marks whose results are still to come, with their terms. There is at most one for each queued
-    /// entry, and one more.
-    expected: VecDeque<(Term, ResultMark)>,
+    /// Marks whose results are still to come. There is at most one for each queued entry, and one more.
+    expected: VecDeque<ResultMark>,
     pub(super) suspects: Vec<Suspect>,
     /// The first result with [`Cause::Unknown`].
     pub(in crate::pipeline) odd: Option<Suspect>,
@@ -116,11 +115,9 @@ impl Results {
         (self.surroundings, self.is_durable) = ((Arc::clone(it), it.checksum()), *is_durable);
     }
 
-    /// Returns what is wrong with a result, by the mark that covers it, which is of this term.
-    fn compare(&self, result: &Unmarked, term: Term, mark: &ResultMark) -> Option<Suspect> {
-        // Only the leader of the entry is sure to have run it in the surroundings of its mark.
-        let has_moved = term == result.id.term && result.surroundings != mark.surroundings;
-        if result.repeats_work && has_moved {
+    /// Returns what is wrong with a result, by the mark that covers it.
+    fn compare(&self, result: &Unmarked, mark: &ResultMark) -> Option<Suspect> {
+        if result.repeats_work && result.surroundings != mark.surroundings {
             return Some(self.new_suspect(result.id.index, mark.seen, Cause::Work));
         }
         let is_foreign =
@@ -254,8 +251,7 @@ impl DigestCommits {
         self.results.taken_term = id.term;
         let Some(Tagged::Results(mark)) = tagged else { return };
         // After a switch, the state machine gets no further entries.
-        let awaited =
-            self.results.expected.back().map_or(self.applied.index, |(_, last)| last.last);
+        let awaited = self.results.expected.back().map_or(self.applied.index, |last| last.last);
         let is_fed = self.is_attached() && !self.switching.has_withheld;
         let is_awaited = (is_fed || self.last_given() > awaited) && self.applied.index < mark.last;
         let (unseen, results) = (self.first_unseen(id.index, &mark, is_new), &mut self.results);
@@ -264,7 +260,7 @@ impl DigestCommits {
             results.suspect(results.new_suspect(entry, mark.seen, Cause::Unprovable));
         }
         while let Some(result) = results.unmarked.pop_front_if(|it| it.id.index <= mark.last) {
-            if let Some(suspect) = results.compare(&result, id.term, &mark) {
+            if let Some(suspect) = results.compare(&result, &mark) {
                 results.suspect(suspect);
             }
         }
@@ -275,7 +271,7 @@ impl DigestCommits {
             if mark.is_foreign {
                 results.doubt.add_risk(id.index);
             }
-            results.expected.push_back((id.term, mark));
+            results.expected.push_back(mark);
         }
         self.judge_results();
     }
@@ -286,7 +282,7 @@ impl DigestCommits {
         if !self.can.has_user_code() {
             return true;
         }
-        while self.results.expected.pop_front_if(|(_, mark)| mark.last < id.index).is_some() {}
+        while self.results.expected.pop_front_if(|mark| mark.last < id.index).is_some() {}
         self.results.doubt.note_applied(id.index);
         let version = self.sessions.version_at(id.index);
         // Otherwise the state is about to be rebuilt.
@@ -332,8 +328,8 @@ impl DigestCommits {
             repeats_work: has_worked
                 && (is_replay || results.first_term.is_none_or(|it| id.term < it)),
         };
-        let suspect = if let Some((term, mark)) = results.expected.front() {
-            let Some(suspect) = results.compare(&result, *term, mark) else { return };
+        let suspect = if let Some(mark) = results.expected.front() {
+            let Some(suspect) = results.compare(&result, mark) else { return };
             Some(suspect)
         } else {
             results.unmarked.drain(..results.unmarked.len().saturating_sub(MAX_UNMARKED - 1));

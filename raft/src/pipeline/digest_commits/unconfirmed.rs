@@ -46,7 +46,7 @@ impl Unconfirmed {
 
 impl DigestCommits {
     pub(in crate::pipeline) fn confirm(&mut self, entry: Index, confirmation: Confirmation) {
-        let results = &mut self.results;
+        let (leads, results) = (self.other_leader.is_none(), &mut self.results);
         let Some((first, last)) =
             results.unconfirmed.entries.clone().map(RangeInclusive::into_inner)
         else {
@@ -58,6 +58,8 @@ impl DigestCommits {
                 results.unconfirmed.entries = Some(entry.next()..=last).filter(|it| !it.is_empty());
             }
             Confirmation::Unknown => results.unconfirmed.told = entry,
+            // The leader of that comparison had none. This one may be as unconfirmed as this copy.
+            Confirmation::Differs if entry <= results.unconfirmed.told && !leads => {}
             Confirmation::Differs => {
                 self.checksums.forget_between(entry, entry.next());
                 results.suspect(results.new_suspect(first, entry, Cause::State));

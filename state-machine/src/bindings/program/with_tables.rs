@@ -86,11 +86,11 @@ impl<L: Launcher> WithTables<L> {
         let open = || Tables::open(&directory.join(DIRECTORY), owner.cluster, *answer_limit);
         let tables = self.tables.take().map_or_else(open, Ok)?;
         let tables = self.tables.insert(tables);
+        if self.queries.is_some() {
+            tables.take_temporary_files()?;
+        }
         tables.serve(declaration)?;
-        if tables.is_behind()
-            && tables.applied().index > 0
-            && self.program.program_version().is_none()
-        {
+        if tables.must_change() && self.program.program_version().is_none() {
             let reason =
                 "a new migration needs versions: otherwise each node would run it at another entry";
             return Err(MachineError::Program(reason.to_owned()));
