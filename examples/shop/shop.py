@@ -1,4 +1,4 @@
-"""A shop on tables: stock, orders that expire, a charge with three tries, and a mail."""
+"""A shop on tables: stock, orders that expire, a charge with three tries, mails, a daily report."""
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -83,6 +83,13 @@ def charged(tx: Transaction, outcome: Outcome[str], order: int, amount: Decimal)
 @app.effect(give_up_after=timedelta(days=1))
 def mail(effect: Effect, to: str, text: str) -> None:
     print(f"mail {effect.id} to {to}: {text}")
+
+
+@app.every("0 3 * * *", zone="Europe/Berlin")
+def report(tx: Transaction) -> None:
+    prices = tx.all(Decimal, "SELECT price FROM orders WHERE state = 'paid' AND placed >= ?",
+                    tx.now - timedelta(days=1))
+    tx.effect(mail, "owner", f"Sold in the last day: {sum(prices)}")
 
 
 @app.query

@@ -44,3 +44,10 @@ def test_declined_card_frees_the_item(shop: Sandbox) -> None:
 def test_repeated_request_places_one_order(shop: Sandbox) -> None:
     first, second = (shop.with_key("7f3a").call(place, "tea", "ann") for _ in range(2))
     assert first == second
+
+
+def test_owner_gets_a_report_each_night(shop: Sandbox) -> None:
+    shop.call(pay, shop.call(place, "tea", "ann").id)
+    shop.finish(shop.effects[0], "r1")
+    shop.advance(timedelta(days=2))
+    assert [it["text"][-4:] for it in shop.effects if it["to"] == "owner"] == ["4.10", "y: 0"]

@@ -73,6 +73,7 @@ class App:
             self._migrations = {"directory": os.path.join(beside, migrations)}
         self._functions: dict[str, tuple[str, Callable[..., Any]]] = {}
         self._plans: dict[Any, dict[str, Any]] = {}  # How the node is asked for a function.
+        self._schedules: dict[str, dict[str, str]] = {}
         self._effects: dict[str, Callable[..., Any]] = {}  # By the name of their outcome.
 
     def command(self, function: F) -> F:
@@ -86,6 +87,14 @@ class App:
     def timer(self, function: F) -> F:
         """`function(tx, …)` is for `tx.after`. No client can call it."""
         return self._add("timer", function, timer=function.__name__)
+
+    def every(self, cron: str, zone: str = "UTC") -> Callable[[F], F]:
+        """`function(tx)` runs at these times: minute, hour, day, month and weekday, as for cron."""
+        def add(function: F) -> F:
+            self._schedules[function.__name__] = {"cron": cron, "zone": zone}
+            return function if function in self._plans else self.timer(function)
+
+        return add
 
     @overload
     def effect(self, function: F, /) -> F: ...
@@ -159,7 +168,9 @@ class App:
         types = [kind for _, it in public for kind in (it.args_type, it.result_type)]
         schemas, shared = msgspec.json.schema_components(
             types, ref_template="#/components/schemas/{name}")
-        tables: dict[str, Any] = {**self._migrations, "commands": {}, "queries": {}, "schemas": shared}
+        tables: dict[str, Any] = {
+            **self._migrations, "commands": {}, "queries": {}, "schemas": shared,
+            "schedules": self._schedules}
         for (kind, it), args, result in zip(public, schemas[::2], schemas[1::2]):
             tables["commands" if kind == "command" else "queries"][it.name] = {
                 "description": inspect.getdoc(it.function), "args": args, "result": result}

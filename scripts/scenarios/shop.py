@@ -138,7 +138,7 @@ class Shop:
         print(f"{count} faults, {done} upgrades")
 
     def check(self) -> None:
-        waits = "SELECT 1 FROM outrigger_work UNION SELECT 1 FROM outrigger_effects"
+        waits = "SELECT 1 FROM outrigger_work WHERE rule IS NULL UNION SELECT 1 FROM outrigger_effects"
         until("no timer or effect waits", lambda: not self.rows(waits))
         orders = self.rows("SELECT id, customer, state = 'paid' FROM orders")
         ((stock, money, history, unfinished),) = self.rows("""

@@ -79,10 +79,13 @@ pub(crate) enum Verb {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         text: Vec<OsString>,
     },
-    /// Read the tables of a program with one statement of SQL
+    /// Read or repair the tables of a program, with one statement of SQL
     Sql {
         /// For example: 'SELECT * FROM orders LIMIT 5'
         statement: String,
+        /// Let it change rows, on all nodes, without the program's rules. Needs the role admin
+        #[arg(long)]
+        write: bool,
     },
     /// Print the committed entries of the log
     ///

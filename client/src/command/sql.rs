@@ -1,5 +1,6 @@
-//! The command `sql`: reads the tables of a program.
+//! The command `sql`: reads and repairs the tables of a program.
 
+use protocol::client::operator::Request;
 use protocol::machine::tables::{self, Invocation, SQL_QUERY};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -12,22 +13,37 @@ use crate::{Client, Error, Refusal};
 const NO_TABLES: &str = "only a program with tables can be read with SQL";
 
 #[derive(Deserialize)]
+#[allow(clippy::struct_field_names, reason = "the node names them")]
 struct Rows {
     columns: Vec<String>,
     rows: Vec<Vec<Value>>,
+    changes: u64,
 }
 
-pub(super) async fn run(client: &Client, statement: &str) -> Result<Report, CliError> {
+pub(super) async fn read(client: &Client, statement: &str) -> Result<Report, CliError> {
     let args = serde_json::value::to_raw_value(&json!({ "sql": statement }));
     let query = Invocation::encode(SQL_QUERY, &args.expect("strings can be encoded"), None);
     let answer = client.query(query).await.map_err(in_words)?;
-    let Ok(Rows { columns, rows }) = serde_json::from_slice(&answer.result) else {
+    let Ok(rows) = serde_json::from_slice::<Rows>(&answer.result) else {
         return Err(Refusal::Machine(NO_TABLES.into()).into());
     };
-    let head = columns.iter().map(|name| quoting::value(name.as_bytes())).collect();
-    let lines = rows.iter().map(|row| row.iter().map(cell).collect());
-    let text = table(&std::iter::once(head).chain(lines).collect::<Vec<_>>());
-    Ok(Report::new(text, json!({ "columns": columns, "rows": rows })))
+    Ok(Report::new(rows.table(), json!({ "columns": rows.columns, "rows": rows.rows })))
+}
+
+pub(super) async fn write(client: &Client, statement: String) -> Result<Report, CliError> {
+    let (leader, request) = (super::timers::leader(client).await?, Request::WriteSql { statement });
+    let it: Rows = leader.call(&request, client.options().timeout).await?;
+    let returned = if it.rows.is_empty() { String::new() } else { it.table() + "\n" };
+    let text = format!("{returned}Success! Changed rows: {}", it.changes);
+    Ok(Report::new(text, json!({ "columns": it.columns, "rows": it.rows, "changes": it.changes })))
+}
+
+impl Rows {
+    fn table(&self) -> String {
+        let head = self.columns.iter().map(|name| quoting::value(name.as_bytes())).collect();
+        let lines = self.rows.iter().map(|row| row.iter().map(cell).collect());
+        table(&std::iter::once(head).chain(lines).collect::<Vec<_>>())
+    }
 }
 
 fn in_words(error: Error) -> Error {

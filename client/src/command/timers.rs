@@ -70,7 +70,7 @@ pub(super) async fn run(client: &Client, action: Option<Action>) -> Result<Repor
 
 const NOTHING: &str = "No work has failed. Nothing was changed";
 
-async fn leader(client: &Client) -> Result<Operator, CliError> {
+pub(super) async fn leader(client: &Client) -> Result<Operator, CliError> {
     let ((at, _), options) = (nodes::leader(client).await?, client.options());
     let Options { credentials, cluster, connect_timeout, .. } = options;
     Ok(Operator::connect(&at, credentials.as_ref(), *cluster, *connect_timeout).await?)

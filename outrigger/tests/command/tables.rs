@@ -6,8 +6,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::harness::cluster::Cluster;
-use crate::harness::command::is_installed;
+use crate::harness::command::{fail, is_installed};
 use crate::harness::plain_http::{Http, ask};
+use crate::harness::ports::RAFT;
 use crate::harness::wait::wait_until;
 
 const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_library.py");
@@ -19,7 +20,7 @@ import os, time
 TABLES["directory"] = os.path.join(os.path.dirname(os.path.abspath(__file__)), "migrations")
 plain_add, plain_count = add, count
 
-def add(name, amount=1):
+def add(name="tick", amount=1):
     plain_add(name, os.getpid() if name == "pid" else amount)
     return "done" if name == "pid" else count(name)
 
@@ -66,7 +67,7 @@ fn tables_survive_a_killed_leader_and_an_exception_restarts_nothing() {
     cluster.make_leader(1);
     assert_eq!(call(2, r#"{"name": "tea"}"#), (200, "1".to_owned()));
     cluster.refuses(&["submit", r#"add {"name": "tea", "amount": -2}"#], "CHECK constraint failed");
-    cluster.refuses(&["submit", "add"], "raised an exception: TypeError");
+    cluster.refuses(&["submit", r#"add {"nam": 1}"#], "raised an exception: TypeError");
     let logs = cluster.control(&["logs"]);
     assert!(!logs.contains("program failed"), "{logs}");
 
@@ -81,7 +82,15 @@ fn tables_survive_a_killed_leader_and_an_exception_restarts_nothing() {
     assert_eq!(ask(&cluster, 2, "POST /v1/query/add", &[], "").status, 404);
     assert!(ask(&cluster, 2, "GET /v1/openapi.json", &[], "").body.contains("/v1/call/add"));
     assert_eq!(cluster.client(&["sql", "SELECT * FROM counts"]), "name  count\ntea   2\n");
-    cluster.refuses(&["sql", "DELETE FROM counts"], "refused: a query cannot write");
+    cluster.refuses(&["sql", "DELETE FROM counts"], "refused: this statement writes");
+    let repair = "UPDATE counts SET count = abs(random()) % 99";
+    fail(
+        &[&format!("--endpoints={}", cluster.address(2, RAFT)), "sql", "--write", repair],
+        "role admin",
+    );
+    assert_eq!(cluster.control(&["sql", "--write", repair]), "Success! Changed rows: 1\n");
+    cluster.refuses(&["sql", "--write", "UPDATE OR ROLLBACK counts SET count = -1"], "CHECK");
+    cluster.until_told(&["log"], "an operator runs: UPDATE");
     cluster.control(&["start", "1"]);
     cluster.until_told(&["compare"], "All 3 copies are equal");
 }
@@ -133,6 +142,23 @@ fn copy_that_writes_something_else_is_restored_although_its_results_are_equal() 
     }
     cluster.make_leader(2);
     assert_eq!(cluster.client(&["sql", "SELECT * FROM counts"]), stored);
+}
+
+#[test]
+fn schedule_of_a_new_version_runs_again_and_again() {
+    let Some(cluster) = start("3") else { return };
+    let program = fs::read_to_string(cluster.path("app/counts.py")).unwrap();
+    let schedule =
+        r#"TABLES["schedules"] = {"add": {"cron": "* * * * * *", "zone": "Asia/Tokyo"}}"#;
+    fs::write(
+        cluster.path("app/counts.py"),
+        program.replace("import os, time", &format!("import os, time\n{schedule}")),
+    )
+    .unwrap();
+    cluster.control(&["upgrade"]);
+    cluster.until_told(&["sql", "SELECT name FROM counts WHERE count > 1"], "tick");
+    cluster.until_told(&["timers"], "add, at * * * * * * in Asia/Tokyo");
+    cluster.until_told(&["compare"], "All 3 copies are equal");
 }
 
 #[test]

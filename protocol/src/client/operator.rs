@@ -54,6 +54,8 @@ pub enum Request {
     RetryWork { ids: Vec<String> },
     /// Lets the leader drop this failed work. Returns the index of the last event.
     DropWork { ids: Vec<String> },
+    /// Lets all copies of a program's tables run this statement. Returns its `rows`, `columns` and `changes`.
+    WriteSql { statement: String },
 }
 
 /// What a node whose results differ asks of the leader. It repeats that as long as it is due.

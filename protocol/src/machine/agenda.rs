@@ -130,6 +130,14 @@ pub struct Event {
     /// Id of a waiting timer that fires before its time. Only for trials, never in the log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fire: Option<String>,
+    /// The next time of a schedule. Only for a program with tables.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub plan: Option<super::timers::Plan>,
+    /// A statement of an operator. Only for a program with tables.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub sql: Option<String>,
 }
 
 impl Event {

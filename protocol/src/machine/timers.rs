@@ -74,6 +74,25 @@ pub struct Listing {
     /// At most [`MAX_EVENTS`] failures whose error the log does not have yet.
     #[prost(message, repeated, tag = 7)]
     pub unlogged: Vec<Work>,
+    /// The schedules of a program with tables whose next time the log does not have yet.
+    #[prost(message, repeated, tag = 8)]
+    pub plans: Vec<Plan>,
+}
+
+/// The next time of a schedule. Only the leader computes it, so the nodes need not agree on time zones.
+#[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Plan {
+    /// What the program calls it.
+    #[prost(string, tag = 1)]
+    pub name: String,
+    /// The pattern and the zone from which the time follows.
+    #[prost(string, tag = 2)]
+    pub rule: String,
+    /// By the cluster's time. `None`: it has no further one.
+    #[prost(uint64, optional, tag = 3)]
+    pub at_ms: Option<u64>,
 }
 
 impl Listing {
@@ -160,6 +179,7 @@ mod tests {
         let (id, command, effect, error) = ("i".to_owned(), text("c"), text("n"), text("e"));
         let work = Work { id, command, effect, index: 4, time_ms: 5, attempts: 6, error };
         let listing = Listing {
+            plans: Vec::new(),
             applied_index: 1,
             waiting_count: 2,
             failed_count: 3,

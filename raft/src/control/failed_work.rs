@@ -1,5 +1,6 @@
 //! The leader looks after [failed work](protocol::machine::timers): it writes the errors into the
-//! log, and lets a new version run what has failed in an earlier one.
+//! log, and lets a new version run what has failed in an earlier one. The same listing tells it the
+//! next times of schedules.
 //!
 //! The state says at which entry work has failed, and the log at which entry the version began. So
 //! a new leader needs nothing from the old one.
@@ -75,7 +76,12 @@ impl FailedWork {
 fn due(listing: &Listing, begin: Index) -> impl Iterator<Item = Event> {
     let errors = listing.unlogged.iter().map(|it| Event::error_of(&it.id, it.error_text()));
     let old = listing.failed.iter().filter(move |it| it.index < begin.0);
-    errors.chain(old.map(|it| Event::retry(&it.id)))
+    let plans = listing.plans.iter().map(|plan| {
+        let mut event = Event::default();
+        event.plan = Some(plan.clone());
+        event
+    });
+    errors.chain(old.map(|it| Event::retry(&it.id))).chain(plans)
 }
 
 #[cfg(test)]

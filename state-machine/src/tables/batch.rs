@@ -10,13 +10,15 @@ use std::collections::BTreeMap;
 
 use protocol::machine::calls::Trace;
 use protocol::machine::failure::one_line;
-use protocol::machine::tables::{Invocation, Refusal};
+use protocol::machine::tables::{Invocation, Refusal, SQL_QUERY};
+use serde_json::json;
+use serde_json::value::to_raw_value;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::run::{Answers, Broken, End, Kind, Ran, Rules, Run, seed, too_slow};
+use super::run::{Answers, Broken, End, Kind, OneRequest, Ran, Rules, Run, seed, too_slow};
 use super::sql::{CONSTRAINT, INVALID_VALUE, failure};
 use super::work::{self, Task};
-use super::{Tables, keys, migrations, store_position};
+use super::{Tables, keys, migrations, schedules, store_position};
 use crate::machine::{
     CommandResult, Entry, EntryKind, Event, LogId, MAX_TRACES, MachineError, Position,
 };
@@ -149,6 +151,9 @@ impl Tables {
             }
             self.fire_timers(&mut step, batch)?;
             let result = match &event {
+                Some(Event { sql: Some(statement), .. }) => {
+                    self.repair(statement, &mut step, batch)
+                }
                 Some(event) => {
                     self.apply_event(event, &mut step, batch).map(|()| CommandResult::Skipped)
                 }
@@ -209,6 +214,32 @@ impl Tables {
         Ok(result)
     }
 
+    /// Runs the statement of an operator. No majority decides about an event, so it is like work.
+    fn repair(
+        &mut self,
+        statement: &str,
+        step: &mut Step<'_>,
+        batch: &mut Progress,
+    ) -> Result<CommandResult, Stop> {
+        let args = to_raw_value(&json!({ "sql": statement })).expect("strings can be encoded");
+        let (index, time_ms) = (step.index, step.time_ms);
+        let run = Run {
+            kind: Kind::Timer,
+            name: SQL_QUERY,
+            args: &args,
+            index,
+            time_ms,
+            work: None,
+            outcome: None,
+        };
+        step.rules = &OneRequest;
+        Ok(match self.run(&run, step, batch)? {
+            End::Value(rows) => CommandResult::Done(rows),
+            End::Refused(refusal) => refusal.into_result(),
+            End::Raised(error) => Refusal::new("SqlError", error).into_result(),
+        })
+    }
+
     fn fire_timers(&mut self, step: &mut Step<'_>, batch: &mut Progress) -> Result<(), Stop> {
         if batch.wake_at_ms.is_none_or(|at_ms| at_ms > step.time_ms) {
             return Ok(());
@@ -218,7 +249,11 @@ impl Tables {
             && failures < FAILURES_PER_ENTRY
             && let Some(timer) = work::take_due(&self.sql, step.index, step.time_ms)?
         {
-            failures += usize::from(self.run_task(timer, step, batch)?);
+            let rule = self.declaration.schedules.get(&timer.name).map(|it| &it.rule);
+            // An earlier version can have planned it.
+            if timer.rule.is_none() || timer.rule.as_ref() == rule {
+                failures += usize::from(self.run_task(timer, step, batch)?);
+            }
             fired += 1;
         }
         batch.wake_at_ms = work::next_due(&self.sql)?;
@@ -244,6 +279,11 @@ impl Tables {
             work::take(&self.sql, at, true)?
         } else if let Some(at) = at(&event.failed) {
             work::set_error(&self.sql, at, event.reason.as_deref()).map(|()| None)?
+        } else if let Some(plan) = &event.plan {
+            let at = Position(step.index, step.number);
+            schedules::follow(&self.sql, &self.declaration.schedules, plan, at, step.time_ms)?;
+            batch.wake_at_ms = work::next_due(&self.sql)?;
+            None
         } else if let Some(at) = at(&event.drop) {
             work::take(&self.sql, at, true).map(|_| None)?
         } else {

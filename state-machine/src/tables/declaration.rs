@@ -10,6 +10,8 @@ use protocol::machine::tables::{Refusal, UNKNOWN_NAME, is_name};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
+use super::schedules::Schedules;
+
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Declaration {
@@ -21,6 +23,7 @@ pub(crate) struct Declaration {
     /// What clients may call. Timers and effects can have other names.
     pub(super) commands: BTreeMap<String, Signature>,
     pub(super) queries: BTreeMap<String, Signature>,
+    pub(super) schedules: Schedules,
     /// The JSON schemas to which signatures refer.
     pub(super) schemas: Map<String, Value>,
 }
@@ -42,7 +45,7 @@ pub(super) struct Signature {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DeclarationError {
-    #[error("\"tables\": {0}")]
+    #[error("{0}")]
     Json(#[from] serde_json::Error),
     #[error("the name {0:?} must have 1 to 100 letters, digits and _")]
     Name(String),
@@ -61,7 +64,12 @@ impl Declaration {
     pub(crate) fn read(name: Option<&str>, tables: &Value) -> Result<Self, DeclarationError> {
         let mut it =
             Self { name: name.unwrap_or("program").to_owned(), ..Self::deserialize(tables)? };
-        if let Some(name) = it.commands.keys().chain(it.queries.keys()).find(|name| !is_name(name))
+        if let Some(name) = it
+            .commands
+            .keys()
+            .chain(it.queries.keys())
+            .chain(it.schedules.keys())
+            .find(|name| !is_name(name))
         {
             return Err(DeclarationError::Name(one_line(name)));
         }

@@ -114,7 +114,8 @@ fn of_write(mode: Mode, table: &str) -> Option<&'static str> {
         // SQLite asks this before it asks about a change of the schema. It refuses a direct write itself.
         _ if ["sqlite_master", "sqlite_temp_master"].contains(&table) => None,
         _ if begins(table, RESERVED) => Some(OWN),
-        Mode::Query | Mode::Operator => Some(READ_ONLY),
+        Mode::Query => Some(READ_ONLY),
+        Mode::Operator => Some("this statement writes. An admin can allow that with --write"),
         Mode::Command => begins(table, "sqlite_").then_some(SCHEMA),
         Mode::Node | Mode::Migration => None,
     }

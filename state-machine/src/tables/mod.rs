@@ -13,7 +13,7 @@
 //! | `batch` | entries in one transaction: due timers, events, commands |
 //! | `run` | one call of the program, and what it may ask for |
 //! | `sql`, `guard`, `functions`, `values` | the statements of a program, the same on all copies |
-//! | `work`, `keys` | timers and effects, and idempotency keys, as rows |
+//! | `work`, `schedules`, `keys` | timers and effects, schedules, and idempotency keys, as rows |
 //! | `migrations` | brings the schema to that of the program |
 //! | `queries`, `openapi` | reads, on connections of their own |
 //! | `copies` | snapshots, restores and comparisons |
@@ -31,6 +31,7 @@ mod migrations;
 mod openapi;
 mod queries;
 mod run;
+mod schedules;
 pub(crate) mod simulation;
 mod sql;
 #[cfg(test)]
@@ -236,8 +237,12 @@ impl Tables {
     }
 
     pub(crate) fn timers(&self, selection: &Selection) -> Result<Listing, MachineError> {
-        let listing = work::list(&self.sql, self.cluster, selection);
-        Ok(self.mishaps.complete(listing.map_err(failure("listing the timers"))?))
+        let list = || {
+            let mut listing = work::list(&self.sql, self.cluster, selection)?;
+            listing.plans = schedules::plans(&self.sql, &self.declaration.schedules, self.time_ms)?;
+            Ok(listing)
+        };
+        Ok(self.mishaps.complete(list().map_err(failure("listing the timers"))?))
     }
 
     pub(crate) fn sync(&mut self) -> Result<(), MachineError> {

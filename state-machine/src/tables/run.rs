@@ -114,6 +114,20 @@ impl Said {
     }
 }
 
+/// In place of a program: asks for what the arguments say, and ends with the reply.
+pub(super) struct OneRequest;
+
+impl Rules for OneRequest {
+    fn run(&self, run: &Run<'_>, _: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
+        let reply = [b"{", &reply(run.args)[..], b"}"].concat();
+        let read: serde_json::Value = serde_json::from_slice(&reply).unwrap_or_default();
+        Ok(match ["kind", "detail"].map(|name| read["error"][name].as_str()) {
+            [Some(kind), Some(detail)] => End::Refused(Refusal::new(kind, detail)),
+            _ => End::Value(reply.into()),
+        })
+    }
+}
+
 /// Returns the members of the request that begins a run.
 pub(crate) fn request(run: &Run<'_>) -> Vec<u8> {
     let json = serde_json::to_vec(run).expect("strings and numbers can be encoded");

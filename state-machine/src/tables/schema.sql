@@ -8,14 +8,15 @@ CREATE TABLE outrigger_migrations (
 );
 
 -- Calls that no client has sent. A waiting timer has at_ms. Failed work has failed_entry instead.
--- What follows an effect has its name and its outcome.
+-- What follows an effect has its name and its outcome. The next run of a schedule has its rule.
 CREATE TABLE outrigger_work (
     entry INTEGER, number INTEGER, name TEXT NOT NULL, args TEXT NOT NULL, at_ms INTEGER,
-    effect TEXT, outcome TEXT,
+    effect TEXT, outcome TEXT, rule TEXT,
     failed_entry INTEGER, failed_ms INTEGER, attempts INTEGER NOT NULL DEFAULT 0, error TEXT,
     PRIMARY KEY (entry, number)
 ) WITHOUT ROWID;
 CREATE INDEX outrigger_due ON outrigger_work (at_ms) WHERE at_ms IS NOT NULL;
+CREATE UNIQUE INDEX outrigger_schedules ON outrigger_work (name) WHERE rule IS NOT NULL;
 CREATE INDEX outrigger_failed ON outrigger_work (failed_entry) WHERE failed_entry IS NOT NULL;
 
 CREATE TABLE outrigger_effects (

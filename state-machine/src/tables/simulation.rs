@@ -33,7 +33,7 @@ enum Order {
     /// Lets this many milliseconds pass.
     Advance(u64),
     /// Ends an effect.
-    Finish(Event),
+    Finish(Box<Event>),
 }
 
 struct Test<R, W> {
@@ -115,12 +115,19 @@ impl Simulation<'_> {
     fn apply(&mut self, mut entry: Entry) -> Result<CommandResult, MachineError> {
         entry.header.time_ms = self.time_ms;
         match self.tables.apply(self.rules, &[entry]) {
-            Ok(mut results) => Ok(results.remove(0)),
+            Ok(mut results) => self.plan().map(|()| results.remove(0)),
             Err(Fault::Command { text: reason, .. } | Fault::Program { reason, .. }) => {
                 Err(failed(reason))
             }
             Err(Fault::Machine(error)) => Err(error),
         }
+    }
+
+    /// Does what a leader does for schedules.
+    fn plan(&mut self) -> Result<(), MachineError> {
+        let mut event = Event::default();
+        event.plan = self.tables.timers(&Selection::default())?.plans.pop();
+        event.plan.is_some().then(|| self.apply(Entry::with_event(&event, 0))).transpose().map(drop)
     }
 
     fn report(&mut self, order: &str) -> Result<Value, MachineError> {

@@ -24,7 +24,10 @@ impl Rules for Script {
     fn run(&self, run: &Run<'_>, _: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
         let (args, mut last) =
             (serde_json::from_str::<Value>(run.args.get()).unwrap(), Value::Null);
-        for ask in args["asks"].as_array().unwrap() {
+        let Some(asks) = args["asks"].as_array() else {
+            return Ok(End::Raised("no asks".to_owned()));
+        };
+        for ask in asks {
             let ask = match ask.as_str() {
                 Some("raise") => return Ok(End::Raised("a bug".to_owned())),
                 Some("die") => return Err(Broken::Other("it has ended".to_owned())),
@@ -379,6 +382,52 @@ fn effect_ends_once_and_has_a_limit_of_its_own() {
     assert!(node.run(json!([{"effect": "mail"}])).contains("TooManyEffects"));
     node.run(json!([charge]));
     assert_eq!(node.tables.agenda().effects, MAX_WAITING_EFFECTS as u64 + 1);
+}
+
+#[test]
+fn schedule_follows_its_zone_and_the_present_version() {
+    let mut node = Node::new();
+    let serve = |node: &mut Node, schedules: Value| {
+        let tables = json!({"migrations": [{"name": "m1", "sql": SCHEMA}], "schedules": schedules});
+        node.tables.serve(Arc::new(Declaration::read(None, &tables)?)).unwrap();
+        Ok::<_, declaration::DeclarationError>(())
+    };
+    // As a leader does. Returns the next time.
+    let plan = |node: &mut Node| {
+        while let Some(plan) = node.tables.timers(&Selection::default()).unwrap().plans.pop() {
+            let mut event = Event::default();
+            event.plan = Some(plan);
+            for _ in 0..2 {
+                node.event(&event).unwrap();
+            }
+        }
+        let at_ms = node.tables.agenda().wake_at_ms?;
+        Some(jiff::Timestamp::from_millisecond(at_ms.cast_signed()).unwrap().to_string())
+    };
+    serve(&mut node, json!({"report": {"cron": "30 2 * * *", "zone": "Europe/Berlin"}})).unwrap();
+    assert_eq!(plan(&mut node).unwrap(), "2026-01-02T01:30:00Z");
+    // It runs once for all missed days. On 29 March, Berlin has no 2:30.
+    node.time_ms += 86 * 24 * 3_600_000;
+    node.event(&Event::default()).unwrap();
+    assert_eq!(
+        (node.failed().len(), plan(&mut node).unwrap()),
+        (1, "2026-03-29T01:00:00Z".to_owned())
+    );
+
+    serve(&mut node, json!({"report": {"cron": "0 0 1 * *"}})).unwrap();
+    assert_eq!(plan(&mut node).unwrap(), "2026-04-01T00:00:00Z");
+    serve(&mut node, json!({})).unwrap();
+    node.time_ms += 9 * 24 * 3_600_000;
+    node.event(&Event::default()).unwrap();
+    assert_eq!((node.failed().len(), plan(&mut node)), (1, None));
+    for (cron, zone, error) in [
+        ("daily", "UTC", "such as 0 3"),
+        ("0 0 30 2 *", "UTC", "no such day"),
+        ("* * * * *", "Berlin", "Europe/"),
+    ] {
+        let refused = serve(&mut node, json!({"a": {"cron": cron, "zone": zone}})).unwrap_err();
+        assert!(refused.to_string().contains(error), "{refused}");
+    }
 }
 
 #[test]

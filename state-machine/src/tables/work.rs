@@ -22,6 +22,8 @@ pub(super) struct Task {
     /// The name of the effect that it follows, and its outcome.
     pub(super) after: Option<(String, Box<RawValue>)>,
     attempts: u32,
+    /// Of its schedule.
+    pub(super) rule: Option<String>,
 }
 
 pub(super) struct NewEffect<'a> {
@@ -43,7 +45,7 @@ pub(super) fn effect_id(cluster: u128, at: Position) -> String {
 }
 
 impl Task {
-    /// Reads `entry, number, name, args, effect, outcome, attempts`.
+    /// Reads `entry, number, name, args, effect, outcome, attempts, rule`.
     fn of(row: &Row<'_>) -> Result<Self> {
         let effect: Option<String> = row.get(4)?;
         let after = effect.map(|effect| json_at(row, 5).map(|it| (effect, it))).transpose()?;
@@ -53,6 +55,7 @@ impl Task {
             args: json_at(row, 3)?,
             after,
             attempts: row.get(6)?,
+            rule: row.get(7)?,
         })
     }
 
@@ -61,6 +64,9 @@ impl Task {
     }
 
     fn command(&self) -> String {
+        if let Some(rule) = &self.rule {
+            return format!("{}, at {rule}", self.name);
+        }
         format!("{} {}", self.name, self.args.get().chars().take(SHOWN_CHARS).collect::<String>())
     }
 
@@ -138,7 +144,7 @@ pub(super) fn add_timer(
 
 /// Removes a timer, also one that has failed. Returns whether there was one.
 pub(super) fn cancel(sql: &Sql, at: Position) -> Result<bool> {
-    let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND effect IS NULL";
+    let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND effect IS NULL AND rule IS NULL";
     Ok(sql.own(delete)?.execute(key(at))? > 0)
 }
 
@@ -158,7 +164,7 @@ pub(super) fn take_due(sql: &Sql, index: u64, time_ms: u64) -> Result<Option<Tas
 pub(super) fn take(sql: &Sql, at: Position, has_failed: bool) -> Result<Option<Task>> {
     let [entry, number] = key(at);
     let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND (at_ms IS NULL) = ? \
-                  RETURNING entry, number, name, args, effect, outcome, attempts";
+                  RETURNING entry, number, name, args, effect, outcome, attempts, rule";
     sql.own(delete)?.query_one(params![entry, number, has_failed], Task::of).optional()
 }
 
@@ -169,8 +175,9 @@ pub(super) fn set_error(sql: &Sql, at: Position, error: Option<&str>) -> Result<
     sql.own(update)?.execute(params![error, entry, number]).map(drop)
 }
 
-/// The cluster's time was set back. What waits keeps its distance.
+/// The cluster's time was set back. What waits keeps its distance, and schedules are planned again.
 pub(super) fn set_back(sql: &Sql, back_ms: u64) -> Result<()> {
+    sql.order("DELETE FROM outrigger_work WHERE rule IS NOT NULL")?;
     for update in [
         "UPDATE outrigger_work SET at_ms = max(at_ms - ?, 0) WHERE at_ms IS NOT NULL",
         "UPDATE outrigger_effects SET give_up_ms = give_up_ms - ?",
@@ -188,12 +195,12 @@ pub(super) fn list(sql: &Sql, cluster: u128, selection: &Selection) -> Result<Li
     if selection.waiting > 0 {
         listing.waiting_count =
             count("SELECT count(*) FROM outrigger_work WHERE at_ms IS NOT NULL")?;
-        let waiting = "SELECT entry, number, name, args, effect, outcome, attempts, at_ms FROM outrigger_work \
+        let waiting = "SELECT entry, number, name, args, effect, outcome, attempts, rule, at_ms FROM outrigger_work \
                        WHERE at_ms IS NOT NULL ORDER BY at_ms, entry, number LIMIT ? OFFSET ?";
         let timer = |row: &Row<'_>| {
             let (task, mut timer) = (Task::of(row)?, Timer::default());
             (timer.id, timer.command, timer.at_ms) =
-                (task.id(cluster), task.command(), number_at(row, 7)?);
+                (task.id(cluster), task.command(), number_at(row, 8)?);
             Ok(timer)
         };
         listing.waiting = sql
@@ -203,12 +210,12 @@ pub(super) fn list(sql: &Sql, cluster: u128, selection: &Selection) -> Result<Li
     }
     listing.failed_count =
         count("SELECT count(*) FROM outrigger_work WHERE failed_entry IS NOT NULL")?;
-    let failed = "SELECT entry, number, name, args, effect, outcome, attempts, failed_entry, failed_ms, error \
+    let failed = "SELECT entry, number, name, args, effect, outcome, attempts, rule, failed_entry, failed_ms, error \
                   FROM outrigger_work WHERE failed_entry IS NOT NULL AND (?1 IS NULL OR (entry, number) = (?1, ?2)) \
                   ORDER BY failed_entry, entry, number LIMIT ?3";
     let only = selection.only.as_deref().map(|id| Position::of(id).map_or([-1; 2], key));
     let work = |row: &Row<'_>| {
-        Ok(Task::of(row)?.describe(cluster, number_at(row, 7)?, number_at(row, 8)?, row.get(9)?))
+        Ok(Task::of(row)?.describe(cluster, number_at(row, 8)?, number_at(row, 9)?, row.get(10)?))
     };
     let values = params![only.map(|it| it[0]), only.map(|it| it[1]), selection.failed];
     listing.failed = sql.own(failed)?.query_map(values, work)?.collect::<Result<_>>()?;
@@ -275,5 +282,5 @@ pub(super) fn end_effect(sql: &Sql, at: Position, event: &Event) -> Result<Optio
     let ended =
         sql.own(delete)?.query_one(key(at), |row| Ok((row.get(0)?, json_at(row, 1)?, row.get(2)?)));
     let Some((Some(name), args, effect)) = ended.optional()? else { return Ok(None) };
-    Ok(Some(Task { at, name, args, after: Some((effect, outcome)), attempts: 0 }))
+    Ok(Some(Task { at, name, args, after: Some((effect, outcome)), attempts: 0, rule: None }))
 }

@@ -230,8 +230,18 @@ impl ClientServer {
         kind: Kind,
         command: Bytes,
     ) -> Result<Index, OperationError> {
+        Ok(self.apply_entry(due, kind, command).await?.0)
+    }
+
+    /// Like [`Self::write_entry`]. Only the event of a program with tables has a result.
+    pub(super) async fn apply_entry(
+        &self,
+        due: Instant,
+        kind: Kind,
+        command: Bytes,
+    ) -> Result<(Index, protocol::client::Outcome), OperationError> {
         match self.submit_locally(due, kind, without_session(command)).await {
-            Ok((index, _)) => Ok(index),
+            Ok(applied) => Ok(applied),
             Err(StageError::NotLeader { leader }) => Err(self.not_leader(leader)),
             Err(StageError::NotReady | StageError::Final(SubmitError::Busy)) => {
                 Err(OperationError::Busy)

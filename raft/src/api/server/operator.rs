@@ -4,8 +4,10 @@ use std::time::Instant;
 
 use protocol::client::operation::{Operation, OperationOutcome};
 use protocol::client::operator::{Described, OperatorService, Plea, Request};
+use protocol::client::{MAX_COMMAND_BYTES, Outcome};
 use protocol::compat::Worded;
 use protocol::machine::agenda::Event;
+use protocol::machine::tables::Refusal;
 use protocol::token::Role;
 use serde_json::{Value, json};
 use tarpc::context::Context;
@@ -65,6 +67,7 @@ impl ClientServer {
             }
             Request::RetryWork { ids } => json!(self.write_work(due, &ids, Event::retry).await?),
             Request::DropWork { ids } => json!(self.write_work(due, &ids, Event::drop).await?),
+            Request::WriteSql { statement } => self.write_sql(due, statement).await?,
             _ => return Err(CallError::Refused(UNKNOWN.to_owned())),
         })
     }
@@ -82,6 +85,32 @@ impl ClientServer {
         }
         let orders = self.shared.leaving.orders().ok_or(CallError::Stopping)?;
         orders.send(ExtraEvent::Plea(node, plea)).await.map_err(|_closed| CallError::Stopping)
+    }
+
+    async fn write_sql(&self, due: Instant, statement: String) -> Result<Value, CallError> {
+        let refuse = |reason: &str| Err(CallError::Refused(reason.to_owned()));
+        if !self.shared.machine.borrow().can.has_tables {
+            return refuse("only a program with tables can be changed with SQL");
+        }
+        let mut event = Event::default();
+        event.sql = Some(statement);
+        let event = event.encode();
+        if event.len() > MAX_COMMAND_BYTES {
+            return refuse("the statement has more than 1 MiB");
+        }
+        let (index, outcome) = self.apply_entry(due, Kind::Event, event).await?;
+        tracing::warn!(client = %self.client, index = index.0, "an operator has written with SQL");
+        match outcome {
+            Outcome::Done(rows) if let Ok(rows) = serde_json::from_slice(&rows) => Ok(rows),
+            Outcome::Refused(reason) if let Some(it) = Refusal::parse(&reason) => {
+                refuse(&it.detail)
+            }
+            Outcome::Done(_) | Outcome::Refused(_) | Outcome::AlreadyApplied => {
+                Err(CallError::Refused(format!(
+                    "the statement is entry {index}, but its result is not known. Read the tables before you repeat it"
+                )))
+            }
+        }
     }
 
     async fn describe(&self, due: Instant, from: u64) -> Result<Described, CallError> {
@@ -132,6 +161,10 @@ fn words(entry: &Entry) -> Option<String> {
             }
             Event { retry: Some(id), .. } => format!("the failed work {id} runs again"),
             Event { drop: Some(id), .. } => format!("the failed work {id} is dropped"),
+            Event { sql: Some(statement), .. } => format!("an operator runs: {statement}"),
+            Event { plan: Some(plan), .. } => {
+                format!("the schedule {} gets its next time", plan.name)
+            }
             Event { .. } => "time passes: timers, leases and sessions that are due end".to_owned(),
         },
         Kind::Resume => "effects are resumed".to_owned(),

@@ -44,7 +44,7 @@ pub use self::health::MACHINE_TIMEOUT;
 pub use self::reads::{Read, Reads};
 pub use crate::control::{Findings, Raised, Versions};
 
-use self::answers::CallerAnswer;
+use self::answers::{CallerAnswer, Source};
 use self::attachment::Machine;
 use self::batches::{Batches, Sent};
 use self::callers::Callers;
@@ -241,7 +241,10 @@ impl DigestCommits {
             self.sessions.fold_tagged(index, tagged);
         }
         if is_new || waiting.is_some() {
-            let answer = self.fold(index, command.as_ref());
+            let mut answer = self.fold(index, command.as_ref());
+            if self.can.has_tables && command.as_ref().is_some_and(|it| it.kind == Kind::Event) {
+                answer = CallerAnswer::ResultOf(Source { first: index, command_id: None });
+            }
             if let Some(waiting) = waiting {
                 self.answer(index, waiting, answer);
             }
