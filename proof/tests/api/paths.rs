@@ -4258,4 +4258,243 @@ use raft_client::command::upload as _;
 {fn f(){let _=protocol::compat::Seat::None;}}
 {fn f(){let _=protocol::compat::Seat::Outgoing;}}
 {fn f(){let _=protocol::compat::Seat::Voter;}}
+use protocol::client::operator::Plea as _;
+use protocol::client::operator::Timers as _;
+use protocol::compat::Capabilities as _;
+use protocol::compat::MEMBER_CONNECTED as _;
+use protocol::compat::MachineRequest as _;
+use protocol::compat::ProgramLine as _;
+use protocol::compat::UnsupportedType as _;
+use protocol::compat::VersionRefusal as _;
+use protocol::compat::Worded as _;
+use protocol::compat::advice_for_executable as _;
+use protocol::compat::blamed_error as _;
+use protocol::compat::finds_peers as _;
+use protocol::compat::is_error_line as _;
+use protocol::compat::is_place_of_panic as _;
+use protocol::compat::is_sync as _;
+use protocol::compat::log_message as _;
+use protocol::machine::calls as _;
+use protocol::machine::calls::ApplyAnswer as _;
+use protocol::machine::calls::Call as _;
+use protocol::machine::calls::Description as _;
+use protocol::machine::failure::DIFFERS as _;
+use protocol::machine::failure::REBUILDING as _;
+use protocol::machine::surroundings as _;
+use protocol::machine::surroundings::Surroundings as _;
+use protocol::machine::timers as _;
+use protocol::machine::timers::LEVEL as _;
+use protocol::machine::timers::Listing as _;
+use protocol::machine::timers::MAX_EVENTS as _;
+use protocol::machine::timers::MAX_LISTED as _;
+use protocol::machine::timers::Selection as _;
+use protocol::machine::timers::Timer as _;
+use protocol::machine::timers::Work as _;
+use protocol::text_file::replace as _;
+use raft::counters::ResultNews as _;
+use raft::pipeline::digest_entries::ExtraEvent as _;
+use raft::process::counters::ResultNews as _;
+{async fn f<This:protocol::client::ClientService>(){let _:protocol::compat::Worded<()>=<This as protocol::client::ClientService>::set_keys(v::<This>(),v::<tarpc::context::Context>(),v::<String>()).await;}}
+{async fn f<This:protocol::client::ClientService>(){let _:protocol::compat::Worded<protocol::client::LogFilter>=<This as protocol::client::ClientService>::log_filter(v::<This>(),v::<tarpc::context::Context>(),v::<Option<String>>()).await;}}
+{async fn f<This:protocol::client::health::MonitorService>(){let _:protocol::compat::Worded<()>=<This as protocol::client::health::MonitorService>::note_backup(v::<This>(),v::<tarpc::context::Context>(),v::<protocol::client::backups::BackupNote>()).await;}}
+{async fn f<This:protocol::client::health::MonitorService>(){let _:protocol::compat::Worded<bytes::Bytes>=<This as protocol::client::health::MonitorService>::read_snapshot(v::<This>(),v::<tarpc::context::Context>(),v::<u64>(),v::<u64>()).await;}}
+{async fn f<This:protocol::client::health::MonitorService>(){let _:protocol::compat::Worded<protocol::client::effects::EffectsAnswer>=<This as protocol::client::health::MonitorService>::effects(v::<This>(),v::<tarpc::context::Context>(),v::<protocol::client::effects::EffectsRequest>()).await;}}
+{async fn f<This:protocol::client::health::MonitorService>(){let _:protocol::compat::Worded<protocol::client::health::Comparison>=<This as protocol::client::health::MonitorService>::compare(v::<This>(),v::<tarpc::context::Context>()).await;}}
+{async fn f<This:protocol::client::operator::OperatorService>(){let _:protocol::compat::Worded<String>=<This as protocol::client::operator::OperatorService>::call(v::<This>(),v::<tarpc::context::Context>(),v::<String>()).await;}}
+{async fn f<This:protocol::machine::versions::VersionService>(){let _:protocol::compat::Worded<protocol::machine::versions::Offer>=<This as protocol::machine::versions::VersionService>::offer(v::<This>(),v::<tarpc::context::Context>(),v::<protocol::machine::versions::Version>(),v::<bool>()).await;}}
+{async fn f<This:protocol::machine::versions::VersionService>(){let _:protocol::compat::Worded<protocol::machine::versions::Version>=<This as protocol::machine::versions::VersionService>::keep(v::<This>(),v::<tarpc::context::Context>()).await;}}
+{async fn f<This:protocol::machine::versions::VersionService>(){let _:protocol::compat::Worded<std::path::PathBuf>=<This as protocol::machine::versions::VersionService>::open_trial(v::<This>(),v::<tarpc::context::Context>(),v::<protocol::machine::versions::Version>()).await;}}
+{fn f()where protocol::client::operator::Plea:Clone+Copy+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::operator::Timers:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::compat::Capabilities:Clone+Copy+Default+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::compat::MachineRequest:Clone+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::compat::UnsupportedType:Clone+Copy+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::compat::VersionRefusal:Clone+Copy+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::machine::calls::ApplyAnswer:Clone+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::machine::calls::Call:Clone+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::machine::calls::Description:Clone+Default+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::machine::surroundings::Surroundings:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::machine::timers::Listing:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::machine::timers::Selection:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::machine::timers::Timer:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::machine::timers::Work:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where raft::counters::ResultNews:Clone+Default+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where raft::pipeline::digest_entries::ExtraEvent:Send+Sync+std::fmt::Debug{}}
+{fn f(){if let protocol::client::operator::Timers{keeps_failed_work:it,..}=v::<&protocol::client::operator::Timers>(){let _:&bool=it;}}}
+{fn f(){if let protocol::client::operator::Timers{listing:it,..}=v::<&protocol::client::operator::Timers>(){let _:&protocol::machine::timers::Listing=it;}}}
+{fn f(){if let protocol::compat::Capabilities{has_agenda:it,..}=v::<&protocol::compat::Capabilities>(){let _:&bool=it;}}}
+{fn f(){if let protocol::compat::Capabilities{keeps_failed_work:it,..}=v::<&protocol::compat::Capabilities>(){let _:&bool=it;}}}
+{fn f(){if let protocol::compat::Capabilities{level:it,..}=v::<&protocol::compat::Capabilities>(){let _:&Option<protocol::level::Level>=it;}}}
+{fn f(){if let protocol::compat::Capabilities{program:it,..}=v::<&protocol::compat::Capabilities>(){let _:&Option<protocol::machine::versions::Version>=it;}}}
+{fn f(){if let protocol::compat::Capabilities{takes_apply_call:it,..}=v::<&protocol::compat::Capabilities>(){let _:&bool=it;}}}
+{fn f(){if let protocol::compat::Capabilities{takes_describe_call:it,..}=v::<&protocol::compat::Capabilities>(){let _:&bool=it;}}}
+{fn f(){if let protocol::compat::Capabilities{takes_many_reads:it,..}=v::<&protocol::compat::Capabilities>(){let _:&bool=it;}}}
+{fn f(){if let protocol::compat::Capabilities{takes_timers_call:it,..}=v::<&protocol::compat::Capabilities>(){let _:&bool=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{drop:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{failed:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{fire:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{reason:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{retry:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::calls::ApplyAnswer{agenda:it,..}=v::<&protocol::machine::calls::ApplyAnswer>(){let _:&Option<(u64,protocol::machine::agenda::Agenda,)>=it;}}}
+{fn f(){if let protocol::machine::calls::ApplyAnswer{applied:it,..}=v::<&protocol::machine::calls::ApplyAnswer>(){let _:&protocol::machine::Applied=it;}}}
+{fn f(){if let protocol::machine::calls::Description{is_durable:it,..}=v::<&protocol::machine::calls::Description>(){let _:&bool=it;}}}
+{fn f(){if let protocol::machine::calls::Description{surroundings:it,..}=v::<&protocol::machine::calls::Description>(){let _:&protocol::machine::surroundings::Surroundings=it;}}}
+{fn f(){if let protocol::machine::timers::Listing{applied_index:it,..}=v::<&protocol::machine::timers::Listing>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::timers::Listing{failed:it,..}=v::<&protocol::machine::timers::Listing>(){let _:&Vec<protocol::machine::timers::Work>=it;}}}
+{fn f(){if let protocol::machine::timers::Listing{failed_count:it,..}=v::<&protocol::machine::timers::Listing>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::timers::Listing{refused:it,..}=v::<&protocol::machine::timers::Listing>(){let _:&Vec<protocol::machine::timers::Work>=it;}}}
+{fn f(){if let protocol::machine::timers::Listing{unlogged:it,..}=v::<&protocol::machine::timers::Listing>(){let _:&Vec<protocol::machine::timers::Work>=it;}}}
+{fn f(){if let protocol::machine::timers::Listing{waiting:it,..}=v::<&protocol::machine::timers::Listing>(){let _:&Vec<protocol::machine::timers::Timer>=it;}}}
+{fn f(){if let protocol::machine::timers::Listing{waiting_count:it,..}=v::<&protocol::machine::timers::Listing>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::timers::Selection{failed:it,..}=v::<&protocol::machine::timers::Selection>(){let _:&u32=it;}}}
+{fn f(){if let protocol::machine::timers::Selection{only:it,..}=v::<&protocol::machine::timers::Selection>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::timers::Selection{skip:it,..}=v::<&protocol::machine::timers::Selection>(){let _:&u32=it;}}}
+{fn f(){if let protocol::machine::timers::Selection{waiting:it,..}=v::<&protocol::machine::timers::Selection>(){let _:&u32=it;}}}
+{fn f(){if let protocol::machine::timers::Timer{at_ms:it,..}=v::<&protocol::machine::timers::Timer>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::timers::Timer{command:it,..}=v::<&protocol::machine::timers::Timer>(){let _:&String=it;}}}
+{fn f(){if let protocol::machine::timers::Timer{id:it,..}=v::<&protocol::machine::timers::Timer>(){let _:&String=it;}}}
+{fn f(){if let protocol::machine::timers::Work{attempts:it,..}=v::<&protocol::machine::timers::Work>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::timers::Work{command:it,..}=v::<&protocol::machine::timers::Work>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::timers::Work{effect:it,..}=v::<&protocol::machine::timers::Work>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::timers::Work{error:it,..}=v::<&protocol::machine::timers::Work>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::timers::Work{id:it,..}=v::<&protocol::machine::timers::Work>(){let _:&String=it;}}}
+{fn f(){if let protocol::machine::timers::Work{index:it,..}=v::<&protocol::machine::timers::Work>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::timers::Work{time_ms:it,..}=v::<&protocol::machine::timers::Work>(){let _:&u64=it;}}}
+{fn f(){if let raft::counters::ResultNews{all_void_at:it,..}=v::<&raft::counters::ResultNews>(){let _:&Option<raft::consensus::Index>=it;}}}
+{fn f(){if let raft::counters::ResultNews{difference:it,..}=v::<&raft::counters::ResultNews>(){let _:&Option<std::sync::Arc<str>>=it;}}}
+{fn f(){if let raft::counters::ResultNews{is_doubtful:it,..}=v::<&raft::counters::ResultNews>(){let _:&bool=it;}}}
+{fn f(){if let raft::counters::ResultNews{warning:it,..}=v::<&raft::counters::ResultNews>(){let _:&Option<String>=it;}}}
+{fn f(){if let raft::pipeline::digest_entries::ExtraEvent::Remove{is_forced:it,..}=v::<&raft::pipeline::digest_entries::ExtraEvent>(){let _:&bool=it;}}}
+{fn f(){if let raft::pipeline::digest_entries::ExtraEvent::Remove{node:it,..}=v::<&raft::pipeline::digest_entries::ExtraEvent>(){let _:&raft::consensus::NodeId=it;}}}
+{fn f(){if let raft::pipeline::digest_entries::ExtraEvent::Remove{reply:it,..}=v::<&raft::pipeline::digest_entries::ExtraEvent>(){let _:&raft::pipeline::Reply<Result<raft::membership::autopilot::LeaveAnswer,Option<raft::consensus::NodeId>>>=it;}}}
+{fn f(){let _:&&str=&protocol::compat::MEMBER_CONNECTED;}}
+{fn f(){let _:&&str=&protocol::machine::failure::DIFFERS;}}
+{fn f(){let _:&&str=&protocol::machine::failure::REBUILDING;}}
+{fn f(){let _:&protocol::level::Level=&protocol::machine::timers::LEVEL;}}
+{fn f(){let _:&str=<protocol::machine::timers::Selection>::only(v::<&protocol::machine::timers::Selection>());}}
+{fn f(){let _:&str=<protocol::machine::timers::Work>::command(v::<&protocol::machine::timers::Work>());}}
+{fn f(){let _:&str=<protocol::machine::timers::Work>::effect(v::<&protocol::machine::timers::Work>());}}
+{fn f(){let _:&str=<protocol::machine::timers::Work>::error(v::<&protocol::machine::timers::Work>());}}
+{fn f(){let _:&str=<protocol::machine::timers::Work>::error_text(v::<&protocol::machine::timers::Work>());}}
+{fn f(){let _:&u32=&protocol::machine::timers::MAX_EVENTS;}}
+{fn f(){let _:&u32=&protocol::machine::timers::MAX_LISTED;}}
+{fn f(){let _:()=<protocol::compat::Capabilities>::announce_calls(v::<&mut String>());}}
+{fn f(){let _:()=<protocol::compat::Capabilities>::announce_timers(v::<&mut String>());}}
+{fn f(){let _:()=<protocol::machine::entries::EntryBlobBuilder>::mark_keeping(v::<&mut protocol::machine::entries::EntryBlobBuilder>());}}
+{fn f(){let _:()=<raft::pipeline::digest_entries::DigestEntries>::handle_extra(v::<&mut raft::pipeline::digest_entries::DigestEntries>(),v::<raft::pipeline::digest_entries::ExtraEvent>());}}
+{fn f(){let _:Option<&str>=protocol::compat::advice_for_executable(v::<&str>());}}
+{fn f(){let _:Option<&str>=protocol::compat::blamed_error(v::<&str>());}}
+{fn f(){let _:Option<(raft::consensus::NodeId,protocol::client::operator::Plea,)>=<raft::pipeline::digest_entries::DigestEntries>::take_plea(v::<&mut raft::pipeline::digest_entries::DigestEntries>());}}
+{fn f(){let _:Option<String>=<protocol::compat::Capabilities>::refusal(v::<protocol::compat::Capabilities>(),v::<&bytes::Bytes>(),v::<protocol::level::Level>());}}
+{fn f(){let _:Option<String>=<protocol::machine::surroundings::Surroundings>::changes_since(v::<&protocol::machine::surroundings::Surroundings>(),v::<&protocol::machine::surroundings::Surroundings>());}}
+{fn f(){let _:Option<protocol::machine::calls::ApplyAnswer>=<protocol::machine::calls::ApplyAnswer>::decode(v::<bytes::Bytes>());}}
+{fn f(){let _:Option<protocol::machine::calls::Description>=<protocol::machine::calls::Description>::decode(v::<bytes::Bytes>());}}
+{fn f(){let _:Option<protocol::machine::timers::Listing>=<protocol::machine::timers::Listing>::from_bytes(v::<bytes::Bytes>());}}
+{fn f(){let _:String=<protocol::compat::Capabilities>::announce(v::<&str>(),v::<&str>(),v::<bool>(),v::<Option<protocol::machine::versions::Version>>());}}
+{fn f(){let _:String=<protocol::compat::Capabilities>::describe(v::<&str>());}}
+{fn f(){let _:String=<protocol::machine::timers::Work>::name(v::<&protocol::machine::timers::Work>());}}
+{fn f(){let _:_=<protocol::machine::surroundings::Surroundings>::parts(v::<&protocol::machine::surroundings::Surroundings>());}}
+{fn f(){let _:bool=<protocol::client::QueryError>::lacks_leader(v::<&protocol::client::QueryError>());}}
+{fn f(){let _:bool=<protocol::client::overview::CommandRow>::is_applied(v::<&protocol::client::overview::CommandRow>());}}
+{fn f(){let _:bool=<protocol::compat::Capabilities>::has_child_process(v::<protocol::compat::Capabilities>());}}
+{fn f(){let _:bool=<protocol::compat::Capabilities>::has_keys(v::<protocol::compat::Capabilities>());}}
+{fn f(){let _:bool=<protocol::compat::Capabilities>::has_user_code(v::<protocol::compat::Capabilities>());}}
+{fn f(){let _:bool=<protocol::compat::Capabilities>::keeps_failed_work_at(v::<protocol::compat::Capabilities>(),v::<protocol::level::Level>());}}
+{fn f(){let _:bool=<protocol::compat::Capabilities>::needs_room(v::<protocol::compat::Capabilities>(),v::<&bytes::Bytes>());}}
+{fn f(){let _:bool=<protocol::compat::MachineState>::is_attached(v::<&str>());}}
+{fn f(){let _:bool=<protocol::compat::UnsupportedType>::is_in(v::<protocol::compat::UnsupportedType>(),v::<&str>());}}
+{fn f(){let _:bool=protocol::compat::finds_peers(v::<&str>());}}
+{fn f(){let _:bool=protocol::compat::is_error_line(v::<&str>());}}
+{fn f(){let _:bool=protocol::compat::is_place_of_panic(v::<&str>());}}
+{fn f(){let _:bool=protocol::compat::is_sync(v::<&str>());}}
+{fn f(){let _:bytes::Bytes=<protocol::machine::calls::ApplyAnswer>::encode(v::<protocol::machine::calls::ApplyAnswer>());}}
+{fn f(){let _:bytes::Bytes=<protocol::machine::calls::Description>::encode(v::<&protocol::machine::calls::Description>());}}
+{fn f(){let _:bytes::Bytes=<protocol::machine::timers::Listing>::to_bytes(v::<&protocol::machine::timers::Listing>());}}
+{fn f(){let _:protocol::client::operator::Timers=<protocol::client::operator::Timers>::new(v::<protocol::machine::timers::Listing>(),v::<bool>());}}
+{fn f(){let _:protocol::compat::Capabilities=<protocol::compat::Capabilities>::of(v::<&str>(),v::<&str>());}}
+{fn f(){let _:protocol::compat::Capabilities=<protocol::compat::Capabilities>::of_type(v::<&str>());}}
+{fn f(){let _:protocol::compat::MachineRequest=<protocol::compat::MachineRequest>::of(v::<protocol::machine::Query>());}}
+{fn f(){let _:protocol::compat::VersionRefusal=<protocol::compat::VersionRefusal>::of(v::<&str>());}}
+{fn f(){let _:protocol::compat::Worded<()>=<protocol::client::schedules::Schedules>::note(v::<&mut protocol::client::schedules::Schedules>(),v::<&str>(),v::<protocol::client::backups::BackupNote>(),v::<u64>());}}
+{fn f(){let _:protocol::compat::Worded<()>=<raft::pipeline::machine_link::KnownMachine>::check_type(v::<&raft::pipeline::machine_link::KnownMachine>(),v::<bool>(),v::<&str>());}}
+{fn f(){let _:protocol::compat::Worded<Option<bytes::Bytes>>=protocol::kv::json::take_bytes(v(),v::<&str>());}}
+{fn f(){let _:protocol::compat::Worded<String>=protocol::settings::log::filter();}}
+{fn f(){let _:protocol::compat::Worded<String>=protocol::settings::log::set_filter(v::<&str>());}}
+{fn f(){let _:protocol::compat::Worded<protocol::kv::table::Command>=protocol::kv::json::operation(v::<serde_json::Value>());}}
+{fn f(){let _:protocol::compat::Worded<u64>=<state_machine::machine::Comparable>::checksum(v::<state_machine::machine::Comparable>());}}
+{fn f(){let _:protocol::machine::Query=<protocol::compat::MachineRequest>::into_query(v::<protocol::compat::MachineRequest>());}}
+{fn f(){let _:protocol::machine::agenda::Event=<protocol::machine::agenda::Event>::drop(v::<&str>());}}
+{fn f(){let _:protocol::machine::agenda::Event=<protocol::machine::agenda::Event>::error_of(v::<&str>(),v::<&str>());}}
+{fn f(){let _:protocol::machine::agenda::Event=<protocol::machine::agenda::Event>::fire(v::<&str>());}}
+{fn f(){let _:protocol::machine::agenda::Event=<protocol::machine::agenda::Event>::outcome(v::<&str>(),v::<protocol::compat::Worded<String>>());}}
+{fn f(){let _:protocol::machine::agenda::Event=<protocol::machine::agenda::Event>::retry(v::<&str>());}}
+{fn f(){let _:protocol::machine::calls::ApplyAnswer=<protocol::machine::calls::ApplyAnswer>::new(v::<protocol::machine::Applied>(),v::<Option<(u64,protocol::machine::agenda::Agenda,)>>());}}
+{fn f(){let _:protocol::machine::calls::Description=<protocol::machine::calls::Description>::new(v::<protocol::machine::surroundings::Surroundings>(),v::<bool>());}}
+{fn f(){let _:protocol::machine::timers::Selection=<protocol::machine::timers::Selection>::first(v::<u32>(),v::<u32>());}}
+{fn f(){let _:raft::counters::ResultNews=<raft::pipeline::digest_entries::DigestEntries>::result_news(v::<&mut raft::pipeline::digest_entries::DigestEntries>());}}
+{fn f(){let _:raft::pipeline::digest_commits::DigestCommits=<raft::pipeline::digest_commits::DigestCommits>::with_doubt(v::<raft::pipeline::digest_commits::DigestCommits>(),v::<bool>());}}
+{fn f(){let _:std::io::Result<()>=protocol::text_file::replace(v::<&std::path::Path>(),v::<&str>());}}
+{fn f(){let _:u32=<protocol::machine::surroundings::Surroundings>::checksum(v::<&protocol::machine::surroundings::Surroundings>());}}
+{fn f(){let _:usize=<protocol::machine::entries::EntryBlob>::unmarked(v::<&protocol::machine::entries::EntryBlob>());}}
+{fn f(){let _=protocol::client::ClientServiceResponse::LogFilter(v::<protocol::compat::Worded<protocol::client::LogFilter>>());}}
+{fn f(){let _=protocol::client::ClientServiceResponse::SetKeys(v::<protocol::compat::Worded<()>>());}}
+{fn f(){let _=protocol::client::backups::BackupNote{outcome:v::<protocol::compat::Worded<String>>(),every_s:v::<Option<u64>>()};}}
+{fn f(){let _=protocol::client::health::MonitorServiceResponse::Compare(v::<protocol::compat::Worded<protocol::client::health::Comparison>>());}}
+{fn f(){let _=protocol::client::health::MonitorServiceResponse::Effects(v::<protocol::compat::Worded<protocol::client::effects::EffectsAnswer>>());}}
+{fn f(){let _=protocol::client::health::MonitorServiceResponse::NoteBackup(v::<protocol::compat::Worded<()>>());}}
+{fn f(){let _=protocol::client::health::MonitorServiceResponse::ReadSnapshot(v::<protocol::compat::Worded<bytes::Bytes>>());}}
+{fn f(){let _=protocol::client::operator::OperatorServiceResponse::Call(v::<protocol::compat::Worded<String>>());}}
+{fn f(){let _=protocol::client::operator::Plea::Snapshot{from:v::<u64>()};}}
+{fn f(){let _=protocol::client::operator::Plea::Unproven{entry:v::<u64>()};}}
+{fn f(){let _=protocol::client::operator::Plea::Void{entry:v::<u64>()};}}
+{fn f(){let _=protocol::client::operator::Request::DropWork{ids:v::<Vec<String>>()};}}
+{fn f(){let _=protocol::client::operator::Request::Plea{node:v::<u64>(),plea:v::<protocol::client::operator::Plea>()};}}
+{fn f(){let _=protocol::client::operator::Request::Recompute{unchecked:v::<bool>()};}}
+{fn f(){let _=protocol::client::operator::Request::RetryWork{ids:v::<Vec<String>>()};}}
+{fn f(){let _=protocol::client::operator::Request::Timers{selection:v::<protocol::machine::timers::Selection>(),after:v::<u64>()};}}
+{fn f(){let _=protocol::compat::Fault::AtEntries;}}
+{fn f(){let _=protocol::compat::MachineRequest::Call(v::<protocol::machine::calls::Call>());}}
+{fn f(){let _=protocol::compat::MachineRequest::Checksum(v::<u64>());}}
+{fn f(){let _=protocol::compat::MachineRequest::Ping;}}
+{fn f(){let _=protocol::compat::MachineRequest::Read(v::<protocol::machine::Query>(),v::<Option<u64>>());}}
+{fn f(){let _=protocol::compat::MachineRequest::ReadMany(v::<protocol::machine::queries::Queries>());}}
+{fn f(){let _=protocol::compat::MachineRequest::Review(v::<u64>(),v::<protocol::machine::agenda::Review>());}}
+{fn f(){let _=protocol::compat::MachineState::Differs;}}
+{fn f(){let _=protocol::compat::UnsupportedType::InResult;}}
+{fn f(){let _=protocol::compat::UnsupportedType::InState;}}
+{fn f(){let _=protocol::compat::VersionRefusal::NeedsRecompute;}}
+{fn f(){let _=protocol::compat::VersionRefusal::Other;}}
+{fn f(){let _=protocol::compat::VersionRefusal::OtherProgram;}}
+{fn f(){let _=protocol::machine::calls::Call::Apply(v::<protocol::machine::Apply>());}}
+{fn f(){let _=protocol::machine::calls::Call::Describe(v::<u64>());}}
+{fn f(){let _=protocol::machine::calls::Call::Timers(v::<u64>(),v::<protocol::machine::timers::Selection>());}}
+{fn f(){let _=protocol::machine::versions::VersionServiceResponse::Keep(v::<protocol::compat::Worded<protocol::machine::versions::Version>>());}}
+{fn f(){let _=protocol::machine::versions::VersionServiceResponse::Offer(v::<protocol::compat::Worded<protocol::machine::versions::Offer>>());}}
+{fn f(){let _=protocol::machine::versions::VersionServiceResponse::OpenTrial(v::<protocol::compat::Worded<std::path::PathBuf>>());}}
+{fn f(){let _=raft::pipeline::digest_commits::MachineEvent::Checksum{index:v::<raft::consensus::Index>(),checksum:v::<protocol::compat::Worded<u64>>()};}}
+{fn f(){let _=raft::pipeline::digest_entries::EntriesEvent::Effects(v::<protocol::client::effects::EffectsRequest>(),v::<raft::pipeline::Reply<protocol::compat::Worded<protocol::client::effects::EffectsAnswer>>>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::Agenda(v::<raft::consensus::Index>(),v::<protocol::machine::agenda::Agenda>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::DoubtNoted;}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::FailedWork(v::<Option<Box<protocol::compat::Worded<protocol::machine::timers::Listing>>>>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::FinishEffects(v::<tokio::sync::watch::Sender<bool>>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::Machine(v::<std::sync::Arc<protocol::machine::surroundings::Surroundings>>(),v::<bool>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::Plea(v::<raft::consensus::NodeId>(),v::<protocol::client::operator::Plea>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::Recompute(v::<raft::pipeline::Reply<bool>>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::RecomputeUnchecked(v::<raft::pipeline::Reply<bool>>());}}
+{fn f(){let _=raft::pipeline::machine_link::versions::Trial{offer:v::<protocol::machine::versions::Offer>(),replaces:v::<protocol::machine::versions::Version>(),outcome:v::<protocol::compat::Worded<()>>()};}}
+{fn f(a0:(impl std::iter::IntoIterator<Item=(String,String,)>)){let _:protocol::machine::surroundings::Surroundings=<protocol::machine::surroundings::Surroundings>::new(a0);}}
+{fn f<'a>(){let _:Option<&'a str>=protocol::compat::log_message(v::<&'a str>(),v::<&str>());}}
+{fn f<'a>(){let _:Option<protocol::compat::ProgramLine<'a>>=<protocol::compat::ProgramLine<'a>>::of(v::<&'a str>());}}
+{fn f<'a>(){let _:protocol::compat::ProgramLine<'a>=protocol::compat::ProgramLine::Failed;}}
+{fn f<'a>(){let _:protocol::compat::ProgramLine<'a>=protocol::compat::ProgramLine::Output(v::<&'a str>());}}
+{fn f<'a>(){let _:protocol::compat::ProgramLine<'a>=protocol::compat::ProgramLine::Poison(v::<&'a str>());}}
+{fn f<'a>(){use protocol::compat::ProgramLine as It;match v::<protocol::compat::ProgramLine<'a>>(){It::Output{..}=>(),It::Failed{..}=>(),It::Poison{..}=>(),}}}
+{fn f<M,T>()where M:state_machine::machine::Machine{let _:Result<protocol::compat::Worded<state_machine::machine::Comparable>,state_machine::machine::MachineError>=<state_machine::host::Host<M,T>>::comparable(v::<&state_machine::host::Host<M,T>>(),v::<u64>());}}
+{fn f<This:protocol::etcd::Json>(){let _:protocol::compat::Worded<This>=<This as protocol::etcd::Json>::from_json(v::<serde_json::Value>(),v::<&[&str]>());}}
+{fn f<This:state_machine::kv::Engine>(){let _:bool=<This as state_machine::kv::Engine>::is_durable(v::<&This>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:()=<This as state_machine::machine::Machine>::keep_failed_work(v::<&mut This>(),v::<bool>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:Result<protocol::compat::Worded<protocol::machine::timers::Listing>,state_machine::machine::MachineError>=<This as state_machine::machine::Machine>::timers(v::<&This>(),v::<&protocol::machine::timers::Selection>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:bool=<This as state_machine::machine::Machine>::has_timers(v::<&This>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:bool=<This as state_machine::machine::Machine>::is_durable(v::<&This>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:protocol::machine::surroundings::Surroundings=<This as state_machine::machine::Machine>::surroundings(v::<&This>());}}
 }
