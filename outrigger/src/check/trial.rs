@@ -194,9 +194,13 @@ impl Subject {
         } else {
             command.extend(self.programs.program.iter().map(OsString::from));
             let launcher = CommandLine { command, lock: directory.join("program.lock") };
-            Box::new(Program::new(launcher, directory, ANSWER_LIMIT)?)
+            Box::new(Program::new(launcher, directory, ANSWER_LIMIT)?.with_tables())
         };
         machine.start(&OWNER)?;
+        if machine.has_tables() {
+            // So that it warns of failed work.
+            machine.keep_failed_work(false);
+        }
         Ok(machine)
     }
 }
@@ -278,7 +282,8 @@ impl Copy<'_> {
     /// Runs the log again in a new process, which does not get the refused commands.
     fn leave_out_refused(&mut self, log: &[Entry]) -> Result<(), MachineError> {
         self.apply(log, 1)?;
-        if !self.answers.iter().any(Answer::is_refusal) {
+        // With tables, the node undoes a refused command, and keeps its idempotency key.
+        if self.machine.has_tables() || !self.answers.iter().any(Answer::is_refusal) {
             return Ok(());
         }
         let answers = std::mem::take(&mut self.answers);
@@ -324,6 +329,13 @@ impl Copy<'_> {
         for query in &self.subject.queries {
             let result = self.machine.query_at(query, time_ms)?;
             self.answers.push(Answer::of(&result));
+        }
+        if self.machine.has_tables()
+            && let Some(tables) = self.machine.comparable()?
+        {
+            let sum = tables.checksum().map_err(MachineError::Program)?;
+            self.answers.push(Answer::Text(format!("tables with the checksum {sum:016x}")));
+            return Ok(());
         }
         let saved = self.snapshot()?;
         // The last byte is not from the program.

@@ -22,6 +22,9 @@ class Shop(Machine):
     def apply(self, command, entry):
         if command == "soon":
             return entry.after("fee")
+        if command == "tick":
+            self.state["ticks"] = self.state.get("ticks", "") + f"{tax.VAT} "
+            return entry.after("tick", ms=20)
         self.state[command] = 100 + tax.VAT
         return None if entry.timer else self.state[command]
     def query(self, query):
@@ -144,4 +147,32 @@ fn timer_of_the_leader_stands_although_both_followers_run_another_package() {
     }
     cluster.make_leader(2);
     assert_eq!(cluster.client(&["query", "fee"]), "119\n");
+}
+
+/// Found by trying it as a new user would: the successor had run the last timers with the new package.
+/// And a leader that had handed over to a stopped copy could not save the last healthy state.
+#[test]
+fn rolling_restart_with_another_package_changes_no_timer_and_ends() {
+    let Some(cluster) = start("3") else { return };
+    cluster.client(&["submit", "tick"]);
+    cluster.make_leader(3);
+    install(&cluster, &[1, 2, 3], 7);
+    let mut seen = String::new();
+    let mut look = || {
+        let now = cluster.until_told(&["query", "ticks"], "19 ").trim_end().to_owned();
+        assert!(now.starts_with(&seen), "{seen}\nhas become\n{now}");
+        seen = now;
+    };
+    for node in ["1", "2", "3"] {
+        look();
+        cluster.control(&["stop", node]);
+        cluster.control(&["start", node]);
+        let (node, has_run) = (node.parse().unwrap(), ["attached", "so that no answer changes"]);
+        wait_until("it has run", || {
+            has_run.iter().any(|it| cluster.ask(node, &["status"]).1.contains(it))
+        });
+    }
+    cluster.until_told(&["query", "ticks"], " 7 ");
+    look();
+    cluster.until_told(&["compare"], "All 3 copies");
 }

@@ -6,7 +6,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{fail, is_installed};
+use crate::harness::command::{fail, is_installed, succeed};
 use crate::harness::plain_http::{Http, ask};
 use crate::harness::ports::RAFT;
 use crate::harness::wait::wait_until;
@@ -173,4 +173,18 @@ fn damaged_tables_are_rebuilt() {
     fs::write(format!("{tables}/tables.sqlite"), [7; 8192]).unwrap();
     cluster.control(&["start", "1", "state-machine"]);
     assert_eq!(cluster.until_told(&["query", COUNT], "2").trim(), "2");
+}
+
+/// Found by trying it as a new user would.
+#[test]
+fn check_finds_a_command_that_writes_something_else() {
+    let Some(cluster) = is_installed("python3").then(Cluster::new) else { return };
+    let [program, commands, found] = ["counts.py", "commands", "found"].map(|it| cluster.path(it));
+    fs::write(&commands, format!("{ADD}\n")).unwrap();
+    let words = ["check", "--commands", &commands, "--write", &found, "--", "python3", &program];
+    fs::write(&program, EXAMPLE).unwrap();
+    assert!(succeed(&words).contains("have the same state"));
+    let by_process = r#"VALUES (?, 0), (?, 0)", name, __import__("os").getpid())"#;
+    fs::write(&program, EXAMPLE.replace(r#"VALUES (?, 0)", name)"#, by_process)).unwrap();
+    fail(&words, "The states of two copies differ");
 }

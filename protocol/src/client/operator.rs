@@ -70,6 +70,8 @@ pub enum Plea {
     Unproven { entry: u64 },
     /// Make the marks up to this entry void: their leader was outvoted.
     Void { entry: u64 },
+    /// Its program runs in other surroundings, so it must be compared before it takes over.
+    Foreign,
 }
 
 /// The answer to [`Request::Timers`].

@@ -22,7 +22,7 @@ pub(crate) struct Unmarked {
     pub(crate) is_foreign: bool,
     /// False if only a timer or an outcome has run.
     pub(crate) has_result: bool,
-    /// Whether a timer or an outcome has run that clients may have seen long ago.
+    /// Whether a timer or an outcome has run in a replay, or after the term of its entry.
     pub(crate) repeats_work: bool,
 }
 
@@ -68,6 +68,8 @@ pub(crate) struct Checks<'a> {
     pub(crate) is_awaited: bool,
     /// An entry whose result differs from the leader's, in the same surroundings.
     pub(crate) odd: Option<Index>,
+    /// Whether the state may differ from the leader's without any result that shows it.
+    pub(crate) needs_comparison: bool,
     /// The newest checksum of the state, if another copy must confirm it.
     pub(crate) unconfirmed: Option<(Index, u64)>,
     pub(crate) difference: Option<&'a Difference>,

@@ -36,7 +36,7 @@ impl Proposer {
             let is_time = matches!(entry, OwnEntry::SetTime { .. });
             if (view.is_in_charge() || is_time && view.leads() && !view.is_refused())
                 && entry.level() <= view.sessions.level()
-                && (ends_work || !view.is_draining)
+                && (ends_work || !view.is_draining && !view.is_handing_over)
                 && !earlier.any(|earlier| excludes(earlier, &entry))
             {
                 wanted.push(entry);

@@ -1,6 +1,7 @@
 //! Keeps the log's account of what clients were told: writes the marks, and asks the leader for help
 //! when the results of this copy differ.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protocol::client::operator::Plea;
@@ -11,13 +12,15 @@ use super::checks::Difference;
 use super::divergence;
 use super::view::{HOUR_MS, View};
 use crate::command::{MAX_MARKED_ENTRIES, ResultMark, Tagged};
-use crate::consensus::{Index, MachineState, NodeId};
+use crate::consensus::{Index, MachineState, NodeId, Term};
 use crate::counters::ResultNews;
 
 /// Time between two marks. The first one after a pause comes at once.
 const MARK_INTERVAL_MS: u64 = 1_000;
 /// A plea is repeated after this time, as long as it is due.
 const PLEA_INTERVAL_MS: u64 = 500;
+/// A copy in other surroundings tells its leader this often, who remembers it three times as long.
+const FOREIGN_INTERVAL_MS: u64 = 2_000;
 /// A copy that differs again waits for its next repair, twice as long each time.
 const FIRST_PAUSE_MS: u64 = 4_000;
 const MAX_PAUSE_MS: u64 = 600_000;
@@ -43,6 +46,10 @@ pub(crate) struct Results {
     /// The odd entry for which a comparison was asked, and the end of the log then.
     compared_for: Option<(Index, Index)>,
     outvoted_until_ms: u64,
+    /// In which term and when this copy has last said that it is foreign.
+    told_foreign: Option<(Term, u64)>,
+    /// On the leader: when each node has last said so.
+    foreign: BTreeMap<NodeId, u64>,
 }
 
 impl Results {
@@ -50,6 +57,7 @@ impl Results {
         let checks = &view.copy.checks;
         let is_urgent = checks.is_awaited
             || view.is_draining
+            || view.is_handing_over
             || view.copy.attached.is_none()
             || view.copy.versions.needs_snapshot
             || checks.unmarked.front().is_some_and(|it| it.is_foreign)
@@ -75,10 +83,30 @@ impl Results {
                 actions.plea = Some((leader, plea));
             }
         }
+        self.tell_foreign(view, actions);
         self.granted.take_if(|_| !view.leads());
         actions.propose.extend(self.granted.clone().map(OwnEntry::Tagged));
         let is_stuck = view.leads() && matches!(view.status.machine, MachineState::Broken { .. });
         self.stuck_since_ms = self.stuck_since_ms.or(Some(view.now_ms())).filter(|_| is_stuck);
+    }
+
+    fn tell_foreign(&mut self, view: &View<'_>, actions: &mut Actions) {
+        let now = (view.status.term, view.now_ms());
+        self.foreign.retain(|_, at_ms| now.1 < *at_ms + 3 * FOREIGN_INTERVAL_MS);
+        self.told_foreign
+            .take_if(|(term, at_ms)| *term != now.0 || now.1 >= *at_ms + FOREIGN_INTERVAL_MS);
+        if let Some(leader) = view.status.leader.filter(|_| !view.leads())
+            && view.copy.checks.needs_comparison
+            && self.told_foreign.is_none()
+            && actions.plea.is_none()
+        {
+            (self.told_foreign, actions.plea) = (Some(now), Some((leader, Plea::Foreign)));
+        }
+    }
+
+    /// Whether the copy of this node must be compared before it takes over.
+    pub(crate) fn is_foreign(&self, node: NodeId) -> bool {
+        self.foreign.contains_key(&node)
     }
 
     pub(super) fn note_written(&mut self, entry: &OwnEntry, now_ms: u64) {
@@ -108,6 +136,7 @@ impl Results {
                 let is_new = view.sessions.proofs().all_void_at() < Some(Index(entry));
                 self.granted = self.granted.take().or(is_new.then_some(Tagged::Void { by: None }));
             }
+            Plea::Foreign => _ = self.foreign.insert(from, view.now_ms()),
             _ => {}
         }
         false

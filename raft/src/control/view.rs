@@ -31,6 +31,8 @@ pub(crate) struct View<'a> {
     pub(crate) ticks: u64,
     pub(crate) tick_ms: u64,
     pub(crate) is_draining: bool,
+    /// Whether it prepares the transfer to a successor.
+    pub(crate) is_handing_over: bool,
 }
 
 impl View<'_> {

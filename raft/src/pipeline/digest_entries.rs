@@ -216,7 +216,7 @@ impl DigestEntries {
         let waiting = self.commands_waiting.outstanding() + self.commits.reads.waiting();
         let status = self.raft().status();
         let leads = status.role == RoleName::Leader;
-        let successor = || self.autopilot.successor(&status, &BTreeSet::new(), None);
+        let successor = || self.autopilot.successor(&status, &self.unfit_to_lead(&status), None);
         waiting > 0
             || self.commits.awaits_mark()
             || leads && (self.commits.has_results_to_mark() || successor().is_some())

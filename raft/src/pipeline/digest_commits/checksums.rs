@@ -72,7 +72,7 @@ impl Checksums {
     }
 
     /// Whether the copies are compared only when an operator asks.
-    fn is_costly(&self) -> bool {
+    pub(in crate::pipeline) fn is_costly(&self) -> bool {
         self.slow >= SLOW_BUDGET_TICKS
     }
 

@@ -80,10 +80,13 @@ impl DigestCommits {
         let recorded = self.sessions.proofs().recorded(self.sessions.version_at(entry));
         let changes =
             recorded.and_then(|it| self.results.surroundings.0.changes_since(&it.surroundings));
-        let changes = changes.map_or_else(
-            || "No change of a package is known: look for the clock, random numbers, files and variables".to_owned(),
-            |changes| format!("Changed: {changes}"),
-        );
+        let unknown = if self.is_foreign(entry) {
+            "The packages have changed since that entry"
+        } else {
+            "No change of a package is known: look for the clock, random numbers, files and variables"
+        };
+        let changes =
+            changes.map_or_else(|| unknown.to_owned(), |changes| format!("Changed: {changes}"));
         format!("entry {entry} {what}. {changes}")
     }
 

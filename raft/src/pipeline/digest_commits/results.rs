@@ -43,8 +43,8 @@ pub(in crate::pipeline) struct Results {
     pub(in crate::pipeline) is_stopping: bool,
     /// The term in which this node leads.
     leads_in: Option<Term>,
-    /// The term of the first leader that this process has known.
-    first_term: Option<Term>,
+    /// The present term.
+    term: Term,
     /// Term of the last entry that was taken.
     taken_term: Term,
     /// How much of the log from the start of this process is left.
@@ -210,9 +210,7 @@ impl DigestCommits {
 
     /// Records the term, whether this node leads in it, and the end of its log.
     pub(in crate::pipeline) fn follow_core(&mut self, term: Term, leads: bool, last: Index) {
-        if leads || self.other_leader.is_some() {
-            self.results.first_term.get_or_insert(term);
-        }
+        self.results.term = term;
         let leads_in = leads.then_some(term);
         let inherited = self.results.inherited.unwrap_or(self.inherited);
         (self.results.leads_in, self.results.inherited) = (leads_in, Some(inherited.min(last)));
@@ -325,8 +323,7 @@ impl DigestCommits {
             is_replay,
             is_foreign,
             has_result: result.is_some() || writes.is_some(),
-            repeats_work: has_worked
-                && (is_replay || results.first_term.is_none_or(|it| id.term < it)),
+            repeats_work: has_worked && (is_replay || id.term < results.term),
         };
         let suspect = if let Some(mark) = results.expected.front() {
             let Some(suspect) = results.compare(&result, mark) else { return };
@@ -473,6 +470,7 @@ impl DigestCommits {
             last_mark: results.last_mark,
             is_awaited: self.captures.is_waiting() || self.withholds_checksum(),
             odd: results.odd.map(|it| it.entry),
+            needs_comparison: self.needs_comparison(),
             unconfirmed: self.unconfirmed_checksum(),
             difference: results.difference.as_ref(),
             is_doubtful: self.is_doubtful(),

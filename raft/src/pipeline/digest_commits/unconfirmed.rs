@@ -3,6 +3,7 @@
 //! knows that of a copy that counts. Otherwise two such copies would outvote the one that was right.
 //!
 //! For a follower, the leader counts. A leader is unconfirmed only after a replay, and then all copies count.
+//! A leader that hands over compares such a successor first, after its last command.
 
 use std::ops::RangeInclusive;
 
@@ -45,6 +46,15 @@ impl Unconfirmed {
 }
 
 impl DigestCommits {
+    pub(super) fn needs_comparison(&self) -> bool {
+        let next = self.applied.index.next();
+        let will_be = self.is_checked(next)
+            && self.is_foreign(next)
+            && !self.can.has_tables
+            && self.sessions.version_at(next).is_some();
+        will_be || self.results.unconfirmed.entries.is_some()
+    }
+
     pub(in crate::pipeline) fn confirm(&mut self, entry: Index, confirmation: Confirmation) {
         let (leads, results) = (self.other_leader.is_none(), &mut self.results);
         let Some((first, last)) =

@@ -107,6 +107,7 @@ impl DigestEntries {
             ticks: self.now,
             tick_ms: self.tick_ms,
             is_draining: self.handover.is_draining,
+            is_handing_over: self.handover.next.is_some(),
         };
         (&mut self.controllers, view)
     }
@@ -181,7 +182,7 @@ impl DigestEntries {
     }
 
     /// What the core refuses is still due at the next run.
-    fn propose(&mut self, entries: Vec<OwnEntry>, actions: &mut EntriesActions) {
+    pub(super) fn propose(&mut self, entries: Vec<OwnEntry>, actions: &mut EntriesActions) {
         let time_ms = self.clock.next_stamp_ms();
         self.clock.note_stamp(time_ms);
         let entries: Vec<_> =

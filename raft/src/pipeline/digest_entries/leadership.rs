@@ -10,12 +10,16 @@ use crate::consensus::{
     Envelope, Index, Input, MachineState, MembershipChange, Message, NodeId, ProposalId, RoleName,
     Status,
 };
+use crate::control::{Findings, OwnEntry};
 use crate::membership::autopilot::Autopilot;
 use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::pipeline::{Reply, StageError};
 
 /// A transfer waits this long for the results of the last commands.
 const RESULTS_TICKS: u64 = 100;
+
+/// And this much longer for the comparison of a successor in other surroundings.
+const COMPARISON_TICKS: u64 = 100;
 
 /// An operator's election or transfer: the node that should lead, and the event for the core.
 pub(super) type TransferStart = Result<(NodeId, Input), StageError<OperationError>>;
@@ -27,6 +31,8 @@ pub(super) struct Handover {
     tried: BTreeSet<NodeId>,
     /// The successor, while the last commands are answered, and the tick at which that wait ends.
     pub(super) next: Option<(NodeId, u64)>,
+    /// The entry at which the successor is compared. No command or timer follows it.
+    comparison: Option<Index>,
     pub(super) is_draining: bool,
     /// Whether this node was asked to lead after it began to drain.
     was_asked: bool,
@@ -99,20 +105,56 @@ impl DigestEntries {
         if status.transferring_to.is_some() {
             return true;
         }
-        let next = self.autopilot.successor(status, &self.handover.tried, required).or_else(|| {
-            self.handover.tried.clear();
-            self.autopilot.successor(status, &self.handover.tried, required)
-        });
+        let unfit = self.unfit_to_lead(status);
+        let next = self
+            .autopilot
+            .successor(status, &(&unfit | &self.handover.tried), required)
+            .or_else(|| {
+                self.handover.tried.clear();
+                self.autopilot.successor(status, &unfit, required)
+            });
         let Some(successor) = next else { return false };
         self.handover.tried.insert(successor);
         self.transfer_to(successor, actions);
         true
     }
 
+    /// Returns the nodes whose copy is stopped, if this one works. It may be the last that does. Under
+    /// such a leader, no mark would confirm its results, and it could not save them when it stops.
+    pub(super) fn unfit_to_lead(&self, status: &Status) -> BTreeSet<NodeId> {
+        let differs = |node: &NodeId| self.findings_of(*node).is_some_and(|it| it.differs);
+        let voters = status.membership.voters.iter().copied();
+        voters.filter(|node| self.commits.marks_results() && differs(node)).collect()
+    }
+
+    fn findings_of(&self, node: NodeId) -> Option<&Findings> {
+        self.reports.of(node)?.findings.as_ref()
+    }
+
+    /// Returns whether the copy of a successor has passed its comparison. `None` until that is known.
+    fn compare_successor(
+        &mut self,
+        successor: NodeId,
+        actions: &mut EntriesActions,
+    ) -> Option<bool> {
+        let Some(entry) = self.handover.comparison else {
+            self.mark_results(actions);
+            self.propose(
+                vec![OwnEntry::Compare(self.commits.sessions().machine().to_string())],
+                actions,
+            );
+            self.handover.comparison = Some(self.raft().last().index);
+            return None;
+        };
+        let theirs = self.findings_of(successor)?;
+        (theirs.differs || theirs.seen >= entry && !theirs.is_busy).then_some(!theirs.differs)
+    }
+
     /// Begins a transfer. The successor must get the marks of all that this node has answered, so no
     /// further command is taken, and those that wait are answered first.
     fn transfer_to(&mut self, successor: NodeId, actions: &mut EntriesActions) {
         self.handover.next = Some((successor, self.now + RESULTS_TICKS));
+        self.handover.comparison = None;
         self.continue_transfer(actions);
     }
 
@@ -123,6 +165,19 @@ impl DigestEntries {
             self.commands_waiting.outstanding() > 0 && self.commits.marks_results();
         if leads && awaits_results && self.now < until {
             return;
+        }
+        let is_foreign =
+            self.controllers.results.is_foreign(successor) && self.commits.marks_results();
+        if leads
+            && is_foreign
+            && !self.commits.checksums.is_costly()
+            && self.now < until + COMPARISON_TICKS
+        {
+            match self.compare_successor(successor, actions) {
+                None => return,
+                Some(false) => return self.handover.next = None,
+                Some(true) => {}
+            }
         }
         self.handover.next = None;
         if leads && awaits_results {

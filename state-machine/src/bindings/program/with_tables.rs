@@ -29,6 +29,12 @@ use crate::tables::{
 const DIRECTORY: &str = "tables";
 
 impl<L: Launcher> Program<L> {
+    /// Gives it tables, if it asks for them.
+    #[doc(hidden)]
+    pub fn with_tables(self) -> impl Machine {
+        WithTables::new(self, None)
+    }
+
     /// What the running program has declared, if it has tables.
     pub(in crate::bindings) fn declaration(&self) -> Option<&Arc<Declaration>> {
         self.running.as_ref()?.tables.as_ref()
