@@ -56,7 +56,14 @@ impl Readiness {
         if let Some(failure) = failed_process(cluster) {
             return State::Failed(failure);
         }
-        let statuses = impatient_client(cluster).status_of_all().await;
+        self.judge(cluster, &impatient_client(cluster).status_of_all().await)
+    }
+
+    fn judge(
+        &mut self,
+        cluster: &Description,
+        statuses: &[(Endpoint, Result<NodeStatus, String>)],
+    ) -> State {
         let answers = || statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
         for status in answers() {
             self.catch_up.observe(status, self.wanted.unwrap_or_default());
@@ -65,6 +72,13 @@ impl Readiness {
             self.failing_since = None;
         } else {
             self.failing_since.get_or_insert_with(Instant::now);
+        }
+        // If the leader cannot hand over, no copy is healthy, and nobody will restore a follower.
+        if let Some(leader) =
+            answers().find(|it| it.is_leader() && it.machine_state() == MachineState::Differs)
+            && self.has_failed_for(PROGRAM_FAILS_AFTER)
+        {
+            return State::Stuck(leader.state_machine.clone());
         }
         let (mut leader, mut applied_index, mut commit_index) = (String::new(), u64::MAX, 0);
         for node in &cluster.nodes {
@@ -94,6 +108,10 @@ impl Readiness {
         State::Ready { leader }
     }
 
+    fn has_failed_for(&self, limit: Duration) -> bool {
+        self.failing_since.is_some_and(|since| since.elapsed() > limit)
+    }
+
     fn program_failure(&self, status: &NodeStatus, node: &NodeDescription) -> Option<State> {
         let (machine, state) = (&status.state_machine, status.machine_state());
         // Only if there is a leader, because `quarantine` needs one.
@@ -110,16 +128,13 @@ impl Readiness {
         if Fault::AtEntries.is_in(machine) || state == MachineState::Ended {
             return None;
         }
-        let is_long = |since: Instant| since.elapsed() > PROGRAM_FAILS_AFTER;
         if state == MachineState::Differs {
             // A follower is about to be restored, and a leader to hand over.
-            let limit = if status.is_leader() { PROGRAM_FAILS_AFTER } else { START_LIMIT };
-            let is_stuck = self.failing_since.is_some_and(|since| since.elapsed() > limit);
-            return is_stuck.then(|| State::Stuck(machine.clone()));
+            return self.has_failed_for(START_LIMIT).then(|| State::Stuck(machine.clone()));
         }
         let fails = state == MachineState::CannotStart
-            || state == MachineState::Exited && is_long(self.since)
-            || !state.is_normal() && self.failing_since.is_some_and(is_long);
+            || state == MachineState::Exited && self.since.elapsed() > PROGRAM_FAILS_AFTER
+            || !state.is_normal() && self.has_failed_for(PROGRAM_FAILS_AFTER);
         fails.then(|| {
             let output = node.last_output();
             let (name, output) = (&node.name, output.trim_end());
@@ -354,6 +369,31 @@ pub(crate) mod tests {
                 "{name}"
             );
         }
+    }
+
+    /// `dev --detach` waited for the first node, then stopped all, and advised a command that needs them.
+    #[test]
+    fn leader_that_differs_is_reported_whichever_node_it_is() {
+        let nodes = [0, 10].map(|port_base| NodeDescription { port_base, ..node(Vec::new()) });
+        let differs = |role: &str| NodeStatus {
+            role: role.to_owned(),
+            state_machine: "stopped, so that no answer changes: entry 15 gives another result"
+                .to_owned(),
+            ..with_machine("status/attached")
+        };
+        let statuses = [(0, "follower"), (1, "leader")]
+            .map(|(at, role)| (nodes[at].endpoint(), Ok(differs(role))));
+        let cluster = Description {
+            supervisor: 0,
+            directory: "/no/such".into(),
+            is_whole_cluster: true,
+            stop_grace: Duration::ZERO,
+            nodes: nodes.into(),
+        };
+        let mut readiness = Readiness::new();
+        assert!(matches!(readiness.judge(&cluster, &statuses), State::Starting(_)));
+        readiness.failing_since = Instant::now().checked_sub(2 * PROGRAM_FAILS_AFTER);
+        assert!(matches!(readiness.judge(&cluster, &statuses), State::Stuck(_)));
     }
 
     #[test]
