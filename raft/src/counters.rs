@@ -174,6 +174,8 @@ pub struct Metrics {
     /// The result of the last count, and the wish for another one.
     pub(crate) store_size: watch::Sender<Option<StoreSize>>,
     pub(crate) wants_store_size: Notify,
+    /// The size of a program's tables. It is known only with a quota.
+    pub(crate) tables_bytes: watch::Sender<Option<u64>>,
     handed: AtomicU64,
     synced: AtomicU64,
     /// When the log last completed a batch, or got one while it was idle. In milliseconds since
@@ -221,6 +223,7 @@ impl Default for Metrics {
             room: watch::Sender::default(),
             store_size: watch::Sender::default(),
             wants_store_size: Notify::new(),
+            tables_bytes: watch::Sender::default(),
             handed: AtomicU64::new(0),
             synced: AtomicU64::new(0),
             log_moved_ms: AtomicU64::new(0),

@@ -237,8 +237,8 @@ pub struct Settings {
     /// up without the snapshot
     #[arg(long, env = "OUTRIGGER_KEEP_TRAILING_MIB", value_name = "MIB", default_value_t = 16, value_parser = within::<u64>(0..=65_536))]
     pub keep_trailing_mib: u64,
-    /// Limit for the keys and values of the key-value store, 0–16777216 MiB. At it, only reads and
-    /// deletes go on; 0 disables the limit
+    /// Limit for the keys and values of the store, or for a program's tables, 0–16777216 MiB. At it,
+    /// only reads and deletes go on; 0 disables the limit
     #[arg(long, env = "OUTRIGGER_QUOTA_MIB", value_name = "MIB", default_value_t = 0, value_parser = within::<u64>(0..=1 << 24))]
     pub quota_mib: u64,
     /// Disk space to keep free, 0–16777216 MiB, and an eighth of the disk at most. With less, only reads

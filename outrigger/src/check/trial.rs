@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -90,6 +91,7 @@ pub(super) enum Trial {
     Restarts,
     Kills,
     WithoutRefused,
+    ReversedRows,
     OtherEnvironment,
 }
 
@@ -105,6 +107,7 @@ impl fmt::Display for Trial {
             Self::Restarts => f.write_str("the program is stopped and started again"),
             Self::Kills => f.write_str("the program is killed and started again"),
             Self::WithoutRefused => f.write_str("refused commands change nothing"),
+            Self::ReversedRows => f.write_str("rows without ORDER BY come in reverse"),
             Self::OtherEnvironment => f.write_str("another time, time zone and language"),
         }
     }
@@ -116,6 +119,8 @@ pub(super) struct Subject {
     pub(super) queries: Vec<Bytes>,
     since: Instant,
     work: TempDir,
+    /// Known after the first run.
+    has_tables: AtomicBool,
 }
 
 /// A copy of the program, and its answers.
@@ -131,7 +136,13 @@ impl Subject {
     pub(super) fn new(programs: Programs, queries: Vec<Bytes>) -> Result<Self> {
         let work = tempfile::Builder::new().prefix("outrigger-check-").tempdir()?;
         sweeper::remove_at_exit(work.path());
-        Ok(Self { programs, queries, since: Instant::now(), work })
+        Ok(Self {
+            programs,
+            queries,
+            since: Instant::now(),
+            work,
+            has_tables: AtomicBool::new(false),
+        })
     }
 
     /// Returns the trials that are compared with [`Trial::OneByOne`].
@@ -142,6 +153,8 @@ impl Subject {
         } else {
             Trial::RestoreOverLaterState
         };
+        // With tables, the node undoes a refused command.
+        let has_tables = self.has_tables.load(Ordering::Relaxed);
         [
             Trial::OneByOne,
             Trial::InBatches(3),
@@ -150,7 +163,7 @@ impl Subject {
             restore,
             Trial::Restarts,
             Trial::Kills,
-            Trial::WithoutRefused,
+            if has_tables { Trial::ReversedRows } else { Trial::WithoutRefused },
             Trial::OtherEnvironment,
         ]
     }
@@ -194,10 +207,12 @@ impl Subject {
         } else {
             command.extend(self.programs.program.iter().map(OsString::from));
             let launcher = CommandLine { command, lock: directory.join("program.lock") };
-            Box::new(Program::new(launcher, directory, ANSWER_LIMIT)?.with_tables())
+            let program = Program::new(launcher, directory, ANSWER_LIMIT)?;
+            Box::new(program.with_tables(trial == Trial::ReversedRows))
         };
         machine.start(&OWNER)?;
         if machine.has_tables() {
+            self.has_tables.store(true, Ordering::Relaxed);
             // So that it warns of failed work.
             machine.keep_failed_work(false);
         }
@@ -253,7 +268,7 @@ impl Copy<'_> {
         // Snapshots and earlier states must lack some commands of the first round.
         let commands = log.len() / 2 - PAUSES_MIN.len();
         match trial {
-            Trial::OneByOne | Trial::OtherEnvironment => self.apply(log, 1),
+            Trial::OneByOne | Trial::ReversedRows | Trial::OtherEnvironment => self.apply(log, 1),
             Trial::InBatches(size) => self.apply(log, size),
             Trial::Snapshots => self.move_by_snapshots(log),
             Trial::RestoreOverLaterState => {
@@ -282,8 +297,7 @@ impl Copy<'_> {
     /// Runs the log again in a new process, which does not get the refused commands.
     fn leave_out_refused(&mut self, log: &[Entry]) -> Result<(), MachineError> {
         self.apply(log, 1)?;
-        // With tables, the node undoes a refused command, and keeps its idempotency key.
-        if self.machine.has_tables() || !self.answers.iter().any(Answer::is_refusal) {
+        if !self.answers.iter().any(Answer::is_refusal) {
             return Ok(());
         }
         let answers = std::mem::take(&mut self.answers);

@@ -35,6 +35,10 @@ def count(name):
 while line :="#;
 
 fn start(nodes: &str) -> Option<Cluster> {
+    start_with(&["--nodes", nodes])
+}
+
+fn start_with(flags: &[&str]) -> Option<Cluster> {
     let cluster = is_installed("python3").then(Cluster::new)?;
     fs::create_dir_all(cluster.path("app/migrations")).unwrap();
     fs::write(cluster.path("app/counts.py"), EXAMPLE.replace("\nwhile line :=", MORE)).unwrap();
@@ -43,7 +47,7 @@ fn start(nodes: &str) -> Option<Cluster> {
         "1.sql",
         "CREATE TABLE counts (name TEXT PRIMARY KEY, count CHECK (count >= 0))",
     );
-    cluster.start(&["--nodes", nodes, "--", "python3", &cluster.path("app/counts.py")]);
+    cluster.start(&[flags, &["--", "python3", &cluster.path("app/counts.py")]].concat());
     Some(cluster)
 }
 
@@ -177,7 +181,7 @@ fn damaged_tables_are_rebuilt() {
 
 /// Found by trying it as a new user would.
 #[test]
-fn check_finds_a_command_that_writes_something_else() {
+fn check_finds_a_command_that_writes_something_else_or_relies_on_unordered_rows() {
     let Some(cluster) = is_installed("python3").then(Cluster::new) else { return };
     let [program, commands, found] = ["counts.py", "commands", "found"].map(|it| cluster.path(it));
     fs::write(&commands, format!("{ADD}\n")).unwrap();
@@ -187,4 +191,31 @@ fn check_finds_a_command_that_writes_something_else() {
     let by_process = r#"VALUES (?, 0), (?, 0)", name, __import__("os").getpid())"#;
     fs::write(&program, EXAMPLE.replace(r#"VALUES (?, 0)", name)"#, by_process)).unwrap();
     fail(&words, "The states of two copies differ");
+
+    fs::write(&commands, format!("{ADD}\n{}\n", ADD.replace("tea", "milk"))).unwrap();
+    fs::write(
+        &program,
+        EXAMPLE.replace(
+            "SELECT coalesce(max(count), 0) FROM counts WHERE name = ?",
+            "SELECT name FROM counts WHERE name != ? || '!'",
+        ),
+    )
+    .unwrap();
+    fail(&words, "FAIL  rows without ORDER BY come in reverse");
+}
+
+#[test]
+fn quota_refuses_commands_until_an_operator_deletes_rows() {
+    let Some(cluster) = start_with(&["--nodes=1", "--raft-flags=--quota-mib=1"]) else { return };
+    let add = || ask(&cluster, 1, "POST /v1/call/add", &[], r#"{"name": "tea"}"#).status;
+    assert_eq!(add(), 200);
+    cluster.control(&["sql", "--write", "INSERT INTO counts VALUES ('large', zeroblob(1100000))"]);
+    wait_until("it says so", || cluster.run(&["status", "--all"]).1.contains("WRITES FAIL"));
+    cluster.refuses(&["submit", ADD], "the database has reached its quota of 1.0 MiB: delete rows");
+    assert_eq!(cluster.client(&["query", COUNT]), "1\n");
+    assert!(ask(&cluster, 1, "GET /metrics", &[], "").body.contains("\noutrigger_store_bytes 1"));
+
+    cluster.control(&["sql", "--write", "DELETE FROM counts WHERE name = 'large'"]);
+    wait_until("commands go on", || add() == 200);
+    wait_until("it warns no more", || !cluster.run(&["status", "--all"]).1.contains("quota"));
 }

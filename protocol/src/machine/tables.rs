@@ -21,6 +21,8 @@ use super::failure::one_line;
 pub const SQL_QUERY: &str = "outrigger.sql";
 /// The query that describes the routes of the program.
 pub const OPENAPI_QUERY: &str = "outrigger.openapi";
+/// The query for the bytes that tables and indexes use. Free pages of the file do not count.
+pub const SIZE_QUERY: &str = "outrigger.size";
 /// The kind of refusal for a name that the program does not have.
 pub const UNKNOWN_NAME: &str = "UnknownName";
 /// The kind of refusal for a query that has met a trouble of its node. No program can give this name.

@@ -1,4 +1,4 @@
-//! Watches the free space of the disk, and the size of the store against its quota.
+//! Watches the free space of the disk, and the size of the store or the tables against its quota.
 //!
 //! The file `raft/reserve` only takes space. It is deleted when another program has filled the disk,
 //! so that this node can finish the writes that it has begun, and serve reads.
@@ -93,14 +93,20 @@ fn judge_disk(
 
 fn judge_quota(shared: &Shared) -> (Option<String>, Option<String>) {
     let Some(quota) = shared.quota_bytes else { return (None, None) };
-    if !["", KV_TYPE].contains(&&*shared.commits.borrow().cluster_machine) {
-        return (None, Some("--quota-mib has no effect: it is for the key-value store".to_owned()));
-    }
-    let bytes = shared.metrics.store_size.borrow().map_or(0, |size| size.bytes);
-    let advice = format!("its quota of {}: delete keys, or raise --quota-mib", size_text(quota));
+    let (what, bytes, remedy) = if let Some(bytes) = *shared.metrics.tables_bytes.borrow() {
+        ("the database", bytes, "delete rows with `outrigger sql --write`")
+    } else if ["", KV_TYPE].contains(&&*shared.commits.borrow().cluster_machine) {
+        ("the store", shared.metrics.store_size.borrow().map_or(0, |it| it.bytes), "delete keys")
+    } else {
+        let is_idle =
+            shared.commits.borrow().is_attached() && !shared.machine.borrow().can.has_tables;
+        let warning = "--quota-mib has no effect: it is for the key-value store, and for tables";
+        return (None, is_idle.then(|| warning.to_owned()));
+    };
+    let advice = format!("its quota of {}: {remedy}, or raise --quota-mib", size_text(quota));
     match bytes {
-        _ if bytes >= quota => (Some(format!("the store has reached {advice}")), None),
-        _ if bytes >= quota / 5 * 4 => (None, Some(format!("the store is over 80 % of {advice}"))),
+        _ if bytes >= quota => (Some(format!("{what} has reached {advice}")), None),
+        _ if bytes >= quota / 5 * 4 => (None, Some(format!("{what} is over 80 % of {advice}"))),
         _ => (None, None),
     }
 }

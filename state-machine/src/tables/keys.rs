@@ -51,7 +51,7 @@ pub(super) fn store(
         return Ok(());
     };
     let ended = "DELETE FROM outrigger_keys WHERE rowid IN \
-                 (SELECT rowid FROM outrigger_keys WHERE end_ms <= ? ORDER BY end_ms LIMIT 4)";
+                 (SELECT rowid FROM outrigger_keys WHERE end_ms <= ? ORDER BY end_ms, rowid LIMIT 4)";
     sql.own(ended)?.execute([time_ms.cast_signed()])?;
     let (is_refused, end_ms) =
         (matches!(result, CommandResult::Refused(_)), time_ms.saturating_add(LIFE_MS));

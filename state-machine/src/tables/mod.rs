@@ -43,6 +43,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock};
 use std::time::Duration;
 
@@ -72,6 +73,8 @@ pub(crate) struct Database {
     path: PathBuf,
     /// What a reader has found.
     damage: OnceLock<String>,
+    /// For `outrigger check`: whether rows without `ORDER BY` come in reverse.
+    reverses_rows: AtomicBool,
     /// Queries share it. One that finds the WAL too long takes it alone.
     readers: RwLock<()>,
     /// Counts migrations and restores. A query of a new version waits for them.
@@ -193,6 +196,12 @@ impl Tables {
         let set = Connection::open_in_memory()
             .and_then(|it| it.pragma_update(None, "temp_store_directory", directory));
         set.map_err(failure("opening the tables"))
+    }
+
+    /// Lets rows without `ORDER BY` come in reverse. A new index or release of SQLite could do that.
+    pub(crate) fn reverse_rows(&self) -> Result<(), MachineError> {
+        self.database.reverses_rows.store(true, Ordering::Relaxed);
+        self.sql.reverse_rows().map_err(failure("opening the tables"))
     }
 
     pub(crate) fn applied(&self) -> LogId {

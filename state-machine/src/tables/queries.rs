@@ -1,10 +1,13 @@
 //! A query is one read transaction, on a connection of its own.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use protocol::machine::MAX_RESULT_BYTES;
-use protocol::machine::tables::{Invocation, OPENAPI_QUERY, Refusal, SQL_QUERY, UNAVAILABLE};
+use protocol::machine::tables::{
+    Invocation, OPENAPI_QUERY, Refusal, SIZE_QUERY, SQL_QUERY, UNAVAILABLE,
+};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::Xxh3;
@@ -62,7 +65,8 @@ impl Reader {
                 return Ok(CommandResult::Done(openapi::describe(declaration).to_string().into()));
             }
             Ok(query)
-                if query.name == SQL_QUERY || declaration.queries.contains_key(query.name) =>
+                if [SQL_QUERY, SIZE_QUERY].contains(&query.name)
+                    || declaration.queries.contains_key(query.name) =>
             {
                 query
             }
@@ -73,6 +77,8 @@ impl Reader {
             let Invocation { name, args, .. } = &query;
             if *name == SQL_QUERY {
                 return statement(sql, args, time_ms).map(Ran::Ended);
+            } else if *name == SIZE_QUERY {
+                return Ok(Ran::Ended(End::Value(used_bytes(sql)?.to_string().into())));
             }
             let run =
                 Run { kind: Kind::Query, name, args, index, time_ms, work: None, outcome: None };
@@ -102,6 +108,9 @@ impl Reader {
     ) -> rusqlite::Result<Ran> {
         let Database { path, readers, schemas, new_schema, .. } = &*self.database;
         let sql = self.sql.take().map_or_else(|| Sql::existing(path), Ok)?;
+        if self.database.reverses_rows.load(Ordering::Relaxed) {
+            sql.reverse_rows()?;
+        }
         let wal = path.with_extension("sqlite-wal");
         if wal.metadata().is_ok_and(|it| it.len() > MAX_WAL_BYTES) {
             let _alone = readers.write().unwrap_or_else(PoisonError::into_inner);
@@ -131,6 +140,11 @@ impl Reader {
         self.sql = Some(sql);
         Ok(ran)
     }
+}
+
+fn used_bytes(sql: &Sql) -> rusqlite::Result<i64> {
+    let read = |name| sql.db.pragma_query_value(None, name, |row| row.get::<_, i64>(0));
+    Ok((read("page_count")? - read("freelist_count")?) * read("page_size")?)
 }
 
 /// Runs the statement of an operator.

@@ -146,6 +146,10 @@ impl Sql {
         Ok(Self { db, guard, defers: Cell::new(false), counts: Cell::new(false) })
     }
 
+    pub(super) fn reverse_rows(&self) -> rusqlite::Result<()> {
+        self.db.execute_batch("PRAGMA reverse_unordered_selects = ON")
+    }
+
     pub(super) fn guard(&self) -> MutexGuard<'_, Guard> {
         locked(&self.guard)
     }

@@ -253,8 +253,9 @@ impl Scrape {
     fn encode_store(&self, page: &mut Page<'_>) -> fmt::Result {
         let (keys, bytes) = self.metrics.ask_store_size().map(|size| (size.keys, size.bytes)).unzip();
         page.if_known("outrigger_store_keys", "Keys in the store at its last count", keys)?;
-        page.if_known("outrigger_store_bytes", "Size of these keys and values", bytes)?;
-        page.if_known("outrigger_quota_bytes", "Limit for the size of keys and values", self.quota_bytes)?;
+        let bytes = bytes.or(*self.metrics.tables_bytes.borrow());
+        page.if_known("outrigger_store_bytes", "Size of these keys and values, or of a program's tables", bytes)?;
+        page.if_known("outrigger_quota_bytes", "Limit for that size", self.quota_bytes)?;
         page.flag("outrigger_no_room", "1 if writes are refused for a quota or a disk", self.readiness.condition.no_room.is_some())
     }
 

@@ -1,4 +1,4 @@
-//! Counts the keys of the store, and their bytes.
+//! Counts the keys of the store, and their bytes. For a quota, it also asks for the size of tables.
 //!
 //! A put does not read the key that it replaces, so the store cannot keep count. This task lists all
 //! keys instead, but only for a quota or while somebody looks, and with long pauses.
@@ -10,6 +10,7 @@ use protocol::client::{Outcome, QueryError};
 use protocol::kv::command::Command;
 use protocol::kv::list::{Range, decode_list};
 use protocol::machine::KV_TYPE;
+use protocol::machine::tables::SIZE_QUERY;
 use tokio::time::sleep;
 
 use super::ClientServer;
@@ -35,16 +36,29 @@ impl ClientServer {
                 shared.metrics.wants_store_size.notified().await;
             }
             let (began, commits) = (Instant::now(), shared.commits.borrow().clone());
-            if *commits.cluster_machine == *KV_TYPE
-                && commits.is_attached()
-                && counted_at != Some(commits.applied)
-                && let Some(size) = self.count().await
-            {
-                shared.metrics.store_size.send_replace(Some(size));
-                counted_at = Some(commits.applied);
+            if commits.is_attached() && counted_at != Some(commits.applied) {
+                if *commits.cluster_machine == *KV_TYPE {
+                    if let Some(size) = self.count().await {
+                        shared.metrics.store_size.send_replace(Some(size));
+                        counted_at = Some(commits.applied);
+                    }
+                } else if let Some(bytes) = self.measure_tables().await {
+                    shared.metrics.tables_bytes.send_replace(Some(bytes));
+                    counted_at = Some(commits.applied);
+                }
             }
             sleep(least.max(began.elapsed() * multiple).min(MAX_PAUSE)).await;
         }
+    }
+
+    async fn measure_tables(&self) -> Option<u64> {
+        if self.shared.quota_bytes.is_none() || !self.shared.machine.borrow().can.has_tables {
+            return None;
+        }
+        let due = Instant::now() + self.shared.request_timeout;
+        let answer = self.read_own_copy(due, &SIZE_QUERY.into(), false, Index(0)).await.ok()?;
+        let Outcome::Done(bytes) = answer.outcome else { return None };
+        str::from_utf8(&bytes).ok()?.parse().ok()
     }
 
     async fn count(&self) -> Option<StoreSize> {

@@ -29,10 +29,10 @@ use crate::tables::{
 const DIRECTORY: &str = "tables";
 
 impl<L: Launcher> Program<L> {
-    /// Gives it tables, if it asks for them.
+    /// Gives it tables, if it asks for them. Their rows without `ORDER BY` can come in reverse.
     #[doc(hidden)]
-    pub fn with_tables(self) -> impl Machine {
-        WithTables::new(self, None)
+    pub fn with_tables(self, reverses_rows: bool) -> impl Machine {
+        WithTables { reverses_rows, ..WithTables::new(self, None) }
     }
 
     /// What the running program has declared, if it has tables.
@@ -76,11 +76,12 @@ pub(crate) struct WithTables<L: Launcher> {
     queries: Option<QueryWorkers<L>>,
     /// A command has failed, but not its program. `raft` learns of that when it attaches again.
     is_paused: bool,
+    reverses_rows: bool,
 }
 
 impl<L: Launcher> WithTables<L> {
     pub(crate) fn new(program: Program<L>, queries: Option<QueryWorkers<L>>) -> Self {
-        Self { program, tables: None, queries, is_paused: false }
+        Self { program, tables: None, queries, is_paused: false, reverses_rows: false }
     }
 
     fn open_tables(&mut self, owner: &Attachment) -> Result<(), MachineError> {
@@ -94,6 +95,9 @@ impl<L: Launcher> WithTables<L> {
         let tables = self.tables.insert(tables);
         if self.queries.is_some() {
             tables.take_temporary_files()?;
+        }
+        if self.reverses_rows {
+            tables.reverse_rows()?;
         }
         tables.serve(declaration)?;
         if tables.must_change() && self.program.program_version().is_none() {
