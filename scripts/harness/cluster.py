@@ -33,12 +33,17 @@ class Cluster:
             return
         first.start("--bootstrap", "now", *flags)
         until("the first node is ready", first.is_ready)
-        token = until("a token", lambda: first.command("token", "join", "--ttl-s", "999999"))
-        self.token = ["--join-token", token]
-        self.flags = [*self.token, *self.join, *flags]
+        self.take_token(flags)
         for node in others:
             node.start(*self.flags)
         self.heal()
+        # The first token names only the first node, which could not use it after a wipe.
+        self.take_token(flags)
+
+    def take_token(self, flags: tuple[str, ...]) -> None:
+        token = until("a token", lambda: self.nodes[0].command("token", "join", "--ttl-s", "999999"))
+        self.token = ["--join-token", token]
+        self.flags = [*self.token, *self.join, *flags]
 
     def command(self, *words: str) -> "subprocess.CompletedProcess[str]":
         return self.run.outrigger("--data", str(self.nodes[0].supervised_in), *words)
