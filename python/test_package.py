@@ -154,3 +154,24 @@ def test_timer_that_the_next_version_lacks_is_kept(box: Sandbox) -> None:
     with pytest.raises(LookupError, match="no timer later"):
         box.advance(timedelta(days=1))
     assert box.sql("SELECT * FROM u, (SELECT name FROM outrigger_work)") == [(7, "later")]
+
+
+def test_outcome_runs_with_the_empty_result_of_a_trial() -> None:
+    tried = App("tried", {"1": "CREATE TABLE ends (error)"})
+
+    @tried.effect
+    def charge(effect: Effect) -> int:
+        return 1
+
+    @tried.outcome(charge)
+    def charged(tx: Transaction, outcome: outrigger.Outcome[int]) -> None:
+        tx.sql("INSERT INTO ends VALUES (?)", outcome.error)
+
+    @tried.command
+    def pay(tx: Transaction) -> None:
+        tx.effect(charge)
+
+    with Sandbox(tried) as box:
+        box.call(pay)
+        box._order(finish={"effect": box.effects[0].id, "result": "", "error": None})
+        assert box.sql("SELECT error FROM ends") == [("the effect has no result",)]

@@ -213,9 +213,11 @@ class App:
         tx = Transaction(ask, request.time_ms, request.index, seed, self._plans)
         if kind != "outcome":
             return it.write_result(function(tx, **args))
-        text = request.outcome.get("result")
+        text, failure = request.outcome.get("result"), request.outcome.get("error")
+        if text == "":  # Only the trial of an upgrade sends that. It cannot know a value of the type.
+            text, failure = None, "the effect has no result"
         result = None if text is None else describe(self._effects[name]).read_result(text)
-        function(tx, Outcome(request.work, result, request.outcome.get("error")), **args)
+        function(tx, Outcome(request.work, result, failure), **args)
         return b"null"
 
     def _find(self, name: str, *kinds: str) -> Callable[..., Any]:
