@@ -12,7 +12,7 @@ use raft::wal::{Options, RealDisk, Wal};
 
 use super::releases::start_node;
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{expect_outputs, run};
+use crate::harness::command::{expect_outputs, is_installed, run};
 use crate::harness::plain_http::ask;
 use crate::harness::wait::wait_until;
 
@@ -100,4 +100,14 @@ fn snapshot_in_a_later_format_ends_the_start_and_is_kept() {
     let text = cluster.fails_to_start(&[], "format 99");
     assert!(text.contains("Use a newer raft"), "{text}");
     assert!(file.exists());
+}
+
+/// The first command came before the level that checks results, so a replay could change its answer.
+#[test]
+fn new_cluster_of_a_program_is_ready_only_at_its_level() {
+    let Some(cluster) = is_installed("python3").then(Cluster::new) else { return };
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/counter.py");
+    cluster.start(&["--", "python3", program]);
+    let metrics = ask(&cluster, 1, "GET /metrics", &[], "").body;
+    assert!(metrics.contains(&format!("\noutrigger_level {KNOWN}\n")), "{metrics}");
 }
