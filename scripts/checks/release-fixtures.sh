@@ -4,7 +4,7 @@
 #   release-fixtures.sh COMMIT [BIN]
 #
 # BIN is a directory with the built programs of COMMIT. Without it, the script builds them.
-# outrigger/tests/releases/README.md describes the result. Needs jq and GNU tar.
+# outrigger/tests/releases/README.md describes the result. Needs jq, curl and GNU tar.
 set -euo pipefail
 
 root=$(cd "$(dirname "$(realpath "$0")")/../.." && pwd)
@@ -56,6 +56,18 @@ make_fixture() { # NODES log|snapshots
     --exclude={log,run,binaries,'*.log','*.sock'} .
 }
 
+# One node. A command with an idempotency key is in its snapshot, and another one follows.
+make_tables() { # PROGRAM
+  local data=$work/tables
+  outrigger() { "$BIN/outrigger" "$1" --data "$data" "${@:2}" >/dev/null; }
+  add() { curl -fsS -H "Idempotency-Key: $1" -d '{"name": "tea"}' "127.0.0.1:$((PORT_BASE + 3))/v1/call/add" >/dev/null; }
+  outrigger dev --detach --nodes 1 --port-base "$PORT_BASE" -- python3 "$1"
+  add first && outrigger snapshot node1 && add second
+  outrigger stop
+  cp -a --sparse=always "$data" "$data-sparse"
+  tar -C "$data-sparse" -czSf "$out/tables.tar.gz" --sort=name --owner=0 --group=0 --exclude={log,run,'*.log','*.sock'} .
+}
+
 trap '[[ ! -d $DATA_DIR ]] || cluster down; rm -rf "$work"' EXIT
 git -C "$root" archive "$commit" | tar -x -C "$work"
 cd "$work"
@@ -65,5 +77,7 @@ for nodes in 1 3; do
   make_fixture "$nodes" log
   make_fixture "$nodes" snapshots
 done
+program=examples/python/tables_without_library.py
+[[ ! -f $program ]] || make_tables "$program"
 tar -cf "$archive" --sort=name --owner=0 --group=0 "$commit"
 echo "Wrote $archive"
