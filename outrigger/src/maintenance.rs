@@ -102,7 +102,7 @@ pub(crate) async fn upgrade_saved(cluster: &Description) -> Result<()> {
         bail!("the cluster has no version of the program yet. `outrigger status --all` says why");
     };
     if change.needs_switch() {
-        comparison::show(&change).await?;
+        comparison::show(cluster, &change).await?;
         return switch::run(cluster, &change, false, "restore the files").await.map(drop);
     }
     // This withdraws the offer of other files.
@@ -136,7 +136,7 @@ impl Upgrade {
         if self.recompute {
             comparison::show_recomputed(change).await?;
         } else if change.old != change.new {
-            comparison::show(change).await?;
+            comparison::show(&found.description, change).await?;
         }
         if self.dry_run {
             print("Nothing was changed (--dry-run).\n");

@@ -1,7 +1,7 @@
 //! What `outrigger dev` does when the files of the program change: before its start, or later.
 
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
 use protocol::compat::{Fault, VersionRefusal};
@@ -16,8 +16,6 @@ use crate::readiness::State;
 
 /// Time between two looks at the files, and for an editor to write all of them.
 const FILE_INTERVAL: Duration = Duration::from_millis(200);
-/// Time for the level to rise. An operator or an older node can hold it for longer.
-const LEVEL_LIMIT: Duration = Duration::from_secs(3);
 
 /// Upgrades the cluster each time a file of the program is saved.
 pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> Infallible {
@@ -40,8 +38,6 @@ pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> Infallib
 #[derive(Debug, Default)]
 pub(super) struct FirstSwitch {
     is_announced: bool,
-    /// Since when only the level is missing.
-    level_awaited: Option<Instant>,
 }
 
 impl FirstSwitch {
@@ -50,15 +46,7 @@ impl FirstSwitch {
         let nodes = nodes::ask_all(cluster).await;
         let is_ready = matches!(state, State::Ready { .. });
         let is_any_missing = is_ready && nodes::is_any_missing(cluster, &nodes).await;
-        let state = self.judge(&nodes, is_any_missing, state)?;
-        // The result of a command before the last raise would never be checked.
-        if matches!(state, State::Ready { .. })
-            && self.level_awaited.get_or_insert_with(Instant::now).elapsed() < LEVEL_LIMIT
-            && nodes::is_level_behind(cluster, &nodes).await
-        {
-            return Ok(State::Starting("the level is rising".to_owned()));
-        }
-        Ok(state)
+        self.judge(&nodes, is_any_missing, state)
     }
 
     fn judge(&mut self, nodes: &[Node], is_any_missing: bool, state: State) -> Result<State> {

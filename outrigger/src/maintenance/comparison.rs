@@ -14,14 +14,17 @@ use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::failure::name_entries;
 use protocol::machine::versions::Version;
 use raft::snapshots::storage::SnapshotReader;
+use raft_client::NodeStatus;
 use tokio::task::spawn_blocking;
 
 use super::differences::{Answer, Differences, are_equal, commands, one_line, side_by_side};
 use super::history::History;
 use super::nodes::{Change, Node, unusable};
+use super::snapshot::{client_of, take_snapshot};
 use super::trial::Trial;
 use super::waiting;
 use crate::commands::print;
+use crate::control::Description;
 
 /// Time after which no more commands are compared.
 const TIME_LIMIT: Duration = Duration::from_mins(1);
@@ -38,10 +41,19 @@ const MAX_BATCH_BYTES: usize = 256 << 10;
 ///
 /// # Errors
 /// The new version does not start, cannot read the state, or fails where the old one answers.
-pub(super) async fn show(change: &Change) -> Result<()> {
+pub(super) async fn show(cluster: &Description, change: &Change) -> Result<()> {
     let Change { old, new, .. } = *change;
     print(&format!("Comparing the new version {new} with the cluster's version {old}…\n"));
-    let (node, history) = read(change).await?;
+    let (node, mut history) = read(change).await?;
+    if history.has_switch
+        && node.program.running == Some(old)
+        && node.status.poison_index == 0
+        && let Ok(saved) =
+            take_snapshot(&client_of(cluster, &node.description), history.end.0).await
+    {
+        let status = NodeStatus { commit_index: saved, ..node.status.clone() };
+        history = read_from(node, status).await?;
+    }
     let (old_trial, new_trial) = Box::pin(load_both(change, node, &history)).await?;
     let trials = match old_trial {
         Ok(old_trial) => [old_trial, new_trial],
@@ -89,9 +101,13 @@ async fn read(change: &Change) -> Result<(&Node, History)> {
         (runs_old, node.status.commit_index, Reverse(node.status.first_index))
     };
     let node = change.nodes.iter().max_by_key(known).expect("a change has a node");
-    let (directory, status) = (node.description.directory.clone(), node.status.clone());
+    Ok((node, read_from(node, node.status.clone()).await?))
+}
+
+async fn read_from(node: &Node, status: NodeStatus) -> Result<History> {
+    let directory = node.description.directory.clone();
     let history = async { spawn_blocking(move || History::read(&directory, &status)).await? };
-    Ok((node, history.await.map_err(|error| unreadable(node, &error))?))
+    history.await.map_err(|error| unreadable(node, &error))
 }
 
 fn unreadable(node: &Node, error: &anyhow::Error) -> anyhow::Error {

@@ -38,6 +38,8 @@ pub(super) struct History {
     pub(super) end: Index,
     /// The cluster's time after them.
     pub(super) time_ms: u64,
+    /// Whether an earlier version has applied the first of them. Tables are saved only after a switch.
+    pub(super) has_switch: bool,
 }
 
 impl History {
@@ -64,7 +66,7 @@ impl History {
 
     fn between(source: Source, snapshot: Option<StoredSnapshot>, end: Index) -> Result<Self> {
         let Source { store, wal, status } = &source;
-        let sessions = sessions_of(store, snapshot.as_ref())?;
+        let mut sessions = sessions_of(store, snapshot.as_ref())?;
         let mut log =
             Log::between(last_of(snapshot.as_ref()).index, end, Index(status.commit_index));
         // The end of a log in use can look damaged. Then the history is only shorter.
@@ -72,11 +74,13 @@ impl History {
         let cluster = status.cluster.as_ref().and_then(|id| u128::from_str_radix(id, 16).ok());
         let origin = store.origin().or(cluster).unwrap_or_default();
         let before_ms = sessions.session_table().time_ms();
-        let entries = log.prepare(sessions);
+        let first = log.start.next();
+        let entries = log.prepare(&mut sessions);
+        let has_switch = sessions.version_at(first) != sessions.version_at(end.next());
         let time_ms =
             entries.iter().map(|entry| entry.header.time_ms).rfind(|time_ms| *time_ms > 0);
         let time_ms = time_ms.unwrap_or(before_ms);
-        Ok(Self { source, snapshot, origin, entries, end, time_ms })
+        Ok(Self { source, snapshot, origin, entries, end, time_ms, has_switch })
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -116,7 +120,7 @@ fn sessions_of(store: &Store, snapshot: Option<&StoredSnapshot>) -> Result<Sessi
 
 /// Returns the index after which the log has all entries, and none of another version.
 fn earliest_start(Source { store, status, .. }: &Source, version: Version) -> Result<Index> {
-    // Each switch ends with a snapshot, so the newest one knows all that matter.
+    // A snapshot follows each switch, so the newest one knows all that matter.
     let sessions = sessions_of(store, store.newest().as_ref())?;
     let is_other = |index: &u64| sessions.version_at(Index(*index)).is_some_and(|at| at != version);
     let last_other = (status.first_index..=sessions.last_index().0).rev().find(is_other);
@@ -180,7 +184,7 @@ impl Log {
     }
 
     /// Skips what `raft` skips: duplicates, and refused and quarantined commands.
-    fn prepare(self, mut sessions: Sessions) -> Vec<Entry> {
+    fn prepare(self, sessions: &mut Sessions) -> Vec<Entry> {
         let quarantined: Vec<_> = self.quarantines.into_values().collect();
         let prepare = |entry: consensus::Entry| {
             let (index, term, command) = (entry.id.index, entry.id.term.0, command_of(&entry));
@@ -275,7 +279,7 @@ mod tests {
         ] {
             log.add(item);
         }
-        let entries = log.prepare(Sessions::after(Index(0)));
+        let entries = log.prepare(&mut Sessions::after(Index(0)));
         let commands: Vec<_> = entries.into_iter().map(|entry| entry.command).collect();
         assert_eq!(commands, ["", "retried", "", "", "", "last"]);
     }

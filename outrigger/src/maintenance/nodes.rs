@@ -64,22 +64,6 @@ pub(crate) async fn is_any_missing(cluster: &Description, known: &[Node]) -> boo
     false
 }
 
-/// Whether one of these nodes knows a higher level than its cluster has.
-pub(crate) async fn is_level_behind(cluster: &Description, nodes: &[Node]) -> bool {
-    let credentials = cluster.client_options().credentials;
-    for node in nodes {
-        let endpoint = node.description.endpoint();
-        if let Ok(raft) =
-            health::connect_monitor(&endpoint, credentials.as_ref(), ANSWER_LIMIT).await
-            && let Ok(level) = raft.client.level(within(ANSWER_LIMIT)).await
-            && level.known > Some(level.cluster)
-        {
-            return true;
-        }
-    }
-    false
-}
-
 /// Whether a file of the program has changed. The first node that can upgrade decides, because
 /// only an upgrade resets the answer.
 pub(crate) async fn has_changed(cluster: &Description) -> bool {

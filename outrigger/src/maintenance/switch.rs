@@ -102,6 +102,8 @@ struct Wait<'a> {
     /// When `stages` last changed.
     changed: Instant,
     catch_up: CatchUp,
+    /// Why the new version has last failed at an entry.
+    failure: Option<String>,
 }
 
 impl<'a> Wait<'a> {
@@ -114,6 +116,7 @@ impl<'a> Wait<'a> {
             stages: Vec::new(),
             changed: Instant::now(),
             catch_up: CatchUp::new(),
+            failure: None,
         }
     }
 
@@ -124,6 +127,10 @@ impl<'a> Wait<'a> {
     }
 
     fn observe(&mut self, nodes: &[Node]) {
+        let mut fail = nodes.iter().filter(|node| node.status.poison_index > 0);
+        if let Some(node) = fail.find(|node| node.program.cluster == Some(self.change.new)) {
+            self.failure.get_or_insert_with(|| node.status.state_machine.clone());
+        }
         let stages = nodes.iter().map(|node| (node.program.cluster, node.program.stage.clone()));
         let stages: Vec<_> = stages.collect();
         if stages != self.stages {
@@ -175,6 +182,15 @@ impl<'a> Wait<'a> {
             return Some(format!(
                 "{name} refuses version {new}: {reason}\nThe cluster keeps version {old}."
             ));
+        }
+        if old != new && offer.is_some_and(|it| it.version == *old && !it.by_operator) {
+            let failure = self.failure.clone().unwrap_or_else(|| node.description.last_output());
+            return (node.program.running == Some(*old) && *cluster == Some(*old)).then(|| {
+                format!(
+                    "version {new} has failed at the switch, and has changed nothing: {failure}\n\
+                     The cluster has gone back to version {old}."
+                )
+            });
         }
         if *cluster == Some(*new) {
             let fails = !MachineState::of(machine).is_normal() || node.cannot_run == Some(*new);

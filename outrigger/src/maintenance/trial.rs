@@ -11,6 +11,7 @@ use protocol::compat::{Capabilities, MachineRequest, MachineState};
 use protocol::machine::agenda::{Position, Report, Review};
 use protocol::machine::calls::Call;
 use protocol::machine::entries::{Entry, EntryBlobBuilder};
+use protocol::machine::tables::SQL_QUERY;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
@@ -89,6 +90,29 @@ impl Trial {
         self.can.keeps_failed_work && self.can.takes_timers_call
     }
 
+    /// Returns how many migrations its tables have had.
+    pub(super) async fn migrations(&self) -> Result<u64> {
+        if !self.can.has_tables {
+            return Ok(0);
+        }
+        let query =
+            format!(r#"{SQL_QUERY} {{"sql": "SELECT count(*) FROM outrigger_migrations"}}"#);
+        let query = Query { boot: BOOT, min_applied_index: 0, query: query.into() };
+        // Until its migrations have run, it answers no query.
+        let CommandResult::Done(rows) =
+            self.call(self.machine.client.query(within(APPLY_LIMIT), query)).await?
+        else {
+            return Ok(0);
+        };
+        let rows: serde_json::Value = serde_json::from_slice(&rows)?;
+        rows["rows"][0][0].as_u64().context("its list of migrations is invalid")
+    }
+
+    /// Such tables ask for an entry at once.
+    pub(super) async fn awaits_migration(&self) -> Result<bool> {
+        Ok(self.can.has_tables && self.review(None).await?.agenda.wake_at_ms == Some(0))
+    }
+
     /// Loads a state whose last entry is `last`.
     pub(crate) async fn restore(&self, mut state: SnapshotReader, last: LogId) -> Result<()> {
         let mut restoring = self.begin_restore(last.term.0, last.index.0).await?;
@@ -150,7 +174,9 @@ impl Trial {
             batch.push(&entry.header, &entry.command);
         }
         let request = Apply { boot: BOOT, first_index, entries: batch.finish() };
-        Ok(self.call(self.machine.client.apply(within(APPLY_LIMIT), request)).await?.results)
+        // The node limits each call of a program with tables. Their migrations can take long.
+        let limit = if self.can.has_tables { MAX_DEADLINE } else { APPLY_LIMIT };
+        Ok(self.call(self.machine.client.apply(within(limit), request)).await?.results)
     }
 
     /// Returns the warning of one of these entries. A trial lets a program drop work that fails, and warn:

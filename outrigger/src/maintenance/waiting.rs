@@ -89,10 +89,16 @@ impl Preview<'_> {
     async fn run(&mut self) -> Result<()> {
         let Agenda { wake_at_ms, effects: count, .. } = self.old.review(None).await?.agenda;
         let failed = self.failed().await?;
-        if wake_at_ms.is_none() && count == 0 && failed.0.chosen.is_empty() {
+        let migrations = self.new.migrations().await?.saturating_sub(self.old.migrations().await?);
+        // Without a command to run, the new version has not migrated yet.
+        let may_migrate = migrations > 0 || self.new.awaits_migration().await?;
+        if wake_at_ms.is_none() && count == 0 && failed.0.chosen.is_empty() && !may_migrate {
             return Ok(());
         }
         self.new.take_over(self.old).await.context("the new version did not get the state")?;
+        if self.new.awaits_migration().await? {
+            self.migrate().await?;
+        }
         self.deadline = Instant::now() + TIME_LIMIT;
         let agenda = self.new.review(None).await?.agenda;
         if wake_at_ms.is_some() && agenda.wake_at_ms.is_none() || agenda.effects < count {
@@ -109,6 +115,16 @@ impl Preview<'_> {
             self.let_time_pass().await?;
         }
         self.try_all("waiting effects (with an empty result)", effects, agenda.effects).await
+    }
+
+    async fn migrate(&mut self) -> Result<()> {
+        let (index, entry) = self.next_entry(&Event::default(), 0);
+        self.old.apply(index, &entry).await?;
+        let begun = Instant::now();
+        self.new.apply(index, &entry).await?;
+        let seconds = begun.elapsed().as_secs_f64().max(0.1);
+        self.say(&format!("The migrations work on the present data. They will hold up writes for about {seconds:.1} s."));
+        Ok(())
     }
 
     /// Also returns how much work has failed.

@@ -104,10 +104,11 @@ fn snapshot_in_a_later_format_ends_the_start_and_is_kept() {
 
 /// The first command came before the level that checks results, so a replay could change its answer.
 #[test]
-fn new_cluster_of_a_program_is_ready_only_at_its_level() {
+fn new_cluster_of_a_program_answers_only_at_the_level_that_checks_results() {
     let Some(cluster) = is_installed("python3").then(Cluster::new) else { return };
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/counter.py");
-    cluster.start(&["--", "python3", program]);
+    cluster.start(&["--nodes", "1", "--", "python3", program]);
+    assert_eq!(ask(&cluster, 1, "POST /v1/submit", &[], "5").body, "5");
     let metrics = ask(&cluster, 1, "GET /metrics", &[], "").body;
     assert!(metrics.contains(&format!("\noutrigger_level {KNOWN}\n")), "{metrics}");
 }

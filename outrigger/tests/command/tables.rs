@@ -3,8 +3,9 @@
 use std::fs;
 
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::releases::{fixtures, unpack};
 use crate::harness::cluster::Cluster;
 use crate::harness::command::{fail, is_installed, succeed};
 use crate::harness::plain_http::{Http, ask};
@@ -126,13 +127,51 @@ fn new_migration_runs_only_with_its_version_and_only_if_the_data_allows_it() {
     assert_eq!(cluster.client(&["query", COUNT]), "1\n");
 
     migrate(&cluster, "2.sql", "UPDATE counts SET count = 10 * count");
-    cluster.control(&["upgrade"]);
+    let told = cluster.control(&["upgrade"]);
+    assert!(told.contains("They will hold up writes for about"), "{told}");
     assert_eq!(cluster.client(&["query", COUNT]), "10\n");
     migrate(&cluster, "2.sql", "SELECT 1");
     cluster.refuses(&["upgrade"], "2.sql was edited");
     fs::remove_file(cluster.path("app/migrations/2.sql")).unwrap();
     cluster.control(&["upgrade"]);
     assert_eq!(cluster.client(&["submit", ADD]), "11\n");
+}
+
+#[test]
+fn cluster_goes_back_by_itself_if_a_migration_fails_only_after_its_trial() {
+    let Some(cluster) = start("3") else { return };
+    cluster.client(&["submit", ADD]);
+    // It stands for data that changes after the trial: only the running node gets this migration.
+    let first = fs::read_to_string(cluster.path("app/migrations/1.sql")).unwrap();
+    let all = json!([{"name": "1.sql", "sql": first}, {"name": "2.sql", "sql": "UPDATE counts SET count = -1"}]);
+    let tables = format!(
+        r#"tables=TABLES if "/trial" in request["dir"] else {{**TABLES, "directory": None, "migrations": {all}}}"#
+    );
+    let program = fs::read_to_string(cluster.path("app/counts.py")).unwrap();
+    fs::write(cluster.path("app/counts.py"), program.replace("tables=TABLES", &tables)).unwrap();
+    let told = fail(&["upgrade", "--data", &cluster.data()], "The cluster has gone back");
+    assert!(told.contains("the migration 2.sql fails: CHECK"), "{told}");
+    assert_eq!(cluster.client(&["submit", ADD]), "2\n");
+    cluster.until_told(&["compare"], "All 3 copies are equal");
+}
+
+#[test]
+fn switch_outlasts_a_crash_and_a_snapshot_follows_it() {
+    let Some(cluster) = start("1") else { return };
+    cluster.client(&["submit", ADD]);
+    migrate(&cluster, "2.sql", "UPDATE counts SET count = 10 * count");
+    cluster.control(&["upgrade"]);
+    assert_eq!(cluster.client(&["submit", ADD]), "11\n");
+    cluster.control(&["kill", "1"]);
+    cluster.control(&["start", "1"]);
+    assert_eq!(cluster.client(&["submit", ADD]), "12\n");
+    let passed = fs::read(format!("{}/node1/raft/passed", cluster.data())).unwrap();
+    let passed = serde_json::from_slice::<Value>(&passed).unwrap()["entry"].as_u64().unwrap();
+    wait_until("a snapshot follows", || {
+        let status: Value =
+            serde_json::from_str(&ask(&cluster, 1, "GET /v1/status", &[], "").body).unwrap();
+        status["snapshot_index"].as_u64().unwrap() >= passed
+    });
 }
 
 #[test]
@@ -218,4 +257,26 @@ fn quota_refuses_commands_until_an_operator_deletes_rows() {
     cluster.control(&["sql", "--write", "DELETE FROM counts WHERE name = 'large'"]);
     wait_until("commands go on", || add() == 200);
     wait_until("it warns no more", || !cluster.run(&["status", "--all"]).1.contains("quota"));
+}
+
+#[test]
+fn tables_of_each_release_open_with_their_keys_also_from_the_snapshot() {
+    let program =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/tables_without_library.py");
+    let mut opened = 0;
+    for fixture in fixtures("tables").filter(|it| it.with_extension("tar.gz").exists()) {
+        for is_lost in [false, true] {
+            let Some(cluster) = is_installed("python3").then(|| unpack(&fixture)) else { return };
+            if is_lost {
+                fs::remove_dir_all(format!("{}/node1/machine/tables", cluster.data())).unwrap();
+            }
+            cluster.start(&["--", "python3", program]);
+            for (key, count) in [("first", "1"), ("second", "2"), ("third", "3")] {
+                let (key, body) = (format!("Idempotency-Key: {key}"), r#"{"name": "tea"}"#);
+                assert_eq!(ask(&cluster, 1, "POST /v1/call/add", &[&key], body).body, count);
+            }
+            opened += 1;
+        }
+    }
+    assert!(opened > 0);
 }

@@ -290,7 +290,7 @@ impl DataDir {
     }
 
     /// Replaces a file in this directory, atomically and durably.
-    pub(super) fn replace_file(&self, name: &str, content: &[u8]) -> Result<(), IdentityError> {
+    pub(crate) fn replace_file(&self, name: &str, content: &[u8]) -> Result<(), IdentityError> {
         let file = self.path.join(name);
         let temporary = file.with_extension("new");
         let write = || -> io::Result<()> {

@@ -196,7 +196,7 @@ impl Node {
         self.data_dir().note_left()
     }
 
-    pub(super) fn data_dir(&self) -> MutexGuard<'_, DataDir> {
+    pub(crate) fn data_dir(&self) -> MutexGuard<'_, DataDir> {
         self.data_dir.lock().expect("no thread panics with this lock")
     }
 }

@@ -406,6 +406,9 @@ impl DigestEntries {
         }
         let time_ms = self.clock.next_stamp_ms();
         if self.raft().role() == RoleName::Leader {
+            if kind == Kind::Apply && self.controllers.level.delays_commands {
+                return waiting.answer(Err(StageError::NotReady));
+            }
             if let Some(reason) = &self.controllers.quota.refusal
                 && kind == Kind::Apply
                 && Capabilities::of_type(self.commits.sessions().machine()).needs_room(&body)

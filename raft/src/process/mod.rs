@@ -15,6 +15,7 @@ mod main;
 mod next_batch;
 pub mod other_cluster;
 mod own_files;
+mod passed;
 mod quota;
 mod replay;
 mod report;

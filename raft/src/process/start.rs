@@ -18,7 +18,7 @@ use super::own_files::OwnFiles;
 use super::replay::Replay;
 use super::{
     RunError, RunMode, Spawner, StorageOptions, Stored, Tasks, alarms, bootstrap, level_hold, load,
-    quota, results, wait_for_stop,
+    passed, quota, results, wait_for_stop,
 };
 use crate::api::connection_limits::ConnectionLimits;
 use crate::api::server::{self, ClientServer, MAX_SESSION_OPENINGS, Shared};
@@ -36,8 +36,8 @@ use crate::peer::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
 use crate::peer::peer_search::{Introductions, PeerSearch};
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::{Receiver, Senders, SendersContext};
-use crate::pipeline::digest_commits::{self, CommitsEvent, DigestCommits, MachineCall};
-use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent};
+use crate::pipeline::digest_commits::{self, CommitsEvent, DigestCommits, MachineCall, Passed};
+use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::machine_link::versions::VersionLink;
 use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices};
@@ -198,14 +198,17 @@ impl Opened {
         let (remembered, to_store) = watch::channel(self.remembered);
         let is_doubted = start_over::is_doubted(&config.data_dir);
         metrics.results.send_modify(|news| news.is_doubtful = is_doubted);
+        let passed = passed::read(&config.data_dir);
         let second_stage = DigestCommits::new(first, session_table)
             .with_doubt(is_doubted)
+            .with_passed(passed)
             .with_loading(self.jump.is_some())
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick))
             .with_compare_interval(config.compare_interval.map(|time| in_ticks(time, config.tick)));
         let (holds_level, watch_hold) = level_hold::watch(config.data_dir.clone());
         let stage = entries_stage(&config, &node, restored, second_stage)
             .with_level_hold(holds_level)
+            .with_first_command_delayed(true)
             .with_memory(Starts::new(remembered), start_over::differences(&config.data_dir))
             .with_ports(in_ms(config.request_timeout), etcd_url(&config, listeners.ports))
             .after_time(log_time_ms);
@@ -316,7 +319,7 @@ impl Opened {
         tasks.spawn(snapshotter.run_with(urgency));
         tasks.spawn(last_snapshot.run());
         tasks.spawn(feed_machine(
-            config.state_machine.clone(),
+            (config.state_machine.clone(), extra_events.clone(), passed),
             Shared { commits: real_status, ..shared.clone() },
             empty.then(|| shared.committed.clone()),
             local_snapshots,
@@ -471,7 +474,7 @@ fn entries_stage(
 /// because the state machine stores that id. A node with an empty log knows it at its `first_commit`:
 /// a loaded cluster begins with a snapshot.
 async fn feed_machine(
-    machine: Endpoint,
+    (machine, stage, passed): (Endpoint, mpsc::Sender<ExtraEvent>, Option<Passed>),
     Shared { node, inbox, snapshot_requests, commits: status, .. }: Shared,
     first_commit: Option<watch::Receiver<Index>>,
     local_snapshots: LocalSnapshots,
@@ -496,6 +499,9 @@ async fn feed_machine(
         newest_snapshot: Box::new(move || store.newest()),
         snapshot_requests,
         status,
+        stage,
+        note_passed: passed::writer(Arc::clone(&node)),
+        passed: watch::Sender::new(passed),
         own,
     };
     let pass_on = async {

@@ -124,6 +124,32 @@ fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade()
     }
 }
 
+/// Found with `kill -9` right after the first command: it had no mark, so a replay changed its answer.
+#[test]
+fn first_command_of_a_program_waits_for_the_level_that_checks_results() {
+    // The level that the third program knows, if it starts; the level of the first command.
+    for (third, expected) in [(Some(KNOWN), KNOWN), (None, KNOWN), (Some(3), 0)] {
+        let new = |id| {
+            let mut node = Node::new(id, Restored::default(), commits(), Store::default());
+            node.stage = node.stage.with_first_command_delayed(true);
+            let level = if id == NodeId(3) { third } else { Some(KNOWN) };
+            let program =
+                |level| attached(0, LogId::default(), "program", &format!("1+level.{level}"));
+            node.answers.extend(level.map(program));
+            node
+        };
+        let mut nodes = three(new, 0);
+        let is_taken = |_: &_| {
+            let mut answer = nodes[0].submit(Kind::Apply, "x");
+            run(&mut nodes, 1);
+            !matches!(answer.try_recv(), Ok(Err(_)))
+        };
+        assert!((0..400).find(is_taken).is_some(), "{third:?}");
+        let level = nodes[0].stage.commits().status().level;
+        assert!(level >= expected && level <= third.unwrap_or(KNOWN), "{third:?}: {level}");
+    }
+}
+
 /// Found by review.
 #[test]
 fn level_from_a_wrong_greeting_is_not_passed_on() {

@@ -1,18 +1,22 @@
 //! No version of a program gets an entry of another version.
 
+use protocol::level::KNOWN;
+use protocol::machine::CommandResult;
 use protocol::machine::versions::{Offer, Report, Version};
 use raft::command::{Command, Kind};
-use raft::consensus::{Entry, Index, MachineState};
-use raft::pipeline::digest_commits::MachineEvent;
-use raft::pipeline::digest_entries::EntriesEvent;
+use raft::consensus::{Entry, Index, LogId, MachineState, NodeId, Restored, Term};
+use raft::pipeline::digest_commits::{MachineEvent, MachineTask, Passed};
+use raft::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
 use raft::pipeline::machine_link::versions::{OwnFiles, Trial};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
+use tokio::sync::oneshot;
 
 use super::commits::{World, command, entry_of, id};
-use super::fixture::{attached, run};
+use super::fixture::{Machine, Node, attached, commits, run};
 use super::levels::{NEXT, cluster};
 use crate::recorded::sentence;
+use crate::support::membership;
 
 fn switch(index: u64, version: u64, from: Option<u64>) -> Entry {
     let body = Command::switch_body(Version(version), from.map(Index));
@@ -115,6 +119,78 @@ fn durable_copy_that_applied_a_corrected_entry_right_after_its_snapshot_is_disca
         connect(&mut world, 2, applied);
         assert_eq!(world.stage.status().is_attached(), is_used);
         assert_eq!(world.discarded.len(), usize::from(!is_used), "{:?}", world.discarded);
+    }
+}
+
+/// Tables that apply everything.
+#[derive(Default)]
+struct Tables {
+    applied: LogId,
+    version: u64,
+    /// Each entry, with the version that has got it.
+    got: Vec<(u64, u64)>,
+}
+
+impl Machine for Tables {
+    fn execute(&mut self, task: MachineTask) -> Option<MachineEvent> {
+        assert!(!matches!(task, MachineTask::Discard(_)), "{task:?}");
+        let MachineTask::Apply { entries, .. } = task else { return None };
+        let mut results = Vec::new();
+        for entry in entries.decode().unwrap() {
+            self.applied = LogId::new(Term(entry.header.term), self.applied.index.next());
+            self.got.push((self.applied.index.0, self.version));
+            results.push(CommandResult::Skipped);
+        }
+        Some(MachineEvent::Applied { results })
+    }
+}
+
+impl Node<Tables> {
+    /// Starts the program of this version. Returns the version that the node then needs.
+    fn start(&mut self, version: u64) -> Option<u64> {
+        self.machine.version = version;
+        let name = Version(version).added_to(&format!("1+level.{KNOWN}+tables"));
+        self.answers.push(attached(0, self.machine.applied, "program", &name));
+        self.pass_ms(2_000);
+        self.stage.commits().status().versions.needed.map(|it| it.0)
+    }
+
+    fn pass_switch(&mut self) -> Passed {
+        let (reply, mut answer) = oneshot::channel();
+        self.stage.handle_extra(ExtraEvent::AskSwitch(reply));
+        let passed = answer.try_recv().unwrap().unwrap();
+        self.stage.handle_extra(ExtraEvent::SwitchNoted(passed));
+        passed
+    }
+}
+
+#[test]
+fn tables_pass_a_switch_without_a_snapshot_and_again_if_they_are_lost() {
+    let mut node = Node::new(NodeId(1), Restored::default(), commits(), Tables::default());
+    node.inbox.push(EntriesEvent::Bootstrap(membership(&[1], &[])));
+    node.start(1);
+    node.submit(Kind::Switch, Command::switch_body(Version(1), Some(Index(1))));
+    node.submit(Kind::Switch, Command::switch_body(Version(2), None));
+    node.submit(Kind::Apply, "new");
+    node.pass_ms(100);
+    let passed = node.pass_switch();
+    assert_eq!(node.start(2), Some(2));
+    assert!(node.machine.applied.index > passed.entry);
+
+    for is_lost in [false, true] {
+        let ((id, log), mut tables) = (node.stored(), std::mem::take(&mut node.machine));
+        tables.applied = if is_lost { LogId::default() } else { tables.applied };
+        node = Node::new(id, log, commits().with_passed(Some(passed)), tables);
+        assert_eq!(node.stage.commits().status().versions.needed, Some(Version(2)));
+        if is_lost {
+            assert_eq!([node.start(2), node.start(1)], [Some(1); 2]);
+            assert_eq!(node.pass_switch(), passed);
+        }
+        assert_eq!(node.start(2), Some(2));
+        assert_eq!(node.machine.applied.index, node.stage.raft().last().index);
+    }
+    for (entry, version) in node.machine.got {
+        assert_eq!(version, if entry <= passed.entry.0 { 1 } else { 2 }, "entry {entry}");
     }
 }
 

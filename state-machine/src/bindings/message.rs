@@ -444,6 +444,11 @@ pub enum NoAnswer {
 }
 
 impl Answer {
+    /// Whether this answer to `hello` is that of a program with tables.
+    pub(super) fn asks_for_tables(&self) -> bool {
+        self.can.iter().any(|name| name == "tables")
+    }
+
     /// Takes the place of an answer that did not come. It has no id.
     pub(super) fn failed(reason: String) -> Answer {
         Answer { error: Some(AnyText(reason)), ..Answer::default() }

@@ -18,6 +18,7 @@
 //! | `lock`, `processes` | ends an earlier copy of the program; the processes of the system |
 //! | `running` | requests to a running program, and the checks of its answers |
 //! | `message` | requests and answers; their encoding as JSON lines |
+//! | `lines` | reads answers from standard output |
 //! | `frame` | the encoding of requests and answers as frames |
 //! | `snapshot` | the state as a stream of bytes |
 //! | `late` | requests that may be answered after newer ones |
@@ -39,6 +40,7 @@ mod failed_work;
 mod failures;
 mod frame;
 mod late;
+mod lines;
 mod lock;
 mod message;
 mod processes;

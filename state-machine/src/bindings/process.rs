@@ -6,11 +6,12 @@
 //!                                               └─────────┘
 //! ```
 //!
-//! A thread always reads the answers, so neither side can block the other with full buffers.
+//! A thread reads the answers, so neither side can block the other with full buffers. But a program
+//! with tables answers once for each statement, and never late. After its `hello`, this thread reads.
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, IoSlice, Read, Write};
+use std::io::{self, BufReader, IoSlice, Write};
 use std::iter;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -20,24 +21,23 @@ use std::time::{Duration, Instant};
 use protocol::machine::failure;
 use rustix::event::PollFlags;
 use rustix::net::{Shutdown, shutdown};
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::child::ChildProcess;
 pub use super::child::CommandLine;
 use super::error::ProgramError;
 use super::frame;
 use super::late::Late;
-use super::message::{Answer, MAX_LINE_BYTES, Message, NoAnswer};
+use super::lines::{Heard, Lines, READ_BUFFER_BYTES};
+use super::message::{Answer, Message};
 use super::processes::{spawn, wait_for};
 use super::program::{Conversation, Launcher};
 use super::progress::Deadline;
-use super::stderr::{LastError, MAX_LOG_LINE_BYTES, SHOWN_BYTES, read_line, start_of};
+use super::stderr::LastError;
 use super::timing::{CHECK_INTERVAL, START_FACTOR};
 
 /// Maximum number of unread answers. A correct program has at most one.
 const QUEUED_ANSWERS: usize = 16;
-/// Size of the buffer for answers.
-const READ_BUFFER_BYTES: usize = 64 << 10;
 /// Requests whose time depends on the size of the state. Progress extends their deadline.
 const STATE_REQUESTS: [&str; 4] = ["hello", "restore", "snapshot", "sync"];
 
@@ -59,12 +59,15 @@ pub struct Process {
     /// Standard input of the program, or its socket. Declared before `child`, so it is closed
     /// before the drop of `child` waits for the program to end.
     requests: File,
-    answers: Receiver<Result<Answer, ProgramError>>,
+    answers: Receiver<Heard>,
     late: Late,
     /// `None`: the program has a supervisor of its own.
     child: Option<ChildProcess>,
     /// The socket to which the program connected.
     listener: Option<UnixListener>,
+    /// The standard output of a program with tables: on its way from the thread, and then here.
+    handed_back: Option<Receiver<Lines>>,
+    direct: Option<Lines>,
 }
 
 impl Process {
@@ -74,7 +77,18 @@ impl Process {
             unreachable!("both pipes were requested");
         };
         rustix::io::ioctl_fionbio(&stdin, true).map_err(ProgramError::system("set up a pipe"))?;
-        Process::new(OwnedFd::from(stdin), lines(stdout), Some(child), None)
+        let (hand_back, handed_back) = mpsc::sync_channel(1);
+        let (mut lines, mut is_first) = (Some(Lines::new(stdout)), true);
+        let answers = iter::from_fn(move || {
+            let heard = lines.as_mut()?.next(None).ok()?;
+            if std::mem::take(&mut is_first) && heard.as_ref().is_ok_and(Answer::asks_for_tables) {
+                drop(hand_back.send(lines.take()?));
+            }
+            Some(heard)
+        });
+        let mut process = Process::new(OwnedFd::from(stdin), answers, Some(child), None)?;
+        process.handed_back = Some(handed_back);
+        Ok(process)
     }
 
     /// Uses a program that has connected to `listener`.
@@ -105,7 +119,8 @@ impl Process {
         let requests = File::from(requests);
         let last_error = child.as_ref().map(|child| child.last_error.clone());
         // From here on, an error stops the program.
-        let process = Process { requests, answers, late, child, listener };
+        let process =
+            Process { requests, answers, late, child, listener, handed_back: None, direct: None };
         spawn("program-answers", move || {
             pass_on(input, &send, &late_answers, last_error.as_ref());
         })?;
@@ -155,6 +170,15 @@ impl Process {
         Ok(())
     }
 
+    fn receive(&mut self, limit: Duration) -> Result<Heard, RecvTimeoutError> {
+        if let Some(lines) = &mut self.direct {
+            return lines.next(Some(limit));
+        }
+        let heard = self.answers.recv_timeout(limit)?;
+        self.direct = self.handed_back.take().and_then(|it| it.try_recv().ok());
+        Ok(heard)
+    }
+
     /// Whether the program has not yet read what is in its standard input.
     fn has_unread_request(&self) -> bool {
         self.listener.is_none()
@@ -197,7 +221,7 @@ impl Conversation for Process {
                 deadline.renew();
             }
             let left = self.left(&mut deadline);
-            match self.answers.recv_timeout(left.min(CHECK_INTERVAL)) {
+            match self.receive(left.min(CHECK_INTERVAL)) {
                 Ok(Ok(answer)) if answer.id == Some(id) => return Ok(answer),
                 Ok(Ok(Answer { id: other, .. })) => {
                     let other = other.unwrap_or_default();
@@ -229,6 +253,7 @@ impl Conversation for Process {
     }
 
     fn check(&mut self) -> Result<(), ProgramError> {
+        self.direct.iter_mut().for_each(Lines::log_text);
         match &mut self.child {
             Some(child) => child.check()?,
             None if has_hung_up(&self.requests) => return Err(self.why_closed("connection")),
@@ -283,40 +308,6 @@ fn pass_on(
         Some(line) => format!("{}: {line}", failure::ENDED),
         None => failure::ENDED.to_owned(),
     });
-}
-
-/// Reads answers as lines. Logs other text.
-fn lines(stdout: impl Read) -> impl Iterator<Item = Result<Answer, ProgramError>> {
-    let mut stdout = BufReader::with_capacity(READ_BUFFER_BYTES, stdout);
-    let mut line = Vec::new();
-    let mut has_warned = false;
-    iter::from_fn(move || {
-        while read_line(&mut stdout, &mut line, MAX_LINE_BYTES) {
-            let parsed = if line.len() > MAX_LINE_BYTES {
-                drop(stdout.skip_until(b'\n'));
-                let too_long = || NoAnswer::Invalid(format!("longer than {MAX_LINE_BYTES} bytes"));
-                Answer::too_long(&line).ok_or_else(too_long)
-            } else {
-                // .NET and PowerShell begin their output with a byte order mark.
-                Answer::parse(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line))
-            };
-            match parsed {
-                Ok(answer) => return Some(Ok(answer)),
-                Err(NoAnswer::Invalid(reason)) => return Some(Err(bad_answer(&line, reason))),
-                Err(NoAnswer::OtherText) => {
-                    if !std::mem::replace(&mut has_warned, true) {
-                        warn!("the program writes other text than answers to its standard output");
-                    }
-                    info!(target: "program", "{}", start_of(&line, MAX_LOG_LINE_BYTES));
-                }
-            }
-        }
-        None
-    })
-}
-
-fn bad_answer(line: &[u8], reason: String) -> ProgramError {
-    ProgramError::BadAnswer { reason, line: start_of(line, SHOWN_BYTES) }
 }
 
 #[cfg(test)]

@@ -245,7 +245,7 @@ impl<L: Launcher> Program<L> {
             running.max_line_bytes = bytes;
         }
         // A released program may use the name for something else.
-        if answer.can.iter().any(|name| name == "tables") {
+        if answer.asks_for_tables() {
             let declaration = Declaration::read(answer.name.as_deref(), &answer.tables);
             running.tables =
                 Some(Arc::new(declaration.map_err(|it| ProgramError::Reported(it.to_string()))?));

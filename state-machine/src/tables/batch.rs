@@ -36,8 +36,12 @@ pub(crate) enum Fault {
         text: String,
         is_broken: bool,
     },
-    /// The program or a migration has failed at this entry.
+    /// The program has failed at this entry.
     Program {
+        entry: u64,
+        reason: String,
+    },
+    Migration {
         entry: u64,
         reason: String,
     },
@@ -86,7 +90,6 @@ impl Tables {
         rules: &dyn Rules,
         entries: &[Entry],
     ) -> Result<Vec<CommandResult>, Fault> {
-        self.migrate(entries)?;
         let mut ended = BTreeMap::new();
         loop {
             let mut batch = Progress {
@@ -96,7 +99,11 @@ impl Tables {
                 ..Progress::default()
             };
             let outcome = self.try_batch(rules, entries, &mut batch);
-            self.sql.roll_back().map_err(failure("undoing a batch")).map_err(Fault::Machine)?;
+            let mut undone = self.sql.roll_back();
+            if self.is_behind {
+                undone = undone.and_then(|()| self.sql.note_schema());
+            }
+            undone.map_err(failure("undoing a batch")).map_err(Fault::Machine)?;
             match outcome {
                 Ok(()) => return Ok(batch.results),
                 Err(Stop::Again) => ended = batch.ended,
@@ -106,11 +113,12 @@ impl Tables {
     }
 
     /// The entries before the first one with a time change nothing, so the migrations can pass them.
-    fn migrate(&mut self, entries: &[Entry]) -> Result<(), Fault> {
+    /// Returns the entry at which they have run.
+    fn migrate(&self, entries: &[Entry]) -> Result<Option<u64>, Fault> {
         let mut times = (self.applied.index + 1..).zip(entries.iter().map(|it| it.header.time_ms));
         let Some((entry, time_ms)) = times.find(|(_, time_ms)| self.is_behind && *time_ms > 0)
         else {
-            return Ok(());
+            return Ok(None);
         };
         {
             let mut guard = self.sql.guard();
@@ -119,13 +127,10 @@ impl Tables {
         }
         let pending = migrations::pending(&self.sql, &self.declaration);
         match pending.and_then(|pending| migrations::apply(&self.sql, pending)) {
-            Ok(()) => self.is_behind = false,
-            Err(MachineError::Program(reason)) => return Err(Fault::Program { entry, reason }),
-            Err(error) => return Err(Fault::Machine(error)),
+            Ok(()) => Ok(Some(entry)),
+            Err(MachineError::Program(reason)) => Err(Fault::Migration { entry, reason }),
+            Err(error) => Err(Fault::Machine(error)),
         }
-        self.database.note_schema();
-        tracing::info!(entry, "the migrations have run");
-        Ok(())
     }
 
     fn try_batch(
@@ -135,6 +140,7 @@ impl Tables {
         batch: &mut Progress,
     ) -> Result<(), Stop> {
         self.sql.order("BEGIN IMMEDIATE")?;
+        let migrated_at = self.migrate(entries).map_err(Stop::Fault)?;
         let mut last = self.applied;
         for entry in entries {
             last = LogId { term: entry.header.term, index: last.index + 1 };
@@ -168,6 +174,11 @@ impl Tables {
         let effects =
             if batch.has_planned { work::count_effects(&self.sql)? } else { self.agenda.effects };
         self.sql.order("COMMIT")?;
+        if let Some(entry) = migrated_at {
+            self.is_behind = false;
+            self.database.note_schema();
+            tracing::info!(entry, "the migrations have run");
+        }
         (self.applied, self.time_ms) = (last, batch.time_ms);
         (self.agenda.wake_at_ms, self.agenda.effects) = (batch.wake_at_ms, effects);
         self.stuck.retain(|(index, _), _| *index > last.index);

@@ -169,22 +169,47 @@ impl Tables {
         }
         file.set_len(end).map_err(cannot_store)?;
         drop(file);
-        let (received, is_behind) = self.prepare(applied).map_err(|error| match error {
+        let prepared = self.prepare(applied).inspect_err(|_| self.abandon_restore());
+        let (received, is_behind) = prepared.map_err(|error| match error {
             MachineError::Storage { .. } => RestoreFailure::CannotStore(error),
-            MachineError::Damaged { what: reason, .. }
-            | MachineError::UnknownFormat(reason)
-            | MachineError::Program(reason) => RestoreFailure::BadSnapshot(reason),
+            MachineError::Damaged { what: reason, .. } | MachineError::UnknownFormat(reason) => {
+                RestoreFailure::BadSnapshot(reason)
+            }
+            MachineError::Program(_) => error.into(),
         })?;
         let doing = "restoring the tables";
-        copy_pages(&received.db, &mut self.sql.db).map_err(failure(doing)).map_err(|error| {
-            if error.is_disk_full() { RestoreFailure::CannotStore(error) } else { error.into() }
-        })?;
-        drop(received);
+        if self.is_scratch && Arc::strong_count(&self.database) == 1 {
+            drop(received);
+            self.adopt()?;
+        } else {
+            copy_pages(&received.db, &mut self.sql.db).map_err(failure(doing)).map_err(
+                |error| {
+                    if error.is_disk_full() {
+                        RestoreFailure::CannotStore(error)
+                    } else {
+                        error.into()
+                    }
+                },
+            )?;
+            drop(received);
+        }
         self.abandon_restore();
         self.is_behind = is_behind;
         self.stuck.clear();
         self.load().map_err(failure(doing))?;
         Ok(self.force_sync()?)
+    }
+
+    /// Renames the received file, which spares two copies. Nobody else must have the database open.
+    fn adopt(&mut self) -> Result<(), MachineError> {
+        let (doing, path) = ("restoring the tables", &self.database.path);
+        self.sql.db = Connection::open_in_memory().map_err(failure(doing))?;
+        fs::rename(self.restored(), path).map_err(MachineError::storage(doing))?;
+        self.sql = Sql::writer(path).map_err(failure(doing))?;
+        if self.database.reverses_rows.load(Ordering::Relaxed) {
+            self.reverse_rows()?;
+        }
+        Ok(())
     }
 
     /// Opens the received file. Also returns whether it lacks a migration of the program. These are

@@ -1,10 +1,12 @@
 //! Brings the schema to that of the program. A migration runs once, and never backwards.
 //!
-//! The new ones are one transaction, with foreign keys off: otherwise a table that is rebuilt would
-//! lose its children. The keys are checked at the end.
+//! The new ones begin the transaction of their batch, so they are never stored without their entry.
+//! Foreign keys are off meanwhile: otherwise a table that is rebuilt would lose its children. The keys
+//! are checked at the end.
 
 use std::time::{Duration, Instant};
 
+use rusqlite::config::DbConfig;
 use rusqlite::{OptionalExtension, params};
 
 use super::declaration::{Declaration, Migration};
@@ -45,25 +47,27 @@ pub(super) fn pending<'a>(
 
 /// Runs them, and undoes them.
 pub(super) fn try_out(sql: &Sql, pending: &[Migration], time_ms: u64) -> Result<(), MachineError> {
-    sql.guard().time_ms = time_ms;
-    run(sql, pending, "ROLLBACK")
-}
-
-/// The guard has the entry at which they run.
-pub(super) fn apply(sql: &Sql, pending: &[Migration]) -> Result<(), MachineError> {
-    run(sql, pending, "COMMIT")?;
-    sql.note_schema().map_err(failure(DOING))
-}
-
-fn run(sql: &Sql, pending: &[Migration], end: &'static str) -> Result<(), MachineError> {
     if pending.is_empty() {
         return Ok(());
     }
+    sql.guard().time_ms = time_ms;
+    sql.order("BEGIN IMMEDIATE").map_err(failure(DOING))?;
+    let outcome = apply(sql, pending);
+    sql.roll_back().and_then(|()| sql.note_schema()).map_err(failure(DOING)).and(outcome)
+}
+
+/// Call it first in a transaction. The guard has the entry at which they run.
+pub(super) fn apply(sql: &Sql, pending: &[Migration]) -> Result<(), MachineError> {
+    if pending.is_empty() {
+        return Ok(());
+    }
+    // The pragma does nothing in a transaction, where it could lose count of broken keys. None is broken yet.
+    let enforce = |is_on| sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, is_on);
     sql.guard().deadline = Some(Instant::now() + LIMIT);
-    sql.db.execute_batch("PRAGMA foreign_keys = OFF; BEGIN IMMEDIATE").map_err(failure(DOING))?;
-    let outcome = run_all(sql, pending).and_then(|()| sql.order(end).map_err(failure(DOING)));
-    let ended = sql.roll_back().and_then(|()| sql.db.execute_batch("PRAGMA foreign_keys = ON"));
-    ended.map_err(failure(DOING)).and(outcome)
+    enforce(false).map_err(failure(DOING))?;
+    let outcome = run_all(sql, pending);
+    enforce(true).map_err(failure(DOING)).and(outcome)?;
+    sql.note_schema().map_err(failure(DOING))
 }
 
 fn run_all(sql: &Sql, pending: &[Migration]) -> Result<(), MachineError> {

@@ -67,6 +67,11 @@ const APPLICATION_ID: u32 = 0x4f74_7267;
 const FILE: &str = "tables.sqlite";
 const SCHEMA: &str = include_str!("schema.sql");
 
+/// Returns the size of the tables in this directory; 0 if there are none.
+pub(crate) fn bytes_in(directory: &Path) -> u64 {
+    directory.join(FILE).metadata().map_or(0, |file| file.len())
+}
+
 /// The file, for other threads.
 #[derive(Debug, Default)]
 pub(crate) struct Database {
@@ -106,6 +111,8 @@ pub(crate) struct Tables {
     agenda: Agenda,
     /// Whether failed work causes a warning in the agenda, as a trial expects.
     pub(crate) warns: bool,
+    /// Whether these are the tables of a trial, which need not outlive their process.
+    pub(crate) is_scratch: bool,
     mishaps: Mishaps,
     /// Work that has not ended in time, by entry and number. After the second time, it has its error.
     stuck: BTreeMap<(u64, u64), Option<String>>,
@@ -139,6 +146,7 @@ impl Tables {
             is_behind: false,
             agenda: Agenda::default(),
             warns: false,
+            is_scratch: false,
             mishaps: Mishaps::default(),
             stuck: BTreeMap::new(),
             traces: Cell::default(),

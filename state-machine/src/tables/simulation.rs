@@ -116,9 +116,11 @@ impl Simulation<'_> {
         entry.header.time_ms = self.time_ms;
         match self.tables.apply(self.rules, &[entry]) {
             Ok(mut results) => self.plan().map(|()| results.remove(0)),
-            Err(Fault::Command { text: reason, .. } | Fault::Program { reason, .. }) => {
-                Err(failed(reason))
-            }
+            Err(
+                Fault::Command { text: reason, .. }
+                | Fault::Program { reason, .. }
+                | Fault::Migration { reason, .. },
+            ) => Err(failed(reason)),
             Err(Fault::Machine(error)) => Err(error),
         }
     }

@@ -279,7 +279,7 @@ impl Sql {
         outcome
     }
 
-    /// Call it when the schema has changed, outside of a transaction.
+    /// Call it when the schema has changed, and again if that is undone.
     pub(super) fn note_schema(&self) -> rusqlite::Result<()> {
         self.counts.set(
             self.own("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'")?.exists([])?,

@@ -267,18 +267,22 @@ fn time_and_random_numbers_come_from_the_entry() {
 #[test]
 fn failure_in_a_command_undoes_its_batch_and_names_its_entry() {
     let mut node = Node::new();
+    node.event(&Event::default()).unwrap();
     node.tables.limit = Duration::from_millis(50);
     let endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) INSERT INTO t (v) SELECT i FROM n WHERE i = 0";
     for (end, is_blamed) in [("raise", true), (endless, true), ("hang", true), ("die", false)] {
         let batch = [json!([]), json!(["INSERT INTO t (v) VALUES (1)", end])].map(call);
         match node.batch(&batch).unwrap_err() {
-            Fault::Command { entry: 2, .. } if is_blamed => {}
-            Fault::Program { entry: 2, .. } if !is_blamed => {}
-            other @ (Fault::Command { .. } | Fault::Program { .. } | Fault::Machine(_)) => {
+            Fault::Command { entry: 3, .. } if is_blamed => {}
+            Fault::Program { entry: 3, .. } if !is_blamed => {}
+            other @ (Fault::Command { .. }
+            | Fault::Program { .. }
+            | Fault::Migration { .. }
+            | Fault::Machine(_)) => {
                 panic!("{end}: {other:?}")
             }
         }
-        assert_eq!((node.tables.applied().index, node.values()), (0, "[]".to_owned()));
+        assert_eq!((node.tables.applied().index, node.values()), (1, "[]".to_owned()));
     }
 }
 
@@ -465,15 +469,45 @@ fn migration_that_fails_on_the_data_changes_nothing_and_its_version_takes_no_sna
         ("DROP TABLE outrigger_work", "belong to the node"),
     ] {
         node.tables.serve(declaration(&[SCHEMA, "CREATE TABLE fine (a)", bad])).unwrap();
-        let Err(Fault::Program { reason, .. }) = node.event(&Event::default()) else {
+        let Err(Fault::Migration { reason, .. }) = node.event(&Event::default()) else {
             panic!("{bad}")
         };
         assert!(reason.contains("m3") && reason.contains(error), "{bad}: {reason}");
         assert!(
-            matches!(node.restore(&snapshot), Err(RestoreFailure::BadSnapshot(it)) if it.contains(error))
+            matches!(node.restore(&snapshot), Err(RestoreFailure::Machine(it)) if it.to_string().contains(error))
         );
         assert_eq!(node.checksum(), before);
     }
+}
+
+/// Found by review. A switch can give that entry to another version, and a slower node never runs this one.
+#[test]
+fn migration_is_undone_with_the_batch_of_its_entry() {
+    let (mut node, mut slower) = (Node::new(), Node::new());
+    node.run(json!([]));
+    slower.run(json!([]));
+    node.tables.serve(declaration(&[SCHEMA, "CREATE TABLE wrong (a)"])).unwrap();
+    node.batch(&[call(json!(["raise"]))]).unwrap_err();
+    for node in [&mut node, &mut slower] {
+        node.tables.serve(declaration(&[SCHEMA, "CREATE TABLE fine (a)"])).unwrap();
+        let orphan = call(json!(["INSERT INTO child VALUES (7)"]));
+        let rolls_back = call(json!(["INSERT OR ROLLBACK INTO t VALUES (1, 1), (2, 1)"]));
+        let results =
+            node.batch(&[orphan, rolls_back, call(json!(["SELECT * FROM fine"]))]).unwrap();
+        assert!(results[0].contains("FOREIGN KEY") && results[2] == "[]", "{results:?}");
+    }
+    assert_eq!(node.checksum(), slower.checksum());
+}
+
+#[test]
+fn tables_of_a_trial_take_a_snapshot_as_it_is() {
+    let (mut node, mut trial) = (Node::new(), Node::new());
+    node.run(json!(["INSERT INTO t VALUES (1, 1)"]));
+    trial.run(json!(["INSERT INTO t VALUES (2, 2)"]));
+    trial.tables.is_scratch = true;
+    trial.restore(&bytes(node.tables.snapshot())).unwrap();
+    assert_eq!((trial.checksum(), trial.tables.applied().index), (node.checksum(), 99));
+    assert!(trial.run(json!(["INSERT INTO child VALUES (2)"])).contains("FOREIGN KEY"));
 }
 
 #[test]

@@ -15,6 +15,10 @@ use super::store::{Introduction, VersionError, VersionStore};
 #[derive(Debug, Default)]
 pub(super) struct Situation {
     pub(super) needed: Option<Version>,
+    /// The version before it that could use the tables, as far as this process knows.
+    pub(super) previous: Option<Version>,
+    /// Whether the migrations of the needed version fail, and whether that is news.
+    pub(super) cannot_migrate: Option<bool>,
     /// What became of the files, when they last ran without a needed version.
     pub(super) first: Option<Result<Version, VersionError>>,
     /// Starts of the needed version that have failed in a row.
@@ -107,6 +111,11 @@ impl Choice {
         }?;
         self.situation.send_modify(|now| now.failed_starts = 0);
         Ok(Some(version))
+    }
+
+    /// Records that the migrations fail each time. They have changed nothing.
+    pub(crate) fn cannot_migrate(&self) {
+        self.situation.send_modify(|now| now.cannot_migrate = Some(true));
     }
 
     pub(crate) fn restored(&self, has_worked: bool) {

@@ -1,4 +1,5 @@
 //! Serves [`VersionService`], and offers changed files: at the start, and while the program fails.
+//! If migrations fail after their switch, it offers the previous version, so that the cluster goes back.
 //!
 //! A trial is a second copy of the program, in `trialN` in the directory of the node. It never sees
 //! the data of the running one.
@@ -24,11 +25,12 @@ use super::choice::{Choice, Situation};
 use super::store::{VersionError, VersionStore};
 use crate::attachment::{ATTACHMENT_FILE, Attachment};
 use crate::bindings::program::Launcher;
-use crate::bindings::program::with_tables::WithTables;
+use crate::bindings::program::with_tables::{DIRECTORY, WithTables};
 use crate::daemon::{DaemonError, Runner, run_machine};
 use crate::machine::Machine;
 use crate::mutex::locked;
 use crate::settings::ProcessConfig;
+use crate::tables;
 
 /// For `state-machine`: the source of `--load`, until `raft` has read it.
 pub const LOAD_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_LOAD";
@@ -37,6 +39,8 @@ pub const LOAD_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_LOAD";
 pub(super) const READY_FILE: &str = "machine.json";
 
 const MAX_TRIALS: usize = 4;
+/// Two versions have a copy of the tables each. One saves its copy, and the other loads that.
+const TRIAL_COPIES: u64 = 4;
 const MAX_CONNECTIONS: usize = 16;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const TRIAL_INTERVAL: Duration = Duration::from_millis(5);
@@ -83,7 +87,7 @@ impl<L: Launcher> Starter for Runner<L> {
     ) -> TrialEnd {
         Box::pin(async move {
             let open =
-                |directory: &Path| Ok(WithTables::new(self.open(directory, Some(choice))?, None));
+                |directory: &Path| Ok(WithTables::for_trial(self.open(directory, Some(choice))?));
             run_machine(config, open, stop.map(drop)).await
         })
     }
@@ -181,11 +185,18 @@ impl Keeper {
         loop {
             // `self` has the sender.
             drop(situation.changed().await);
-            let mut first = None;
+            let (mut first, mut back) = (None, None);
             self.choice.situation.send_if_modified(|now| {
                 first = now.first.take();
+                back = now
+                    .previous
+                    .filter(|_| now.cannot_migrate.as_mut().is_some_and(std::mem::take));
                 false
             });
+            if let Some(version) = back {
+                warn!(%version, "the migrations fail; offering the previous version");
+                self.offer(Ok(version));
+            }
             let before = std::mem::replace(&mut failures, situation.borrow().failures);
             if let Some(first) = first {
                 self.note_kept(first.as_ref().ok().copied());
@@ -258,6 +269,20 @@ impl Keeper {
         files.stamp != self.choice.store.stamp(files.kept)
     }
 
+    /// A trial must not fill the disk under the running node.
+    fn check_room(&self) -> Worded<()> {
+        let directory = &self.process.data_dir;
+        let needed = TRIAL_COPIES * tables::bytes_in(&directory.join("machine").join(DIRECTORY));
+        let free = rustix::fs::statvfs(directory).map(|it| it.f_bavail.saturating_mul(it.f_frsize));
+        let Some(free) = free.ok().filter(|free| *free < needed) else { return Ok(()) };
+        Err(format!(
+            "a trial needs {} MiB for copies of the tables, but the disk of {} has {} MiB free",
+            needed.div_ceil(1 << 20),
+            directory.display(),
+            free >> 20
+        ))
+    }
+
     /// Returns an empty directory, which is free again when the permit is dropped.
     fn begin_trial(&self) -> Result<(PathBuf, OwnedSemaphorePermit), VersionError> {
         let mut slots = self.trials.iter().enumerate();
@@ -318,6 +343,9 @@ impl VersionService for Caller {
                 warn!(%error, "cannot store the needed version; raft names it again after a restart");
             }
             choice.situation.send_modify(|now| {
+                if now.cannot_migrate.take().is_none() {
+                    now.previous = now.needed;
+                }
                 (now.needed, now.failed_starts, now.failed_restores) = (needed, 0, 0);
             });
         }
@@ -350,6 +378,7 @@ impl VersionService for Caller {
     }
 
     async fn open_trial(self, _: Context, version: Version) -> Worded<PathBuf> {
+        self.keeper.check_room()?;
         let (directory, slot) = self.keeper.begin_trial().map_err(|error| error.to_string())?;
         let runner = Arc::clone(&self.keeper.runner);
         info!(%version, path = %directory.display(), "starting a trial");

@@ -15,7 +15,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, sleep_until, timeout_at};
 
 use super::client_service::ClientServer;
-use crate::command::{Command, Kind};
+use crate::command::{Command, Kind, MARKS_LEVEL};
 use crate::consensus::NodeId;
 use crate::in_ticks;
 use crate::peer::forward::{Failure, ForwardItem, Forwarded};
@@ -208,6 +208,16 @@ impl ClientServer {
         drop(timeout_at(until.into(), raised).await);
     }
 
+    /// A new cluster takes no command before a state machine has run.
+    fn not_ready(&self) -> SubmitError {
+        let commits = self.shared.commits.borrow();
+        if commits.cluster_machine.is_empty() && !commits.is_attached() {
+            let reason = format!("the state machine has not started yet: {}", commits.machine);
+            return SubmitError::Refused { reason };
+        }
+        SubmitError::Busy
+    }
+
     /// Refuses requests for the key-value store if the cluster runs another state machine.
     fn check_type<E>(&self, for_kv: bool, refused: impl FnOnce(String) -> E) -> Result<(), E> {
         let machine = self.shared.machine.borrow();
@@ -240,7 +250,14 @@ impl ClientServer {
                 Ok((index, outcome)) => return Ok(Submitted { index: index.0, outcome }),
                 Err(StageError::NotLeader { leader }) => leader,
                 Err(StageError::NotReady) if Box::pin(search.pause()).await => continue,
-                Err(StageError::NotReady) => break SubmitError::Busy,
+                // The first command of a cluster waits for its programs, which can be slow to start.
+                Err(StageError::NotReady)
+                    if self.shared.commits.borrow().level < MARKS_LEVEL && Instant::now() < due =>
+                {
+                    Box::pin(sleep(TRANSFER_PAUSE)).await;
+                    continue;
+                }
+                Err(StageError::NotReady) => break self.not_ready(),
                 Err(StageError::Final(error)) => break error,
             };
             if !request.forward {

@@ -42,6 +42,8 @@ pub use self::events::{
 };
 pub use self::health::MACHINE_TIMEOUT;
 pub use self::reads::{Read, Reads};
+#[doc(hidden)]
+pub use self::switch::Passed;
 pub use crate::control::{Findings, Raised, Versions};
 
 use self::answers::{CallerAnswer, Source};
@@ -69,6 +71,7 @@ const MACHINE_TIMEOUT_TICKS: u64 = 100;
 
 /// The second stage.
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct DigestCommits {
     sessions: Sessions,
     /// The first stage adds what the peers say.
@@ -119,6 +122,8 @@ pub struct DigestCommits {
     inherited: Index,
     /// Whether this node still has the indexes of the cluster that it has loaded.
     is_loading: bool,
+    /// Whether this process has seen a committed command.
+    has_commands: bool,
     unanswered: Option<Unanswered>,
     /// Highest entry that a state machine has applied since the start of this process. `applied`
     /// can be lower: a program that keeps its state in memory loses it at each restart.
@@ -175,6 +180,7 @@ impl DigestCommits {
             discarded_at: None,
             inherited: Index(0),
             is_loading: false,
+            has_commands: false,
             unanswered: None,
             highest_applied: Index(0),
             maybe_applied: BTreeMap::new(),
@@ -281,7 +287,9 @@ impl DigestCommits {
         let mut is_skipped = false;
         match command.filter(|_| index > self.sessions.last_index()) {
             Some(it) if it.is_comparison() => self.checksums.note_comparison(index, self.now),
-            Some(it) if it.kind == Kind::Apply => self.checksums.is_touched = true,
+            Some(it) if it.kind == Kind::Apply => {
+                (self.checksums.is_touched, self.has_commands) = (true, true);
+            }
             Some(it) if it.kind == Kind::Event => {
                 self.checksums.is_touched |= self.can.has_agenda;
             }
@@ -393,6 +401,7 @@ impl DigestCommits {
             given: self.batches.given(),
             in_flight: self.batches.last_in_flight(),
             is_loading: self.is_loading,
+            has_commands: self.has_commands || self.switching.saved > Index(0),
             level: self.levels.status(),
             logged_level: self.levels.own,
             halt: self.levels.halt(),

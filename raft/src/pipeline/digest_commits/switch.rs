@@ -4,12 +4,17 @@
 //! entries up to the next switch. There, the node takes a snapshot, and so needs the next version.
 //! Nothing else is stored, so a crash in the middle of a switch needs no code of its own.
 //!
+//! Tables stay when their program is exchanged. So in place of that snapshot, the data directory only
+//! notes that they have [`Passed`] the switch. The snapshot follows while commands go on. Tables that
+//! are lost before then take the way of any other state: the old snapshot, and the old version.
+//!
 //! A switch that reaches back stands in the log after entries that it concerns. After a restart, a
 //! program may have obeyed it although this stage has not got to it yet. Such a program waits.
 
 use protocol::compat::MachineState;
 use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::Version;
+use serde::{Deserialize, Serialize};
 
 use super::attachment::Machine;
 use super::{DigestCommits, Versions};
@@ -20,11 +25,22 @@ use crate::session::Switch;
 /// A switch is no failure of the state machine for this many of its timeouts.
 const PATIENCE: u64 = 10;
 
+/// The tables of this node have got each entry up to `entry` from the right version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Passed {
+    /// The last entry before a switch.
+    pub entry: Index,
+    /// The version after it.
+    pub version: Version,
+}
+
 /// Where this node is among the switches.
 #[derive(Debug, Default)]
 pub(super) struct Switching {
     /// Last entry of the newest snapshot.
     pub(super) saved: Index,
+    passed: Option<Passed>,
     /// Version of the connected state machine. `None` if its node keeps no versions.
     pub(super) running: Option<Version>,
     /// Whether the attached state machine has missed an entry after the next switch.
@@ -58,14 +74,54 @@ impl DigestCommits {
     /// Returns whether the connected program, which has applied `applied`, may know a switch that
     /// this stage does not know yet. `last` is the present end of the log.
     pub fn awaits_switch(&mut self, applied: Index, last: Index) -> bool {
-        let Switching { saved, running, last_correction, since, .. } = &mut self.switching;
+        let Switching { saved, passed, running, last_correction, .. } = &mut self.switching;
         *last_correction = last.min(*last_correction);
-        let waits =
-            running.is_some() && applied > *saved && self.sessions.last_index() < *last_correction;
+        if let Some(passed) = passed {
+            // The tables can have lost their last entries, or all.
+            passed.entry = passed.entry.min(applied);
+        }
+        let may_know = running.is_some() && applied > *saved;
+        let waits = may_know && self.sessions.last_index() < self.last_obeyed();
         if waits {
-            since.get_or_insert(self.now);
+            self.switching.since.get_or_insert(self.now);
         }
         waits
+    }
+
+    /// The state may have obeyed the switches up to this entry before the start of this process.
+    fn last_obeyed(&self) -> Index {
+        self.switching.last_correction.max(self.passed().map_or(Index(0), |it| it.entry))
+    }
+
+    /// Returns the switch that the tables wait at.
+    pub(in crate::pipeline) fn passable_switch(&self) -> Option<Passed> {
+        let next = self.next_switch().filter(|_| self.can.has_tables && self.needs_snapshot())?;
+        Some(Passed { entry: self.applied.index, version: next.version })
+    }
+
+    /// Sets what the data directory says at the start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_passed(mut self, passed: Option<Passed>) -> Self {
+        self.switching.passed = passed;
+        self
+    }
+
+    pub(in crate::pipeline) fn note_passed(&mut self, passed: Passed) {
+        // Other tables may have attached while the note was written.
+        if self.passable_switch() == Some(passed) {
+            self.switching.passed = Some(passed);
+        }
+    }
+
+    /// The switch that the tables have passed, unless a snapshot is as new.
+    fn passed(&self) -> Option<Passed> {
+        self.switching.passed.filter(|it| it.entry > self.switching.saved)
+    }
+
+    /// The versions begin after this entry.
+    fn base(&self) -> Index {
+        self.passed().map_or(self.switching.saved, |it| it.entry)
     }
 
     /// Records the last entry of the newest snapshot.
@@ -86,15 +142,17 @@ impl DigestCommits {
 
     /// No state machine of this node is known to have applied a later entry.
     pub(super) fn ever_applied(&self) -> Index {
-        self.highest_applied.max(self.switching.saved)
+        self.highest_applied.max(self.base())
     }
 
     fn needed(&self) -> Option<Version> {
-        self.sessions.version_at(self.switching.saved.next())
+        // After a restart, the session table has not got to that switch yet.
+        let unseen = self.passed().filter(|_| self.sessions.last_index() < self.last_obeyed());
+        unseen.map(|it| it.version).or_else(|| self.sessions.version_at(self.base().next()))
     }
 
     fn next_switch(&self) -> Option<Switch> {
-        self.sessions.switches().after(self.switching.saved.next())
+        self.sessions.switches().after(self.base().next())
     }
 
     fn needs_snapshot(&self) -> bool {

@@ -23,6 +23,14 @@ impl DigestEntries {
         self
     }
 
+    /// Lets the first command of a new cluster wait until results are checked. That needs greetings.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_first_command_delayed(mut self, is_delayed: bool) -> Self {
+        self.controllers.level.delays_commands = is_delayed;
+        self
+    }
+
     /// Sets what the data directory remembers.
     pub(crate) fn with_memory(mut self, starts: Starts, differences: Differences) -> Self {
         self.commits.checksums.difference = self.controllers.divergence.remember(differences);
@@ -53,6 +61,8 @@ impl DigestEntries {
                 self.commits.results.traces.extend(traces);
             }
             ExtraEvent::DoubtNoted => self.commits.results.doubt.note_written(),
+            ExtraEvent::AskSwitch(reply) => _ = reply.send(self.commits.passable_switch()),
+            ExtraEvent::SwitchNoted(passed) => self.commits.note_passed(passed),
             ExtraEvent::Plea(node, plea) => {
                 let (controllers, view) = self.view();
                 if controllers.results.hear(&view, node, plea) {

@@ -219,6 +219,10 @@ pub enum ExtraEvent {
     Traces(Vec<protocol::machine::calls::Trace>),
     /// The data directory says that the state is doubtful.
     DoubtNoted,
+    /// Gets the switch at which this node waits, if it can pass it without a snapshot.
+    AskSwitch(Reply<Option<crate::pipeline::digest_commits::Passed>>),
+    /// The data directory names that switch.
+    SwitchNoted(crate::pipeline::digest_commits::Passed),
     /// This node asks the leader for help.
     Plea(NodeId, Plea),
     /// An operator accepts the results of a replay. Gets whether this node leads, and waits for that.

@@ -1,7 +1,8 @@
 //! The tasks around [versions] of a program. They tell `state-machine`
-//! which version must run, take the snapshot at a switch, and try the version of changed files.
+//! which version must run, take this node past a switch, and try the version of changed files.
 
 use std::convert::Infallible;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,8 @@ use protocol::machine::{self as contract, Attach, AttachError, CONTRACT_VERSION,
 use protocol::wire::{ConnectError, Endpoint, MAX_DEADLINE};
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::sleep;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
 use tracing::Instrument;
 
 use super::{CONNECT_TIMEOUT, Down, RaftIdentity, SnapshotSource, restore};
@@ -20,10 +22,13 @@ use crate::backoff::Backoff;
 use crate::consensus::SnapshotMeta;
 pub use crate::control::{OwnFiles, Trial};
 use crate::deadline;
-use crate::pipeline::digest_commits::CommitsStatus;
+use crate::pipeline::ask;
+use crate::pipeline::digest_commits::{CommitsStatus, Passed};
+use crate::pipeline::digest_entries::ExtraEvent;
 use crate::snapshots::storage::StoredSnapshot;
 
-/// The status of the second stage changes with each batch, so these tasks poll it.
+/// The status of the second stage changes with each batch, so these tasks poll it. But commands
+/// wait at a switch, so that is noticed at once.
 const INTERVAL: Duration = Duration::from_millis(40);
 /// The same for a state machine that has no versions so far, such as the key-value store.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
@@ -56,6 +61,9 @@ enum TrialError {
     Call(#[from] RpcError),
 }
 
+/// Stores the switch that the tables have passed. Blocks.
+pub(crate) type NotePassed = Arc<dyn Fn(Passed) -> io::Result<()> + Send + Sync>;
+
 /// What the tasks use.
 pub(crate) struct VersionLink {
     /// Endpoint of the state machine.
@@ -65,6 +73,10 @@ pub(crate) struct VersionLink {
     pub(crate) newest_snapshot: Box<dyn Fn() -> Option<StoredSnapshot> + Send + Sync>,
     pub(crate) snapshot_requests: mpsc::Sender<oneshot::Sender<Worded<StoredSnapshot>>>,
     pub(crate) status: watch::Receiver<CommitsStatus>,
+    pub(crate) stage: mpsc::Sender<ExtraEvent>,
+    pub(crate) note_passed: NotePassed,
+    /// What the data directory says.
+    pub(crate) passed: watch::Sender<Option<Passed>>,
     /// `None` while `state-machine` keeps no versions, or does not run.
     pub(crate) own: watch::Sender<Option<OwnFiles>>,
 }
@@ -77,7 +89,8 @@ impl VersionLink {
         };
         tokio::select! {
             never = self.follow(&socket) => never,
-            never = self.save_at_switches() => never,
+            never = self.pass_switches() => never,
+            never = self.save_after_switches() => never,
             never = self.try_offers(&socket) => never,
         }
     }
@@ -95,19 +108,27 @@ impl VersionLink {
         }
     }
 
+    /// Waits for at most [`INTERVAL`].
+    async fn briefly_until(&self, holds: impl Fn(&CommitsStatus) -> bool) {
+        let mut status = self.status.clone();
+        if timeout(INTERVAL, status.wait_for(holds)).await.is_ok_and(|seen| seen.is_err()) {
+            sleep(INTERVAL).await;
+        }
+    }
+
     async fn follow(&self, socket: &Path) -> Infallible {
         loop {
             if let Ok(connection) = versions::connect(socket, CONNECT_TIMEOUT).await {
                 let needed = || self.status.borrow().versions.needed;
-                while let Ok(report) =
-                    connection.client.follow(deadline(MAX_DEADLINE), needed()).await
+                while let told = needed()
+                    && let Ok(report) = connection.client.follow(deadline(MAX_DEADLINE), told).await
                 {
                     self.own.send_if_modified(|own| {
                         let is_new = own.as_ref().is_none_or(|own| own.report != report);
                         own.get_or_insert_default().report = report;
                         is_new
                     });
-                    sleep(INTERVAL).await;
+                    self.briefly_until(|now| now.versions.needed != told).await;
                 }
             }
             self.own.send_if_modified(|own| own.take().is_some());
@@ -122,16 +143,61 @@ impl VersionLink {
         Ok(taken.map_err(TrialError::Unsaved)?.meta)
     }
 
-    async fn save_at_switches(&self) -> Infallible {
+    async fn pass_switches(&self) -> Infallible {
         let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
         loop {
-            self.until(|now| now.versions.needs_snapshot).await;
-            // The task that takes snapshots reports a failure.
-            if self.take_snapshot().await.is_ok() {
+            self.until(|now| now.versions.needed.is_some()).await;
+            self.briefly_until(|now| now.versions.needs_snapshot).await;
+            if !self.status.borrow().versions.needs_snapshot {
+                continue;
+            }
+            let has_worked = match ask(&self.stage, ExtraEvent::AskSwitch).await.flatten() {
+                Some(passed) => self.pass(passed).await,
+                // The task that takes snapshots reports a failure.
+                None => self.take_snapshot().await.is_ok(),
+            };
+            if has_worked {
                 backoff.reset();
                 sleep(INTERVAL).await;
             } else {
                 sleep(backoff.next()).await;
+            }
+        }
+    }
+
+    async fn pass(&self, passed: Passed) -> bool {
+        let note = Arc::clone(&self.note_passed);
+        if let Err(error) =
+            spawn_blocking(move || note(passed)).await.unwrap_or_else(|it| Err(it.into()))
+        {
+            tracing::warn!(%error, "cannot note the switch; retrying");
+            return false;
+        }
+        self.passed.send_replace(Some(passed));
+        self.stage.send(ExtraEvent::SwitchNoted(passed)).await.is_ok()
+    }
+
+    /// Until a snapshot follows a switch, a new node would need the old version.
+    async fn save_after_switches(&self) -> Infallible {
+        let (mut backoff, mut noted) =
+            (Backoff::new(MIN_BACKOFF, MAX_BACKOFF), self.passed.subscribe());
+        loop {
+            let saved = || (self.newest_snapshot)().map(|it| it.meta.last.index);
+            let unsaved = || self.passed.borrow().filter(|it| Some(it.entry) > saved());
+            if unsaved().is_none() {
+                backoff.reset();
+                // `self` has the sender.
+                drop(noted.changed().await);
+                continue;
+            }
+            // The commands that have waited come first.
+            sleep(backoff.next()).await;
+            self.until(|now| {
+                now.is_attached() && unsaved().is_none_or(|it| now.applied >= it.entry)
+            })
+            .await;
+            if unsaved().is_some() {
+                drop(self.take_snapshot().await);
             }
         }
     }
@@ -186,7 +252,7 @@ impl VersionLink {
             if is_stuck {
                 break (self.newest_snapshot)().map(|stored| stored.meta);
             }
-            // A new snapshot also shows that the one at the switch can be taken.
+            // A new snapshot also shows that the one of the switch can be taken.
             match self.save_state().await {
                 Ok(meta) => break Some(meta),
                 Err(reason) => report(Err(format!("{reason}. {RECOMPUTE}"))),

@@ -24,9 +24,10 @@ use crate::machine::{
 use crate::tables::{
     self, Broken, Declaration, End, Fault, Reader, Reply, Rules, Run, Said, Tables,
 };
+use crate::versions::choice::Choice;
 
 /// In the directory of the state machine.
-const DIRECTORY: &str = "tables";
+pub(crate) const DIRECTORY: &str = "tables";
 
 impl<L: Launcher> Program<L> {
     /// Gives it tables, if it asks for them. Their rows without `ORDER BY` can come in reverse.
@@ -77,11 +78,23 @@ pub(crate) struct WithTables<L: Launcher> {
     /// A command has failed, but not its program. `raft` learns of that when it attaches again.
     is_paused: bool,
     reverses_rows: bool,
+    is_trial: bool,
 }
 
 impl<L: Launcher> WithTables<L> {
     pub(crate) fn new(program: Program<L>, queries: Option<QueryWorkers<L>>) -> Self {
-        Self { program, tables: None, queries, is_paused: false, reverses_rows: false }
+        Self {
+            program,
+            tables: None,
+            queries,
+            is_paused: false,
+            reverses_rows: false,
+            is_trial: false,
+        }
+    }
+
+    pub(crate) fn for_trial(program: Program<L>) -> Self {
+        Self { is_trial: true, ..Self::new(program, None) }
     }
 
     fn open_tables(&mut self, owner: &Attachment) -> Result<(), MachineError> {
@@ -93,6 +106,7 @@ impl<L: Launcher> WithTables<L> {
         let open = || Tables::open(&directory.join(DIRECTORY), owner.cluster, *answer_limit);
         let tables = self.tables.take().map_or_else(open, Ok)?;
         let tables = self.tables.insert(tables);
+        tables.is_scratch = self.is_trial;
         if self.queries.is_some() {
             tables.take_temporary_files()?;
         }
@@ -100,7 +114,8 @@ impl<L: Launcher> WithTables<L> {
             tables.reverse_rows()?;
         }
         tables.serve(declaration)?;
-        if tables.must_change() && self.program.program_version().is_none() {
+        let is_of_node = self.queries.is_some();
+        if is_of_node && tables.must_change() && self.program.program_version().is_none() {
             let reason =
                 "a new migration needs versions: otherwise each node would run it at another entry";
             return Err(MachineError::Program(reason.to_owned()));
@@ -171,8 +186,15 @@ impl<L: Launcher> Machine for WithTables<L> {
         begin_sync() -> Result<(), MachineError> = |tables| tables.sync();
         begin_restore() -> Result<(), RestoreFailure> = |tables| tables.begin_restore();
         write_restore(bytes: &[u8]) -> Result<(), RestoreFailure> = |tables| tables.write_restore(bytes);
-        finish_restore(applied: LogId) -> Result<(), RestoreFailure> = |tables| tables.finish_restore(applied);
         abandon_restore() = |tables| tables.abandon_restore();
+    }
+
+    fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
+        let Some(tables) = &mut self.tables else { return self.program.finish_restore(applied) };
+        let outcome = tables.finish_restore(applied);
+        self.program.failures.is_of_restore =
+            matches!(outcome, Err(RestoreFailure::Machine(MachineError::Program(_))));
+        outcome
     }
 
     fn has_tables(&self) -> bool {
@@ -241,6 +263,13 @@ impl<L: Launcher> Machine for WithTables<L> {
             Err(Fault::Machine(error)) => return Err(error),
             Err(Fault::Program { entry, reason }) => {
                 return Err(MachineError::Program(self.program.failures.at_entry(&reason, entry)));
+            }
+            Err(Fault::Migration { entry, reason }) => {
+                let reason = self.program.failures.at_entry(&reason, entry);
+                if self.program.failures.new_poison().is_some() {
+                    self.program.versions.iter().for_each(Choice::cannot_migrate);
+                }
+                return Err(MachineError::Program(reason));
             }
             Err(Fault::Command { entry, text, is_broken }) => {
                 self.is_paused = !is_broken;
