@@ -109,7 +109,13 @@ impl World {
         if self.plan.has(Feature::Leases) {
             self.check_leases_end();
         }
+        if self.plan.has(Feature::Tables) {
+            self.check_timers_in_tables();
+        }
         self.require("agreement of all state machines", AGREEMENT, Self::machines_agree);
+        if self.plan.has(Feature::Tables) {
+            (0..self.slots.len()).for_each(|slot| self.check_rows(slot));
+        }
         self.check_snapshot_count();
         self.check_answers();
         self.check_history();

@@ -160,10 +160,12 @@ impl World {
         let membership = Arc::new(core.status().membership);
         let commits = DigestCommits::new(first, session_table)
             .with_doubt(here.is_doubted)
+            .with_passed(here.passed)
             .with_machine_timeout(self.plan.machine_timeout_ticks)
             .with_compare_interval(self.plan.has(Feature::Comparisons).then_some(COMPARE_TICKS));
         let entries = DigestEntries::new(core, &tail, commits, Autopilot::new(self.plan.policy))
             .with_tick_ms(self.plan.tick / MS)
+            .with_first_command_delayed(self.plan.has(Feature::Tables))
             .after_time(log_time_ms);
         let log = Log {
             worker,

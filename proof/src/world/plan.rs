@@ -140,12 +140,15 @@ impl Plan {
 
     /// Returns whether the run uses this feature.
     pub fn has(&self, feature: Feature) -> bool {
+        // Comparisons and packages change a copy through the store's engine.
+        let has_engine = !self.features.contains(&Feature::Tables);
         self.features.contains(&feature)
             && match feature {
-                Feature::Comparisons => self.has_versions,
+                Feature::Comparisons => self.has_versions && has_engine,
+                Feature::Tables => self.has_versions,
                 Feature::Quarantine => self.has_programs,
                 // A planted violation would pass the checks of answers by.
-                Feature::Packages => self.has_programs && self.plant.is_none(),
+                Feature::Packages => self.has_programs && has_engine && self.plant.is_none(),
                 Feature::Leases => !self.has_programs,
                 Feature::Room | Feature::RecentReads => true,
             }
@@ -162,6 +165,7 @@ impl Plan {
         self.features.insert(feature);
         match feature {
             Feature::Comparisons => self.with_versions(),
+            Feature::Tables => Self { has_agenda: false, ..self.with_versions() },
             Feature::Quarantine | Feature::Packages => Self { has_programs: true, ..self },
             Feature::Leases => {
                 Self { has_programs: false, has_versions: false, has_agenda: false, ..self }

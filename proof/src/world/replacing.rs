@@ -5,6 +5,7 @@ use rand::RngExt;
 
 use super::World;
 use super::event::{Event, Part};
+use super::features::Feature;
 use super::machine::MachineDisk;
 use super::queue::{MS, SECOND, Time};
 use super::random::stream;
@@ -51,11 +52,12 @@ impl World {
         here.node = node;
         here.boot = 0;
         here.cluster = None;
-        here.is_doubted = false;
+        (here.is_doubted, here.passed) = (false, None);
         here.incarnation = 0;
         here.disk = SimulatedDisk::seeded(stream(self.seed, &format!("disk {slot} {generation}")));
         let rng = stream(self.seed, &format!("machine {slot} {generation}"));
-        here.machine_disk = MachineDisk::new(here.machine_disk.keeps(), rng);
+        here.machine_disk = MachineDisk::new(here.machine_disk.keeps(), rng)
+            .with_tables(self.plan.has(Feature::Tables));
         here.shadow = Shadow::default();
         here.snapshot = LogId::default();
         here.possible_logs.clear();

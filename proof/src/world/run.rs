@@ -155,11 +155,13 @@ fn new_slot(seed: u64, slot: usize, plan: &Plan, epoch: Instant, rng: &mut super
         boot: 0,
         cluster: None,
         is_doubted: false,
+        passed: None,
         disk: SimulatedDisk::seeded(stream(seed, &format!("disk {slot} 0"))),
         machine_disk: MachineDisk::new(
             rng.random_bool(0.6),
             stream(seed, &format!("machine {slot} 0")),
-        ),
+        )
+        .with_tables(plan.has(Feature::Tables)),
         script: plan.has_programs.then(script),
         shadow: Shadow::default(),
         possible_logs: Vec::new(),

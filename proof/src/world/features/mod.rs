@@ -9,6 +9,7 @@
 //! | `leases` | the keys of a lease end at the first event after its deadline, by the times in the log |
 //! | `recent_reads` | no answer is older than its node says |
 //! | `packages` | a copy with other rules is stopped and restored, and no answer changes |
+//! | `tables` | all copies have the same rows; a refused command leaves none; a timer fires once |
 
 mod comparisons;
 mod exceptions;
@@ -16,6 +17,7 @@ mod leases;
 mod packages;
 mod recent_reads;
 mod room;
+mod tables;
 
 use bytes::Bytes;
 use raft::command::{Command, Kind};
@@ -48,10 +50,12 @@ pub enum Feature {
     RecentReads,
     /// A package of the program changes, but its version does not.
     Packages,
+    /// The program has tables and migrations. No seed draws this, because it is slow.
+    Tables,
 }
 
 impl Feature {
-    /// All features.
+    /// The features that a seed can draw.
     pub const ALL: [Self; 6] = [
         Self::Comparisons,
         Self::Quarantine,
@@ -70,6 +74,7 @@ impl Feature {
             Self::Leases => leases::COUNTERS,
             Self::RecentReads => recent_reads::COUNTERS,
             Self::Packages => packages::COUNTERS,
+            Self::Tables => tables::COUNTERS,
         }
     }
 }
@@ -109,7 +114,7 @@ impl World {
             Feature::Leases => self.use_leases(),
             Feature::Packages => self.exercise_packages(),
             Feature::RecentReads if self.is_fault_due(15) => self.fault_cut_off_two(),
-            Feature::Comparisons | Feature::Room | Feature::RecentReads => {}
+            Feature::Comparisons | Feature::Room | Feature::RecentReads | Feature::Tables => {}
         }
     }
 

@@ -18,7 +18,7 @@ use super::Committed;
 pub struct States(BTreeMap<(u64, Past), u64>);
 
 impl States {
-    pub(super) fn check(&mut self, slot: usize, (applied, digest): (u64, u64), past: Past) {
+    pub fn check(&mut self, slot: usize, (applied, digest): (u64, u64), past: Past) {
         let known = *self.0.entry((applied, past)).or_insert(digest);
         assert_eq!(known, digest, "the machine in slot {slot} has another state at {applied}");
     }

@@ -29,6 +29,7 @@ use raft::consensus::{
 use raft::pipeline::digest_entries::EntriesActions;
 
 use super::World;
+use super::features::Feature;
 use super::raft_process::RaftProcess;
 use crate::support::invariants;
 
@@ -46,7 +47,7 @@ pub struct Invariants {
     logs: log_matching::Logs,
     /// All committed entries.
     pub committed: Committed,
-    states: machines_agree::States,
+    pub states: machines_agree::States,
     /// What clients were told, in runs with packages.
     pub answers: answers_stay::Answers,
     /// Attempts and outcomes.
@@ -133,6 +134,13 @@ impl World {
 
     /// Checks the state of a state machine.
     pub fn check_state(&mut self, slot: usize, place: (u64, u64)) {
+        if self.plan.has(Feature::Tables) {
+            // Their checksum takes long.
+            if place.0.is_multiple_of(16) {
+                self.check_rows(slot);
+            }
+            return;
+        }
         let past = self.slots[slot].machine.as_ref().map(|it| it.state().past).unwrap_or_default();
         self.invariants.states.check(slot, place, past);
         self.check_leased_keys(slot, place.0);

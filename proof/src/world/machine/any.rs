@@ -17,7 +17,7 @@ use state_machine::machine::{
     RestoreFailure,
 };
 
-use super::{MachineDisk, Script, SharedState, Shelf, new_program};
+use super::{MachineDisk, Script, SharedState, Shelf, new_program, tables};
 
 /// Passes all calls on. A program also has what is needed to start another version of it.
 /// The last field is its version, which names the level of a store.
@@ -32,11 +32,24 @@ impl AnyMachine {
         self.1.as_ref()?.0.shelf(with)
     }
 
+    /// The disk, if it has tables. SQLite writes past it, so its faults are asked for here.
+    fn disk_of_tables(&self) -> Option<&MachineDisk> {
+        self.1.as_ref().map(|(_, disk, _)| disk).filter(|_| self.0.has_tables())
+    }
+
+    fn note_durable(&self) {
+        let is_durable = self.0.durable_index() == self.0.applied().index;
+        self.disk_of_tables()
+            .filter(|_| is_durable)
+            .into_iter()
+            .for_each(MachineDisk::note_tables_synced);
+    }
+
     /// Returns the needed version, if another one was running.
     fn stop_if_outdated(&mut self) -> Result<Option<Version>, MachineError> {
         let needed = self.shelf(|shelf| shelf.replacement()).flatten();
         if let (Some(_), Some((script, disk, view))) = (needed, &self.1) {
-            self.0 = Box::new(new_program(script, disk, view)?);
+            self.0 = new_program(script, disk, view)?;
         }
         Ok(needed)
     }
@@ -67,9 +80,18 @@ impl Machine for AnyMachine {
         self.0.is_durable()
     }
 
+    fn has_tables(&self) -> bool {
+        self.0.has_tables()
+    }
+
+    fn is_running(&self) -> bool {
+        !self.0.has_tables() || self.0.is_running()
+    }
+
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
         self.stop_if_outdated()?;
         self.0.start(owner)?;
+        self.note_durable();
         self.shelf(|shelf| shelf.failed_starts = 0);
         Ok(())
     }
@@ -98,14 +120,22 @@ impl Machine for AnyMachine {
     }
 
     fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
-        self.0.apply(entries)
+        let Some(disk) = self.disk_of_tables() else { return self.0.apply(entries) };
+        disk.use_space()?;
+        let first = self.0.applied().index + 1;
+        let results = self.0.apply(&tables::invocations(entries))?;
+        self.shelf(|it| it.applied.extend(it.running.zip(Some(first..=self.0.applied().index))));
+        Ok(results.into_iter().map(tables::unwrapped).collect())
     }
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
-        self.0.query(query)
+        if self.0.has_tables() { self.query_at(query, 0) } else { self.0.query(query) }
     }
 
     fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
+        if self.0.has_tables() {
+            return self.0.query_at(&tables::invocation(query), time_ms).map(tables::unwrapped);
+        }
         self.0.query_at(query, time_ms)
     }
 
@@ -122,7 +152,7 @@ impl Machine for AnyMachine {
     }
 
     fn sync(&mut self) -> Result<(), MachineError> {
-        self.0.sync()
+        self.0.sync().inspect(|()| self.note_durable())
     }
 
     fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
@@ -142,7 +172,7 @@ impl Machine for AnyMachine {
     }
 
     fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
-        self.0.finish_restore(applied)
+        self.0.finish_restore(applied).inspect(|()| self.note_durable())
     }
 
     fn abandon_restore(&mut self) {

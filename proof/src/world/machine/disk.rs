@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -19,7 +20,8 @@ use state_machine::attachment::{Attachment, AttachmentStore};
 use state_machine::kv::Changes;
 use state_machine::machine::{LogId, MachineError};
 
-use super::super::random::Rng;
+use super::super::random::{Rng, pick};
+use super::tables::TableFiles;
 
 /// Faults that can be injected into an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +50,8 @@ struct State {
     full: bool,
     /// The value that each write adds to the state.
     drift: Option<Bytes>,
+    /// `None`: the program has no tables.
+    tables: Option<TableFiles>,
     rng: Rng,
 }
 
@@ -70,8 +74,32 @@ impl MachineDisk {
             dead: false,
             full: false,
             drift: None,
+            tables: None,
             rng,
         })))
+    }
+
+    /// Returns this disk with room for tables, which are always durable.
+    #[must_use]
+    pub fn with_tables(self, has_tables: bool) -> Self {
+        let mut state = self.state();
+        (state.keeps, state.tables) = (state.keeps || has_tables, has_tables.then(TableFiles::new));
+        drop(state);
+        self
+    }
+
+    pub(super) fn tables(&self) -> Option<PathBuf> {
+        self.state().tables.as_ref().map(TableFiles::path)
+    }
+
+    pub(super) fn note_tables_synced(&self) {
+        self.state().tables.iter_mut().for_each(TableFiles::note_synced);
+    }
+
+    /// Call it while the tables are open: SQLite would make all durable when it closes them.
+    pub(super) fn cut_tables(&self) {
+        let State { tables: Some(tables), rng, .. } = &mut *self.state() else { return };
+        *tables = tables.after_power_cut(pick([0, 30, 80, 100], rng));
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -136,6 +164,7 @@ impl MachineDisk {
         let mut state = self.state();
         state.clear();
         state.attachment = None;
+        state.tables = state.tables.take().map(|_| TableFiles::new());
     }
 
     /// Returns all data.
@@ -163,7 +192,7 @@ impl MachineDisk {
         self.state().begin("syncing", State::flush)
     }
 
-    /// Checks that there is space for the next piece of a restore.
+    /// Checks that there is space for the next piece of a restore, or for a write to tables.
     pub(super) fn use_space(&self) -> Result<(), MachineError> {
         let mut state = self.state();
         state.check_space("restoring")?;

@@ -7,6 +7,7 @@ mod engine;
 mod performer;
 mod program;
 mod shelf;
+mod tables;
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use protocol::machine::CommandResult;
 use state_machine::attachment::Attachment;
 use state_machine::host::{Host, PinnedSnapshot};
 use state_machine::kv::Kv;
-use state_machine::machine::{Machine, MachineError};
+use state_machine::machine::{Comparable, Machine, MachineError};
 
 use self::any::AnyMachine;
 pub use self::disk::{MachineDisk, MachineFault};
@@ -51,7 +52,7 @@ impl MachineProcess {
         let view = SharedState::default();
         let setting = script.map(|script| (script.clone(), disk.clone(), view.clone()));
         let machine: Box<dyn Machine> = match script {
-            Some(script) => Box::new(new_program(script, disk, &view)?),
+            Some(script) => new_program(script, disk, &view)?,
             None => Box::new(Kv::new(WorldEngine::open(disk.clone(), view.clone())?)),
         };
         let version = if names_level { machine.version() } else { "0.1.0" };
@@ -68,6 +69,17 @@ impl MachineProcess {
         (self.host.machine().applied().index, self.state().digest)
     }
 
+    /// Returns the checksum of the rows of its tables. That takes long.
+    pub fn rows(&self) -> Option<u64> {
+        Comparable::checksum(self.host.machine().comparable().ok()??).ok()
+    }
+
+    /// Returns whether each timer in its tables has fired exactly once.
+    pub fn has_fired_all(&self) -> bool {
+        let answer = self.host.machine().0.query(&tables::wrong_timers());
+        matches!(answer, Ok(CommandResult::Done(rows)) if rows.starts_with(br#"{"rows":[[0]]"#))
+    }
+
     /// Returns the cluster and node that own the data.
     pub fn attachment(&self) -> Option<Attachment> {
         self.disk.attachment()
@@ -80,5 +92,11 @@ impl MachineProcess {
             Ok(CommandResult::Done(bytes)) => decode_value(&bytes).expect("an answer to GET"),
             other => panic!("no answer to GET: {other:?}"),
         }
+    }
+}
+
+impl Drop for MachineProcess {
+    fn drop(&mut self) {
+        self.disk.cut_tables();
     }
 }

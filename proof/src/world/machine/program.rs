@@ -14,7 +14,7 @@ use state_machine::attachment::Attachment;
 use state_machine::bindings::error::ProgramError;
 use state_machine::bindings::program::{Conversation, Launcher, Performer, Program};
 use state_machine::bindings::{Answer, Message};
-use state_machine::machine::MachineError;
+use state_machine::machine::{Machine, MachineError};
 use tempfile::TempDir;
 
 use super::super::random::{Rng, pick};
@@ -22,10 +22,13 @@ use super::disk::MachineDisk;
 use super::engine::{SharedState, WorldEngine};
 use super::performer::Attempts;
 use super::shelf::{BREAKING_VERSION, Shelf};
+use super::tables::TablesProgram;
 use crate::kv_program::{KvProgram, Package};
 
 /// Time that a program has for an answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+/// Tables measure the real time, and a busy machine must not change a run.
+const LIMIT_OF_TABLES: Duration = Duration::from_mins(5);
 /// A restore may take longer, but a run must not wait so long.
 const LONGEST_HANG: Duration = Duration::from_secs(5);
 
@@ -180,6 +183,17 @@ impl State {
         Some(entry)
     }
 
+    /// A command raises its exception after its statements.
+    fn answer_with_tables(&mut self, program: &TablesProgram, id: u64) -> String {
+        let mut answer = program.answer();
+        let ending = program.command().filter(|_| answer["ask"].is_null());
+        if let Some(has_raised) = ending.and_then(|entry| self.exceptions.get_mut(&entry)) {
+            (*has_raised, answer) = (true, json!({"error": "KeyError"}));
+        }
+        answer["id"] = id.into();
+        answer.to_string()
+    }
+
     /// Draws a fault for this request. One fault is often followed by another.
     fn draw(&mut self) -> Option<&'static str> {
         let risk = std::mem::replace(&mut self.risk, 0.001);
@@ -208,12 +222,15 @@ pub fn new_program(
     script: &Script,
     disk: &MachineDisk,
     view: &SharedState,
-) -> Result<Program<ScriptedLauncher>, MachineError> {
+) -> Result<Box<dyn Machine>, MachineError> {
     let directory = tempfile::tempdir().map_err(MachineError::storage("creating a directory"))?;
-    let path = directory.path().to_owned();
+    let (path, tables) = (directory.path().to_owned(), disk.tables());
     let (script, disk, view) = (script.clone(), disk.clone(), view.clone());
     let launcher = ScriptedLauncher { script: script.clone(), disk, view, _directory: directory };
-    Ok(Program::new(launcher, &path, ANSWER_LIMIT)?.with_performer(script))
+    Ok(match tables {
+        Some(path) => Box::new(Program::new(launcher, &path, LIMIT_OF_TABLES)?.with_tables(false)),
+        None => Box::new(Program::new(launcher, &path, ANSWER_LIMIT)?.with_performer(script)),
+    })
 }
 
 impl Launcher for ScriptedLauncher {
@@ -230,7 +247,8 @@ impl Launcher for ScriptedLauncher {
         self.script.state().loaded = package;
         let program = program.with_package(package);
         let (script, disk, view) = (self.script.clone(), self.disk.clone(), self.view.clone());
-        Ok(RunningProgram { program, rules, script, disk, view })
+        let tables = disk.tables().and(rules).map(TablesProgram::new);
+        Ok(RunningProgram { program, tables, rules, script, disk, view })
     }
 
     fn now(&self) -> Instant {
@@ -241,6 +259,8 @@ impl Launcher for ScriptedLauncher {
 /// A program. It is durable if the disk keeps data.
 pub struct RunningProgram {
     program: KvProgram<WorldEngine>,
+    /// It answers in the place of `program`.
+    tables: Option<TablesProgram>,
     rules: Option<Version>,
     script: Script,
     disk: MachineDisk,
@@ -268,14 +288,26 @@ impl Conversation for RunningProgram {
         limit: Duration,
     ) -> Result<Answer, ProgramError> {
         let mut script = self.script.state();
-        let fault = script.draw();
-        if fault == Some(ENDS_BEFORE) || self.rules == Some(BREAKING_VERSION) && breaks(message) {
+        let mut fault = script.draw();
+        self.tables.iter_mut().for_each(|tables| tables.hear(&message.head));
+        let breaks = || match &self.tables {
+            Some(tables) => tables.command().is_some_and(breaks_at),
+            None => breaks(message),
+        };
+        if fault == Some(ENDS_BEFORE) || self.rules == Some(BREAKING_VERSION) && breaks() {
             return Err(ProgramError::Closed("output"));
         }
         let first = self.program.applied() + 1;
-        let answer = match script.raise(first, message) {
-            Some(entry) => json!({"id": id, "error": "KeyError", "entry": entry}).to_string(),
-            None => self.program.answer(&message.head),
+        let answer = if let Some(tables) = &self.tables {
+            // No majority decides about a timer or a query, so the node would believe these.
+            let is_believed =
+                tables.command().is_none() && matches!(fault, Some(HANGS | LACKS_RESULTS));
+            fault = if is_believed { Some(ENDS_AFTER) } else { fault };
+            script.answer_with_tables(tables, id)
+        } else if let Some(entry) = script.raise(first, message) {
+            json!({"id": id, "error": "KeyError", "entry": entry}).to_string()
+        } else {
+            self.program.answer(&message.head)
         };
         let mut answer = answer.into_bytes();
         if let (Some(shelf), Some(rules), "apply") = (&mut script.shelf, self.rules, op) {

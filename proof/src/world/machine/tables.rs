@@ -1,0 +1,228 @@
+//! The key-value store as a program with tables. The node's part is the real one, on real files.
+//!
+//! A command writes before it is refused or raises an exception, so the node must undo that. Some
+//! commands set a timer. A later version has more migrations, and each depends on its entry.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use protocol::kv::command::{Command, decode_value};
+use protocol::machine::CommandResult;
+use protocol::machine::entries::{Entry, EntryKind};
+use protocol::machine::tables::SQL_QUERY;
+use protocol::machine::versions::Version;
+use serde_json::{Value, json};
+use state_machine::kv::{Kv, MemoryEngine};
+use state_machine::machine::Machine as _;
+use tempfile::TempDir;
+
+use crate::kv_program::refuses;
+
+const MIGRATIONS: [&str; 3] = [
+    "CREATE TABLE pairs (key TEXT PRIMARY KEY, value TEXT NOT NULL);
+     CREATE TABLE timers (entry INTEGER PRIMARY KEY, key TEXT, fired INTEGER NOT NULL DEFAULT 0)",
+    "ALTER TABLE pairs ADD COLUMN moved INTEGER; UPDATE pairs SET moved = entry_index()",
+    "CREATE TABLE past AS SELECT key, value, random() AS luck FROM pairs",
+];
+const DATABASE: &str = "tables/tables.sqlite";
+const WAL: &str = "tables/tables.sqlite-wal";
+/// SQLite has not moved a part of a shorter WAL into the database.
+const UNCHECKPOINTED_BYTES: usize = 4_000 * 4_096;
+
+/// Returns the query that counts the timers that have not fired exactly once.
+pub fn wrong_timers() -> Bytes {
+    format!(r#"{SQL_QUERY} {{"sql": "SELECT count(*) FROM timers WHERE fired != 1"}}"#).into()
+}
+
+/// Wraps a command or a query of the store.
+pub fn invocation(command: &Bytes) -> Bytes {
+    format!(r#"kv {{"command": "{}"}}"#, BASE64_STANDARD.encode(command)).into()
+}
+
+/// Wraps the commands among these entries.
+pub fn invocations(entries: &[Entry]) -> Vec<Entry> {
+    let wrap = |entry: &Entry| match entry.header.kind {
+        EntryKind::Command => Entry { command: invocation(&entry.command), ..entry.clone() },
+        EntryKind::Skip => entry.clone(),
+    };
+    entries.iter().map(wrap).collect()
+}
+
+/// Returns the answer of the store.
+pub fn unwrapped(result: CommandResult) -> CommandResult {
+    let CommandResult::Done(json) = result else { return result };
+    CommandResult::Done(decoded(&serde_json::from_slice(&json).expect("a result is JSON")))
+}
+
+fn decoded(text: &Value) -> Bytes {
+    BASE64_STANDARD.decode(text.as_str().expect("it is text")).expect("it is Base64").into()
+}
+
+/// The program. It runs from the beginning for each reply, and stops at the first open request.
+pub struct TablesProgram {
+    version: Version,
+    run: Value,
+    replies: Vec<Value>,
+}
+
+impl TablesProgram {
+    pub fn new(version: Version) -> Self {
+        Self { version, run: Value::Null, replies: Vec::new() }
+    }
+
+    /// Takes a message of the node.
+    pub fn hear(&mut self, line: &[u8]) {
+        let message: Value = serde_json::from_slice(line).expect("the node sends JSON");
+        if message["op"].is_null() {
+            assert!(message["error"].is_null(), "a statement fails: {message}");
+            self.replies.push(message);
+        } else {
+            (self.run, self.replies) = (message, Vec::new());
+        }
+    }
+
+    /// Returns the entry of the running command.
+    pub fn command(&self) -> Option<u64> {
+        self.run["index"].as_u64().filter(|_| self.run["kind"] == "command")
+    }
+
+    pub fn answer(&self) -> Value {
+        if self.run["op"] != "hello" {
+            return self.rules().unwrap_or_else(|ask| json!({ "ask": ask }));
+        }
+        let known = (1..=self.version.0).zip(MIGRATIONS);
+        let migrations: Vec<_> =
+            known.map(|(name, sql)| json!({"name": name.to_string(), "sql": sql})).collect();
+        let tables =
+            json!({"migrations": migrations, "commands": {"kv": {}}, "queries": {"kv": {}}});
+        json!({"name": "kv", "can": ["tables"], "tables": tables})
+    }
+
+    /// The error is the next request.
+    fn rules(&self) -> Result<Value, Value> {
+        let (mut replies, args) = (self.replies.iter(), &self.run["args"]);
+        let mut ask = |request: Value| replies.next().ok_or(request);
+        let sql = |text: &str, values: Value| json!({"sql": text, "values": values});
+        if self.run["kind"] == "timer" {
+            ask(sql(
+                "UPDATE timers SET fired = fired + 1 WHERE entry = ?",
+                json!([args["entry"]]),
+            ))?;
+            return Ok(json!({ "value": null }));
+        }
+        let command = decoded(&args["command"]);
+        let key = key_of(&command);
+        let name = String::from_utf8_lossy(&key);
+        let stored =
+            &ask(sql("SELECT value FROM pairs WHERE key = ?", json!([name])))?["rows"][0][0];
+        let mut store = Kv::new(MemoryEngine::new());
+        if !stored.is_null() {
+            execute(
+                &mut store,
+                encoded(&Command::Put { key: key.clone(), value: decoded(stored) }),
+            );
+        }
+        let get = encoded(&Command::Get { key: key.clone() });
+        let read = |store: &Kv<MemoryEngine>| done(store.query(&get).expect("memory can be read"));
+        let Some(entry) = self.command() else {
+            return Ok(json!({ "value": BASE64_STANDARD.encode(read(&store)) }));
+        };
+        let result = execute(&mut store, command);
+        ask(match decode_value(&read(&store)).expect("an answer to GET") {
+            Some(value) => sql(
+                "REPLACE INTO pairs (key, value) VALUES (?, ?)",
+                json!([name, BASE64_STANDARD.encode(value)]),
+            ),
+            None => sql("DELETE FROM pairs WHERE key = ?", json!([name])),
+        })?;
+        if entry % 11 == 0 {
+            ask(sql("INSERT INTO timers (entry, key) VALUES (?, ?)", json!([entry, name])))?;
+            ask(json!({"timer": "tick", "after_ms": entry % 3_000, "args": {"entry": entry}}))?;
+        }
+        Ok(if refuses(self.version.0, entry) {
+            json!({ "refused": "by the rule" })
+        } else {
+            json!({ "value": BASE64_STANDARD.encode(result) })
+        })
+    }
+}
+
+#[allow(clippy::wildcard_enum_match_arm, reason = "the clients send only these")]
+fn key_of(command: &Bytes) -> Bytes {
+    use Command::{Append, Cas, Del, Get, Incr, Put};
+    match Command::decode(command) {
+        Ok(
+            Put { key, .. }
+            | Append { key, .. }
+            | Incr { key, .. }
+            | Cas { key, .. }
+            | Del { key }
+            | Get { key },
+        ) => key,
+        other => panic!("a client has sent {other:?}"),
+    }
+}
+
+fn encoded(command: &Command) -> Bytes {
+    command.encode().expect("keys and values are short")
+}
+
+fn execute(store: &mut Kv<MemoryEngine>, command: Bytes) -> Bytes {
+    done(store.apply(&[Entry::with_command(command)]).expect("memory can be written").remove(0))
+}
+
+fn done(result: CommandResult) -> Bytes {
+    let CommandResult::Done(bytes) = result else { panic!("the store answers {result:?}") };
+    bytes
+}
+
+/// The directory of the tables of a machine.
+pub struct TableFiles {
+    directory: TempDir,
+    /// This much of the WAL is durable.
+    synced_bytes: usize,
+}
+
+impl TableFiles {
+    /// In memory, if the system allows: real syncs would only cost time.
+    pub fn new() -> Self {
+        let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+        Self { directory: directory.expect("a temporary directory"), synced_bytes: 0 }
+    }
+
+    pub fn path(&self) -> PathBuf {
+        self.directory.path().to_owned()
+    }
+
+    pub fn note_synced(&mut self) {
+        self.synced_bytes = self
+            .path()
+            .join(WAL)
+            .metadata()
+            .map_or(0, |it| it.len().try_into().unwrap_or(usize::MAX));
+    }
+
+    /// Returns what a power cut leaves of the open files. `kept`: the share of the unsynced bytes.
+    pub fn after_power_cut(&self, kept_percent: usize) -> Self {
+        let (mut left, read) = (Self::new(), |name| fs::read(self.path().join(name)));
+        let write = |path: &Path, bytes| fs::write(path, bytes).expect("a temporary file");
+        fs::create_dir(left.path().join("tables")).expect("a temporary directory");
+        if let Ok(database) = read(DATABASE) {
+            write(&left.path().join(DATABASE), database);
+        }
+        if let Ok(mut wal) = read(WAL) {
+            if wal.len() < UNCHECKPOINTED_BYTES {
+                wal.truncate(
+                    self.synced_bytes
+                        + wal.len().saturating_sub(self.synced_bytes) * kept_percent / 100,
+                );
+            }
+            write(&left.path().join(WAL), wal);
+        }
+        left.note_synced();
+        left
+    }
+}
