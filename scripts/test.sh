@@ -93,7 +93,7 @@ scripts() {
     # The helper file has no annotations. Those that it gets are checked.
     "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py || return 1
   lacks_module fastapi "types of the Python package" || lacks_module msgspec "types of the Python package" ||
-    MYPYPATH=python "${mypy[@]}" --strict python/outrigger examples/shop
+    MYPYPATH=python "${mypy[@]}" --strict python/outrigger examples/shop examples/seats.py
 }
 
 # Clippy compiles the workspace, so that the lints need no second build.
@@ -202,6 +202,7 @@ computations() {
   renice -n 19 -p "$BASHPID" >/dev/null
   stage known-bugs "$bin/mutants" ci
   stage worlds "$bin/simulate" --seeds 150 --chaos 120
+  stage worlds-with-tables "$bin/simulate" --seeds 20 --chaos 60 --with tables
   # With the hidden modules.
   stage documentation env RUSTDOCFLAGS="-D warnings --cfg clippy" cargo doc --workspace --locked --no-deps
   stage dependencies dependencies

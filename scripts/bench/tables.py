@@ -31,7 +31,8 @@ def place(tx: Transaction, item: int, customer: str) -> int:
     tx.sql("UPDATE stock SET count = ? WHERE item = ?", count - 1, item)
     return tx.one(int, "INSERT INTO orders VALUES (NULL, ?, ?, ?) RETURNING id", item, customer, "x" * 200)
 
-app.run()
+if __name__ == "__main__":
+    app.run()
 '''
 
 

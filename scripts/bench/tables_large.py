@@ -1,0 +1,129 @@
+#!/usr/bin/env python3
+"""What four clients notice of a restart, a snapshot, a comparison, a long query and an upgrade of large tables.
+
+Prints the slowest write of each, and the most memory of a process. Needs the Python package msgspec,
+and free disk for twenty times the tables.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import re
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from harness.cluster import Cluster
+from harness.faults import kill, programs_of
+from harness.run import REPOSITORY, Run, begin, fail, until
+
+ROWS_PER_MB = 940
+PROGRAM = '''import time
+from outrigger import App, Reader, Transaction
+
+app = App("orders", migrations={"1": """
+    CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER, note BLOB);
+    CREATE INDEX by_customer ON orders (customer)"""})
+
+@app.command
+def place(tx: Transaction, count: int) -> None:
+    tx.sql("""WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ?)
+        INSERT INTO orders SELECT NULL, abs(random()) % 100000, randomblob(1000) FROM n""", count)
+
+@app.query
+def report(db: Reader, seconds: int) -> None:
+    ends = time.monotonic() + seconds
+    while time.monotonic() < ends:
+        db.sql("SELECT sum(length(note)) FROM orders WHERE customer BETWEEN 0 AND 1000")
+
+app.run()
+'''
+
+
+class Bench:
+    def __init__(self, run: Run) -> None:
+        self.run, self.cluster, self.program = run, Cluster(run, dev="data"), run.root / "app/orders.py"
+        self.waits: list[float] = []
+        self.memory_mb = {"state-machine": 0.0, "program": 0.0}
+        self.program.parent.mkdir()
+        self.program.write_text(PROGRAM)
+        os.environ["PYTHONPATH"] = str(REPOSITORY / "python")
+        self.cluster.start("--raft-flags=--request-timeout-ms=30000", "--", sys.executable, str(self.program))
+        self.leader = self.cluster.leader()
+
+    def fill(self, megabytes: int) -> None:
+        for _ in range(megabytes // 10):
+            self.leader.post("call/place", json.dumps({"count": 10 * ROWS_PER_MB})) or fail("a write has failed")
+        self.cluster.heal()
+        size = (self.leader.data / "machine/tables/tables.sqlite").stat().st_size
+        self.run.say(f"the tables have {size / 1e6:.0f} MB")
+
+    def write(self) -> None:
+        connection = self.leader.connect(60)
+        while not self.run.ended.wait(0.02):
+            began = time.monotonic()
+            while connection.ask("POST", "/v1/call/place", '{"count": 1}')[0] != 200:
+                if self.run.ended.wait(0.01):
+                    return
+            self.waits.append(time.monotonic() - began)
+
+    def watch_memory(self) -> None:
+        machines = [pid for node in self.cluster.nodes for pid in node.pids("state-machine")]
+        while not self.run.ended.wait(1):
+            for name, pids in [("state-machine", machines), ("program", programs_of(machines))]:
+                for pid in pids:
+                    with contextlib.suppress(OSError):
+                        for peak in re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text()):
+                            self.memory_mb[name] = max(self.memory_mb[name], int(peak) * 1024 / 1e6)
+
+    def measure(self, what: str, action: Callable[[], object]) -> None:
+        first, began = len(self.waits), time.monotonic()
+        action()
+        took, wanted = time.monotonic() - began, len(self.waits) + 400
+        until("writes go on", lambda: len(self.waits) >= wanted)
+        waits = sorted(self.waits[first:])
+        median_ms, slowest_ms = 1000 * waits[len(waits) // 2], 1000 * waits[-1]
+        self.run.say(f"{what}: {took:.1f} s; median write {median_ms:.1f} ms, slowest {slowest_ms:.0f} ms")
+
+    def succeed(self, *words: str) -> None:
+        if self.cluster.command(*words).returncode:
+            fail(" ".join(words))
+
+    def compare(self) -> None:
+        until("the copies are equal", lambda: "All 3" in self.cluster.command("compare").stdout)
+
+    def upgrade(self) -> None:
+        self.program.write_text(f"{self.program.read_text()}# Another version.\n")
+        self.succeed("upgrade")
+
+    def await_snapshots(self) -> None:
+        for node in self.cluster.nodes:
+            switch = json.loads((node.data / "raft/passed").read_text())["entry"]
+            while node.await_status()["snapshot_index"] < switch:
+                time.sleep(0.5)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--megabytes", type=int, default=2000)
+    with begin(parser, "tables-large", "release") as run:
+        bench = Bench(run)
+        run.thread(bench.watch_memory)
+        bench.fill(run.given.megabytes)
+        for _ in range(4):
+            run.thread(bench.write)
+        leader = bench.leader
+        bench.measure("nothing", lambda: None)
+        bench.measure("a query of 10 s", lambda: leader.post("query/report", '{"seconds": 10}') or fail("no report"))
+        bench.measure("a comparison", bench.compare)
+        bench.measure("a snapshot of the leader", lambda: bench.succeed("snapshot", leader.name))
+        bench.measure("an upgrade with its trials", bench.upgrade)
+        bench.measure("the snapshots after it", bench.await_snapshots)
+        bench.measure("kill -9 of the leader's program", lambda: kill(programs_of(leader.pids("state-machine"))))
+        print(", ".join(f"{name}: at most {mb:.0f} MB" for name, mb in bench.memory_mb.items()))
+
+
+if __name__ == "__main__":
+    main()
