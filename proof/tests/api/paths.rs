@@ -4497,4 +4497,63 @@ use raft::process::counters::ResultNews as _;
 {fn f<This:state_machine::machine::Machine>(){let _:bool=<This as state_machine::machine::Machine>::has_timers(v::<&This>());}}
 {fn f<This:state_machine::machine::Machine>(){let _:bool=<This as state_machine::machine::Machine>::is_durable(v::<&This>());}}
 {fn f<This:state_machine::machine::Machine>(){let _:protocol::machine::surroundings::Surroundings=<This as state_machine::machine::Machine>::surroundings(v::<&This>());}}
+use protocol::machine::calls::Trace as _;
+use protocol::machine::tables as _;
+use protocol::machine::tables::Invocation as _;
+use protocol::machine::tables::MAX_KEY_BYTES as _;
+use protocol::machine::tables::OPENAPI_QUERY as _;
+use protocol::machine::tables::Refusal as _;
+use protocol::machine::tables::SIZE_QUERY as _;
+use protocol::machine::tables::SQL_QUERY as _;
+use protocol::machine::tables::UNAVAILABLE as _;
+use protocol::machine::tables::UNKNOWN_NAME as _;
+use protocol::machine::tables::arguments as _;
+use protocol::machine::tables::is_name as _;
+use protocol::machine::timers::Plan as _;
+use state_machine::simulate_tables as _;
+{fn f()where protocol::machine::calls::Trace:Clone+Copy+Default+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::machine::tables::Refusal:Clone+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::machine::timers::Plan:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f(){if let protocol::compat::Capabilities{has_tables:it,..}=v::<&protocol::compat::Capabilities>(){let _:&bool=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{plan:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<protocol::machine::timers::Plan>=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{sql:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::machine::calls::ApplyAnswer{traces:it,..}=v::<&protocol::machine::calls::ApplyAnswer>(){let _:&Vec<protocol::machine::calls::Trace>=it;}}}
+{fn f(){if let protocol::machine::calls::Trace{index:it,..}=v::<&protocol::machine::calls::Trace>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::calls::Trace{writes:it,..}=v::<&protocol::machine::calls::Trace>(){let _:&Option<u32>=it;}}}
+{fn f(){if let protocol::machine::tables::Refusal{detail:it,..}=v::<&protocol::machine::tables::Refusal>(){let _:&String=it;}}}
+{fn f(){if let protocol::machine::tables::Refusal{error:it,..}=v::<&protocol::machine::tables::Refusal>(){let _:&String=it;}}}
+{fn f(){if let protocol::machine::timers::Listing{plans:it,..}=v::<&protocol::machine::timers::Listing>(){let _:&Vec<protocol::machine::timers::Plan>=it;}}}
+{fn f(){if let protocol::machine::timers::Plan{at_ms:it,..}=v::<&protocol::machine::timers::Plan>(){let _:&Option<u64>=it;}}}
+{fn f(){if let protocol::machine::timers::Plan{name:it,..}=v::<&protocol::machine::timers::Plan>(){let _:&String=it;}}}
+{fn f(){if let protocol::machine::timers::Plan{rule:it,..}=v::<&protocol::machine::timers::Plan>(){let _:&String=it;}}}
+{fn f(){if let raft::counters::ResultNews{moved_at:it,..}=v::<&raft::counters::ResultNews>(){let _:&Option<raft::consensus::Index>=it;}}}
+{fn f(){let _:&&str=&protocol::machine::tables::OPENAPI_QUERY;}}
+{fn f(){let _:&&str=&protocol::machine::tables::SIZE_QUERY;}}
+{fn f(){let _:&&str=&protocol::machine::tables::SQL_QUERY;}}
+{fn f(){let _:&&str=&protocol::machine::tables::UNAVAILABLE;}}
+{fn f(){let _:&&str=&protocol::machine::tables::UNKNOWN_NAME;}}
+{fn f(){let _:&usize=&protocol::machine::tables::MAX_KEY_BYTES;}}
+{fn f(){let _:()=<protocol::compat::Capabilities>::announce_tables(v::<&mut String>());}}
+{fn f(){let _:Option<protocol::machine::tables::Refusal>=<protocol::machine::tables::Refusal>::parse(v::<&[u8]>());}}
+{fn f(){let _:_=protocol::machine::tables::arguments(v::<&str>());}}
+{fn f(){let _:bool=<raft::counters::ResultNews>::wants_snapshot(v::<&raft::counters::ResultNews>());}}
+{fn f(){let _:bool=protocol::machine::tables::is_name(v::<&str>());}}
+{fn f(){let _:protocol::machine::CommandResult=<protocol::machine::tables::Refusal>::into_result(v::<protocol::machine::tables::Refusal>());}}
+{fn f(){let _:protocol::machine::calls::Trace=<protocol::machine::calls::Trace>::new(v::<u64>(),v::<Option<u32>>());}}
+{fn f(){let _:u32=<protocol::machine::calls::Trace>::writes(v::<&protocol::machine::calls::Trace>());}}
+{fn f(){let _:u64=<protocol::machine::timers::Plan>::at_ms(v::<&protocol::machine::timers::Plan>());}}
+{fn f(){let _=protocol::client::operator::Plea::Foreign;}}
+{fn f(){let _=protocol::client::operator::Request::WriteSql{statement:v::<String>()};}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::Traces(v::<Vec<protocol::machine::calls::Trace>>());}}
+{fn f(a0:(impl Into<String>),a1:(impl Into<String>)){let _:protocol::machine::tables::Refusal=<protocol::machine::tables::Refusal>::new(a0,a1);}}
+{fn f(a1:(impl std::io::BufRead),a2:(impl std::io::Write)){let _:Result<(),state_machine::machine::MachineError>=state_machine::simulate_tables(v::<&std::path::Path>(),a1,a2);}}
+{fn f<'a>(){if let protocol::machine::tables::Invocation{args:it,..}=v::<&protocol::machine::tables::Invocation<'a>>(){let _:&_=it;}}}
+{fn f<'a>(){if let protocol::machine::tables::Invocation{key:it,..}=v::<&protocol::machine::tables::Invocation<'a>>(){let _:&Option<String>=it;}}}
+{fn f<'a>(){if let protocol::machine::tables::Invocation{name:it,..}=v::<&protocol::machine::tables::Invocation<'a>>(){let _:&&'a str=it;}}}
+{fn f<'a>(){let _:Result<protocol::machine::tables::Invocation<'a>,protocol::machine::tables::Refusal>=<protocol::machine::tables::Invocation<'a>>::parse(v::<&'a [u8]>());}}
+{fn f<'a>(){let _:bytes::Bytes=<protocol::machine::tables::Invocation<'a>>::encode(v::<&str>(),v(),v::<Option<&str>>());}}
+{fn f<L>()where L:state_machine::bindings::program::Launcher{let _:_=<state_machine::bindings::program::Program<L>>::with_tables(v::<state_machine::bindings::program::Program<L>>(),v::<bool>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:Vec<protocol::machine::calls::Trace>=<This as state_machine::machine::Machine>::take_traces(v::<&This>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:_=<This as state_machine::machine::Machine>::query_beside(v::<&This>(),v::<&bytes::Bytes>(),v::<u64>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:bool=<This as state_machine::machine::Machine>::has_tables(v::<&This>());}}
 }
