@@ -49,7 +49,7 @@ class Request(msgspec.Struct):
     done: Any = None
 
 
-read_request = msgspec.json.Decoder(Request).decode
+read_request, _decode = msgspec.json.Decoder(Request).decode, msgspec.json.Decoder().decode
 
 
 class App:
@@ -182,13 +182,11 @@ class App:
             if has_ended:
                 raise RuntimeError("the command or query of this object has ended")
             _send(answers, {"id": request.id, "ask": what})
-            if not (line := requests.readline()):
-                sys.exit(0)
-            return msgspec.json.decode(line)
+            return _decode(requests.readline() or sys.exit(0))
 
-        has_ended, end = False, dict[str, Any]()
+        has_ended = False
         try:
-            end = {"value": msgspec.Raw(self._call(request, ask))}
+            end: dict[str, Any] = {"value": msgspec.Raw(self._call(request, ask))}
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
             # Work that is refused is dropped. A row that is missing may be a bug.
             if isinstance(error, Refused) and not (request.work and isinstance(error, NotFound)):

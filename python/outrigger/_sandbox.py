@@ -63,7 +63,7 @@ class Sandbox(Caller):
         """Reads, as `outrigger sql` does."""
         args = encode({"sql": statement, "values": [to_sql(it) for it in values]}).decode()
         rows = msgspec.json.decode(self._exchange(True, f"outrigger.sql {args}", {}))["rows"]
-        return [tuple(map(from_sql, row)) for row in rows]
+        return [*map(from_sql, rows)]
 
     @property
     def now(self) -> datetime:

@@ -80,16 +80,16 @@ class Reader:
 
     def one(self, kind: type[T], statement: str, *values: object) -> T:
         """Returns the only row. Without one, it refuses with `NotFound`."""
-        rows = self.all(kind, statement, *values)
+        columns, rows = self._rows(statement, values)
         if not rows:
             raise NotFound("not found")
         if len(rows) > 1:
             raise SqlError(f"the statement returns {len(rows)} rows, not one")
-        return rows[0]
+        return from_row(kind, columns, rows[0])  # type: ignore[no-any-return]
 
     def _rows(self, statement: str, values: Any) -> tuple[list[str], list[tuple[Any, ...]]]:
-        answer = self._request({"sql": statement, "values": [to_sql(it) for it in values]})
-        return answer["columns"], [tuple(map(from_sql, row)) for row in answer["rows"]]
+        answer = self._request({"sql": statement, "values": [*map(to_sql, values)]})
+        return answer["columns"], [*map(from_sql, answer["rows"])]
 
     def _request(self, request: dict[str, Any]) -> Any:
         answer = self._ask(request)
@@ -104,9 +104,8 @@ class Transaction(Reader):
 
     def __init__(self, ask: Callable[[dict[str, Any]], Any], time_ms: int, index: int, seed: str,
                  plans: dict[Any, dict[str, Any]]) -> None:
-        super().__init__(ask, time_ms)
+        self._ask, self._time_ms, self._seed, self._plans = ask, time_ms, seed, plans
         self.index = index  # Of its entry in the log.
-        self._seed, self._plans = seed, plans
 
     @functools.cached_property
     def random(self) -> random.Random:

@@ -18,6 +18,7 @@ import msgspec
 from ._helper import Refused
 
 encode = msgspec.json.Encoder().encode
+_SPECIAL: dict[Any, Callable[[Any], Any]] = {"int": int, "float": float, "base64": base64.b64decode}
 
 
 class InvalidValue(Refused):
@@ -35,7 +36,7 @@ def check_finite(value: Any) -> None:
 
 
 def encode_exactly(value: Any, order: Any = None) -> bytes:
-    json = msgspec.json.encode(value, order=order)
+    json = msgspec.json.encode(value, order=order) if order else encode(value)
     if b"null" in json:
         check_finite(value)
     return json
@@ -107,15 +108,16 @@ def to_sql(value: Any) -> Any:
     return plain
 
 
-def from_sql(value: Any) -> Any:
-    if type(value) is not dict:
-        return value
-    ((kind, text),) = typing.cast("dict[str, str]", value).items()
-    return int(text) if kind == "int" else float(text) if kind == "float" else base64.b64decode(text)
+def from_sql(row: list[Any]) -> tuple[Any, ...]:
+    if dict not in map(type, row):
+        return tuple(row)
+    return tuple(_SPECIAL[(kind := next(iter(it)))](it[kind]) if type(it) is dict else it for it in row)
 
 
 def from_row(kind: Any, columns: list[str], row: tuple[Any, ...]) -> Any:
     """A class with fields takes the columns by name, a tuple in order, and any other type only one."""
+    if len(row) == 1 and type(row[0]) is kind:
+        return row[0]
     base: Any = typing.get_origin(kind) or kind
     is_class = inspect.isclass(base)
     if dataclasses.is_dataclass(base) or is_class and issubclass(base, (dict, msgspec.Struct)):

@@ -5,10 +5,10 @@ A command is three statements: read the stock, lower it, and insert an order tha
 """
 
 import argparse
-import asyncio
 import itertools
-import json
 import os
+import select
+import socket
 import sys
 import time
 
@@ -16,6 +16,7 @@ from harness.cluster import Cluster
 from harness.node import HTTP
 from harness.run import REPOSITORY, begin, fail
 
+HEAD = b"POST /v1/call/place HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n"
 PROGRAM = '''from outrigger import App, Transaction
 
 app = App("orders", migrations={"1": """
@@ -36,27 +37,30 @@ if __name__ == "__main__":
 '''
 
 
-async def load(port: int, clients: int, seconds: float) -> list[float]:
-    """Returns the time of each answer, after a second of warm-up."""
+def load(port: int, clients: int, seconds: float) -> list[float]:
+    """Returns the time of each answer, after a second of warm-up. It shares the cores, so it does little."""
     times: list[float] = []
     numbers, begins = itertools.count(), time.monotonic() + 1
+    sockets = {it.fileno(): it for it in (socket.create_connection(("127.0.0.1", port)) for _ in range(clients))}
+    sent: dict[int, float] = {}
 
-    async def client() -> None:
-        reader, writer = await asyncio.open_connection("127.0.0.1", port)
-        while (sent := time.monotonic()) < begins + seconds:
-            number = next(numbers)
-            body = json.dumps({"item": number * 7919 % 1000, "customer": f"c{number * 104729 % 50000}"})
-            head = f"POST /v1/call/place HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n"
-            writer.write((head + body).encode())
-            answer = await reader.readuntil(b"\r\n\r\n")
-            result = await reader.readexactly(int(answer.split(b"content-length:")[1].split()[0]))
-            if not answer.startswith(b"HTTP/1.1 200"):
-                fail(result.decode())
-            if sent >= begins:
-                times.append(time.monotonic() - sent)
-        writer.close()
+    def send(client: int) -> None:
+        number, sent[client] = next(numbers), time.monotonic()
+        body = b'{"item": %d, "customer": "c%d"}' % (number * 7919 % 1000, number * 104729 % 50000)
+        sockets[client].sendall(HEAD % len(body) + body)
 
-    await asyncio.gather(*(client() for _ in range(clients)))
+    with select.epoll() as ready:
+        for client in sockets:
+            ready.register(client, select.EPOLLIN)
+            send(client)
+        while time.monotonic() < begins + seconds:
+            for client, _ in ready.poll(1):
+                # So short an answer comes in one piece.
+                if not (answer := sockets[client].recv(4096)).startswith(b"HTTP/1.1 200"):
+                    fail(answer.decode())
+                if sent[client] >= begins:
+                    times.append(time.monotonic() - sent[client])
+                send(client)
     return sorted(times)
 
 
@@ -71,7 +75,7 @@ def main() -> None:
         os.environ["PYTHONPATH"] = str(REPOSITORY / "python")
         cluster = Cluster(run, given.nodes, dev="data")
         cluster.start("--raft-flags=--compare-interval-ms=600000", "--", sys.executable, str(program))
-        times = asyncio.run(load(cluster.leader().port + HTTP, given.clients, given.seconds))
+        times = load(cluster.leader().port + HTTP, given.clients, given.seconds)
         middle, slowest = (1000 * times[place] for place in (len(times) // 2, -1))
         print(f"{len(times) / given.seconds:.0f} commands/s, median {middle:.1f} ms, slowest {slowest:.0f} ms")
 

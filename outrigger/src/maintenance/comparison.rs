@@ -36,6 +36,8 @@ const SINGLE_ENTRIES: usize = 200;
 const BATCH_TIME: Duration = Duration::from_millis(100);
 const MAX_BATCH_ENTRIES: usize = 256;
 const MAX_BATCH_BYTES: usize = 256 << 10;
+/// Both versions have one. The old one saves its own, and the new one loads that.
+const COPIES_OF_TABLES: u64 = 4;
 
 /// Prints the differences.
 ///
@@ -45,6 +47,8 @@ pub(super) async fn show(cluster: &Description, change: &Change) -> Result<()> {
     let Change { old, new, .. } = *change;
     print(&format!("Comparing the new version {new} with the cluster's version {old}…\n"));
     let (node, mut history) = read(change).await?;
+    state_machine::check_room(&node.description.directory, COPIES_OF_TABLES)
+        .map_err(|reason| anyhow!("{reason}. Nothing was changed"))?;
     if history.has_switch
         && node.program.running == Some(old)
         && node.status.poison_index == 0

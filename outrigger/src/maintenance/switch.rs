@@ -5,8 +5,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use protocol::compat::MachineState;
+use protocol::machine::tables::SIZE_QUERY;
 use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
-use raft_client::DEFAULT_SNAPSHOT_TIMEOUT;
+use raft_client::{Client, DEFAULT_SNAPSHOT_TIMEOUT};
+use state_machine::bytes_of_tables;
+use tokio::task::JoinSet;
 
 use super::nodes::{self, Change, Kept, Node};
 use super::{INTERVAL, STALL_LIMIT};
@@ -46,7 +49,12 @@ pub(super) async fn run(
     }
     let Change { old, new, .. } = *change;
     let mut late = BTreeSet::new();
+    let has_tables =
+        change.nodes.iter().any(|it| bytes_of_tables(&it.description.directory).is_some());
+    // A version answers a query only after its migrations. They can still fail.
+    let (mut is_migrated, mut query) = (!has_tables, JoinSet::new());
     loop {
+        is_migrated |= query.try_join_next().is_some_and(|it| it.unwrap_or(false));
         let mut nodes = nodes::ask_all(cluster).await;
         for node in &nodes {
             // It was paused, or its `raft` did not run. It may fail again meanwhile.
@@ -62,7 +70,10 @@ pub(super) async fn run(
         }
         nodes.retain(|node| wait.asked.contains(node.name()));
         wait.observe(&nodes);
-        if wait.is_over(&nodes) {
+        if wait.is_over(&nodes) && !is_migrated && query.is_empty() {
+            let client = Client::new(cluster.client_options());
+            query.spawn(async move { client.query(SIZE_QUERY.into()).await.is_ok() });
+        } else if wait.is_over(&nodes) && is_migrated {
             let back = (old != new).then(|| format!(" To go back to {old}: {way_back}"));
             print(&format!("The cluster runs version {new}.{}\n", back.unwrap_or_default()));
             return Ok(Outcome::Switched);
@@ -82,7 +93,11 @@ pub(super) async fn run(
             return Ok(Outcome::Waits);
         }
         let is_trying = nodes.iter().any(|node| node.program.stage == Stage::Trying);
-        if wait.stalled() > if is_trying { DEFAULT_SNAPSHOT_TIMEOUT } else { STALL_LIMIT } {
+        let may_migrate =
+            !is_migrated && nodes.iter().any(|node| node.program.running == Some(new));
+        if wait.stalled()
+            > if is_trying || may_migrate { DEFAULT_SNAPSHOT_TIMEOUT } else { STALL_LIMIT }
+        {
             bail!(wait.explain(&nodes));
         }
         tokio::time::sleep(INTERVAL).await;
@@ -177,20 +192,32 @@ impl<'a> Wait<'a> {
         if self.unseen.contains_key(name) {
             return None;
         }
+        if old != new && offer.is_some_and(|it| it.version == *old && !it.by_operator) {
+            let end = match stage {
+                Stage::Refused(why) => format!(
+                    "The cluster cannot go back: {why}\nCommands wait. Correct the program, and upgrade again."
+                ),
+                _ if (node.program.running, *cluster) == (Some(*old), Some(*old)) => {
+                    format!("The cluster has gone back to version {old}.")
+                }
+                // Another voter has restarted, and does not know the previous version.
+                Stage::Waits { .. } if self.stalled() > STALL_LIMIT / 2 => {
+                    format!("Commands wait. To go back: {way_back}")
+                }
+                Stage::Waits { .. } | Stage::Trying | Stage::Current | Stage::Unversioned => {
+                    return None;
+                }
+            };
+            let failure = self.failure.clone().unwrap_or_else(|| node.description.last_output());
+            return Some(format!(
+                "version {new} has failed at the switch, and has changed nothing: {failure}\n{end}"
+            ));
+        }
         if let Stage::Refused(reason) = stage {
             let reason = reason.trim_end();
             return Some(format!(
                 "{name} refuses version {new}: {reason}\nThe cluster keeps version {old}."
             ));
-        }
-        if old != new && offer.is_some_and(|it| it.version == *old && !it.by_operator) {
-            let failure = self.failure.clone().unwrap_or_else(|| node.description.last_output());
-            return (node.program.running == Some(*old) && *cluster == Some(*old)).then(|| {
-                format!(
-                    "version {new} has failed at the switch, and has changed nothing: {failure}\n\
-                     The cluster has gone back to version {old}."
-                )
-            });
         }
         if *cluster == Some(*new) {
             let fails = !MachineState::of(machine).is_normal() || node.cannot_run == Some(*new);

@@ -401,14 +401,18 @@ impl DigestEntries {
         if self.handover.next.is_some() {
             return waiting.answer(Err(StageError::NotReady));
         }
+        // Also on a candidate: it may lead when the core gets the command.
+        if kind == Kind::Apply && self.controllers.level.delays_commands {
+            let leader = self.status_as_leader().err();
+            return waiting.answer(Err(
+                leader.map_or(StageError::NotReady, |leader| StageError::NotLeader { leader })
+            ));
+        }
         if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS {
             return waiting.answer(Err(SubmitError::Busy.into()));
         }
         let time_ms = self.clock.next_stamp_ms();
         if self.raft().role() == RoleName::Leader {
-            if kind == Kind::Apply && self.controllers.level.delays_commands {
-                return waiting.answer(Err(StageError::NotReady));
-            }
             if let Some(reason) = &self.controllers.quota.refusal
                 && kind == Kind::Apply
                 && Capabilities::of_type(self.commits.sessions().machine()).needs_room(&body)

@@ -122,6 +122,28 @@ fn durable_copy_that_applied_a_corrected_entry_right_after_its_snapshot_is_disca
     }
 }
 
+/// Found by review. No corrected version could reach back to that entry.
+#[test]
+fn skipped_entry_at_which_migrations_fail_still_breaks_the_program() {
+    let skip = entry_of(3, Kind::Quarantine, (0, 0), Command::quarantine_body(Index(2)));
+    let (log, mut world) = ([switch(1, 1, Some(1)), command(2, 0, 0), skip], World::new());
+    let fails = || MachineEvent::Detached { reason: "it fails".to_owned(), poison: Some(Index(2)) };
+    // The first report is from before the quarantine.
+    for expected in [None, Some(Index(2))] {
+        world.attachment += 1;
+        world.machine(attached(
+            world.attachment,
+            id(0),
+            "program",
+            &Version(1).added_to("1+tables"),
+        ));
+        assert!(accept(&mut world));
+        feed(&mut world, &log, 3);
+        world.machine(fails());
+        assert_eq!(world.stage.status().poison, expected);
+    }
+}
+
 /// Tables that apply everything.
 #[derive(Default)]
 struct Tables {

@@ -38,7 +38,10 @@ impl Lines {
     /// Waits for the next answer; without a limit, for ever.
     pub(super) fn next(&mut self, limit: Option<Duration>) -> Result<Heard, RecvTimeoutError> {
         let (until, mut is_first) = (limit.map(|limit| Instant::now() + limit), true);
-        while self.early.is_none() {
+        if let Some(heard) = self.early.take() {
+            return Ok(heard);
+        }
+        loop {
             if let Some(until) = until.filter(|_| self.input.buffer().is_empty()) {
                 let left = until.saturating_duration_since(Instant::now());
                 // Endless text must not keep the caller here.
@@ -49,11 +52,13 @@ impl Lines {
                 is_first = false;
             }
             if self.read_some()? {
-                self.early = self.parse();
+                let heard = self.parse();
                 self.line.clear();
+                if let Some(heard) = heard {
+                    return Ok(heard);
+                }
             }
         }
-        self.early.take().ok_or(RecvTimeoutError::Timeout)
     }
 
     /// Logs what the program has printed, so that its pipe does not fill up. Never waits.

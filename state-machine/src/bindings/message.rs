@@ -47,7 +47,7 @@ pub struct Message {
 impl Message {
     /// Takes the members of a JSON object, without braces.
     pub(super) fn of_members(encoding: Encoding, id: u64, members: &[u8]) -> Self {
-        let json = [format!(r#"{{"id":{id},"#).as_bytes(), members, b"}\n"].concat();
+        let json = [br#"{"id":"#, id.to_string().as_bytes(), b",", members, b"}\n"].concat();
         let head = match encoding {
             Encoding::Lines => json,
             Encoding::Frames => frame::head(json.trim_ascii_end(), 0),

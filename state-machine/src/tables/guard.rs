@@ -19,6 +19,13 @@ pub(super) enum Mode {
     Migration,
 }
 
+impl Mode {
+    /// Tells its statements from those of other modes.
+    pub(super) fn comment(self) -> &'static str {
+        ["/*0*/", "/*1*/", "/*2*/", "/*3*/", "/*4*/"][self as usize]
+    }
+}
+
 /// What SQLite's callbacks know about the running statement.
 #[derive(Debug, Default)]
 pub(super) struct Guard {

@@ -47,6 +47,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock};
 use std::time::Duration;
 
+use protocol::compat::Worded;
 use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
 use rusqlite::Connection;
@@ -64,12 +65,30 @@ use crate::mutex::locked;
 const FORMAT: u32 = 1;
 /// "Otrg".
 const APPLICATION_ID: u32 = 0x4f74_7267;
+/// In the directory of the state machine.
+pub(crate) const DIRECTORY: &str = "tables";
 const FILE: &str = "tables.sqlite";
 const SCHEMA: &str = include_str!("schema.sql");
 
-/// Returns the size of the tables in this directory; 0 if there are none.
-pub(crate) fn bytes_in(directory: &Path) -> u64 {
-    directory.join(FILE).metadata().map_or(0, |file| file.len())
+/// Returns the size of the tables of the node in this directory, if it has some.
+pub fn bytes_of_tables(node: &Path) -> Option<u64> {
+    node.join("machine").join(DIRECTORY).join(FILE).metadata().ok().map(|file| file.len())
+}
+
+/// A trial must not fill the disk under the running node.
+///
+/// # Errors
+/// The disk of this node has no room for so many copies of its tables.
+pub fn check_room(node: &Path, copies: u64) -> Worded<()> {
+    let needed = copies * bytes_of_tables(node).unwrap_or(0);
+    let free = rustix::fs::statvfs(node).map(|it| it.f_bavail.saturating_mul(it.f_frsize));
+    let Some(free) = free.ok().filter(|free| *free < needed) else { return Ok(()) };
+    Err(format!(
+        "the trial needs {} MiB for copies of the tables, but the disk of {} has {} MiB free",
+        needed.div_ceil(1 << 20),
+        node.display(),
+        free >> 20
+    ))
 }
 
 /// The file, for other threads.

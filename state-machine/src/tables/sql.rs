@@ -1,7 +1,7 @@
 //! A connection to the database, for the statements of the node and those of a program.
 
 use std::cell::Cell;
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -33,6 +33,8 @@ const OTHER: &str = "SqlError";
 const MAX_ROWS: usize = 100_000;
 /// The library looks for a second statement by recursion.
 const MAX_SEMICOLONS: usize = 100;
+/// Most answers fit into this.
+const ANSWER_BYTES: usize = 256;
 const CACHED_STATEMENTS: usize = 256;
 /// The clock is read after this many instructions of SQLite.
 const INSTRUCTIONS: i32 = 10_000;
@@ -248,7 +250,7 @@ impl Sql {
         let (mut can_write, before) = (false, self.db.total_changes());
         // The guard sees a statement only when it is prepared. So each mode has its own in the cache.
         let outcome = self.guarded(mode, |db| {
-            let mut statement = db.prepare_cached(&format!("/*{}*/{text}", mode as u8))?;
+            let mut statement = db.prepare_cached(&[mode.comment(), text].concat())?;
             can_write = !statement.readonly();
             if mode == Mode::Command && statement.is_explain() != 0 {
                 return Ok(Err(rejected(guard::OF_COPY)));
@@ -274,7 +276,7 @@ impl Sql {
                 .for_each(|it| values::add(writes, it));
         }
         if let Ok(json) = &mut outcome {
-            json.extend_from_slice(format!(r#","changes":{changes}"#).as_bytes());
+            write!(json, r#","changes":{changes}"#).expect("memory can be written");
         }
         outcome
     }
@@ -317,7 +319,8 @@ fn rows(
     statement: &mut CachedStatement<'_>,
     values: &[Value],
 ) -> rusqlite::Result<Result<Vec<u8>, Failure>> {
-    let (mut json, mut count) = (br#""rows":["#.to_vec(), 0);
+    let (mut json, mut count) = (Vec::with_capacity(ANSWER_BYTES), 0);
+    json.extend_from_slice(br#""rows":["#);
     let mut rows = statement.query(params_from_iter(values))?;
     while let Some(row) = rows.next()? {
         json.extend_from_slice(if count == 0 { b"[" } else { b",[" });

@@ -571,6 +571,15 @@ fn damaged_tables_give_no_snapshot_and_are_reported() {
 }
 
 #[test]
+fn trial_needs_room_for_its_copies() {
+    let node = tempfile::tempdir().unwrap();
+    assert_eq!(check_room(node.path(), 1 << 40), Ok(()));
+    drop(Tables::open(&node.path().join("machine/tables"), 0, Duration::ZERO).unwrap());
+    assert_eq!(check_room(node.path(), 4), Ok(()));
+    assert!(check_room(node.path(), 1 << 40).unwrap_err().contains("MiB free"));
+}
+
+#[test]
 fn full_disk_is_no_result() {
     let mut node = Node::new();
     node.run(json!([]));

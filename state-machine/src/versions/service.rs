@@ -25,7 +25,7 @@ use super::choice::{Choice, Situation};
 use super::store::{VersionError, VersionStore};
 use crate::attachment::{ATTACHMENT_FILE, Attachment};
 use crate::bindings::program::Launcher;
-use crate::bindings::program::with_tables::{DIRECTORY, WithTables};
+use crate::bindings::program::with_tables::WithTables;
 use crate::daemon::{DaemonError, Runner, run_machine};
 use crate::machine::Machine;
 use crate::mutex::locked;
@@ -39,8 +39,6 @@ pub const LOAD_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_LOAD";
 pub(super) const READY_FILE: &str = "machine.json";
 
 const MAX_TRIALS: usize = 4;
-/// Two versions have a copy of the tables each. One saves its copy, and the other loads that.
-const TRIAL_COPIES: u64 = 4;
 const MAX_CONNECTIONS: usize = 16;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const TRIAL_INTERVAL: Duration = Duration::from_millis(5);
@@ -269,20 +267,6 @@ impl Keeper {
         files.stamp != self.choice.store.stamp(files.kept)
     }
 
-    /// A trial must not fill the disk under the running node.
-    fn check_room(&self) -> Worded<()> {
-        let directory = &self.process.data_dir;
-        let needed = TRIAL_COPIES * tables::bytes_in(&directory.join("machine").join(DIRECTORY));
-        let free = rustix::fs::statvfs(directory).map(|it| it.f_bavail.saturating_mul(it.f_frsize));
-        let Some(free) = free.ok().filter(|free| *free < needed) else { return Ok(()) };
-        Err(format!(
-            "a trial needs {} MiB for copies of the tables, but the disk of {} has {} MiB free",
-            needed.div_ceil(1 << 20),
-            directory.display(),
-            free >> 20
-        ))
-    }
-
     /// Returns an empty directory, which is free again when the permit is dropped.
     fn begin_trial(&self) -> Result<(PathBuf, OwnedSemaphorePermit), VersionError> {
         let mut slots = self.trials.iter().enumerate();
@@ -378,7 +362,7 @@ impl VersionService for Caller {
     }
 
     async fn open_trial(self, _: Context, version: Version) -> Worded<PathBuf> {
-        self.keeper.check_room()?;
+        tables::check_room(&self.keeper.process.data_dir, 1)?;
         let (directory, slot) = self.keeper.begin_trial().map_err(|error| error.to_string())?;
         let runner = Arc::clone(&self.keeper.runner);
         info!(%version, path = %directory.display(), "starting a trial");

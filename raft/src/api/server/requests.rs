@@ -8,6 +8,7 @@ use protocol::client::{
     Answer, ChangeSession, LeaderHint, MAX_COMMAND_BYTES, OpenSession, Query, QueryError,
     SessionChange, Submit, SubmitError, Submitted,
 };
+use protocol::compat::Capabilities;
 use protocol::kv;
 use protocol::level::{FIRST_OF_STORE, KNOWN, Level};
 use tokio::sync::mpsc::error::TrySendError;
@@ -208,12 +209,17 @@ impl ClientServer {
         drop(timeout_at(until.into(), raised).await);
     }
 
-    /// A new cluster takes no command before a state machine has run.
+    /// A new cluster takes no command before its state machines have run.
     fn not_ready(&self) -> SubmitError {
         let commits = self.shared.commits.borrow();
         if commits.cluster_machine.is_empty() && !commits.is_attached() {
             let reason = format!("the state machine has not started yet: {}", commits.machine);
             return SubmitError::Refused { reason };
+        } else if commits.level == 0
+            && Capabilities::of_type(&commits.cluster_machine).has_user_code()
+        {
+            let reason = "this new cluster waits until the program has started on a majority; see `outrigger status --all`";
+            return SubmitError::Refused { reason: reason.to_owned() };
         }
         SubmitError::Busy
     }

@@ -108,6 +108,8 @@ pub struct DigestCommits {
     is_stuck: bool,
     /// The last entry that broke the state machine each time.
     poison: Option<Index>,
+    /// Whether it does so although it is skipped.
+    poison_outlasts_skip: bool,
     /// The version that it broke.
     poisoned: Option<Version>,
     /// What `reason` was when that entry was reported.
@@ -173,6 +175,7 @@ impl DigestCommits {
             switching: Switching::default(),
             is_stuck: false,
             poison: None,
+            poison_outlasts_skip: false,
             poisoned: None,
             poison_reason: Arc::default(),
             exception: None,

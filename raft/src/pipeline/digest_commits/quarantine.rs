@@ -32,7 +32,12 @@ impl DigestCommits {
     /// Records that the state machine is disconnected, because `entry` breaks it each time.
     pub(super) fn detach_poisoned(&mut self, entry: Index, reason: &str) {
         (self.poison, self.poisoned) = (Some(entry), self.switching.running);
-        if self.sessions.skips(entry) {
+        // Migrations also run at an entry that is skipped. Only another version helps then.
+        let was_given_as_skipped =
+            self.batches.has_taken(entry) && !self.maybe_applied.contains_key(&entry);
+        self.poison_outlasts_skip =
+            self.can.has_tables && self.skips(entry) && was_given_as_skipped;
+        if self.skips(entry) && !self.poison_outlasts_skip {
             return self.detach(&skipped(entry, reason));
         }
         let raised = Raised { entry, version: self.switching.running };
@@ -46,6 +51,8 @@ impl DigestCommits {
         }
         let advice = if entry <= self.highest_applied {
             ", although it was applied before. Fix the program".to_owned()
+        } else if self.poison_outlasts_skip {
+            ", although it is skipped. Fix the program".to_owned()
         } else {
             format!(". Fix the program, or skip the entry with `outrigger quarantine {entry}`")
         };
@@ -56,7 +63,9 @@ impl DigestCommits {
 
     /// Returns the entry that breaks the state machine each time, if it was never applied.
     pub(super) fn poison(&self) -> Option<Index> {
-        let is_open = |entry: &Index| *entry > self.ever_applied() && !self.sessions.skips(*entry);
+        let is_open = |entry: &Index| {
+            *entry > self.ever_applied() && (self.poison_outlasts_skip || !self.skips(*entry))
+        };
         self.poison.filter(is_open)
     }
 

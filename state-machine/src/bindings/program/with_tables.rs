@@ -26,9 +26,6 @@ use crate::tables::{
 };
 use crate::versions::choice::Choice;
 
-/// In the directory of the state machine.
-pub(crate) const DIRECTORY: &str = "tables";
-
 impl<L: Launcher> Program<L> {
     /// Gives it tables, if it asks for them. Their rows without `ORDER BY` can come in reverse.
     #[doc(hidden)]
@@ -103,7 +100,8 @@ impl<L: Launcher> WithTables<L> {
             return Ok(());
         };
         let Program { directory, answer_limit, .. } = &self.program;
-        let open = || Tables::open(&directory.join(DIRECTORY), owner.cluster, *answer_limit);
+        let open =
+            || Tables::open(&directory.join(tables::DIRECTORY), owner.cluster, *answer_limit);
         let tables = self.tables.take().map_or_else(open, Ok)?;
         let tables = self.tables.insert(tables);
         tables.is_scratch = self.is_trial;
