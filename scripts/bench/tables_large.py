@@ -6,10 +6,12 @@ and free disk for twenty times the tables.
 """
 
 import argparse
+import compileall
 import contextlib
 import json
 import os
 import re
+import shutil
 import sys
 import time
 from collections.abc import Callable
@@ -45,11 +47,13 @@ app.run()
 class Bench:
     def __init__(self, run: Run) -> None:
         self.run, self.cluster, self.program = run, Cluster(run, dev="data"), run.root / "app/orders.py"
-        self.waits: list[float] = []
+        self.waits: list[tuple[float, float]] = []  # How long a write took, and when it began.
         self.memory_mb = {"state-machine": 0.0, "program": 0.0}
         self.program.parent.mkdir()
         self.program.write_text(PROGRAM)
-        os.environ["PYTHONPATH"] = str(REPOSITORY / "python")
+        # As pip installs it: with bytecode, and apart from the program's own files.
+        compileall.compile_dir(shutil.copytree(REPOSITORY / "python/outrigger", run.root / "site-packages/outrigger"), quiet=1)
+        os.environ["PYTHONPATH"] = str(run.root / "site-packages")
         self.cluster.start("--raft-flags=--request-timeout-ms=30000", "--", sys.executable, str(self.program))
         self.leader = self.cluster.leader()
 
@@ -63,11 +67,11 @@ class Bench:
     def write(self) -> None:
         connection = self.leader.connect(60)
         while not self.run.ended.wait(0.02):
-            began = time.monotonic()
+            began = time.time()
             while connection.ask("POST", "/v1/call/place", '{"count": 1}')[0] != 200:
                 if self.run.ended.wait(0.01):
                     return
-            self.waits.append(time.monotonic() - began)
+            self.waits.append((time.time() - began, began))
 
     def watch_memory(self) -> None:
         machines = [pid for node in self.cluster.nodes for pid in node.pids("state-machine")]
@@ -79,13 +83,15 @@ class Bench:
                             self.memory_mb[name] = max(self.memory_mb[name], int(peak) * 1024 / 1e6)
 
     def measure(self, what: str, action: Callable[[], object]) -> None:
-        first, began = len(self.waits), time.monotonic()
+        first, began, term = len(self.waits), time.monotonic(), self.cluster.term()
         action()
         took, wanted = time.monotonic() - began, len(self.waits) + 400
         until("writes go on", lambda: len(self.waits) >= wanted)
         waits = sorted(self.waits[first:])
-        median_ms, slowest_ms = 1000 * waits[len(waits) // 2], 1000 * waits[-1]
-        self.run.say(f"{what}: {took:.1f} s; median write {median_ms:.1f} ms, slowest {slowest_ms:.0f} ms")
+        (median, _), (slowest, at) = waits[len(waits) // 2], waits[-1]
+        self.run.say(
+            f"{what}: {took:.1f} s, {self.cluster.term() - term} elections; median write {1000 * median:.1f} ms, "
+            f"slowest {1000 * slowest:.0f} ms at {time.strftime('%T', time.gmtime(at))}")
 
     def succeed(self, *words: str) -> None:
         if self.cluster.command(*words).returncode:
@@ -97,6 +103,12 @@ class Bench:
     def upgrade(self) -> None:
         self.program.write_text(f"{self.program.read_text()}# Another version.\n")
         self.succeed("upgrade")
+        switched = (self.leader.data / "raft/passed").stat().st_mtime
+        slowest = max(took for took, began in self.waits if abs(began - switched) < 1)
+        self.run.say(f"the switch: slowest write {1000 * slowest:.0f} ms")
+
+    def kill_program(self) -> None:
+        kill(programs_of(self.cluster.leader().pids("state-machine")))
 
     def await_snapshots(self) -> None:
         for node in self.cluster.nodes:
@@ -121,7 +133,7 @@ def main() -> None:
         bench.measure("a snapshot of the leader", lambda: bench.succeed("snapshot", leader.name))
         bench.measure("an upgrade with its trials", bench.upgrade)
         bench.measure("the snapshots after it", bench.await_snapshots)
-        bench.measure("kill -9 of the leader's program", lambda: kill(programs_of(leader.pids("state-machine"))))
+        bench.measure("kill -9 of the leader's program", bench.kill_program)
         print(", ".join(f"{name}: at most {mb:.0f} MB" for name, mb in bench.memory_mb.items()))
 
 

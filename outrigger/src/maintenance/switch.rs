@@ -79,7 +79,7 @@ pub(super) async fn run(
             return Ok(Outcome::Switched);
         }
         let mut decided = nodes.iter().filter(|node| !wait.may_relent(node, &nodes));
-        if let Some(reason) = decided.find_map(|node| wait.failure_of(node, way_back)) {
+        if let Some(reason) = decided.find_map(|node| wait.failure_of(node, &nodes, way_back)) {
             bail!(reason);
         }
         if !cluster.is_whole_cluster
@@ -185,7 +185,7 @@ impl<'a> Wait<'a> {
             && self.stalled() <= FAILS_AFTER
     }
 
-    fn failure_of(&self, node: &Node, way_back: &str) -> Option<String> {
+    fn failure_of(&self, node: &Node, all: &[Node], way_back: &str) -> Option<String> {
         let (Change { old, new, .. }, name) = (self.change, node.name());
         let ProgramStatus { cluster, offer, stage, .. } = &node.program;
         let machine = &node.status.state_machine;
@@ -193,11 +193,12 @@ impl<'a> Wait<'a> {
             return None;
         }
         if old != new && offer.is_some_and(|it| it.version == *old && !it.by_operator) {
+            let is_back = |it: &Node| [it.program.running, it.program.cluster] == [Some(*old); 2];
             let end = match stage {
                 Stage::Refused(why) => format!(
                     "The cluster cannot go back: {why}\nCommands wait. Correct the program, and upgrade again."
                 ),
-                _ if (node.program.running, *cluster) == (Some(*old), Some(*old)) => {
+                _ if all.iter().all(is_back) => {
                     format!("The cluster has gone back to version {old}.")
                 }
                 // Another voter has restarted, and does not know the previous version.

@@ -176,7 +176,10 @@ impl<L: Launcher> Program<L> {
         let running = self.running.as_ref()?.version;
         let needed = self.needed().filter(|needed| running != Some(*needed))?;
         info!(%needed, "stopping the program for another version");
-        drop(self.take_running());
+        // Commands wait meanwhile, and a program with tables has nothing to save.
+        if let Some(running) = self.take_running().filter(|running| running.tables.is_some()) {
+            running.conversation.borrow_mut().kill();
+        }
         Some(needed)
     }
 

@@ -3,7 +3,7 @@
 //! A snapshot is a file of SQLite, and then the byte [`KIND`]. It is a copy of the pages, so rowids stay.
 
 use std::fs::{self, File};
-use std::io::{self, Cursor, Read, Write};
+use std::io::{self, Cursor, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, Row};
+use rustix::fs::{FallocateFlags, fallocate};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::sql::{Sql, failure, is_damage, quoted};
@@ -22,6 +23,10 @@ const KIND: &[u8] = b"T";
 /// Begins the names of files that no later process needs.
 const TEMPORARY: &str = "copy-";
 const RESTORED: &str = "copy-restored";
+
+/// A large copy goes to the disk in steps. In one burst, it would hold up the syncs of the log.
+const SYNC_BYTES: u64 = 4 << 20;
+const SYNC_PAGES: i32 = 1024;
 
 type Stream = Box<dyn Read + Send>;
 type Reading = fn(&Sql, &Database) -> rusqlite::Result<io::Result<Stream>>;
@@ -50,6 +55,31 @@ impl Read for Pinned {
     }
 }
 
+/// Gives the disk back what has been read. At the end, that would hold up the syncs of the log.
+struct ReadOnce {
+    file: File,
+    read: u64,
+    freed: u64,
+}
+
+impl Read for ReadOnce {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let bytes = self.file.read(buffer)?;
+        self.read += bytes as u64;
+        while self.read >= self.freed + SYNC_BYTES {
+            // Not every file system can do it.
+            _ = fallocate(
+                &self.file,
+                FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+                self.freed,
+                SYNC_BYTES,
+            );
+            self.freed += SYNC_BYTES;
+        }
+        Ok(bytes)
+    }
+}
+
 pub(super) fn remove_temporary(directory: &Path) {
     for item in fs::read_dir(directory).into_iter().flatten().flatten() {
         if item.file_name().to_string_lossy().starts_with(TEMPORARY) {
@@ -58,14 +88,24 @@ pub(super) fn remove_temporary(directory: &Path) {
     }
 }
 
-fn copy_pages(from: &Connection, to: &mut Connection) -> rusqlite::Result<()> {
-    if Backup::new(from, to)?.step(-1)? == StepResult::Done {
-        return Ok(());
+/// Calls `between` after each [`SYNC_BYTES`].
+fn copy_pages(
+    from: &Connection,
+    to: &mut Connection,
+    between: impl Fn() -> io::Result<()>,
+) -> rusqlite::Result<()> {
+    let failure =
+        |code, text| rusqlite::Error::SqliteFailure(rusqlite::ffi::Error::new(code), text);
+    let backup = Backup::new(from, to)?;
+    loop {
+        let step = backup.step(SYNC_PAGES)?;
+        if step == StepResult::Done {
+            return Ok(());
+        } else if step != StepResult::More {
+            return Err(failure(libsqlite3_sys::SQLITE_BUSY, None));
+        }
+        between().map_err(|it| failure(libsqlite3_sys::SQLITE_IOERR, Some(it.to_string())))?;
     }
-    Err(rusqlite::Error::SqliteFailure(
-        rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_BUSY),
-        None,
-    ))
 }
 
 fn snapshot(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Stream>> {
@@ -73,10 +113,14 @@ fn snapshot(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Strea
     let path = database
         .path
         .with_file_name(format!("{TEMPORARY}{}", NUMBER.fetch_add(1, Ordering::Relaxed)));
+    let file = match File::options().read(true).write(true).create_new(true).open(&path) {
+        Ok(file) => file,
+        Err(error) => return Ok(Err(error)),
+    };
     let copy = || {
         let mut copy = Connection::open(&path)?;
         copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
-        copy_pages(&sql.db, &mut copy)?;
+        copy_pages(&sql.db, &mut copy, || file.sync_data())?;
         sql.roll_back()?;
         // Damage must not spread to the other nodes. A CHECK can depend on the time.
         copy.execute_batch("PRAGMA journal_mode = DELETE; PRAGMA ignore_check_constraints = ON")?;
@@ -88,10 +132,10 @@ fn snapshot(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Strea
             )),
         }
     };
-    let file = copy().map(|()| File::open(&path));
+    let copied = copy();
     // The open file keeps its content.
     drop(fs::remove_file(path));
-    Ok(file?.map(|file| Box::new(file.chain(KIND)) as Stream))
+    copied.map(|()| Ok(Box::new(ReadOnce { file, read: 0, freed: 0 }.chain(KIND)) as Stream))
 }
 
 /// The pages of equal copies can differ. Nodes of two releases compare this, so it must never change.
@@ -156,7 +200,11 @@ impl Tables {
     }
 
     pub(crate) fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
-        self.restoring.as_mut().ok_or_else(no_restore)?.write_all(bytes).map_err(cannot_store)
+        let file = self.restoring.as_mut().ok_or_else(no_restore)?;
+        let before = file.stream_position().map_err(cannot_store)?;
+        file.write_all(bytes).map_err(cannot_store)?;
+        let is_due = (before + bytes.len() as u64) / SYNC_BYTES > before / SYNC_BYTES;
+        if is_due { file.sync_data().map_err(cannot_store) } else { Ok(()) }
     }
 
     /// The file is copied into the database, as one transaction. So a query that runs can end.
@@ -182,7 +230,7 @@ impl Tables {
             drop(received);
             self.adopt()?;
         } else {
-            copy_pages(&received.db, &mut self.sql.db).map_err(failure(doing)).map_err(
+            copy_pages(&received.db, &mut self.sql.db, || Ok(())).map_err(failure(doing)).map_err(
                 |error| {
                     if error.is_disk_full() {
                         RestoreFailure::CannotStore(error)

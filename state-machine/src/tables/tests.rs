@@ -502,7 +502,8 @@ fn migration_is_undone_with_the_batch_of_its_entry() {
 #[test]
 fn tables_of_a_trial_take_a_snapshot_as_it_is() {
     let (mut node, mut trial) = (Node::new(), Node::new());
-    node.run(json!(["INSERT INTO t VALUES (1, 1)"]));
+    // A copy of several steps.
+    node.run(json!(["INSERT INTO t VALUES (1, zeroblob(3e6)), (3, zeroblob(3e6 + 1))"]));
     trial.run(json!(["INSERT INTO t VALUES (2, 2)"]));
     trial.tables.is_scratch = true;
     trial.restore(&bytes(node.tables.snapshot())).unwrap();

@@ -121,6 +121,7 @@ pub async fn run(
     calls: mpsc::Receiver<MachineCall>,
 ) {
     let backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
+    let mut switch_backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
     let was_refused = false;
     let mut link = Link {
         endpoint,
@@ -131,6 +132,7 @@ pub async fn run(
         calls,
         backoff,
         was_refused,
+        has_worked: false,
         failure: None,
     };
     let (mut last_reason, mut has_ended) = (String::new(), false);
@@ -140,6 +142,9 @@ pub async fn run(
         quiet_until
             .take_if(|until| *until <= Instant::now() || !matches!(down, Down::Unreachable(_)));
         let down = link.with_panic(down);
+        if std::mem::take(&mut link.has_worked) {
+            switch_backoff.reset();
+        }
         let had_ended = std::mem::replace(&mut has_ended, matches!(down, Down::Ended));
         link.was_refused = matches!(down, Down::Refused(_));
         let mut poison = None;
@@ -154,7 +159,7 @@ pub async fn run(
                 (reason, link.backoff.next())
             }
             // The next `attach` starts the other version, once `state-machine` has heard of it.
-            Down::Refused(reason) if is_switch => (reason, link.backoff.next()),
+            Down::Refused(reason) if is_switch => (reason, switch_backoff.next()),
             Down::Refused(reason) => (reason, REFUSED_PAUSE),
             Down::Closed => return,
         };
@@ -180,6 +185,8 @@ struct Link {
     backoff: Backoff,
     /// The last connection ended with a refusal, which will probably be repeated.
     was_refused: bool,
+    /// A call has succeeded on the last connection.
+    has_worked: bool,
     /// Why the program last failed, and the entry that breaks it. `None` once it is attached.
     failure: Option<(String, Option<Index>)>,
 }
@@ -314,6 +321,7 @@ impl Link {
             // Only a successful call resets the backoff: a state machine may accept connections and
             // fail every call.
             self.backoff.reset();
+            self.has_worked = true;
             self.send(event).await?;
         }
     }

@@ -389,6 +389,7 @@ fn recorded_panic_explains_the_lost_connection_after_it() {
         ("failure/raised", false),
     ] {
         let mut link = Link {
+            has_worked: false,
             endpoint: Endpoint::Unix("machine.sock".into()),
             identity: RaftIdentity { cluster: 1, node: NodeId(2), boot: 3 },
             snapshots: no_snapshots(),
