@@ -43,8 +43,17 @@ fn install(cluster: &Cluster, nodes: &[usize], vat: u32) {
     }
 }
 
-/// Starts a cluster, and gets an invoice of 119.
 fn start(nodes: &str) -> Option<Cluster> {
+    start_with(&["--nodes", nodes])
+}
+
+/// The leader's results count, so a busy machine must not cause an election.
+fn start_with_steady_leader() -> Option<Cluster> {
+    start_with(&["--raft-flags=--election-timeout-min-ms=4000"]).inspect(|it| it.make_leader(1))
+}
+
+/// Starts a cluster, and gets an invoice of 119.
+fn start_with(flags: &[&str]) -> Option<Cluster> {
     let cluster = is_installed("python3").then(Cluster::new)?;
     fs::create_dir(cluster.path("app")).unwrap();
     fs::copy(format!("{EXAMPLES}/python/outrigger.py"), cluster.path("app/outrigger.py")).unwrap();
@@ -52,7 +61,7 @@ fn start(nodes: &str) -> Option<Cluster> {
     install(&cluster, &[1, 2, 3], 19);
     let (program, packages) =
         (cluster.path("app/shop.py"), format!("--libs={}", cluster.path("lib")));
-    cluster.start(&["--nodes", nodes, "--", "python3", &program, &packages]);
+    cluster.start(&[flags, &["--", "python3", &program, &packages]].concat());
     cluster.until_told(&["log"], "other surroundings");
     assert_eq!(cluster.client(&["submit", "invoice"]), "119\n");
     cluster.until_told(&["log"], ": 1");
@@ -65,8 +74,7 @@ fn crash_program(cluster: &Cluster, node: usize) {
 
 #[test]
 fn followers_whose_replay_differs_are_restored_in_place() {
-    let Some(cluster) = start("3") else { return };
-    cluster.make_leader(1);
+    let Some(cluster) = start_with_steady_leader() else { return };
     let id = |node| {
         let status: Value =
             serde_json::from_str(&cluster.succeed(node, &["--output=json", "status"])).unwrap();
@@ -131,8 +139,7 @@ fn changed_package_cannot_rewrite_what_a_timer_has_done() {
 
 #[test]
 fn timer_of_the_leader_stands_although_both_followers_run_another_package() {
-    let Some(cluster) = start("3") else { return };
-    cluster.make_leader(1);
+    let Some(cluster) = start_with_steady_leader() else { return };
     install(&cluster, &[2, 3], 7);
     for node in [2, 3] {
         cluster.succeed(node, &["snapshot"]);
