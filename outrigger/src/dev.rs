@@ -236,6 +236,14 @@ impl Foreground {
         let http = format!("http://127.0.0.1:{}", port_base + HTTP_OFFSET);
         let outrigger = commands::invoked_as();
         let (machine, examples) = match self.cluster.programs.title() {
+            Some(program) if state_machine::bytes_of_tables(&directory.join("node1")).is_some() => {
+                (
+                    format!("each with its own {program}"),
+                    format!(
+                        "curl -d '{{…}}' {http}/v1/call/COMMAND\n  curl {http}/v1/openapi.json"
+                    ),
+                )
+            }
             Some(program) => (
                 format!("each with its own {program}"),
                 format!("curl -d COMMAND {http}/v1/submit\n  curl -d QUERY {http}/v1/query"),

@@ -43,7 +43,7 @@ class Caller:
     def with_key(self: C, key: str) -> C:  # noqa: PYI019 (Self needs Python 3.11.)
         """Returns a client for one command. For a day, a repetition gets the first answer."""
         keyed = copy.copy(self)
-        keyed._key = key
+        keyed._key = str(key)
         return keyed
 
     def _exchange(self, is_query: bool, text: str, scope: dict[str, Any]) -> str:

@@ -104,14 +104,14 @@ def to_sql(value: Any) -> Any:
             raise InvalidValue(f"{value} is out of range in UTC") from None
     plain = msgspec.to_builtins(value)
     if not isinstance(plain, (int, float, str)):
-        raise TypeError(f"SQL has no value of the type {type(value).__name__}: pass JSON text")
+        raise TypeError(f"SQL has no {type(value).__name__}: pass each value by itself, or JSON text")
     return plain
 
 
 def from_sql(row: list[Any]) -> tuple[Any, ...]:
     if dict not in map(type, row):
         return tuple(row)
-    return tuple(_SPECIAL[(kind := next(iter(it)))](it[kind]) if type(it) is dict else it for it in row)
+    return tuple(_SPECIAL[min(it)](it[min(it)]) if type(it) is dict else it for it in row)  # pyright: ignore
 
 
 def from_row(kind: Any, columns: list[str], row: tuple[Any, ...]) -> Any:

@@ -52,8 +52,8 @@ class Bench:
         self.program.parent.mkdir()
         self.program.write_text(PROGRAM)
         # As pip installs it: with bytecode, and apart from the program's own files.
-        compileall.compile_dir(shutil.copytree(REPOSITORY / "python/outrigger", run.root / "site-packages/outrigger"), quiet=1)
-        os.environ["PYTHONPATH"] = str(run.root / "site-packages")
+        os.environ["PYTHONPATH"] = str(shutil.copytree(REPOSITORY / "python", run.root / "site-packages"))
+        compileall.compile_dir(run.root / "site-packages", quiet=1)
         self.cluster.start("--raft-flags=--request-timeout-ms=30000", "--", sys.executable, str(self.program))
         self.leader = self.cluster.leader()
 

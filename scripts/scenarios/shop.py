@@ -44,7 +44,8 @@ class Shop:
         self.is_closed = False
         self.program = shutil.copytree(REPOSITORY / "examples/shop", run.root / "shop") / "shop.py"
         self.program.write_text(self.program.read_text().replace("minutes=15", "seconds=2"))
-        os.environ["PYTHONPATH"] = str(REPOSITORY / "python")
+        # A copy: the nodes would notice an edit during the run.
+        os.environ["PYTHONPATH"] = str(shutil.copytree(REPOSITORY / "python", run.root / "site-packages"))
         # An upgrade waits until the old id of a wiped node counts as dead.
         self.cluster.start("--raft-flags=--dead-after-ms=10000", "--", sys.executable, str(self.program))
         self.call("restock", "stock", item="tea", price=PRICE, count=STOCK)

@@ -81,6 +81,13 @@ pub(super) async fn show(cluster: &Description, change: &Change) -> Result<()> {
     }
     print(&states.filter(|_| comparison.differences.different == 0).unwrap_or_default());
     print(&waiting);
+    if state_machine::bytes_of_tables(&node.description.directory).is_some() {
+        let untried =
+            if comparison.differences.compared == 0 { "command or query" } else { "query" };
+        print(&format!(
+            "No {untried} of the new version was tried. Only your tests show that they work.\n"
+        ));
+    }
     Ok(())
 }
 

@@ -123,7 +123,8 @@ impl Preview<'_> {
         let begun = Instant::now();
         self.new.apply(index, &entry).await?;
         let seconds = begun.elapsed().as_secs_f64().max(0.1);
-        self.say(&format!("The migrations work on the present data. They will hold up writes for about {seconds:.1} s."));
+        self.say(&format!("The migrations work on the present data. They will hold up writes for about {seconds:.1} s.\n\
+             They stay if you go back, so the old version must work with them."));
         Ok(())
     }
 

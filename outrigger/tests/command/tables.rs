@@ -73,6 +73,9 @@ fn tables_survive_a_killed_leader_and_an_exception_restarts_nothing() {
     assert_eq!(call(2, r#"{"name": "tea"}"#), (200, "1".to_owned()));
     cluster.refuses(&["submit", r#"add {"name": "tea", "amount": -2}"#], "CHECK constraint failed");
     cluster.refuses(&["submit", r#"add {"nam": 1}"#], "raised an exception: TypeError");
+    assert!(
+        ask(&cluster, 1, "POST /v1/call/add", &[], "{\"a\": 1}").body.contains("CommandFailed")
+    );
     let logs = cluster.control(&["logs"]);
     assert!(!logs.contains("program failed"), "{logs}");
 

@@ -172,9 +172,12 @@ impl Problem {
 
     /// Unpacks the refusal of a program with tables. Its kind becomes the member `error`.
     pub(super) fn with_refusal(self) -> Self {
-        let refusal = Refusal::parse(self.detail.as_bytes());
-        let Some(refusal) = refusal.filter(|_| self.kind == Kind::RefusedByMachine) else {
+        if self.kind != Kind::RefusedByMachine {
             return self;
+        }
+        let Some(refusal) = Refusal::parse(self.detail.as_bytes()) else {
+            // Not the program has refused it: the cluster has skipped it.
+            return self.with("error", "CommandFailed");
         };
         let kind = if refusal.error == UNKNOWN_NAME { Kind::NoSuchRoute } else { self.kind };
         Self { kind, detail: refusal.detail, ..self }.with("error", refusal.error)

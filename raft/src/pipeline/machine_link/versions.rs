@@ -305,7 +305,7 @@ impl VersionLink {
                     ours: info.name,
                     cluster: Arc::clone(&cluster_machine),
                 }),
-                Err(AttachError::NotRunning { reason, .. }) => Err(TrialError::Failed(reason)),
+                Err(AttachError::NotRunning { reason, .. }) => Err(failed(&reason)),
                 Err(AttachError::NoRecord { .. }) => Err(TrialError::ForeignFiles),
                 Err(refused) => Err(TrialError::Failed(refused.to_string())),
             }
@@ -318,6 +318,11 @@ impl VersionLink {
                 Err(Down::Broken(reason) | Down::Refused(reason)) => reason,
                 Err(_ended) => attach().await.map(|()| contract::failure::ENDED.to_owned())?,
             };
-        Err(TrialError::Failed(reason))
+        Err(failed(&reason))
     }
+}
+
+/// The program of a trial does not restart.
+fn failed(reason: &str) -> TrialError {
+    TrialError::Failed(reason.trim_end_matches(contract::failure::RESTARTS).to_owned())
 }
