@@ -188,6 +188,14 @@ fn bad_statement_gets_a_clear_error_and_changes_nothing() {
 }
 
 #[test]
+fn refused_command_leaves_no_row_and_its_batch_goes_on() {
+    let (mut node, insert) = (Node::new(), |value| format!("INSERT INTO t (v) VALUES ({value})"));
+    let calls = [json!([insert(1)]), json!([insert(2), insert(1)]), json!([insert(3)])];
+    assert!(node.batch(&calls.map(call)).unwrap()[1].contains("UNIQUE"));
+    assert_eq!(node.values(), "[[1],[3]]");
+}
+
+#[test]
 fn deferred_key_may_be_broken_until_the_end_of_its_command_and_no_longer() {
     let [child, parent] = ["INSERT INTO child VALUES (5)", "INSERT INTO t VALUES (5, 5)"];
     let results = Node::new().batch(&[json!([child]), json!([child, parent])].map(call)).unwrap();
