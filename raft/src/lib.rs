@@ -46,7 +46,7 @@
 //! | `peer` | connections to other nodes and to `member` |
 //! | [`pipeline`] | the two stages of every command, the link to the state machine |
 //! | `control` | what watches the cluster and decides: level, upgrades, timers, quota and more |
-//! | [`counters`], [`fatal`], [`backoff`] | what all tasks use |
+//! | [`counters`], [`fatal`], [`backoff`], `sorted_queue` | what all tasks use |
 //! | `activity`, `decisions` | the last commands, for the page; the history, for `explain` |
 //! | [`membership`] | identity of the node; which change of the members comes next |
 //! | [`snapshots`] | the snapshot files |
@@ -83,6 +83,7 @@ mod recorded;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod session;
 pub mod settings;
+mod sorted_queue;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod wal;
 

@@ -1,13 +1,12 @@
 //! Callers that wait until their entry is committed. The key includes the term, because a later
 //! leader may replace the entry.
 
-use std::collections::BTreeMap;
-
 use protocol::client::SubmitError;
 
 use super::{Reply, StageError, SubmitOutcome, Ticket};
 use crate::consensus::{Index, LogId, NodeId, Term};
 use crate::session::CommandId;
+use crate::sorted_queue::SortedQueue;
 
 /// Reason why a committed entry has no result, if the cause is not known.
 pub(super) const NO_RESPONSE: &str = "the state machine does not respond";
@@ -37,7 +36,7 @@ impl Waiting {
 /// Callers whose entries are in the log, but not committed yet.
 #[derive(Debug, Default)]
 pub struct Pending {
-    by_place: BTreeMap<(Index, Term), Waiting>,
+    by_place: SortedQueue<(Index, Term), Waiting>,
 }
 
 impl Pending {
@@ -50,10 +49,9 @@ impl Pending {
     /// another term gets an error: its entry was replaced, so its command is never applied.
     pub fn take_committed(&mut self, id: LogId, leader: Option<NodeId>) -> Option<Waiting> {
         let mut own = None;
-        while let Some(first) = self.by_place.first_entry()
-            && first.key().0 <= id.index
+        while let Some(((index, term), waiting)) =
+            self.by_place.pop_first_if(|(index, _)| index <= id.index)
         {
-            let ((index, term), waiting) = first.remove_entry();
             if (index, term) == (id.index, id.term) {
                 own = Some(waiting);
             } else if index == id.index {
@@ -69,8 +67,7 @@ impl Pending {
 
     /// Removes and returns the callers of the entries up to `last`, which a snapshot has replaced.
     pub fn take_replaced(&mut self, last: Index) -> Vec<Waiting> {
-        let rest = self.by_place.split_off(&(last.next(), Term::default()));
-        std::mem::replace(&mut self.by_place, rest).into_values().collect()
+        self.by_place.take_below((last.next(), Term::default()))
     }
 
     /// Answers the callers whose timeout has passed. `committed` returns whether an entry is
@@ -78,9 +75,9 @@ impl Pending {
     /// committed entries get an error at once.
     pub fn expire(&mut self, now: u64, no_results: bool, committed: impl Fn(LogId) -> bool) {
         let is_committed = |(index, term): (Index, Term)| committed(LogId::new(term, index));
-        let expired = self.by_place.extract_if(.., |place, waiting| {
-            waiting.expires <= now || no_results && is_committed(*place)
-        });
+        let expired = self
+            .by_place
+            .take_if(|place, waiting| waiting.expires <= now || no_results && is_committed(place));
         for (place, waiting) in expired {
             let error = if is_committed(place) {
                 let reason = NO_RESPONSE.to_owned();

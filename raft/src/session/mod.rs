@@ -399,13 +399,13 @@ impl Sessions {
     }
 
     fn applied(&self, command_id: CommandId) -> Option<&Applied> {
-        self.table.open.get(&command_id.session)?.applied.get(&command_id.sequence)
+        self.table.open.get(&command_id.session)?.applied.get(command_id.sequence)
     }
 
     fn applied_mut(&mut self, command_id: CommandId) -> Option<&mut Applied> {
         Arc::make_mut(self.table.open.get_mut(&command_id.session)?)
             .applied
-            .get_mut(&command_id.sequence)
+            .get_mut(command_id.sequence)
     }
 
     fn forget_result(&mut self, command_id: CommandId) {
@@ -459,7 +459,7 @@ impl Sessions {
         self.by_eviction_order.insert(session.eviction_order(), number);
         self.deadlines.insert((session.deadline_ms(), number));
         self.remembered += session.applied.len();
-        for (sequence, applied) in &session.applied {
+        for (sequence, applied) in session.applied.iter() {
             if let Some(outcome) = &applied.result {
                 let command_id = CommandId { session: number, sequence: *sequence };
                 self.results.add(applied.index, command_id, outcome);

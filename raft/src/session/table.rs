@@ -59,6 +59,7 @@ use super::switches::{Switch, Switches};
 use super::window::{Applied, Session};
 use super::{MAX_REMEMBERED_COMMANDS, MAX_SESSIONS, MAX_TTL_MS};
 use crate::consensus::{Index, SnapshotMeta};
+use crate::sorted_queue::SortedQueue;
 
 const VERSION: u16 = 7;
 const WITHOUT_PROOFS: u16 = 6;
@@ -307,7 +308,7 @@ fn put_session(buffer: &mut Vec<u8>, number: u64, session: &Session) {
     buffer.put_u64_le(session.ttl_ms);
     buffer.put_u64_le(session.acked_below);
     put_count(buffer, session.applied.len());
-    for (sequence, Applied { index, checksum, result }) in &session.applied {
+    for (sequence, Applied { index, checksum, result }) in session.applied.iter() {
         buffer.put_u64_le(*sequence);
         buffer.put_u64_le(index.0);
         buffer.put_u32_le(*checksum);
@@ -460,7 +461,7 @@ impl Decoder<'_> {
             last_used_ms: self.reader.u64()?,
             ttl_ms: self.reader.u64()?,
             acked_below: self.reader.u64()?,
-            applied: BTreeMap::new(),
+            applied: SortedQueue::default(),
         };
         self.check_use(number, &session)?;
         let commands = self.reader.count()?;
@@ -486,7 +487,7 @@ impl Decoder<'_> {
 
     fn read_command(&mut self, session: &mut Session) -> Result<(), SessionTableError> {
         let (sequence, index) = (self.reader.u64()?, Index(self.reader.u64()?));
-        let ascends = session.applied.last_key_value().is_none_or(|(last, _)| *last < sequence);
+        let ascends = session.applied.last_key().is_none_or(|last| last < sequence);
         self.reader.require(ascends, "sequence numbers out of order")?;
         let ahead = sequence.checked_sub(session.acked_below);
         let in_window = ahead.is_some_and(|ahead| ahead < SESSION_WINDOW);

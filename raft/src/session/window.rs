@@ -1,11 +1,10 @@
 //! One session: its last use, and the commands in its window.
 
-use std::collections::BTreeMap;
-
 use protocol::client::{Outcome, SESSION_WINDOW, SubmitError};
 
 use super::Verdict;
 use crate::consensus::Index;
+use crate::sorted_queue::SortedQueue;
 
 /// Order in which sessions are evicted: whether the session ever had a command, and its last use.
 pub(super) type EvictionOrder = (bool, Index);
@@ -22,7 +21,7 @@ pub(super) struct Session {
     pub(super) ttl_ms: u64,
     pub(super) acked_below: u64,
     /// Unacknowledged commands, by sequence number.
-    pub(super) applied: BTreeMap<u64, Applied>,
+    pub(super) applied: SortedQueue<u64, Applied>,
 }
 
 /// An unacknowledged command.
@@ -48,7 +47,7 @@ impl Applied {
 
 impl Session {
     pub(super) fn open(index: Index, time_ms: u64, ttl_ms: u64) -> Self {
-        let applied = BTreeMap::new();
+        let applied = SortedQueue::default();
         Self { last_used: index, last_used_ms: time_ms, ttl_ms, acked_below: 0, applied }
     }
 
@@ -69,12 +68,11 @@ impl Session {
             return Vec::new();
         }
         self.acked_below = acked_below;
-        let open = self.applied.split_off(&acked_below);
-        std::mem::replace(&mut self.applied, open).into_values().collect()
+        self.applied.take_below(acked_below)
     }
 
     pub(super) fn judge(&mut self, index: Index, sequence: u64, checksum: u32) -> Verdict {
-        if let Some(applied) = self.applied.get(&sequence) {
+        if let Some(applied) = self.applied.get(sequence) {
             let first = applied.retried(sequence, checksum);
             return first.map_or_else(Verdict::Refused, |first| Verdict::Duplicate { first });
         }

@@ -1,13 +1,12 @@
 //! Callers whose entry is committed, but not applied yet.
 
-use std::collections::BTreeMap;
-
 use protocol::client::{Outcome, SubmitError};
 
 use super::super::pending::Waiting;
 use super::answers::Source;
 use crate::consensus::Index;
 use crate::session::Sessions;
+use crate::sorted_queue::SortedQueue;
 
 #[derive(Debug)]
 struct Applying {
@@ -18,7 +17,7 @@ struct Applying {
 /// Callers by the index of their entry.
 #[derive(Debug, Default)]
 pub(super) struct Callers {
-    applying: BTreeMap<Index, Applying>,
+    applying: SortedQueue<Index, Applying>,
 }
 
 impl Callers {
@@ -28,7 +27,7 @@ impl Callers {
 
     /// Answers the caller of an entry that was applied.
     pub(super) fn applied(&mut self, index: Index, outcome: Outcome, sessions: &Sessions) {
-        if let Some(Applying { waiting, source }) = self.applying.remove(&index) {
+        if let Some(Applying { waiting, source }) = self.applying.remove(index) {
             let own = source.first == index;
             let outcome = if own { outcome } else { sessions.outcome_of(source) };
             waiting.answer(Ok((source.first, outcome)));
@@ -37,7 +36,7 @@ impl Callers {
 
     /// Answers the callers that wait for the result of a quarantined entry.
     pub(super) fn quarantined(&mut self, entry: Index, outcome: &Outcome) {
-        let affected = self.applying.extract_if(.., |_, applying| applying.source.first == entry);
+        let affected = self.applying.take_if(|_, applying| applying.source.first == entry);
         for (_, Applying { waiting, .. }) in affected {
             waiting.answer(Ok((entry, outcome.clone())));
         }
@@ -47,8 +46,7 @@ impl Callers {
     /// before it was attached, so their results will not arrive. A caller gets its result only if
     /// the session table has kept it.
     pub(super) fn applied_before_attach(&mut self, applied: Index, sessions: &Sessions) {
-        let rest = self.applying.split_off(&applied.next());
-        for (_, Applying { waiting, source }) in std::mem::replace(&mut self.applying, rest) {
+        for Applying { waiting, source } in self.applying.take_below(applied.next()) {
             waiting.answer(Ok((source.first, sessions.outcome_of(source))));
         }
     }
@@ -61,7 +59,7 @@ impl Callers {
         is_stuck: bool,
         is_selected: impl Fn(&Waiting) -> bool,
     ) {
-        let given_up = self.applying.extract_if(.., |_, applying| is_selected(&applying.waiting));
+        let given_up = self.applying.take_if(|_, applying| is_selected(&applying.waiting));
         for (index, Applying { waiting, .. }) in given_up {
             let (index, reason) = (index.0, reason.to_owned());
             waiting
