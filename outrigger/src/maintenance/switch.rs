@@ -119,6 +119,8 @@ struct Wait<'a> {
     catch_up: CatchUp,
     /// Why the new version has last failed at an entry.
     failure: Option<String>,
+    /// When a node was first seen to fail.
+    fails_since: Option<Instant>,
 }
 
 impl<'a> Wait<'a> {
@@ -132,6 +134,7 @@ impl<'a> Wait<'a> {
             changed: Instant::now(),
             catch_up: CatchUp::new(),
             failure: None,
+            fails_since: None,
         }
     }
 
@@ -142,6 +145,10 @@ impl<'a> Wait<'a> {
     }
 
     fn observe(&mut self, nodes: &[Node]) {
+        let is_ill = |it: &Node| {
+            it.cannot_run.is_some() || !MachineState::of(&it.status.state_machine).is_normal()
+        };
+        self.fails_since = self.fails_since.or(nodes.iter().any(is_ill).then(Instant::now));
         let mut fail = nodes.iter().filter(|node| node.status.poison_index > 0);
         if let Some(node) = fail.find(|node| node.program.cluster == Some(self.change.new)) {
             self.failure.get_or_insert_with(|| node.status.state_machine.clone());
@@ -195,7 +202,8 @@ impl<'a> Wait<'a> {
         if old != new && offer.is_some_and(|it| it.version == *old && !it.by_operator) {
             let is_back = |it: &Node| [it.program.running, it.program.cluster] == [Some(*old); 2];
             let end = match stage {
-                Stage::Refused(why) => format!(
+                // A trial that begins before `raft` knows the entry fails, and is repeated.
+                Stage::Refused(why) if self.stalled() > FAILS_AFTER => format!(
                     "The cluster cannot go back: {why}\nCommands wait. Correct the program, and upgrade again."
                 ),
                 _ if all.iter().all(is_back) => {
@@ -205,7 +213,11 @@ impl<'a> Wait<'a> {
                 Stage::Waits { .. } if self.stalled() > STALL_LIMIT / 2 => {
                     format!("Commands wait. To go back: {way_back}")
                 }
-                Stage::Waits { .. } | Stage::Trying | Stage::Current | Stage::Unversioned => {
+                Stage::Refused(_)
+                | Stage::Waits { .. }
+                | Stage::Trying
+                | Stage::Current
+                | Stage::Unversioned => {
                     return None;
                 }
             };
@@ -222,7 +234,11 @@ impl<'a> Wait<'a> {
         }
         if *cluster == Some(*new) {
             let fails = !MachineState::of(machine).is_normal() || node.cannot_run == Some(*new);
-            return (fails && self.stalled() > FAILS_AFTER).then(|| {
+            // After a failed migration, the nodes go back by themselves.
+            let has_tables = bytes_of_tables(&node.description.directory).is_some();
+            let has_lasted =
+                !has_tables || self.fails_since.is_some_and(|at| at.elapsed() > 3 * FAILS_AFTER);
+            return (fails && has_lasted && self.stalled() > FAILS_AFTER).then(|| {
                 let output = node.description.last_output();
                 format!(
                     "the cluster has switched to version {new}, but {name} does not work: {machine}\n\

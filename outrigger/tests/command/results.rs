@@ -49,7 +49,8 @@ fn start(nodes: &str) -> Option<Cluster> {
 
 /// The leader's results count, so a busy machine must not cause an election.
 fn start_with_steady_leader() -> Option<Cluster> {
-    start_with(&["--raft-flags=--election-timeout-min-ms=4000"]).inspect(|it| it.make_leader(1))
+    start_with(&["--raft-flags=--election-timeout-min-ms=4000 --election-timeout-max-ms=5000"])
+        .inspect(|it| it.make_leader(1))
 }
 
 /// Starts a cluster, and gets an invoice of 119.

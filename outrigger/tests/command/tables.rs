@@ -147,7 +147,7 @@ fn cluster_goes_back_by_itself_if_a_migration_fails_only_after_its_trial() {
     // It stands for data that changes after the trial: only the running node gets this migration.
     let first = fs::read_to_string(cluster.path("app/migrations/1.sql")).unwrap();
     // It fails only after the new version has run for a moment.
-    let slow = "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 500000) \
+    let slow = "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 200000) \
                 UPDATE counts SET count = -(SELECT max(i) FROM n)";
     let all = json!([{"name": "1.sql", "sql": first}, {"name": "2.sql", "sql": slow}]);
     let tables = format!(

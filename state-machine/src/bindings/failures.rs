@@ -69,6 +69,12 @@ impl Failures {
         at_entries(&reason, Some(&(entry..=entry)))
     }
 
+    /// Records a failure at this entry that would come again. Returns the reason.
+    pub(super) fn for_good(&mut self, reason: &str, entry: u64) -> String {
+        self.convict(entry);
+        at_entries(&reason, Some(&(entry..=entry)))
+    }
+
     /// Records that the program failed while it applied these entries.
     fn blame(&mut self, entries: Option<RangeInclusive<u64>>) {
         let Some(entries) = entries else { return };

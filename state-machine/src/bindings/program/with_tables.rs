@@ -263,7 +263,7 @@ impl<L: Launcher> Machine for WithTables<L> {
                 return Err(MachineError::Program(self.program.failures.at_entry(&reason, entry)));
             }
             Err(Fault::Migration { entry, reason }) => {
-                let reason = self.program.failures.at_entry(&reason, entry);
+                let reason = self.program.failures.for_good(&reason, entry);
                 if self.program.failures.new_poison().is_some() {
                     self.program.versions.iter().for_each(Choice::cannot_migrate);
                 }
