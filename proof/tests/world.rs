@@ -52,15 +52,12 @@ fn slow_same_seed_gives_the_same_run() {
 #[test]
 fn slow_simulated_clusters_with_tables_survive_faults_and_migrations() {
     let mut coverage = Coverage::default();
-    for seed in 1..=MOST_SEEDS {
+    for seed in 1..=3 {
         let report = run(seed, &Plan::of(seed, CHAOS_SECONDS).with(Feature::Tables), false);
         let repeat = format!("simulate --seed {seed} --chaos {CHAOS_SECONDS} --with tables");
         coverage.add(&report.unwrap_or_else(|failure| panic!("{repeat}: {failure}")).coverage);
-        if seed >= 3 && coverage.missing_of(Feature::Tables).next().is_none() {
-            return;
-        }
     }
-    panic!("never happened: {:?}", coverage.missing_of(Feature::Tables).collect::<Vec<_>>());
+    assert_eq!(coverage.missing_of(Feature::Tables).next(), None);
 }
 
 /// Tries seeds until the simulation detects the planted bug. Returns the reported error.

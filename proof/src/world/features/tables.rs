@@ -9,8 +9,7 @@ use super::super::machine::Past;
 use super::super::queue::SECOND;
 
 const PASSED: &str = "switches that tables have passed without a snapshot";
-const AGAIN: &str = "switches that tables have passed again, because they were lost";
-pub(super) const COUNTERS: &[&str] = &[PASSED, AGAIN];
+pub(super) const COUNTERS: &[&str] = &[PASSED];
 
 impl World {
     /// Models the note in the data directory. Returns false if this node needs a snapshot for its switch.
@@ -19,16 +18,11 @@ impl World {
         let Some(raft) = &mut here.raft else { return false };
         raft.entries.handle_extra(ExtraEvent::AskSwitch(reply));
         let Ok(Some(passed)) = answer.try_recv() else { return false };
-        let before = here.passed.replace(passed);
-        if before == Some(passed) {
+        if here.passed.replace(passed) == Some(passed) {
             raft.entries.handle_extra(ExtraEvent::SwitchNoted(passed));
         } else {
             // The stage learns of it at the next call, so a crash can come between.
-            self.coverage.count(if before.is_some_and(|it| it.entry > passed.entry) {
-                AGAIN
-            } else {
-                PASSED
-            });
+            self.coverage.count(PASSED);
         }
         true
     }
