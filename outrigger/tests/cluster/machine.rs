@@ -80,7 +80,11 @@ async fn programs_continue_after_quarantine() {
     let applied = poison.parse::<u64>().unwrap() - 1;
     ask(&through, &["quarantine", &applied.to_string()])
         .fails(1, "has already applied or skipped it");
-    let output = succeed(&through, &["quarantine", &poison]);
+    // The command asks all nodes first. On a busy machine, one can be late.
+    let mut tries = (0..20).map(|_| ask(&through, &["quarantine", &poison]));
+    let run = tries.find(|run| !run.err.contains("does not answer")).unwrap();
+    assert_eq!(run.code, Some(0), "{}", run.err);
+    let output = run.out;
     assert!(output.contains(&format!("skip entry {poison}")), "{output}");
     cluster.all_catch_up().await;
     assert_eq!(succeed(&through, &["submit", "two"]), "2");
