@@ -6,8 +6,9 @@ import subprocess
 import sys
 
 KIND = "OUTRIGGER_SCENARIO_NAMESPACE"
-# libfaketime names its files there by process ids, and a killed process leaves them behind.
-MOUNTS = "mount -t tmpfs tmpfs /dev/shm"
+# Where it can, libfaketime shares a semaphore between a process and its children. If one is killed
+# while it holds that, all later ones hang at their start.
+MOUNTS = "mount -t tmpfs -o ro tmpfs /dev/shm"
 NETWORK = f"{MOUNTS} && ip link set lo up"
 FIREWALL = "iptables -w -A OUTPUT -m owner --gid-owner 1"
 

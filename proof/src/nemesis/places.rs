@@ -98,12 +98,13 @@ fn free_ports(nodes: usize) -> anyhow::Result<u16> {
         .context("no free ports below the range of ephemeral ports")
 }
 
-/// Creates the bridge, and mounts private directories for the files of the simulated clocks.
+/// Creates the bridge, and mounts private directories.
 pub(super) async fn make_bridge() -> anyhow::Result<()> {
     for command in [
         "ip link set lo up",
         "mount -t tmpfs tmpfs /run",
-        "mount -t tmpfs tmpfs /dev/shm",
+        // Otherwise libfaketime shares a semaphore with children, which a killed one can keep.
+        "mount -t tmpfs -o ro tmpfs /dev/shm",
         "ip link add name bridge type bridge",
         "ip addr add 10.77.0.254/24 dev bridge",
         "ip link set bridge up",
