@@ -33,7 +33,6 @@ import copy
 import functools
 import gc
 import heapq
-import http.client
 import importlib.util
 import inspect
 import itertools
@@ -1615,6 +1614,7 @@ class Client:
     """
 
     def __init__(self, endpoints=("127.0.0.1:6003",), timeout=30, token=None):
+        _http()  # Not in the first request, when other threads may fork.
         endpoints = endpoints.split(",") if isinstance(endpoints, str) else endpoints
         self._urls = [_parse_endpoint(text.strip()) for text in endpoints if text.strip()]
         if not self._urls:
@@ -1867,11 +1867,17 @@ class _Failure(Exception):
     """Of one attempt: its outcome, the reason, the status or 0, and whether no node answered."""
 
 
+@functools.cache
+def _http() -> Any:
+    """Only clients need it. It would be a third of the start of a program, for which writes wait."""
+    return importlib.import_module("http.client")
+
+
 class _Connection:
     """A kept connection. `http.client` follows no redirect and uses no proxy of the environment."""
 
     def __init__(self, url: urllib.parse.SplitResult, wait: float) -> None:
-        kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
+        kind = _http().HTTPSConnection if url.scheme == "https" else _http().HTTPConnection
         self.http = kind(url.hostname or "", url.port or kind.default_port, timeout=min(wait, 2))
         self.usable_until = -math.inf
 
@@ -1918,7 +1924,7 @@ class _Node:
                 connection.http.connect()
             outcome = Unknown
             status, answer, index = connection.post(path, data, {**self.headers, **headers}, wait)
-        except (OSError, http.client.HTTPException) as error:
+        except (OSError, _http().HTTPException) as error:
             reason, port = f"{self.name}: {str(error) or type(error).__name__}", self.url.port or 0
             if hasattr(error, "verify_code"):
                 reason += ". For your own certificate, set SSL_CERT_FILE"
@@ -1953,7 +1959,7 @@ class _Node:
             problem = json.loads(answer)
             error, reason = errors[problem["outcome"]], problem["detail"]
         except (ValueError, LookupError, TypeError):
-            meaning = http.client.responses.get(status, "")
+            meaning = _http().responses.get(status, "")
             reason = f"{self.name}: status {status} {meaning}, not from Outrigger"
             return _Failure(Refused if status in _NOT_FORWARDED else Unknown, reason, status, True)
         if status == 424 and problem.get("index"):

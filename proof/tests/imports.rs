@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 const LAYERS: [(&str, &str); 7] = [
     (
         "protocol",
-        "hex level release shortage spelling text_file warning_throttle worded keys token=wire \
+        "hex large_file level release shortage spelling text_file warning_throttle worded keys token=wire \
          member etcd=kv client=compat=machine settings lib",
     ),
     (

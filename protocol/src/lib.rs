@@ -16,6 +16,7 @@
 //! | [`settings`] | settings of a daemon, its log, and their reload by SIGHUP |
 //! | [`spelling`], [`hex`] | the right name for a misspelt one; bytes as hexadecimal digits |
 //! | [`text_file`] | reads the files that people write |
+//! | [`large_file`] | deletes large files without stalling the disk |
 //! | [`shortage`] | no free file descriptor, memory or thread |
 //! | [`warning_throttle`] | repeated warnings, logged once a minute |
 //!
@@ -32,6 +33,8 @@ pub mod etcd;
 pub mod hex;
 pub mod keys;
 pub mod kv;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod large_file;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod level;
 pub mod machine;

@@ -230,7 +230,7 @@ impl Disk for Untouched {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(std::fs::File::open(path)?))
+        Ok(Box::new(protocol::large_file::kept(std::fs::File::open(path)?)?))
     }
 
     fn rename(&self, _from: &Path, _to: &Path) -> io::Result<()> {

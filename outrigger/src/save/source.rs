@@ -246,7 +246,7 @@ impl Snapshot {
     pub(super) fn copy(&self, source: &Source, to: &mut File) -> io::Result<u64> {
         if let Some(node) = source.node_at(&self.endpoint) {
             let path = newest_snapshot(node)?;
-            let mut file = File::open(&path)?;
+            let mut file = protocol::large_file::kept(File::open(&path)?)?;
             return check(&path).and_then(|()| io::copy(&mut file, to));
         }
         runtime()?.block_on(async {

@@ -28,7 +28,7 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(File::open(path)?))
+        Ok(Box::new(protocol::large_file::kept(File::open(path)?)?))
     }
 
     fn rename(&self, _from: &Path, _to: &Path) -> io::Result<()> {

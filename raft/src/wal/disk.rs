@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use protocol::large_file;
 use protocol::shortage::retry;
 
 /// A file system. File names are durable only after [`Disk::sync_dir`].
@@ -129,17 +130,17 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(retry(|| {
-            OpenOptions::new().read(true).write(true).create_new(true).open(path)
-        })?))
+        let file = retry(|| OpenOptions::new().read(true).write(true).create_new(true).open(path))?;
+        Ok(Box::new(large_file::kept(file)?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(retry(|| OpenOptions::new().read(true).write(true).open(path))?))
+        let file = retry(|| OpenOptions::new().read(true).write(true).open(path))?;
+        Ok(Box::new(large_file::kept(file)?))
     }
 
     fn open_to_read(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(retry(|| File::open(path))?))
+        Ok(Box::new(large_file::kept(retry(|| File::open(path))?)?))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -147,7 +148,7 @@ impl Disk for RealDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        std::fs::remove_file(path)
+        large_file::remove(path)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {

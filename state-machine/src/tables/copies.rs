@@ -8,7 +8,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
+use protocol::large_file;
 use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, Row};
 use rustix::fs::{FallocateFlags, fallocate};
@@ -27,6 +29,16 @@ const RESTORED: &str = "copy-restored";
 /// A large copy goes to the disk in steps. In one burst, it would hold up the syncs of the log.
 const SYNC_BYTES: u64 = 4 << 20;
 const SYNC_PAGES: i32 = 1024;
+const MAX_REST: Duration = Duration::from_millis(500);
+
+/// Syncs one step of a copy that no command waits for, and then leaves the disk alone for as long.
+#[allow(clippy::disallowed_methods, reason = "the pause is the purpose")]
+fn sync_and_rest(file: &File) -> io::Result<()> {
+    let began = Instant::now();
+    file.sync_data()?;
+    std::thread::sleep(began.elapsed().min(MAX_REST));
+    Ok(())
+}
 
 type Stream = Box<dyn Read + Send>;
 type Reading = fn(&Sql, &Database) -> rusqlite::Result<io::Result<Stream>>;
@@ -83,7 +95,7 @@ impl Read for ReadOnce {
 pub(super) fn remove_temporary(directory: &Path) {
     for item in fs::read_dir(directory).into_iter().flatten().flatten() {
         if item.file_name().to_string_lossy().starts_with(TEMPORARY) {
-            drop(fs::remove_file(item.path()));
+            drop(large_file::remove(&item.path()));
         }
     }
 }
@@ -120,7 +132,7 @@ fn snapshot(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Strea
     let copy = || {
         let mut copy = Connection::open(&path)?;
         copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
-        copy_pages(&sql.db, &mut copy, || file.sync_data())?;
+        copy_pages(&sql.db, &mut copy, || sync_and_rest(&file))?;
         sql.roll_back()?;
         // Damage must not spread to the other nodes. A CHECK can depend on the time.
         copy.execute_batch("PRAGMA journal_mode = DELETE; PRAGMA ignore_check_constraints = ON")?;
@@ -204,7 +216,8 @@ impl Tables {
         let before = file.stream_position().map_err(cannot_store)?;
         file.write_all(bytes).map_err(cannot_store)?;
         let is_due = (before + bytes.len() as u64) / SYNC_BYTES > before / SYNC_BYTES;
-        if is_due { file.sync_data().map_err(cannot_store) } else { Ok(()) }
+        let sync = if self.is_scratch { sync_and_rest } else { File::sync_data };
+        if is_due { sync(file).map_err(cannot_store) } else { Ok(()) }
     }
 
     /// The file is copied into the database, as one transaction. So a query that runs can end.
@@ -279,7 +292,9 @@ impl Tables {
     pub(crate) fn abandon_restore(&mut self) {
         self.restoring = None;
         for end in ["", "-journal"] {
-            drop(fs::remove_file(self.database.path.with_file_name(format!("{RESTORED}{end}"))));
+            drop(large_file::remove(
+                &self.database.path.with_file_name(format!("{RESTORED}{end}")),
+            ));
         }
     }
 }

@@ -14,6 +14,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use protocol::compat::Worded;
+use protocol::large_file;
 use protocol::machine::versions::{self, Offer, Report, Version, VersionService};
 use protocol::wire::Listener;
 use tarpc::context::Context;
@@ -275,7 +276,7 @@ impl Keeper {
         let (number, slot) = free.ok_or(VersionError::TooManyTrials(MAX_TRIALS))?;
         let directory = self.process.data_dir.join(format!("trial{number}"));
         // An earlier process may have left it.
-        drop(fs::remove_dir_all(&directory));
+        drop(large_file::remove_all(&directory));
         Ok((directory, slot))
     }
 }
@@ -376,7 +377,7 @@ impl VersionService for Caller {
         let process = ProcessConfig { data_dir, ready_file, ..self.keeper.process.clone() };
         let trial = tokio::spawn(async move {
             let end = runner.serve_trial(process, choice, stopped).await;
-            drop((spawn_blocking(|| fs::remove_dir_all(directory)).await, slot));
+            drop((spawn_blocking(move || large_file::remove_all(&directory)).await, slot));
             end
         });
         while !ready.exists() {
