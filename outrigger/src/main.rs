@@ -45,6 +45,7 @@ mod variables;
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use raft_client::command::LOCK_KEEPER;
 
@@ -63,6 +64,9 @@ fn main() -> ExitCode {
     {
         variables::warn_of_misspelt(cli::definition);
     }
+    if matches!(name, Some("raft" | "state-machine")) {
+        return_free_memory();
+    }
     match name {
         Some("raft") => raft::main(),
         Some("member") => member::main(),
@@ -71,4 +75,16 @@ fn main() -> ExitCode {
         Some(sweeper::NAME) => sweeper::main(),
         _ => cli::main(&arguments),
     }
+}
+
+/// An idle process would keep its large buffers. To return each at once would halve the rate of large
+/// values. Without a thread, they only stay.
+#[allow(clippy::disallowed_methods, reason = "the pause is the purpose")]
+fn return_free_memory() {
+    drop(std::thread::Builder::new().name("free-memory".to_owned()).spawn(|| {
+        loop {
+            std::thread::sleep(Duration::from_secs(5));
+            mimalloc::collect(false);
+        }
+    }));
 }

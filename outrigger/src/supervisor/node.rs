@@ -22,11 +22,10 @@ use crate::logs;
 use crate::ports::RAFT_OFFSET;
 
 /// Settings of our allocator. Huge pages would take 7 to 30 MiB more in each process, and gain no
-/// speed. Large buffers go back to the system at once, because an idle process would keep them.
-const MALLOC: [(&str, &str); 4] = [
+/// speed.
+const MALLOC: [(&str, &str); 3] = [
     ("MIMALLOC_ALLOW_THP", "0"),
-    ("MIMALLOC_ARENA_PURGE_IMMEDIATE_SIZE", "768KiB"),
-    // The separate programs have the allocator of the C library.
+    // The separate programs have the allocator of the C library. Idle, it would keep large buffers.
     ("MALLOC_MMAP_THRESHOLD_", "786432"),
     ("MALLOC_TRIM_THRESHOLD_", "2097152"),
 ];

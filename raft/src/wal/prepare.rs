@@ -1,6 +1,8 @@
 //! Prepares files for the next segments: reserves space, writes zeros and syncs. Writing 64 MiB of
 //! zeros inside an append would delay it.
 //!
+//! The zeros make small writes faster. For large ones, they would only double the work of the disk.
+//!
 //! A prepared file contains only whole blocks: zeros, or blocks from an earlier use. If the
 //! preparation fails, a warning is logged, and the append that needs the file creates a smaller
 //! one. If this also fails, the append fails.
@@ -18,6 +20,8 @@ use super::error::{DiskError, During};
 const PIECE_BYTES: u64 = 256 << 10;
 /// Size of a file that an append must create itself, in bytes. Takes about 10 ms.
 const QUICK_BYTES: u64 = 4 << 20;
+/// If a frame of this size ends a segment, the next files only get reserved space.
+const LARGE_FRAME_BYTES: u64 = 128 << 10;
 /// Maximum number of old segment files that are kept for reuse.
 const MAX_SPARES: usize = 2;
 const PREFIX: &str = "next-";
@@ -37,6 +41,7 @@ pub(super) struct Preparer {
     segment_bytes: u64,
     /// If false, all work happens inside the calls, in a fixed order.
     background: bool,
+    writes_zeros: bool,
     made: u64,
     spares: Vec<PathBuf>,
     task: Option<Task>,
@@ -60,7 +65,16 @@ impl Preparer {
         background: bool,
     ) -> Self {
         let dir = dir.to_owned();
-        Self { disk, dir, segment_bytes, background, made: 0, spares: Vec::new(), task: None }
+        Self {
+            disk,
+            dir,
+            segment_bytes,
+            background,
+            writes_zeros: true,
+            made: 0,
+            spares: Vec::new(),
+            task: None,
+        }
     }
 
     /// Starts to prepare the next file, unless one is ready or in progress.
@@ -83,6 +97,7 @@ impl Preparer {
 
     /// Returns a file of at least this size: the prepared one, or a new one.
     pub(super) fn take(&mut self, at_least: u64) -> Result<Prepared, DiskError> {
+        self.writes_zeros = at_least < LARGE_FRAME_BYTES;
         let ready = self.task.take_if(|task| task.thread.is_finished());
         let ready = ready.and_then(|task| task.thread.join().ok().flatten());
         match ready {
@@ -113,7 +128,7 @@ impl Preparer {
     }
 
     fn create_now(&mut self, at_least: u64) -> Result<Prepared, DiskError> {
-        let is_urgent = self.background && self.spares.is_empty();
+        let is_urgent = self.background && self.spares.is_empty() && self.writes_zeros;
         let bytes =
             if is_urgent { QUICK_BYTES.min(self.segment_bytes) } else { self.segment_bytes };
         self.job(bytes.max(at_least)).run()
@@ -123,7 +138,8 @@ impl Preparer {
         let spare = self.spares.pop();
         let is_new = spare.is_none();
         let path = spare.unwrap_or_else(|| self.next_path());
-        Job { disk: Arc::clone(&self.disk), path, is_new, bytes, cancelled: None }
+        let (disk, writes_zeros) = (Arc::clone(&self.disk), self.writes_zeros);
+        Job { disk, path, is_new, bytes, writes_zeros, cancelled: None }
     }
 
     fn next_path(&mut self) -> PathBuf {
@@ -156,20 +172,25 @@ struct Job {
     /// Whether to create the file. If false, an old file is reused.
     is_new: bool,
     bytes: u64,
+    writes_zeros: bool,
     /// Set for background jobs, which sync after each write.
     cancelled: Option<Arc<AtomicBool>>,
 }
 
 impl Job {
     fn run(self) -> Result<Prepared, DiskError> {
-        let Self { disk, path, is_new, bytes, cancelled } = self;
+        let Self { disk, path, is_new, bytes, writes_zeros, cancelled } = self;
         let file = if is_new {
             disk.create(&path).during("create", &path)?
         } else {
             disk.open(&path).during("open", &path)?
         };
         let old_bytes = file.size_bytes().during("read the length of", &path)?;
-        fill(&*file, &path, old_bytes, bytes, cancelled.as_deref())?;
+        if writes_zeros {
+            fill(&*file, &path, old_bytes, bytes, cancelled.as_deref())?;
+        } else if old_bytes < bytes {
+            file.resize(bytes).during("reserve space for", &path)?;
+        }
         Ok(Prepared { file, path, bytes: bytes.max(old_bytes) })
     }
 
@@ -219,6 +240,17 @@ mod tests {
 
     use super::super::disk::RealDisk;
     use super::*;
+
+    #[test]
+    fn large_frame_gets_a_whole_segment_at_once_and_small_ones_get_zeros_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut preparer = Preparer::new(Arc::new(RealDisk), dir.path(), 2 * QUICK_BYTES, true);
+        for (at_least, bytes) in [(LARGE_FRAME_BYTES, 2 * QUICK_BYTES), (512, QUICK_BYTES)] {
+            let file = std::fs::read(preparer.take(at_least).unwrap().path).unwrap();
+            assert!(file == vec![0; usize::try_from(bytes).unwrap()]);
+            assert_eq!(preparer.job(bytes).writes_zeros, at_least == 512);
+        }
+    }
 
     #[test]
     fn small_prepared_file_grows_to_required_size() {

@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use fjall::{
-    CompressionType, Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode,
+    CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions,
+    OwnedWriteBatch, PersistMode,
 };
 use lsm_tree::{AbstractTree, Guard};
 
@@ -35,6 +36,8 @@ const MAX_JOURNAL_BYTES: u64 = 64 << 20;
 /// Small, because most of the apply time is the search in the memtable, which should fit the CPU
 /// caches.
 const MAX_MEMTABLE_BYTES: u64 = 2 << 20;
+/// Such values get files of their own, so that merges do not copy them. A page of the history is smaller.
+const LARGE_VALUE_BYTES: u32 = 32 << 10;
 const CACHE_BYTES: u64 = 64 << 20;
 /// Limits of a small store. Deleted keys and old values count, until a merge drops them.
 const SMALL_ITEMS: usize = 20_000;
@@ -85,7 +88,11 @@ impl Store {
         }
         let options = || {
             let options = KeyspaceCreateOptions::default().compaction_strategy(merging::usual());
-            options.max_memtable_size(MAX_MEMTABLE_BYTES)
+            // fjall keeps the options with which a store was created.
+            let separation = KvSeparationOptions::default()
+                .separation_threshold(LARGE_VALUE_BYTES)
+                .compression(CompressionType::None);
+            options.max_memtable_size(MAX_MEMTABLE_BYTES).with_kv_separation(Some(separation))
         };
         let keyspace =
             database.keyspace(KEYSPACE, options).map_err(broken("opening the keyspace"))?;
@@ -192,7 +199,8 @@ impl Store {
         // A version keeps the files of its tables, also after a merge.
         let version = self.keyspace.tree.current_version();
         let tables = version.iter_tables().map(|table| table.path.to_path_buf());
-        let mut needed = tables.chain([self.path.join("version")]);
+        let values = version.blob_files.iter().map(|file| file.path().to_owned());
+        let mut needed = tables.chain(values).chain([self.path.join("version")]);
         if let Some(path) = needed.find(|path| matches!(path.try_exists(), Ok(false))) {
             return Err(damaged(&path, "is missing"));
         }
@@ -401,6 +409,55 @@ mod tests {
             fs::remove_file(if is_table { table } else { store.path.join("0.jnl") }).unwrap();
             assert!(matches!(store.check_files(), Err(MachineError::Damaged { .. })));
         }
+    }
+
+    #[test]
+    fn large_value_has_a_file_of_its_own_whose_damage_is_noticed() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut store, value) = (Store::open(directory.path(), 1).unwrap(), vec![7; 40_000]);
+        let changes = [("key".into(), Some(value.clone().into()))].into();
+        store.write(&changes, LogId { term: 1, index: 1 }).unwrap();
+        store.keyspace.rotate_memtable_and_wait().unwrap();
+        let file = store.keyspace.path().join("blobs/0");
+        drop(store);
+        let read = || Store::open(directory.path(), 1)?.get(b"key");
+        let whole = fs::read(&file).unwrap();
+        for at in (0..100).chain([20_000]).chain((40_000..whole.len()).step_by(7)) {
+            let mut bytes = whole.clone();
+            bytes[at] ^= 1;
+            fs::write(&file, bytes).unwrap();
+            match super::super::guard_opening(directory.path(), read) {
+                Ok(found) => assert!(found.is_some_and(|it| it == value) && at != 20_000, "{at}"),
+                Err(error) => {
+                    assert!(matches!(error, MachineError::Damaged { .. }), "{at}: {error}");
+                }
+            }
+        }
+        fs::write(&file, whole).unwrap();
+        let store = Store::open(directory.path(), 1).unwrap();
+        fs::remove_file(file).unwrap();
+        assert!(matches!(store.check_files(), Err(MachineError::Damaged { .. })));
+        drop(store);
+        assert!(matches!(read(), Err(MachineError::Damaged { .. })));
+    }
+
+    #[test]
+    fn overwritten_large_values_give_their_space_back() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store = Store::open(directory.path(), 1).unwrap();
+        // Each file keeps one value that is never written again.
+        for index in 1..=60 {
+            let keys = (0..7).map(|key| key.to_string()).chain([format!("kept {index}")]);
+            let changes = keys.map(|key| (key.into(), Some(vec![7; 32 << 10].into()))).collect();
+            store.write(&changes, LogId { term: 1, index }).unwrap();
+            store.keyspace.rotate_memtable_and_wait().unwrap();
+        }
+        for _ in 0..8 {
+            store.keyspace.major_compact().unwrap();
+        }
+        assert_eq!(store.pairs_from(Bound::Unbounded).map(Result::unwrap).count(), 67);
+        let values = store.keyspace.disk_space() >> 15;
+        assert!((67..150).contains(&values), "space for {values} of 480 values");
     }
 
     #[test]
