@@ -268,7 +268,9 @@ impl Client {
         deadline: Instant,
     ) -> Result<(u64, Ticket), Error> {
         let id = self.session_id(session, deadline).await?;
-        let ticket = timeout_at(deadline, session.ticket()).await;
+        // A command that is sent just before its deadline would only add to the load.
+        let until = deadline - deadline.saturating_duration_since(Instant::now()) / 8;
+        let ticket = timeout_at(until, session.ticket()).await;
         Ok((id, ticket.map_err(|_elapsed| Refusal::WindowFull)?))
     }
 

@@ -17,7 +17,7 @@
 //! The client retries a request until its deadline: after broken connections, during elections, and
 //! while nodes are busy. All attempts of a command have the same session and sequence number
 //! ([`CommandId`]), so the cluster applies the command once. If the outcome is unknown at the
-//! deadline, the [`Error`] says so.
+//! deadline, the [`Error`] says so. A leader that only takes long gets no second attempt.
 //!
 //! | module | content |
 //! |---|---|

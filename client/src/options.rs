@@ -21,7 +21,7 @@ pub struct Options {
     pub endpoints: Vec<Endpoint>,
     /// Maximum time for a request with all its attempts.
     pub timeout: Duration,
-    /// How long to wait for an answer before the client also asks another node.
+    /// How long a node may give no sign of work before the client also asks another node.
     pub hedging_delay: Duration,
     /// Maximum time to connect, including the hello.
     pub connect_timeout: Duration,

@@ -1,12 +1,12 @@
 //! Retries one request until it succeeds, is refused, or reaches its deadline.
 //!
-//! Requests are hedged: if an attempt gets no answer for a while, the client also asks the next
-//! node. It uses the first answer. This works around a node that hangs. Attempts of a command have
-//! the same command id, so the cluster applies the command once.
+//! Requests are hedged: if a node gives no sign of work for a while, the client also asks the next
+//! node. It uses the first answer. This works around a node that hangs, and adds no load to one that
+//! is slow. Attempts of a command have the same command id, so the cluster applies the command once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -88,14 +88,18 @@ impl Retrier {
         };
         let (until, next) = self.limits(AttemptMode::Hedged, now, deadline);
         let mut asking = pin!(ask(route.connection.client.clone(), self.context(until)));
-        let failed = match timeout_at(next.min(until), &mut asking).await {
+        let look = now + self.options.hedging_delay / 2;
+        let failed = match timeout_at(look.min(until), &mut asking).await {
             Ok(Ok(Ok(answer))) => return Ok(answer),
             Ok(failed) => Some(failed),
             Err(_elapsed) => None,
         };
         let (route, ask) = (&route, &ask);
         Box::pin(async move {
+            let asked = Asked::default();
+            let node = asked.add(&route.connection.client);
             let first = async {
+                let _node = node;
                 let outcome = match failed {
                     Some(failed) => Ok(failed),
                     None => timeout_at(until, asking).await,
@@ -103,7 +107,7 @@ impl Retrier {
                 (route.endpoint.clone(), self.judge(&route.endpoint, &route.connection, outcome))
             };
             let begun = (route.endpoint.clone(), next, first.boxed());
-            self.continue_after(Some(begun), deadline, AttemptMode::Hedged, ask).await
+            self.continue_after(Some(begun), &asked, deadline, AttemptMode::Hedged, ask).await
         })
         .await
     }
@@ -139,7 +143,7 @@ impl Retrier {
         E: Into<AttemptError>,
         F: Future<Output = Result<Result<T, E>, RpcError>>,
     {
-        self.continue_after(None, deadline, mode, &ask).await
+        self.continue_after(None, &Asked::default(), deadline, mode, &ask).await
     }
 
     /// `begun` is an open attempt, with its endpoint and the start of the next one. It has a box, so
@@ -147,6 +151,7 @@ impl Retrier {
     async fn continue_after<T, E, F>(
         self: &Arc<Self>,
         begun: Option<(Endpoint, Instant, BoxFuture<'_, Attempted<T>>)>,
+        asked: &Asked,
         deadline: Instant,
         mode: AttemptMode,
         ask: &impl Fn(NodeClient, Context) -> F,
@@ -155,9 +160,15 @@ impl Retrier {
         E: Into<AttemptError>,
         F: Future<Output = Result<Result<T, E>, RpcError>>,
     {
+        let ask = |client: NodeClient, context| {
+            let node = asked.add(&client);
+            ask(client, context).inspect(move |_| drop(node))
+        };
         let mut retry = RetryLoop::new(self, deadline);
         let mut attempts = FuturesUnordered::new();
-        let mut start = Instant::now();
+        let (mut start, half) = (Instant::now(), self.options.hedging_delay / 2);
+        // When the nodes with open attempts are probed. They can answer until the next start.
+        let mut look = begun.is_some().then_some(start);
         if let Some((endpoint, next, attempt)) = begun {
             retry.open.push(endpoint);
             attempts.push(attempt.left_future());
@@ -167,9 +178,16 @@ impl Retrier {
             let now = Instant::now();
             // The first attempt starts without a timer, which could delay it by a millisecond.
             if start <= now && now < deadline {
-                let (until, next) = self.limits(mode, now, deadline);
-                attempts.push(self.attempt(retry.next_endpoint(), until, ask).right_future());
-                start = next;
+                if asked.nodes().any(|node| node.is_at_work(half + half / 2)) {
+                    (look, start) = (Some(now), now + half);
+                } else {
+                    let (until, next) = self.limits(mode, now, deadline);
+                    attempts.push(self.attempt(retry.next_endpoint(), until, &ask).right_future());
+                    (look, start) = ((mode == AttemptMode::Hedged).then_some(now + half), next);
+                }
+            }
+            if look.take_if(|look| *look <= now).is_some() {
+                asked.nodes().for_each(|node| node.probe(half / 4));
             }
             if now >= deadline && attempts.is_empty() {
                 return Err(retry.give_up(None));
@@ -196,7 +214,7 @@ impl Retrier {
                         }
                     }
                 },
-                () = sleep_until(start.min(deadline)), if may_start => {}
+                () = sleep_until(look.unwrap_or(start).min(start).min(deadline)), if may_start => {}
             }
         }
     }
@@ -244,7 +262,9 @@ impl Retrier {
             // The peer may be gone without closing the connection, which TCP would report only
             // after 15 minutes. New requests open another connection.
             Err(_elapsed) => {
-                self.connections.broken(endpoint, connection);
+                if !connection.client.is_at_work(self.options.hedging_delay) {
+                    self.connections.broken(endpoint, connection);
+                }
                 Err(AttemptError::timed_out())
             }
         }
@@ -267,6 +287,24 @@ impl Retrier {
         if let Some(leader) = leader {
             selector.set_leader(&leader);
         }
+    }
+}
+
+/// The connections on which a request has open attempts.
+#[derive(Default)]
+struct Asked(Mutex<Vec<Weak<NodeClient>>>);
+
+impl Asked {
+    /// The attempt counts until the result is dropped.
+    fn add(&self, node: &NodeClient) -> Arc<NodeClient> {
+        let (node, mut all) = (Arc::new(node.clone()), lock(&self.0));
+        all.retain(|earlier| earlier.strong_count() > 0);
+        all.push(Arc::downgrade(&node));
+        node
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = Arc<NodeClient>> {
+        lock(&self.0).clone().into_iter().filter_map(|node| node.upgrade())
     }
 }
 

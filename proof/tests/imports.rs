@@ -13,7 +13,7 @@ const LAYERS: [(&str, &str); 7] = [
     ),
     (
         "raft",
-        "consensus sorted_queue wal command session snapshots membership backoff fatal activity decisions \
+        "consensus sorted_queue wal command session snapshots membership backoff fatal intake activity decisions \
          counters control pipeline peer api offline settings process lib main",
     ),
     (

@@ -16,6 +16,7 @@ use tokio::sync::{Notify, watch};
 use crate::activity::Activity;
 use crate::consensus::{BatchNo, Index};
 use crate::decisions::Decisions;
+use crate::intake::Intake;
 use crate::wal::SyncCost;
 
 /// Upper bounds of the latency buckets, in seconds.
@@ -139,6 +140,7 @@ pub struct Metrics {
     pub requests_waiting: Tickets,
     /// Memory for large requests from clients and answers to them, in bytes.
     pub backlog_bytes: Arc<AtomicUsize>,
+    pub(crate) intake: Arc<Intake>,
     /// HTTP connections refused because of the limit.
     pub http_turned_away: Counter,
     /// Bytes of log records after the newest snapshot.
@@ -203,6 +205,7 @@ impl Default for Metrics {
             http_connections: Tickets::default(),
             requests_waiting: Tickets::default(),
             backlog_bytes: Arc::default(),
+            intake: Arc::default(),
             http_turned_away: Counter::default(),
             log_grown_bytes: AtomicU64::new(0),
             snapshots_taken: Counter::default(),

@@ -47,6 +47,7 @@
 //! | [`pipeline`] | the two stages of every command, the link to the state machine |
 //! | `control` | what watches the cluster and decides: level, upgrades, timers, quota and more |
 //! | [`counters`], [`fatal`], [`backoff`], `sorted_queue` | what all tasks use |
+//! | `intake` | where commands wait while the node has enough in progress |
 //! | `activity`, `decisions` | the last commands, for the page; the history, for `explain` |
 //! | [`membership`] | identity of the node; which change of the members comes next |
 //! | [`snapshots`] | the snapshot files |
@@ -70,6 +71,7 @@ pub mod counters;
 mod decisions;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod fatal;
+mod intake;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod offline;
 mod peer;

@@ -1,8 +1,9 @@
 # shellcheck shell=bash
-# What bench.sh and etcd-api-bench.sh share: the two clusters, and the measurement of one case.
+# What bench.sh, load.sh and etcd-api-bench.sh share: the two clusters, and the measurement of one case.
 # They source this file at the root of the repository, define `usage`, and call `begin`.
 
-readonly nodes=3 port_base=${PORT_BASE:-22000} warm_up_s=1 connections=8 value_bytes=256
+readonly nodes=3 port_base=${PORT_BASE:-22000} warm_up_s=1 connections=8
+value_bytes=256
 work=target/bench
 data=$work/run
 # The running processes of etcd or of the bare log.

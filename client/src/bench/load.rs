@@ -1,5 +1,6 @@
 //! Runs the clients of a load and measures their requests.
 
+use std::num::NonZeroU32;
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,7 +9,7 @@ use std::time::{Duration, Instant};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use super::report::Report;
 use super::tally::{Request, Tally};
@@ -28,6 +29,19 @@ const MAX_ATTEMPTS: u32 = 100;
 /// # Errors
 /// A key could not be written before the load started.
 pub async fn run<T: Target>(workload: &Workload, targets: Vec<T>) -> Result<Report, BenchError> {
+    run_at(None, workload, targets).await
+}
+
+/// Like [`run`]. With a `rate` per second, each request has its time, from which its latency counts.
+/// It is sent late only if all clients wait.
+///
+/// # Errors
+/// As for [`run`].
+pub async fn run_at<T: Target>(
+    rate: Option<NonZeroU32>,
+    workload: &Workload,
+    targets: Vec<T>,
+) -> Result<Report, BenchError> {
     let filled = if workload.reads() { workload.key_count } else { 0 };
     let targets = if workload.reads() { fill(filled, targets).await? } else { targets };
     let began = Instant::now();
@@ -36,6 +50,7 @@ pub async fn run<T: Target>(workload: &Workload, targets: Vec<T>) -> Result<Repo
     let run = Arc::new(Run {
         key_count: workload.key_count,
         read_share: workload.read_share,
+        schedule: rate.map(|rate| Schedule { began, rate, taken: AtomicU64::new(0) }),
         begin,
         end,
         left: AtomicU64::new(workload.operations.unwrap_or(u64::MAX)),
@@ -58,12 +73,27 @@ pub async fn run<T: Target>(workload: &Workload, targets: Vec<T>) -> Result<Repo
 struct Run {
     key_count: usize,
     read_share: f64,
+    schedule: Option<Schedule>,
     begin: Instant,
     /// End of the measurement. `None` if the load ends after a number of requests.
     end: Option<Instant>,
     /// Requests that have not started yet.
     left: AtomicU64,
     tally: Mutex<Tally>,
+}
+
+/// The times of the requests of an open loop.
+struct Schedule {
+    began: Instant,
+    rate: NonZeroU32,
+    taken: AtomicU64,
+}
+
+impl Schedule {
+    fn next(&self) -> Instant {
+        let number = self.taken.fetch_add(1, Ordering::Relaxed);
+        self.began + Duration::from_secs(number) / self.rate.get()
+    }
 }
 
 impl Run {
@@ -102,6 +132,14 @@ impl Run {
     async fn work(self: Arc<Self>, mut target: impl Target, mut random: Xoshiro256PlusPlus) {
         let mut now = Instant::now();
         while let Some(counts) = self.next(now) {
+            if let Some(due) = self.schedule.as_ref().map(Schedule::next) {
+                if self.end.is_some_and(|end| due >= end) {
+                    return;
+                } else if due > now {
+                    sleep_until(due.into()).await;
+                }
+                now = due;
+            }
             let key = random.random_range(0..self.key_count);
             let (request, outcome) = if self.read_share > 0.0 && random.random_bool(self.read_share)
             {
@@ -219,6 +257,26 @@ mod tests {
             assert!(report.error_count().abs_diff(50) <= 5, "{report:?}");
             assert_eq!(report.total, succeeded + if reads { 30 } else { 0 });
         }
+    }
+
+    #[tokio::test]
+    async fn open_loop_counts_the_time_that_a_request_waits_for_a_client() {
+        struct Slow;
+        impl Target for Slow {
+            async fn put(&mut self, _key: usize) -> Result<(), BenchError> {
+                sleep(Duration::from_millis(10)).await;
+                Ok(())
+            }
+
+            async fn get(&mut self, _key: usize) -> Result<(), BenchError> {
+                panic!("nothing to read");
+            }
+        }
+        let workload = workload(&["--warm-up-s=0", "--operations=11"]);
+        let behind = run_at(NonZeroU32::new(1000), &workload, vec![Slow]).await.unwrap();
+        assert!(behind.puts.max_us >= 99_000, "{behind:?}");
+        let paced = run_at(NonZeroU32::new(25), &workload, vec![Slow, Slow]).await.unwrap();
+        assert!(paced.puts.count == 11 && paced.measured >= Duration::from_millis(400));
     }
 
     #[tokio::test]

@@ -2,7 +2,8 @@
 //!
 //! The load is a *closed loop*: each client waits for its answer before it sends the next request.
 //! So a pause of the system shows as one slow request for each client. The numbers of each second
-//! show how long the pause was.
+//! show how long the pause was. With [a rate](run_at), the loop is *open*: requests come when they
+//! are due, however the system answers.
 //!
 //! The load goes to a [`Target`], so the same code measures other systems, too.
 //!
@@ -18,7 +19,7 @@ mod workload;
 
 pub use cluster::{Cluster, ClusterClient};
 pub use data::Data;
-pub use load::run;
+pub use load::{run, run_at};
 pub use report::{Latency, Report, Second};
 pub use workload::Workload;
 

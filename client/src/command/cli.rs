@@ -230,6 +230,10 @@ pub(crate) enum Verb {
 pub(crate) struct Bench {
     #[command(flatten)]
     pub(crate) workload: Workload,
+    /// Requests per second, however fast the cluster answers. A request that waits for a free client
+    /// has this time in its latency
+    #[arg(long, value_name = "N")]
+    pub(crate) rate: Option<std::num::NonZeroU32>,
     /// Bypass the client library: send requests directly to the leader, without sessions and
     /// retries
     #[arg(long)]

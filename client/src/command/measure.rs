@@ -28,7 +28,7 @@ async fn measure(options: Options, bench: Bench) -> Result<Report, CliError> {
     let cluster = Cluster::connect(options, connections, bench.bare, Data::new(workload)).await?;
     let before = cluster.leader().await;
     let clients = (0..workload.clients).map(|number| cluster.client(number)).collect();
-    let report = bench::run(workload, clients).await.map_err(CliError::Bench)?;
+    let report = bench::run_at(bench.rate, workload, clients).await.map_err(CliError::Bench)?;
     let leaders = [before, cluster.leader().await];
     cluster.close().await;
     if let Some((kind, _, first)) = report.errors.first().filter(|_| report.is_empty()) {

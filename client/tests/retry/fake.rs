@@ -57,6 +57,7 @@ pub(crate) struct State {
     pub(crate) connections: u64,
     pub(crate) asked_to_operate: u64,
     pub(crate) asked_for_members: u64,
+    pub(crate) asked_for_status: u64,
     pub(crate) submits: Vec<Submit>,
     pub(crate) changes: Vec<(u64, SessionChange)>,
 }
@@ -216,7 +217,8 @@ impl ClientService for Connection {
     }
 
     async fn status(self, _: Context) -> NodeStatus {
-        let state = self.state.lock().unwrap();
+        let mut state = self.state.lock().unwrap();
+        state.asked_for_status += 1;
         NodeStatus {
             name: "fake".to_owned(),
             id: "0000000000000001".to_owned(),

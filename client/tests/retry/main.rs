@@ -168,6 +168,36 @@ async fn node_that_does_not_run_is_skipped() {
 }
 
 #[tokio::test]
+async fn leader_that_takes_long_gets_each_command_once() {
+    let released = Arc::new(Notify::new());
+    let leader = Fake::with(|node| node.role = Some("leader")).await;
+    let (leader, other) = (leader.then([Step::Wait(Arc::clone(&released))]), Fake::start().await);
+    let options = options(&[&leader.endpoint, &other.endpoint]);
+    let client = Client::new(Options { hedging_delay: 2 * SHORT, ..options });
+    tokio::join!(submitted(&client), async {
+        wait_while(|| leader.state().asked_for_status < 3 && other.state().submits.is_empty())
+            .await;
+        released.notify_one();
+    });
+    assert_eq!((leader.command_ids().len(), other.command_ids().len()), (1, 0));
+}
+
+#[tokio::test]
+async fn large_commands_wait_in_the_client_and_small_ones_pass() {
+    let node = Fake::start().await.then([(); 4].map(|()| Step::Hang));
+    let client = client(&[&node]);
+    let large = || {
+        let client = client.clone();
+        tokio::spawn(async move { client.submit(vec![7; MAX_COMMAND_BYTES].into()).await })
+    };
+    let _flood = [(); 5].map(|()| large());
+    wait_while(|| node.state().submits.len() < 4).await;
+    submitted(&client).await;
+    let sizes: Vec<_> = node.state().submits.iter().map(|it| it.command.len()).collect();
+    assert_eq!(sizes[3..], [MAX_COMMAND_BYTES, command().len()]);
+}
+
+#[tokio::test]
 async fn unresponsive_node_makes_client_try_another() {
     let silent = Fake::start().await.then([Step::Hang]);
     let node = Fake::start().await;

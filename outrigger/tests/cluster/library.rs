@@ -11,6 +11,7 @@ use protocol::client::{
 };
 use protocol::settings::Program;
 use raft_client::{Client, Credentials, Endpoint, Options, Role, Token};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::harness::cluster::Cluster;
@@ -49,6 +50,23 @@ async fn client_with_many_commands_survives_leader_crashes() {
     load.proceeds(ENOUGH_COMMANDS).await;
     cluster.node(1).start_all().await;
     load.stop().await.check(&cluster).await;
+}
+
+/// Their results do not fit into one answer of the state machine, nor into one of the leader.
+#[tokio::test]
+async fn many_large_results_all_arrive_at_each_node() {
+    let cluster = Cluster::form(3, QUICK).await;
+    cluster.leader().await;
+    for node in 1..=3 {
+        let options = Options::new(vec![cluster.endpoint(node)]);
+        let client = Client::new(Options { timeout: PATIENCE, discover: false, ..options });
+        client.put("large", vec![7; 1_000_000]).await.unwrap();
+        let as_command = |client: Client| async move { client.submit("GET large".into()).await };
+        let all: JoinSet<_> = vec![client; 20].into_iter().map(as_command).collect();
+        for receipt in all.join_all().await {
+            assert!(receipt.unwrap().result.is_some_and(|it| it.len() >= 1_000_000));
+        }
+    }
 }
 
 /// Sends the requests together, behind a read that waits for a change that never comes. Returns their

@@ -70,7 +70,8 @@ pub trait StateMachineService {
     /// has applied the log.
     async fn attach(request: Attach) -> Result<Info, AttachError>;
 
-    /// Applies committed entries in order. Entries up to the applied index are skipped. A batch
+    /// Applies committed entries in order. Entries up to the applied index are skipped; their
+    /// results are only those that an earlier answer had no room for. A batch
     /// that arrives too early waits shortly for its predecessor; a remaining gap is an error. Calls
     /// can be pipelined.
     async fn apply(request: Apply) -> Result<Applied, ApplyError>;

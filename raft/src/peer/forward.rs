@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use protocol::client::operation::{OperationError, OperationOutcome};
 use protocol::client::{Answer, LeaderHint, Outcome, QueryError, SubmitError, Submitted};
+use protocol::machine::MAX_RESULT_BYTES;
 use tokio::sync::oneshot;
 
 use crate::deadline;
@@ -126,6 +127,21 @@ pub fn batches(items: impl IntoIterator<Item = ForwardItem>) -> Vec<Vec<ForwardI
         batches.last_mut().expect("one was just begun").push(item);
     }
     batches
+}
+
+/// Returns whether a further result may not fit into an answer with results of this size.
+pub(crate) fn is_full(answer_bytes: usize) -> bool {
+    answer_bytes + MAX_RESULT_BYTES > MAX_ANSWER_BYTES
+}
+
+/// Returns the size of the result in a response.
+pub(crate) fn result_bytes(response: &ForwardResponse) -> usize {
+    let (ForwardResponse::Submit(Ok(Submitted { outcome, .. }))
+    | ForwardResponse::Query(Ok(Answer { outcome, .. }))) = response
+    else {
+        return 0;
+    };
+    if let Outcome::Done(result) | Outcome::Refused(result) = outcome { result.len() } else { 0 }
 }
 
 /// Removes results that do not fit into one answer. For a command, the client then learns only that

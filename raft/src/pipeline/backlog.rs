@@ -1,4 +1,4 @@
-//! Limits the memory for large requests until they are answered, and for large answers until they
+//! Limits the memory for large queries until they are answered, and for large answers until they
 //! are written.
 //!
 //! Without these limits, a client that does not read its answers could fill the memory of the node
@@ -63,18 +63,33 @@ impl Backlog {
 
     /// Counts a payload until its last copy is dropped. Returns `None` if the backlog is full.
     pub fn hold(&self, payload: Bytes) -> Option<Bytes> {
-        let Some(counts) = self.0.as_ref().filter(|_| payload.len() >= SMALL_BYTES) else {
-            return Some(payload);
-        };
-        if self.is_full() {
-            return None;
-        }
-        counts.bytes.fetch_add(payload.len(), Ordering::Relaxed);
-        counts.total_bytes.fetch_add(payload.len(), Ordering::Relaxed);
-        Some(Bytes::from_owner(Held { payload, counts: Arc::clone(counts) }))
+        (payload.len() < SMALL_BYTES || !self.is_full()).then(|| self.count(payload))
     }
 
-    /// Counts an answer of the state machine in the same way, except refusals, which are short.
+    /// Counts a payload that must not be lost, even if the backlog is full.
+    pub(crate) fn count(&self, payload: Bytes) -> Bytes {
+        let Some(counts) = self.0.as_ref().filter(|_| payload.len() >= SMALL_BYTES) else {
+            return payload;
+        };
+        counts.bytes.fetch_add(payload.len(), Ordering::Relaxed);
+        counts.total_bytes.fetch_add(payload.len(), Ordering::Relaxed);
+        Bytes::from_owner(Held { payload, counts: Arc::clone(counts) })
+    }
+
+    /// Counts the result of a command, which cannot be asked for again. So it is dropped only if the
+    /// client has left as much unread as all connections may have together.
+    pub(crate) fn hold_result(&self, outcome: Outcome) -> Outcome {
+        let unread = self.0.as_ref().map_or(0, |counts| counts.bytes.load(Ordering::Relaxed));
+        match outcome {
+            Outcome::Done(result) if unread >= MAX_TOTAL_BYTES && result.len() >= SMALL_BYTES => {
+                Outcome::AlreadyApplied
+            }
+            Outcome::Done(result) => Outcome::Done(self.count(result)),
+            Outcome::Refused(_) | Outcome::AlreadyApplied => outcome,
+        }
+    }
+
+    /// Counts an answer to a read like [`Self::hold`], except refusals, which are short.
     pub fn hold_outcome(&self, outcome: Outcome) -> Option<Outcome> {
         match outcome {
             Outcome::Done(result) => self.hold(result).map(Outcome::Done),

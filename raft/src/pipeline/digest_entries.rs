@@ -40,8 +40,8 @@ use super::pending::{Pending, Waiting};
 use super::{HOUSEKEEPING_TICKS, StageError, Tickets};
 use crate::command::{Command, Kind};
 use crate::consensus::{
-    Entry, Envelope, Event, Index, Input, MachineState, NodeId, Output, Proposal, ProposalError,
-    ProposalId, Raft, RoleName, SnapshotMeta, Status, Token,
+    Entry, Envelope, Event, Index, Input, LogId, MachineState, NodeId, Output, Proposal,
+    ProposalError, ProposalId, Raft, RoleName, SnapshotMeta, Status, Token,
 };
 use crate::control::{self, Clock, Controllers, Reports};
 use crate::membership::autopilot::Autopilot;
@@ -382,6 +382,9 @@ impl DigestEntries {
         let status = raft.status();
         let leads_elsewhere = status.leader.is_some_and(|leader| leader != status.id);
         let machine_is_broken = matches!(status.machine, MachineState::Broken { .. });
+        if let Some(term) = raft.term_at(raft.commit_index()) {
+            self.pending.refuse_outdated(LogId::new(term, raft.commit_index()), status.leader);
+        }
         self.pending.expire(self.commits.deadline(0), machine_is_broken && leads_elsewhere, |id| {
             id.index <= raft.commit_index() && raft.term_at(id.index) == Some(id.term)
         });

@@ -70,6 +70,14 @@ impl Pending {
         self.by_place.take_below((last.next(), Term::default()))
     }
 
+    /// Answers the callers whose entry can no longer be committed: it would follow one of a later term.
+    pub(super) fn refuse_outdated(&mut self, committed: LogId, leader: Option<NodeId>) {
+        let is_lost = |(index, term), _: &_| index > committed.index && term < committed.term;
+        for (_, waiting) in self.by_place.take_if(is_lost) {
+            waiting.answer(Err(StageError::NotLeader { leader }));
+        }
+    }
+
     /// Answers the callers whose timeout has passed. `committed` returns whether an entry is
     /// committed. `no_results` means that the state machine does not respond. Then the callers of
     /// committed entries get an error at once.
@@ -119,6 +127,19 @@ mod tests {
         let refused = old_answer.try_recv().unwrap();
         assert_eq!(refused, Err(StageError::NotLeader { leader: Some(NodeId(7)) }));
         assert!(pending.by_place.is_empty());
+    }
+
+    #[test]
+    fn caller_beyond_the_log_of_a_later_leader_is_refused_at_once() {
+        let mut pending = Pending::default();
+        let mut answers = [id(5, 1), id(7, 1), id(8, 2)].map(|entry| {
+            let (caller, answer) = waiting(9);
+            pending.insert(entry, caller);
+            answer
+        });
+        pending.refuse_outdated(id(6, 2), None);
+        let refused = Some(Err(StageError::NotLeader { leader: None }));
+        assert_eq!(answers.each_mut().map(|it| it.try_recv().ok()), [None, refused, None]);
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod http_port;
 mod proto;
 mod watchers;
 
+use std::num::NonZeroU32;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +29,9 @@ use watchers::Watchers;
 struct Arguments {
     #[command(flatten)]
     workload: Workload,
+    /// Requests per second, however the system answers. Only for etcd's API
+    #[arg(long)]
+    rate: Option<NonZeroU32>,
     /// What to measure
     #[arg(long, value_enum, default_value = "etcd")]
     system: System,
@@ -76,11 +80,11 @@ fn main() -> ExitCode {
 }
 
 async fn measure(arguments: &Arguments) -> Result<Value, BenchError> {
-    let Arguments { workload, system, endpoints, timeout_ms, variant } = arguments;
+    let Arguments { workload, rate, system, endpoints, timeout_ms, variant } = arguments;
     let timeout = Duration::from_millis(*timeout_ms);
     let data = Arc::new(Data::new(workload));
     let mut json = match system {
-        System::Etcd => measure_etcd(workload, *variant, endpoints, &data, timeout).await?,
+        System::Etcd => measure_etcd(workload, *rate, *variant, endpoints, &data, timeout).await?,
         System::BareLog => measure_bare_log(workload, &endpoints[0], &data, timeout).await?,
         System::Http => measure_http(workload, endpoints, &data, timeout).await?,
     };
@@ -94,6 +98,7 @@ async fn measure(arguments: &Arguments) -> Result<Value, BenchError> {
 
 async fn measure_etcd(
     workload: &Workload,
+    rate: Option<NonZeroU32>,
     variant: Variant,
     endpoints: &[String],
     data: &Arc<Data>,
@@ -122,7 +127,8 @@ async fn measure_etcd(
             writer.put(key).await?;
         }
     }
-    let mut json = bench::run(workload, (0..workload.clients).map(client).collect()).await?.json();
+    let clients = (0..workload.clients).map(client).collect();
+    let mut json = bench::run_at(rate, workload, clients).await?.json();
     if let Some(watchers) = watchers {
         json["watchers"] = watchers.finish(timeout).await?;
     }

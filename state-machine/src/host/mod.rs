@@ -9,6 +9,7 @@
 
 mod attempts;
 mod pinned;
+mod results;
 mod transfer;
 mod waiting;
 
@@ -29,6 +30,8 @@ use crate::attachment::{Attachment, AttachmentStore};
 use crate::machine::{Machine, MachineError};
 use attempts::Attempts;
 pub use pinned::PinnedSnapshot;
+use results::KeptResults;
+pub(crate) use results::MAX_KEPT_BYTES;
 pub use transfer::SNAPSHOT_IDLE;
 use transfer::{Pinned, Restore};
 pub use waiting::MAX_WAITING_BATCHES;
@@ -38,7 +41,7 @@ use waiting::{Batch, WaitingBatches};
 pub const PREDECESSOR_WAIT: Duration = Duration::from_secs(1);
 
 /// Maximum total size of the results in one answer. Further results become
-/// [`CommandResult::Skipped`].
+/// [`CommandResult::Skipped`], and are in the answer to a repetition of the batch.
 pub const MAX_ANSWER_BYTES: usize = 6 << 20;
 
 /// When the results of many reads have this size, the other reads wait for the next call.
@@ -56,6 +59,7 @@ pub struct Host<M, T> {
     attachments: Box<dyn AttachmentStore>,
     attachment: Option<Attachment>,
     waiting: WaitingBatches<T>,
+    kept: KeptResults,
     snapshot: Option<Pinned>,
     restore: Option<Restore>,
     attempts: Attempts,
@@ -78,6 +82,7 @@ impl<M: Machine, T> Host<M, T> {
             machine,
             attachments,
             waiting: WaitingBatches::new(),
+            kept: KeptResults::default(),
             snapshot: None,
             restore: None,
             attempts: Attempts::default(),
@@ -230,9 +235,9 @@ impl<M: Machine, T> Host<M, T> {
             let refused = self.waiting.push(now + PREDECESSOR_WAIT, batch).err();
             return Ok(refused.map(|batch| batch.refuse_gap(expected)).into_iter().collect());
         }
-        let mut answers = vec![self.run(batch)?];
+        let mut answers = vec![self.run(now, batch)?];
         while let Some(next) = self.waiting.pop_ready(self.machine.applied().index + 1) {
-            answers.push(self.run(next)?);
+            answers.push(self.run(now, next)?);
         }
         Ok(answers)
     }
@@ -250,12 +255,17 @@ impl<M: Machine, T> Host<M, T> {
 
     /// Applies the entries of a batch that are not applied yet. The batch must not start after the
     /// next entry.
-    fn run(&mut self, batch: Batch<T>) -> Result<(T, Result<Applied, ApplyError>), MachineError> {
+    fn run(
+        &mut self,
+        now: Instant,
+        batch: Batch<T>,
+    ) -> Result<(T, Result<Applied, ApplyError>), MachineError> {
         let Batch { first_index, entries, unmarked, ticket } = batch;
         let known = usize::try_from(self.machine.applied().index + 1 - first_index)
             .unwrap_or(usize::MAX)
             .min(entries.len());
-        let mut results = vec![CommandResult::Skipped; known];
+        let mut results: Vec<_> =
+            (first_index..).take(known).map(|it| self.kept.take(it)).collect();
         let new = &entries[known..];
         if let Some(last) = new.last() {
             let (dropping, keeping) = new.split_at(unmarked.saturating_sub(known));
@@ -270,7 +280,7 @@ impl<M: Machine, T> Host<M, T> {
             assert_eq!(self.machine.applied().index, last_index, "applied is the last entry");
             assert_eq!(self.machine.applied().term, last.header.term, "applied has the last term");
         }
-        bound_results(&mut results);
+        self.kept.bound(now, first_index, &mut results);
         let applied = Applied {
             first_index,
             results,
@@ -308,13 +318,19 @@ impl<M: Machine, T> Host<M, T> {
         if self.snapshot_expiry().is_some_and(|expiry| expiry <= now) {
             self.release_snapshot();
         }
+        if self.kept.expiry.is_some_and(|expiry| expiry <= now) {
+            self.kept = KeptResults::default();
+        }
         let expected = self.machine.applied().index + 1;
         self.waiting.expired(now).map(|batch| batch.refuse_gap(expected)).collect()
     }
 
     /// Returns when [`Host::expire`] has to be called next.
     pub fn next_expiry(&self) -> Option<Instant> {
-        self.waiting.next_expiry().into_iter().chain(self.snapshot_expiry()).min()
+        [self.waiting.next_expiry(), self.snapshot_expiry(), self.kept.expiry]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Makes all applied entries durable, if the state machine has storage.
@@ -476,20 +492,6 @@ pub(crate) fn result_bytes(result: &CommandResult) -> usize {
     match result {
         CommandResult::Done(bytes) | CommandResult::Refused(bytes) => bytes.len(),
         CommandResult::Skipped => 0,
-    }
-}
-
-/// Replaces results that do not fit into one frame by [`CommandResult::Skipped`]: results over the
-/// limit, and results that would exceed the total.
-fn bound_results(results: &mut [CommandResult]) {
-    let mut total = 0;
-    for result in results {
-        let bytes = result_bytes(result);
-        if bytes > MAX_RESULT_BYTES || total + bytes > MAX_ANSWER_BYTES {
-            *result = CommandResult::Skipped;
-        } else {
-            total += bytes;
-        }
     }
 }
 

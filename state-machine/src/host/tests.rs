@@ -300,17 +300,6 @@ fn oversized_queries_and_answers_are_refused() {
     assert_eq!(ask(&host, 0), Err(QueryError::TooLarge { bytes }));
 }
 
-#[test]
-fn results_over_the_size_limit_are_skipped() {
-    let result = |bytes: usize| CommandResult::Done(vec![0; bytes].into());
-    let mut results = vec![result(MAX_RESULT_BYTES + 1)];
-    results.extend((0..4).map(|_| result(MAX_RESULT_BYTES)));
-    results.push(CommandResult::Done(Bytes::new()));
-    bound_results(&mut results);
-    let skipped: Vec<bool> = results.iter().map(|result| *result == Skipped).collect();
-    assert_eq!(skipped, [true, false, false, false, true, false]);
-}
-
 /// Pins the state. Boot 1 must be attached.
 fn begin_snapshot(host: &mut TestHost) -> (SnapshotInfo, Arc<PinnedSnapshot>) {
     host.begin_snapshot(Instant::now(), &BeginSnapshot { boot: 1 }).unwrap().unwrap()

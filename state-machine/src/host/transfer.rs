@@ -257,6 +257,7 @@ impl<M: Machine, T> Host<M, T> {
 
     /// Releases the pinned snapshot, and discards a restore in progress.
     pub(super) fn abandon_transfers(&mut self) {
+        self.kept = super::KeptResults::default();
         self.release_snapshot();
         if self.restore.take().is_some() {
             self.machine.abandon_restore();

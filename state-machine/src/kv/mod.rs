@@ -36,7 +36,7 @@ use protocol::kv::command::Command;
 use protocol::machine::entries::Entry;
 use protocol::machine::{CommandResult, ValidationResult};
 
-use crate::host::{MAX_ANSWER_BYTES, result_bytes};
+use crate::host::{MAX_ANSWER_BYTES, MAX_KEPT_BYTES, result_bytes};
 use crate::machine::{Agenda, LogId, Machine, MachineError, RestoreFailure};
 use batch::Batch;
 pub use disk::DiskEngine;
@@ -108,7 +108,7 @@ impl<E: Engine> Machine for Kv<E> {
         let mut applied = self.engine.applied();
         let mut batch = Batch::open(&self.engine)?;
         let mut results = Vec::with_capacity(entries.len());
-        let mut room_bytes = MAX_ANSWER_BYTES;
+        let mut room_bytes = MAX_ANSWER_BYTES + MAX_KEPT_BYTES;
         for entry in entries {
             let floor = entry.header.index_floor();
             if batch.is_full() || floor.is_some() {

@@ -19,11 +19,12 @@ use protocol::wire::{Io, Listener};
 use rustls::ServerConfig;
 use tokio::io::{AsyncReadExt, join, split};
 use tokio::sync::{Semaphore, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Sleep, sleep, timeout};
 
 use super::authority::Repaired;
 use super::caller::Peer;
 use super::corked::Corked;
+use super::paced::Paced;
 use super::{http2, routes};
 use crate::api::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
 use crate::api::http::{https, refuse};
@@ -34,6 +35,8 @@ use crate::pipeline::backlog::Backlog;
 const PREFACE: [u8; 4] = *b"PRI ";
 /// Time between two pings to such a client.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
+/// Time between two looks at a backlog that is full.
+const UNREAD_PAUSE: Duration = Duration::from_millis(20);
 
 /// What all connections share.
 struct Port {
@@ -131,11 +134,11 @@ impl Port {
         let handler = |request| {
             let backlog = peer.server.backlog.clone();
             let answering = routes::serve(Arc::clone(&peer), request);
-            answering.map(|answer| answer.map(|body| Held { body, backlog }))
+            answering.map(|answer| answer.map(|body| Held { body, backlog, pause: None }))
         };
         let stop = async move { drop(stopping.wait_for(|stop| *stop).await) };
         let (reader, writer) = split(io);
-        let reader = first.chain(reader);
+        let reader = Paced::new(first.chain(reader), Arc::clone(&peer.server.lane));
         let serving = async {
             if first == PREFACE {
                 let (writer, cork) = Corked::pair(writer);
@@ -166,11 +169,12 @@ impl Port {
     }
 }
 
-/// Counts an answer in the backlog of its connection until it is sent. If too many are unread, the
-/// call is reset.
+/// Counts an answer in the backlog of its connection until it is sent. While too many are unread,
+/// a stream makes no further message.
 struct Held {
     body: axum::body::Body,
     backlog: Backlog,
+    pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl Body for Held {
@@ -181,17 +185,13 @@ impl Body for Held {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        while self.backlog.is_full() {
+            let pause = self.pause.get_or_insert_with(|| Box::pin(sleep(UNREAD_PAUSE)));
+            ready!(pause.as_mut().poll(context));
+            self.pause = None;
+        }
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        Poll::Ready(frame.map(|frame| {
-            match frame?.into_data() {
-                Ok(data) => self
-                    .backlog
-                    .hold(data)
-                    .map(Frame::data)
-                    .ok_or_else(|| axum::Error::new("too many unread answers")),
-                Err(trailers) => Ok(trailers),
-            }
-        }))
+        Poll::Ready(frame.map(|frame| Ok(frame?.map_data(|data| self.backlog.count(data)))))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -24,6 +24,7 @@ mod http2;
 mod json;
 mod kv;
 mod locks;
+mod paced;
 mod routes;
 mod snapshot;
 mod turns;

@@ -16,7 +16,7 @@ use futures_util::{FutureExt, StreamExt};
 use protocol::client::batch::{self, Call, Reply};
 use protocol::client::{
     ClientServiceRequest as Request, ClientServiceResponse as Response, QueryError, Submit,
-    Submitted,
+    SubmitError, Submitted,
 };
 use protocol::level::Level;
 use protocol::machine::KV_TYPE;
@@ -30,6 +30,7 @@ use super::client_service::ClientServer;
 use super::requests::{is_above_level, stopping};
 use super::stopping::UntilStopping;
 use crate::command::Kind;
+use crate::intake::Place;
 use crate::pipeline::backlog::SMALL_BYTES;
 use crate::pipeline::{StageError, SubmitOutcome, Ticket};
 
@@ -48,11 +49,15 @@ pub(super) async fn serve(io: Io, server: ClientServer) -> io::Result<()> {
             sending.push(async move { sender.send(replies).await.map(|()| sender) });
         }
         let has_room = calls.received.len() == 0;
+        let receive = async {
+            server.lane.until_clear().await;
+            receiver.receive().await
+        };
         tokio::select! {
             biased;
             Some(sent) = sending.next() => idle_sender = Some(sent?),
             ended = poll_fn(|context| calls.poll_ended(context)) => ended?,
-            batch = receiver.receive(), if has_room => calls.received = batch?.into_iter(),
+            batch = receive, if has_room => calls.received = batch?.into_iter(),
         }
     }
 }
@@ -74,6 +79,7 @@ struct Direct {
     deadline: Instant,
     request: Submit,
     outcome: oneshot::Receiver<SubmitOutcome>,
+    _place: Place,
     _waits: Ticket,
 }
 
@@ -128,6 +134,7 @@ impl<'a> Calls<'a> {
                 Call::Client { id, request: Request::Submit { request }, .. }
                     if admission.is_some_and(|admission| admission.takes(&request))
                         && !self.server.is_busy()
+                        && let Some(place) = self.server.try_enter(&request.command)
                         && let Ok(outcome) = self.server.propose(
                             due.saturating_duration_since(now),
                             Kind::Apply,
@@ -141,6 +148,7 @@ impl<'a> Calls<'a> {
                         deadline,
                         request,
                         outcome,
+                        _place: place,
                         _waits: waits,
                     });
                 }
@@ -161,14 +169,18 @@ impl<'a> Calls<'a> {
             let Direct { id, began, deadline, .. } = *direct;
             let submitted = match outcome.unwrap_or_else(|_gone| Err(stopping().into())) {
                 Ok((index, outcome)) => Ok(Submitted { index: index.0, outcome }),
-                Err(StageError::Final(error)) => Err(error),
-                // Not applied. The general path finds the next leader.
-                Err(StageError::NotLeader { .. } | StageError::NotReady) => {
+                // Not applied. The general path finds the next leader, or waits for room.
+                Err(
+                    StageError::NotLeader { .. }
+                    | StageError::NotReady
+                    | StageError::Final(SubmitError::Busy),
+                ) => {
                     let again = server.answer_submit(began, deadline, direct.request.clone());
                     self.general
                         .push(again.map(move |end| Ok(reply(id, Response::Submit(end)))).boxed());
                     return false;
                 }
+                Err(StageError::Final(error)) => Err(error),
             };
             let submitted = server.end_submit(now - began, &direct.request.command, submitted);
             self.replies.push(reply(id, Response::Submit(submitted)));
@@ -223,7 +235,7 @@ fn reply(id: u64, response: Response) -> Reply {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use protocol::client::{Outcome, SubmitError};
+    use protocol::client::Outcome;
     use tokio::net::UnixStream;
     use tokio::sync::{mpsc, watch};
 
@@ -313,7 +325,9 @@ mod tests {
         again.reply.send(Ok((Index(9), DONE))).unwrap();
         assert_eq!(answer().await, (3, Ok(Submitted { index: 9, outcome: DONE })));
         second.reply.send(Err(SubmitError::Busy.into())).unwrap();
-        assert_eq!(answer().await, (2, Err(SubmitError::Busy)));
+        let expired = SubmitError::SessionExpired { session: 1 };
+        next(&mut events).await.reply.send(Err(expired.clone().into())).unwrap();
+        assert_eq!(answer().await, (2, Err(expired)));
         drop(first);
         assert_eq!(answer().await, (1, Err(stopping())));
     }

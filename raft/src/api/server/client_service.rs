@@ -10,8 +10,8 @@ use protocol::client::introduction::Introduction;
 use protocol::client::operation::{Operate, OperationError, OperationOutcome};
 use protocol::client::{
     Answer, ChangeSession, ClientService, CommittedEntry, JoinResponse, LogFilter, MemberStatus,
-    NodeStatus, OpenSession, Outcome, Query, QueryError, SessionOpened, Submit, SubmitError,
-    Submitted, Watch, WatchError, WatchResponse,
+    NodeStatus, OpenSession, Query, QueryError, SessionOpened, Submit, SubmitError, Submitted,
+    Watch, WatchError, WatchResponse,
 };
 use protocol::compat::Worded;
 use protocol::keys::{ClusterKeys, KeyError};
@@ -27,8 +27,9 @@ use super::audit;
 use super::backups::Download;
 use super::shared::Shared;
 use crate::consensus::{Index, Membership, NodeId, Status};
+use crate::intake::Lane;
 use crate::pipeline::ask;
-use crate::pipeline::backlog::Backlog;
+use crate::pipeline::backlog::{Backlog, SMALL_BYTES};
 use crate::pipeline::digest_entries::{Condition, EntriesEvent};
 use crate::session::{granted_ttl_ms, session_id};
 
@@ -45,6 +46,7 @@ const ANSWER_MARGIN: (Duration, Duration) = (Duration::from_millis(50), Duration
 pub(crate) struct ClientServer {
     pub(crate) shared: Arc<Shared>,
     pub(crate) backlog: Backlog,
+    pub(crate) lane: Arc<Lane>,
     pub(super) role: Role,
     /// Address of the client, for the log.
     pub(super) client: Arc<str>,
@@ -56,9 +58,10 @@ impl ClientServer {
     /// Creates a server without a limit on its backlog. Use it only for requests with small
     /// answers.
     pub(crate) fn new(shared: impl Into<Arc<Shared>>) -> Self {
-        let shared = shared.into();
+        let shared: Arc<Shared> = shared.into();
         let (backlog, client) = (Backlog::default(), Arc::from("HTTP"));
-        Self { shared, backlog, role: Role::Write, client, download: None }
+        let lane = Lane::new(&shared.metrics.intake);
+        Self { shared, backlog, lane, role: Role::Write, client, download: None }
     }
 
     /// Creates a server for a connection of a client or a peer, with a limited backlog.
@@ -93,13 +96,7 @@ impl ClientServer {
             self.note_activity(Duration::ZERO, &command, &denied);
             return denied;
         }
-        let submitted = match self.backlog.hold(request.command) {
-            Some(command) => {
-                let request = Submit { command, ..request };
-                self.submit_until(self.due_from(started, deadline), request).await
-            }
-            None => Err(SubmitError::Busy),
-        };
+        let submitted = self.submit_until(self.due_from(started, deadline), request).await;
         self.end_submit(started.elapsed(), &command, submitted)
     }
 
@@ -114,11 +111,9 @@ impl ClientServer {
         command: &[u8],
         submitted: Result<Submitted, SubmitError>,
     ) -> Result<Submitted, SubmitError> {
-        // If the result does not fit into the backlog, the client learns only that the command was
-        // applied.
-        let submitted = submitted.map(|Submitted { index, outcome }| {
-            let outcome = self.backlog.hold_outcome(outcome).unwrap_or(Outcome::AlreadyApplied);
-            Submitted { index, outcome }
+        let submitted = submitted.map(|Submitted { index, outcome }| Submitted {
+            index,
+            outcome: self.backlog.hold_result(outcome),
         });
         self.shared.metrics.note_submit(took, &submitted);
         self.note_activity(took, command, &submitted);
@@ -138,7 +133,13 @@ impl ClientServer {
             started = Instant::now();
         }
         let answer = match self.begin_read(due, held).await {
-            Ok((query, _turn)) => self.query_until(due, Query { query, ..request }).await,
+            Ok((query, _turn)) => loop {
+                let request = Query { query: query.clone(), ..request };
+                match self.query_until(due, request).await {
+                    Err(QueryError::Busy) if self.waits_to_read(due, &query).await => {}
+                    answer => break answer,
+                }
+            },
             Err(busy) => Err(busy),
         };
         self.shared.metrics.note_query(started.elapsed(), &answer);
@@ -152,7 +153,15 @@ impl ClientServer {
         held: Option<Bytes>,
     ) -> Result<(Bytes, Option<SemaphorePermit<'_>>), QueryError> {
         let turn = timeout_at(due.into(), self.backlog.begin_read()).await.ok();
-        held.filter(|_| !self.backlog.is_full()).zip(turn).ok_or(QueryError::Busy)
+        let (query, turn) = held.zip(turn).ok_or(QueryError::Busy)?;
+        let has_room = !self.backlog.is_full() || self.waits_to_read(due, &query).await;
+        has_room.then_some((query, turn)).ok_or(QueryError::Busy)
+    }
+
+    /// Pauses a read that has found no room. Returns whether to try again. A large query does not
+    /// wait, because it takes the room itself.
+    pub(super) async fn waits_to_read(&self, due: Instant, query: &Bytes) -> bool {
+        query.len() < SMALL_BYTES && self.waits_for_room(due).await
     }
 
     /// Returns the status of the core. `None` if the first stage has ended.
@@ -181,6 +190,10 @@ impl ClientService for ClientServer {
     }
 
     async fn submit(self, context: Context, request: Submit) -> Result<Submitted, SubmitError> {
+        // tarpc cannot stop reading. Only clients from before the batches send many commands with it.
+        if self.lane.is_overrun() {
+            return self.end_submit(Duration::ZERO, &request.command, Err(SubmitError::Busy));
+        }
         self.answer_submit(Instant::now(), context.deadline, request).await
     }
 

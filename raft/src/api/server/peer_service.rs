@@ -118,13 +118,19 @@ impl PeerServer {
         }
     }
 
-    /// Waits for the first answer. Adds all other answers that are ready.
+    /// Waits for the first answer. Adds the other answers that are ready, and fit.
     async fn answer(&self, mut unanswered: Unanswered) -> Answers {
-        let mut answers = Answers::default();
+        let (mut answers, mut bytes) = (Answers::default(), 0);
         let mut next = unanswered.next().await;
         while let Some(outcome) = next {
+            bytes += forward::result_bytes(&outcome.1);
             answers.outcomes.push(outcome);
-            next = match poll_immediate(unanswered.next()).await {
+            let ready = if forward::is_full(bytes) {
+                None
+            } else {
+                poll_immediate(unanswered.next()).await
+            };
+            next = match ready {
                 Some(next) => next,
                 None => match self.park(unanswered) {
                     Ok(ticket) => {

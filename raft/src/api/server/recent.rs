@@ -77,9 +77,20 @@ impl ClientServer {
     ) -> Result<Answer, StageError<QueryError>> {
         let _waits = self.admit_query(query, for_kv)?;
         let (held, _turn) = self.begin_read(due, self.backlog.hold(query.clone())).await?;
-        let (timeout_ticks, backlog) = (self.timeout_ticks(due), self.backlog.clone());
-        let event =
-            |reply| EntriesEvent::QueryCopy { query: held, index, timeout_ticks, backlog, reply };
-        self.ask_stage(due, query, event).await
+        loop {
+            let (timeout_ticks, backlog) = (self.timeout_ticks(due), self.backlog.clone());
+            let event = |reply| EntriesEvent::QueryCopy {
+                query: held.clone(),
+                index,
+                timeout_ticks,
+                backlog,
+                reply,
+            };
+            match self.ask_stage(due, query, event).await {
+                Err(StageError::Final(QueryError::Busy))
+                    if self.waits_to_read(due, query).await => {}
+                answer => return answer,
+            }
+        }
     }
 }

@@ -13,12 +13,13 @@ use protocol::kv;
 use protocol::level::{FIRST_OF_STORE, KNOWN, Level};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{oneshot, watch};
-use tokio::time::{sleep, sleep_until, timeout_at};
+use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 
 use super::client_service::ClientServer;
 use crate::command::{Command, Kind, MARKS_LEVEL};
 use crate::consensus::NodeId;
 use crate::in_ticks;
+use crate::intake::Place;
 use crate::peer::forward::{Failure, ForwardItem, Forwarded};
 use crate::peer::peer_contract::{Forward, ForwardResponse};
 use crate::pipeline::digest_commits::CommitsStatus;
@@ -30,6 +31,8 @@ use crate::pipeline::{QueryOutcome, Reply, StageError, SubmitOutcome, Ticket};
 const LEADER_ANSWER_MARGIN: Duration = Duration::from_millis(100);
 /// Pause before the next question to a leader that is transferring leadership.
 const TRANSFER_PAUSE: Duration = Duration::from_millis(10);
+/// Pause of a request that has met a full queue or backlog.
+const BUSY_PAUSE: Duration = Duration::from_millis(20);
 
 impl ClientServer {
     /// Opens a session. The log index of the entry determines the session id.
@@ -77,8 +80,49 @@ impl ClientServer {
         if is_above_level(&request, self.shared.commits.borrow().level) {
             Box::pin(self.wait_for_level(due, &request)).await;
         }
+        let _place = match self.try_enter(&request.command) {
+            Some(place) => Some(place),
+            None if is_keep_alive(&request.command) => None,
+            None => Some(Box::pin(self.enter(due, &request.command)).await?),
+        };
         let forward = || Forward::Submit(request.clone());
-        self.submit_or_forward(due, Kind::Apply, &request, forward).await
+        loop {
+            match self.submit_or_forward(due, Kind::Apply, &request, forward).await {
+                Err(SubmitError::Busy) if self.waits_for_room(due).await => {}
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Returns a place for a command, unless it must wait.
+    pub(super) fn try_enter(&self, command: &Bytes) -> Option<Place> {
+        if self.backlog.is_full() { None } else { self.lane.try_enter(command.len()) }
+    }
+
+    /// Waits for a place. A command that would get it just before its deadline is refused: its client
+    /// would be gone before the result.
+    async fn enter(&self, due: Instant, command: &Bytes) -> Result<Place, SubmitError> {
+        let _waits = self.shared.metrics.requests_waiting.issue();
+        let patience = due.saturating_duration_since(Instant::now()) * 7 / 8;
+        // Otherwise the results for a client that does not read would fill the memory.
+        let has_read = async {
+            while self.backlog.is_full() {
+                sleep(BUSY_PAUSE).await;
+            }
+        };
+        let entering = timeout(patience, self.lane.enter(command.len(), has_read));
+        entering.await.map_err(|_elapsed| SubmitError::Busy)
+    }
+
+    /// Pauses a request that has met a full queue or backlog. Returns whether to try again.
+    pub(super) async fn waits_for_room(&self, due: Instant) -> bool {
+        while Instant::now() + 2 * BUSY_PAUSE < due && !self.is_busy() {
+            Box::pin(sleep(BUSY_PAUSE)).await;
+            if !self.backlog.is_full() {
+                return true;
+            }
+        }
+        false
     }
 
     pub(super) async fn query_until(
@@ -341,9 +385,10 @@ impl ClientServer {
         }
     }
 
-    /// Returns whether too many requests wait at this node.
+    /// Returns whether too many requests are in progress at this node.
     pub(super) fn is_busy(&self) -> bool {
-        self.shared.metrics.requests_waiting.outstanding() > MAX_WAITING_CALLERS
+        let metrics = &self.shared.metrics;
+        metrics.requests_waiting.outstanding() > MAX_WAITING_CALLERS + metrics.intake.waiting()
     }
 
     fn read(&self, due: Instant, query: &Bytes) -> impl Future<Output = QueryOutcome> {
@@ -473,6 +518,14 @@ pub(super) fn is_above_level(request: &Submit, level: Level) -> bool {
     level < KNOWN
         && request.for_kv
         && kv::command::Command::decode(&request.command).is_ok_and(needs_more)
+}
+
+/// A lease must not end because its node has much to do.
+fn is_keep_alive(command: &Bytes) -> bool {
+    use protocol::etcd::Request::KeepAlive;
+    const LONGEST_BYTES: usize = 32;
+    command.len() <= LONGEST_BYTES
+        && matches!(kv::command::Command::decode(command), Ok(kv::command::Command::Etcd(it)) if matches!(*it, KeepAlive(_)))
 }
 
 /// Returns whether a command can be sent twice. The session makes it take effect once. To open,

@@ -420,7 +420,8 @@ async fn apply(
         Some(_) | None => Down::Broken(format!("did not apply entry {first}: {what}")),
     };
     let silent = |error| Down::Broken(format!("no answer to entry {first}: {error}"));
-    let ApplyAnswer { applied, agenda, traces, .. } = if has_call {
+    let again = request.clone();
+    let ApplyAnswer { mut applied, agenda, traces, .. } = if has_call {
         let request = MachineRequest::Call(calls::Call::Apply(request)).into_query();
         match client.query(deadline(limit), request).await.map_err(silent)? {
             Ok(CommandResult::Done(it)) if let Some(answer) = ApplyAnswer::decode(it.clone()) => {
@@ -453,7 +454,41 @@ async fn apply(
         // Its readers look by themselves. A change would make `notices` repeat its notices.
         false
     });
+    if is_full(&applied.results) {
+        Box::pin(complete(&client, &again, limit, &mut applied.results)).await;
+    }
     Ok(MachineEvent::Applied { results: applied.results })
+}
+
+/// Whether an answer may lack results that did not fit into it.
+fn is_full(results: &[CommandResult]) -> bool {
+    let bytes = results.iter().map(|result| match result {
+        CommandResult::Done(bytes) | CommandResult::Refused(bytes) => bytes.len(),
+        CommandResult::Skipped => 0,
+    });
+    bytes.sum::<usize>() >= contract::MAX_RESULT_BYTES
+}
+
+/// Sends an applied batch again, for the results that its answer lacks. The other calls notice a failure.
+async fn complete(
+    client: &StateMachineServiceClient,
+    batch: &Apply,
+    limit: Duration,
+    results: &mut [CommandResult],
+) {
+    while results.contains(&CommandResult::Skipped)
+        && let Ok(Ok(more)) = client.apply(deadline(limit), batch.clone()).await
+    {
+        let (has_more, mut has_news) = (is_full(&more.results), false);
+        for (result, late) in results.iter_mut().zip(more.results) {
+            if *result == CommandResult::Skipped && late != CommandResult::Skipped {
+                (*result, has_news) = (late, true);
+            }
+        }
+        if !(has_more && has_news) {
+            return;
+        }
+    }
 }
 
 /// Reports regularly that the process of the state machine answers.

@@ -10,8 +10,14 @@ use protocol::client::recent::RecentQuery;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
+use protocol::client::Outcome;
+use protocol::etcd::Request;
+use protocol::etcd::messages::LeaseKeepAliveRequest;
+use protocol::kv::command::Command;
+
 use super::*;
 use crate::api::server::MAX_SESSION_OPENINGS;
+use crate::api::server::requests::without_session;
 use crate::api::server::store::StoreError;
 use crate::command::Kind;
 use crate::peer::forward::ForwardItem;
@@ -199,7 +205,7 @@ async fn refused_command_waits_for_the_new_leader() {
 /// Found with a client that sent 2,000 reads of 1 MB and did not read the answers. They used 2 GB,
 /// and all other clients waited.
 #[tokio::test]
-async fn full_backlog_refuses_further_reads() {
+async fn reads_wait_while_the_backlog_is_full() {
     let mut follower = Follower::new(TIMEOUT);
     follower.server = ClientServer::of_connection(Arc::clone(&follower.server.shared));
     let answer = |item: ForwardItem| {
@@ -216,11 +222,32 @@ async fn full_backlog_refuses_further_reads() {
     }
     assert_eq!(unread.len(), 64);
     answer(early_item);
-    assert_eq!(early.await.unwrap(), Err(QueryError::Busy));
-    assert_eq!(follower.query(0).await.unwrap(), Err(QueryError::Busy));
+    let request = Query { query: Bytes::new(), after_index: 0, forward: true, for_kv: false };
+    let hasty = follower.server.clone().query(crate::deadline(Duration::from_millis(200)), request);
+    assert_eq!(hasty.await, Err(QueryError::Busy));
     assert!(follower.old.try_recv().is_err(), "nothing more is forwarded");
     drop(unread);
-    assert!(!follower.server.backlog.is_full());
+    answer(follower.old.recv().await.unwrap());
+    early.await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn commands_wait_for_a_place_until_their_deadline_but_keep_alives_pass() {
+    let mut follower = Follower::new(TIMEOUT);
+    let submit = |command: Bytes, timeout| {
+        let request = Submit { forward: true, ..without_session(command) };
+        tokio::spawn(follower.server.clone().submit(crate::deadline(timeout), request))
+    };
+    let large = || Bytes::from(vec![7; 1_000_000]);
+    let _flood = [(); 5].map(|()| submit(large(), TIMEOUT));
+    let hasty = submit(large(), Duration::from_millis(200));
+    let renewal = Request::from(LeaseKeepAliveRequest { id: i64::MIN });
+    let _renewal = submit(Command::Etcd(renewal.into()).encode().unwrap(), TIMEOUT);
+    assert_eq!(hasty.await.unwrap(), Err(SubmitError::Busy));
+    let mut in_progress: Vec<_> = std::iter::from_fn(|| follower.old.try_recv().ok()).collect();
+    assert_eq!(in_progress.len(), 4 + 1);
+    in_progress.remove(0).answer(Ok(applied_at(1)));
+    assert!(follower.old.recv().await.is_some());
 }
 
 /// Found by reading: a query that hangs or ends every state machine went from leader to leader.
