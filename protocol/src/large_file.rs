@@ -34,8 +34,10 @@ pub fn kept(file: File) -> io::Result<File> {
 /// # Errors
 /// The name cannot be removed.
 pub fn remove(path: &Path) -> io::Result<()> {
-    let is_large =
-        fs::symlink_metadata(path).is_ok_and(|it| it.is_file() && it.len() >= LARGE_BYTES);
+    // On a tight disk, the caller may need the space at once.
+    let free = || rustix::fs::statvfs(path).map_or(0, |it| it.f_bavail.saturating_mul(it.f_frsize));
+    let is_large = fs::symlink_metadata(path)
+        .is_ok_and(|it| it.is_file() && it.len() >= LARGE_BYTES && free() / 2 >= it.len());
     let file = is_large.then(|| File::options().write(true).open(path));
     fs::remove_file(path)?;
     if let Some(Ok(file)) = file {

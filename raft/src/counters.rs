@@ -138,7 +138,7 @@ pub struct Metrics {
     pub http_connections: Tickets,
     /// Commands and reads that wait at this node, forwarded or not.
     pub requests_waiting: Tickets,
-    /// Memory for large requests from clients and answers to them, in bytes.
+    /// Memory for large queries of clients and for answers to them, in bytes.
     pub backlog_bytes: Arc<AtomicUsize>,
     pub(crate) intake: Arc<Intake>,
     /// HTTP connections refused because of the limit.

@@ -112,7 +112,8 @@ impl Lane {
             || bytes > 0 && self.intake.waiting.bytes.load(Relaxed) >= MAX_WAITING_BYTES
     }
 
-    /// Whether a connection that is read anyway must get no further command.
+    /// Whether further commands must be refused. tarpc cannot stop reading, nor can HTTP/2 while it has
+    /// many answers to send.
     pub(crate) fn is_overrun(&self) -> bool {
         self.waiting.bytes.load(Relaxed) >= 8 * MAX_LANE_BYTES
     }

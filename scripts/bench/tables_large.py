@@ -58,10 +58,13 @@ class Bench:
         self.leader = self.cluster.leader()
 
     def fill(self, megabytes: int) -> None:
-        for _ in range(megabytes // 10):
-            self.leader.post("call/place", json.dumps({"count": 10 * ROWS_PER_MB})) or fail("a write has failed")
+        # At this speed, the disk can stall a node, which then hands over.
+        order, failures = json.dumps({"count": 10 * ROWS_PER_MB}), 0
+        while (size := (self.leader.data / "machine/tables/tables.sqlite").stat().st_size) < megabytes * 1e6:
+            if (failures := failures + (not self.leader.post("call/place", order))) > 10:
+                fail("the writes fail")
         self.cluster.heal()
-        size = (self.leader.data / "machine/tables/tables.sqlite").stat().st_size
+        self.leader = self.cluster.leader()
         self.run.say(f"the tables have {size / 1e6:.0f} MB")
 
     def write(self) -> None:

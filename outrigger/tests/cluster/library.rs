@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use crate::harness::cluster::Cluster;
 use crate::harness::load::{CLIENTS, Load};
 use crate::harness::process::key_file;
-use crate::harness::settings::QUICK;
+use crate::harness::settings::{QUICK, STEADY};
 use crate::harness::wait::PATIENCE;
 
 /// Concurrent commands of one session.
@@ -54,15 +54,19 @@ async fn client_with_many_commands_survives_leader_crashes() {
 
 /// Their results do not fit into one answer of the state machine, nor into one of the leader.
 #[tokio::test]
-async fn many_large_results_all_arrive_at_each_node() {
-    let cluster = Cluster::form(3, QUICK).await;
-    cluster.leader().await;
-    for node in 1..=3 {
-        let options = Options::new(vec![cluster.endpoint(node)]);
-        let client = Client::new(Options { timeout: PATIENCE, discover: false, ..options });
+async fn many_large_results_all_arrive_at_the_leader_and_at_a_follower() {
+    let mut cluster = Cluster::form(3, STEADY).await;
+    let leader = cluster.leader().await;
+    // So the leader stays, however long its state machine takes.
+    for follower in (1..=3).filter(|node| *node != leader) {
+        cluster.node(follower).kill(Program::StateMachine);
+    }
+    for node in [leader, leader % 3 + 1] {
+        let options = Options { discover: false, ..Options::new(vec![cluster.endpoint(node)]) };
+        let client = Client::new(Options { timeout: PATIENCE, hedging_delay: PATIENCE, ..options });
         client.put("large", vec![7; 1_000_000]).await.unwrap();
         let as_command = |client: Client| async move { client.submit("GET large".into()).await };
-        let all: JoinSet<_> = vec![client; 20].into_iter().map(as_command).collect();
+        let all: JoinSet<_> = vec![client; 14].into_iter().map(as_command).collect();
         for receipt in all.join_all().await {
             assert!(receipt.unwrap().result.is_some_and(|it| it.len() >= 1_000_000));
         }

@@ -76,13 +76,13 @@ impl Backlog {
         Bytes::from_owner(Held { payload, counts: Arc::clone(counts) })
     }
 
-    /// Counts the result of a command, which cannot be asked for again. So it is dropped only if the
-    /// client has left as much unread as all connections may have together.
+    /// Counts the result of a command, which cannot be asked for again. So it is dropped only if
+    /// this backlog is full, and all together have twice their limit.
     pub(crate) fn hold_result(&self, outcome: Outcome) -> Outcome {
-        let unread = self.0.as_ref().map_or(0, |counts| counts.bytes.load(Ordering::Relaxed));
+        let total_bytes = || self.0.as_ref().map_or(0, |it| it.total_bytes.load(Ordering::Relaxed));
         match outcome {
-            Outcome::Done(result) if unread >= MAX_TOTAL_BYTES && result.len() >= SMALL_BYTES => {
-                Outcome::AlreadyApplied
+            Outcome::Done(_) if total_bytes() >= 2 * MAX_TOTAL_BYTES => {
+                self.hold_outcome(outcome).unwrap_or(Outcome::AlreadyApplied)
             }
             Outcome::Done(result) => Outcome::Done(self.count(result)),
             Outcome::Refused(_) | Outcome::AlreadyApplied => outcome,
@@ -174,6 +174,14 @@ mod tests {
         assert_eq!(held.len(), GUARANTEED_BYTES / MIB);
         held.pop();
         assert!(!reader.is_full());
+    }
+
+    #[test]
+    fn results_of_commands_are_kept_far_beyond_a_full_backlog() {
+        let (backlog, result) = (Backlog::new(Arc::default()), Outcome::Done(vec![7; MIB].into()));
+        let held = std::iter::repeat_with(|| backlog.hold_result(result.clone()));
+        let held: Vec<_> = held.take_while(|it| *it != Outcome::AlreadyApplied).collect();
+        assert_eq!(held.len(), 2 * MAX_TOTAL_BYTES / MIB);
     }
 
     #[test]

@@ -318,16 +318,14 @@ impl<M: Machine, T> Host<M, T> {
         if self.snapshot_expiry().is_some_and(|expiry| expiry <= now) {
             self.release_snapshot();
         }
-        if self.kept.expiry.is_some_and(|expiry| expiry <= now) {
-            self.kept = KeptResults::default();
-        }
+        self.kept.expire(now);
         let expected = self.machine.applied().index + 1;
         self.waiting.expired(now).map(|batch| batch.refuse_gap(expected)).collect()
     }
 
     /// Returns when [`Host::expire`] has to be called next.
     pub fn next_expiry(&self) -> Option<Instant> {
-        [self.waiting.next_expiry(), self.snapshot_expiry(), self.kept.expiry]
+        [self.waiting.next_expiry(), self.snapshot_expiry(), self.kept.next_expiry()]
             .into_iter()
             .flatten()
             .min()

@@ -8,24 +8,35 @@ use protocol::machine::{CommandResult, MAX_RESULT_BYTES};
 use super::{MAX_ANSWER_BYTES, result_bytes};
 
 /// Most bytes of such results. Further ones are dropped.
-pub(crate) const MAX_KEPT_BYTES: usize = 256 << 20;
+pub(crate) const MAX_KEPT_BYTES: usize = 128 << 20;
 /// Earlier releases of `raft` never ask for them.
 const KEEP: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct KeptResults {
-    by_index: BTreeMap<u64, CommandResult>,
+    /// Each with the time at which it is dropped.
+    by_index: BTreeMap<u64, (Instant, CommandResult)>,
     bytes: usize,
-    pub(super) expiry: Option<Instant>,
 }
 
 impl KeptResults {
     /// Returns the result of an entry that is already applied, once.
     pub(super) fn take(&mut self, index: u64) -> CommandResult {
-        let result = self.by_index.remove(&index).unwrap_or(CommandResult::Skipped);
+        let result = self.by_index.remove(&index).map_or(CommandResult::Skipped, |(_, it)| it);
         self.bytes -= result_bytes(&result);
-        self.expiry.take_if(|_| self.by_index.is_empty());
         result
+    }
+
+    pub(super) fn next_expiry(&self) -> Option<Instant> {
+        self.by_index.first_key_value().map(|(_, (expiry, _))| *expiry)
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        while let Some((&index, &(expiry, _))) = self.by_index.first_key_value()
+            && expiry <= now
+        {
+            self.take(index);
+        }
     }
 
     /// Replaces the results that do not fit into one frame by [`CommandResult::Skipped`].
@@ -39,9 +50,8 @@ impl KeptResults {
             }
             let result = std::mem::replace(result, CommandResult::Skipped);
             if bytes <= MAX_RESULT_BYTES && self.bytes + bytes <= MAX_KEPT_BYTES {
-                self.by_index.insert(index, result);
+                self.by_index.insert(index, (now + KEEP, result));
                 self.bytes += bytes;
-                self.expiry.get_or_insert(now + KEEP);
             }
         }
     }
@@ -63,9 +73,19 @@ mod tests {
         kept.bound(Instant::now(), 0, &mut results);
         let sent: Vec<_> =
             (0..).zip(&results).filter(|it| *it.1 != Skipped).map(|it| it.0).collect();
-        assert_eq!(sent, [1, 2, 3, 133]);
-        let later: Vec<_> = (0..134).filter(|index| kept.take(*index) != Skipped).collect();
-        assert_eq!(later, (4..132).collect::<Vec<_>>());
-        assert_eq!((kept.bytes, kept.expiry), (0, None));
+        assert_eq!(sent, [1, 2, 3, 69]);
+        let later: Vec<_> = (0..70).filter(|index| kept.take(*index) != Skipped).collect();
+        assert_eq!(later, (4..68).collect::<Vec<_>>());
+        assert_eq!((kept.bytes, kept.next_expiry()), (0, None));
+    }
+
+    #[test]
+    fn each_result_has_its_own_time() {
+        let (now, mut kept) = (Instant::now(), KeptResults::default());
+        let results = || vec![Done(vec![0; MAX_RESULT_BYTES].into()); 4];
+        kept.bound(now, 1, &mut results());
+        kept.bound(now + KEEP / 2, 5, &mut results());
+        kept.expire(now + KEEP);
+        assert_eq!([4, 8].map(|index| kept.take(index) == Skipped), [true, false]);
     }
 }

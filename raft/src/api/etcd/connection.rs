@@ -24,7 +24,7 @@ use tokio::time::{Sleep, sleep, timeout};
 use super::authority::Repaired;
 use super::caller::Peer;
 use super::corked::Corked;
-use super::paced::Paced;
+use super::paced::{BACKLOG_PAUSE, Paced};
 use super::{http2, routes};
 use crate::api::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
 use crate::api::http::{https, refuse};
@@ -35,8 +35,6 @@ use crate::pipeline::backlog::Backlog;
 const PREFACE: [u8; 4] = *b"PRI ";
 /// Time between two pings to such a client.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
-/// Time between two looks at a backlog that is full.
-const UNREAD_PAUSE: Duration = Duration::from_millis(20);
 
 /// What all connections share.
 struct Port {
@@ -131,14 +129,18 @@ impl Port {
             is_encrypted: matches!(io, Io::Tls(_)),
             stopping: stopping.clone(),
         });
-        let handler = |request| {
+        let handler = |request: Request<axum::body::Body>| {
+            let is_watch =
+                matches!(request.uri().path().rsplit('/').next(), Some("Watch" | "watch"));
             let backlog = peer.server.backlog.clone();
             let answering = routes::serve(Arc::clone(&peer), request);
-            answering.map(|answer| answer.map(|body| Held { body, backlog, pause: None }))
+            answering
+                .map(move |answer| answer.map(|body| Held { body, backlog, is_watch, pause: None }))
         };
         let stop = async move { drop(stopping.wait_for(|stop| *stop).await) };
         let (reader, writer) = split(io);
-        let reader = Paced::new(first.chain(reader), Arc::clone(&peer.server.lane));
+        let ClientServer { lane, backlog, .. } = peer.server.clone();
+        let reader = Paced::new(first.chain(reader), lane, backlog);
         let serving = async {
             if first == PREFACE {
                 let (writer, cork) = Corked::pair(writer);
@@ -170,10 +172,11 @@ impl Port {
 }
 
 /// Counts an answer in the backlog of its connection until it is sent. While too many are unread,
-/// a stream makes no further message.
+/// a watch makes no further message. Other calls wait before they are executed.
 struct Held {
     body: axum::body::Body,
     backlog: Backlog,
+    is_watch: bool,
     pause: Option<Pin<Box<Sleep>>>,
 }
 
@@ -185,8 +188,8 @@ impl Body for Held {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        while self.backlog.is_full() {
-            let pause = self.pause.get_or_insert_with(|| Box::pin(sleep(UNREAD_PAUSE)));
+        while self.is_watch && self.backlog.is_full() {
+            let pause = self.pause.get_or_insert_with(|| Box::pin(sleep(BACKLOG_PAUSE)));
             ready!(pause.as_mut().poll(context));
             self.pause = None;
         }

@@ -236,7 +236,7 @@ impl Scrape {
         page.flag("outrigger_member_connected", "1 if the member daemon is connected, or not used", view.is_connected())?;
         page.gauges("outrigger_gossip_members", "Cluster members by gossip state", "state", states)?;
         page.count("outrigger_requests_waiting", "Requests that wait, forwarded or not", metrics.requests_waiting.outstanding())?;
-        page.count("outrigger_backlog_bytes", "Memory for large requests and unread answers", metrics.backlog_bytes.load(Ordering::Relaxed))?;
+        page.count("outrigger_backlog_bytes", "Memory for large queries and unread answers", metrics.backlog_bytes.load(Ordering::Relaxed))?;
         page.count("outrigger_http_connections", "Open HTTP connections", metrics.http_connections.outstanding())?;
         page.metric("outrigger_http_turned_away", "HTTP connections over the limit, which only serve health checks", &metrics.http_turned_away)
     }

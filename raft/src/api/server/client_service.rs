@@ -190,10 +190,6 @@ impl ClientService for ClientServer {
     }
 
     async fn submit(self, context: Context, request: Submit) -> Result<Submitted, SubmitError> {
-        // tarpc cannot stop reading. Only clients from before the batches send many commands with it.
-        if self.lane.is_overrun() {
-            return self.end_submit(Duration::ZERO, &request.command, Err(SubmitError::Busy));
-        }
         self.answer_submit(Instant::now(), context.deadline, request).await
     }
 

@@ -1,16 +1,18 @@
 //! Serves the requests of peers as messages for the core.
 
 use std::collections::BTreeMap;
+use std::convert::identity;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures_util::future::poll_immediate;
-use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt};
+use futures_util::stream::{self, BoxStream, FuturesUnordered, StreamExt};
 use protocol::client::operation::Operate;
 use protocol::client::{ChangeSession, OpenSession, Query, Submit};
 use tarpc::context::Context;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::client_service::ClientServer;
 use super::shared::Shared;
@@ -119,7 +121,11 @@ impl PeerServer {
     }
 
     /// Waits for the first answer. Adds the other answers that are ready, and fit.
-    async fn answer(&self, mut unanswered: Unanswered) -> Answers {
+    async fn answer(
+        &self,
+        mut unanswered: Unanswered,
+        on_parking: fn(Unanswered) -> Unanswered,
+    ) -> Answers {
         let (mut answers, mut bytes) = (Answers::default(), 0);
         let mut next = unanswered.next().await;
         while let Some(outcome) = next {
@@ -132,7 +138,7 @@ impl PeerServer {
             };
             next = match ready {
                 Some(next) => next,
-                None => match self.park(unanswered) {
+                None => match self.park(unanswered, on_parking) {
                     Ok(ticket) => {
                         answers.rest = Some(ticket);
                         break;
@@ -148,16 +154,36 @@ impl PeerServer {
         answers
     }
 
-    fn park(&self, unanswered: Unanswered) -> Result<u64, Unanswered> {
+    fn park(
+        &self,
+        unanswered: Unanswered,
+        prepare: fn(Unanswered) -> Unanswered,
+    ) -> Result<u64, Unanswered> {
         let mut parked = self.parked.lock().unwrap_or_else(PoisonError::into_inner);
         if parked.batches.len() >= MAX_PARKED_BATCHES {
             return Err(unanswered);
         }
         parked.newest += 1;
         let ticket = parked.newest;
-        parked.batches.insert(ticket, unanswered);
+        parked.batches.insert(ticket, prepare(unanswered));
         Ok(ticket)
     }
+}
+
+/// Lets requests go on while nobody asks for their answers. Otherwise a peer that hangs would keep their
+/// [places](crate::intake).
+fn in_background(mut unanswered: Unanswered) -> Unanswered {
+    let (done, mut answers) = mpsc::channel(forward::BATCH_ITEMS);
+    let task = AbortOnDropHandle::new(tokio::spawn(async move {
+        while let Some(answer) = unanswered.next().await {
+            drop(done.send(answer).await);
+        }
+    }));
+    stream::poll_fn(move |context| {
+        let _runs = &task;
+        answers.poll_recv(context)
+    })
+    .boxed()
 }
 
 /// Runs a write to disk in its own task. If the call is cancelled, the task still holds the lock of
@@ -230,7 +256,7 @@ impl PeerService for PeerServer {
                 async move { (place, server.forward_one(request, remaining_ms).await) }
             })
             .collect();
-        self.answer(unanswered.boxed()).await
+        self.answer(unanswered.boxed(), in_background).await
     }
 
     async fn forward_rest(self, _: Context, ticket: u64) -> Answers {
@@ -239,7 +265,7 @@ impl PeerService for PeerServer {
             parked.batches.remove(&ticket)
         };
         match parked {
-            Some(unanswered) => self.answer(unanswered).await,
+            Some(unanswered) => self.answer(unanswered, identity).await,
             None => Answers::default(),
         }
     }

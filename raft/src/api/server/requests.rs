@@ -83,15 +83,10 @@ impl ClientServer {
         let _place = match self.try_enter(&request.command) {
             Some(place) => Some(place),
             None if is_keep_alive(&request.command) => None,
-            None => Some(Box::pin(self.enter(due, &request.command)).await?),
+            None => Box::pin(self.enter(due, &request)).await?,
         };
         let forward = || Forward::Submit(request.clone());
-        loop {
-            match self.submit_or_forward(due, Kind::Apply, &request, forward).await {
-                Err(SubmitError::Busy) if self.waits_for_room(due).await => {}
-                outcome => return outcome,
-            }
-        }
+        self.submit_or_forward(due, Kind::Apply, &request, forward).await
     }
 
     /// Returns a place for a command, unless it must wait.
@@ -101,7 +96,10 @@ impl ClientServer {
 
     /// Waits for a place. A command that would get it just before its deadline is refused: its client
     /// would be gone before the result.
-    async fn enter(&self, due: Instant, command: &Bytes) -> Result<Place, SubmitError> {
+    async fn enter(&self, due: Instant, request: &Submit) -> Result<Option<Place>, SubmitError> {
+        if self.lane.is_overrun() {
+            return Err(SubmitError::Busy);
+        }
         let _waits = self.shared.metrics.requests_waiting.issue();
         let patience = due.saturating_duration_since(Instant::now()) * 7 / 8;
         // Otherwise the results for a client that does not read would fill the memory.
@@ -110,8 +108,15 @@ impl ClientServer {
                 sleep(BUSY_PAUSE).await;
             }
         };
-        let entering = timeout(patience, self.lane.enter(command.len(), has_read));
-        entering.await.map_err(|_elapsed| SubmitError::Busy)
+        let (mut leader, ours) = (self.shared.leader.clone(), Some(self.shared.node.id));
+        tokio::select! {
+            biased;
+            // Its refusal needs no place. The old and the new leader could wait for each other's.
+            _ = leader.wait_for(|leader| *leader != ours), if !request.forward => Ok(None),
+            place = timeout(patience, self.lane.enter(request.command.len(), has_read)) => {
+                place.map(Some).map_err(|_elapsed| SubmitError::Busy)
+            }
+        }
     }
 
     /// Pauses a request that has met a full queue or backlog. Returns whether to try again.
@@ -188,8 +193,17 @@ impl ClientServer {
             let command = request.command.clone();
             Box::pin(async move { machine.validate(command).await }).await?;
         }
-        let outcome = self.propose(due.saturating_duration_since(Instant::now()), kind, request)?;
-        outcome.await.map_err(|_gone| stopping())?
+        loop {
+            let left = due.saturating_duration_since(Instant::now());
+            let outcome = match self.propose(left, kind, request.clone()) {
+                Ok(outcome) => outcome.await.map_err(|_gone| stopping())?,
+                Err(refused) => Err(refused),
+            };
+            let is_full = matches!(outcome, Err(StageError::Final(SubmitError::Busy)));
+            if !(is_full && kind == Kind::Apply && self.waits_for_room(due).await) {
+                return outcome;
+            }
+        }
     }
 
     /// Queues a command that has passed all checks.

@@ -230,6 +230,22 @@ async fn reads_forwarded_by_a_peer_have_a_limited_backlog() {
     assert!(backlog.is_full(), "{} MiB", unread.len());
 }
 
+/// Found by review: a follower that hung kept the places of the leader.
+#[tokio::test]
+async fn forwarded_request_ends_although_its_peer_never_asks_again() {
+    let (_dir, shared, mut events) = Shared::for_tests();
+    let (metrics, peer) = (Arc::clone(&shared.metrics), PeerServer::new(shared, NodeId(PEER)));
+    let first = peer.clone().forward(tarpc::context::current(), vec![slow(), quick()]).await;
+    assert!(first.rest.is_some() && metrics.requests_waiting.outstanding() == 1);
+    drop(submission(&mut events));
+    let ended = async {
+        while metrics.requests_waiting.outstanding() > 0 {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(TIMEOUT, ended).await.unwrap();
+}
+
 #[tokio::test]
 async fn sluggish_request_does_not_delay_its_batch() {
     let (_dir, shared, mut events) = Shared::for_tests();
@@ -261,8 +277,8 @@ async fn parked_requests_are_dropped_with_their_connection() {
     let peer = PeerServer::new(shared, NodeId(PEER));
     let first = peer.clone().forward(tarpc::context::current(), vec![slow(), quick()]).await;
     assert!(first.rest.is_some(), "one has no answer yet");
-    let submission = submission(&mut events);
+    let mut submission = submission(&mut events);
     assert!(!submission.reply.is_closed());
     drop(peer);
-    assert!(submission.reply.is_closed(), "the handler was dropped");
+    timeout(TIMEOUT, submission.reply.closed()).await.expect("the handler is dropped");
 }

@@ -409,3 +409,13 @@ fn store_recognises_the_recorded_refusal_for_a_quota() {
     let error = StoreError::from(SubmitError::Refused { reason: reason() });
     assert_eq!(error, StoreError::OverQuota(reason()));
 }
+
+/// Found by review: the old and the new leader waited for each other's places.
+#[tokio::test]
+async fn command_that_may_not_be_forwarded_is_refused_without_a_place() {
+    let Follower { server, .. } = &Follower::new(TIMEOUT);
+    let _all: Vec<_> = std::iter::from_fn(|| server.lane.try_enter(5000)).collect();
+    let request = without_session(vec![7; 5000].into());
+    let refused = server.submit_until(Instant::now() + TIMEOUT, request).await;
+    assert!(matches!(refused, Err(SubmitError::NotLeader { .. })), "{refused:?}");
+}
