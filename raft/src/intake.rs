@@ -57,6 +57,7 @@ pub(crate) struct Lane {
     waiting: Line,
     shortened: Notify,
     places: AtomicUsize,
+    is_of_peer: bool,
 }
 
 /// Counts a command as in progress until it is dropped.
@@ -68,22 +69,33 @@ pub(crate) struct Place {
 
 impl Lane {
     pub(crate) fn new(intake: &Arc<Intake>) -> Arc<Self> {
+        Self::begin(intake, false)
+    }
+
+    /// A peer has given its commands places. The small ones need no second: they may be of quiet clients.
+    pub(crate) fn of_peer(intake: &Arc<Intake>) -> Arc<Self> {
+        Self::begin(intake, true)
+    }
+
+    fn begin(intake: &Arc<Intake>, is_of_peer: bool) -> Arc<Self> {
         Arc::new(Self {
             intake: Arc::clone(intake),
             turn: Mutex::default(),
             waiting: Line::default(),
             shortened: Notify::new(),
             places: AtomicUsize::new(0),
+            is_of_peer,
         })
     }
 
     /// Returns a place for a command of this size, unless it must wait.
     pub(crate) fn try_enter(self: &Arc<Self>, command_bytes: usize) -> Option<Place> {
-        if self.waiting.commands.load(Relaxed) > 0 {
-            return None;
-        }
-        if command_bytes < QUIET_BYTES && self.places.load(Relaxed) == 0 {
+        let has_line = self.waiting.commands.load(Relaxed) > 0;
+        let is_quiet = self.is_of_peer || !has_line && self.places.load(Relaxed) == 0;
+        if is_quiet && command_bytes < QUIET_BYTES {
             return Some(self.place(0));
+        } else if has_line {
+            return None;
         }
         let permit = self.intake.free.try_acquire_many(weight(command_bytes)).ok()?;
         let bytes = permit.num_permits();
@@ -213,6 +225,9 @@ mod tests {
         assert!(quiet.try_enter(256).is_none());
         drop(first);
         assert!(quiet.try_enter(256).is_some() && quiet.try_enter(QUIET_BYTES).is_none());
+        let peer = Lane::of_peer(&intake);
+        let _forwarded = flood(&peer, 1).await;
+        assert!([256; 2].map(|bytes| peer.try_enter(bytes)).iter().all(Option::is_some));
     }
 
     #[tokio::test]

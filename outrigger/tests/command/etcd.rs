@@ -104,6 +104,21 @@ fn all_interfaces_and_nodes_see_one_store_and_a_lease_ends_by_itself() {
 }
 
 #[test]
+fn more_long_ranges_than_a_node_joins_at_a_time_all_end() {
+    let cluster = Cluster::started(&["--etcd", "--nodes=1"]);
+    for key in ["a", "b", "c"] {
+        put(&cluster, 1, key, &"x".repeat(600_000));
+    }
+    let all =
+        json!({"key": "AA==", "range_end": "AA==", "sort_target": "VALUE", "keys_only": true});
+    std::thread::scope(|threads| {
+        for _ in 0..12 {
+            threads.spawn(|| assert_eq!(call(&cluster, 1, "kv/range", &all)["count"], "3"));
+        }
+    });
+}
+
+#[test]
 fn watch_continues_over_a_killed_leader_and_a_restart_and_is_told_of_a_compaction() {
     let cluster = Cluster::started(&["--etcd"]);
     let first = put(&cluster, 1, "a", "0");

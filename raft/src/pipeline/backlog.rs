@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use protocol::client::Outcome;
+use protocol::client::{Outcome, Submitted};
 
 /// Shorter payloads are not counted. The limit of open requests per connection bounds their number.
 pub(crate) const SMALL_BYTES: usize = 4 * 1024;
@@ -66,8 +66,7 @@ impl Backlog {
         (payload.len() < SMALL_BYTES || !self.is_full()).then(|| self.count(payload))
     }
 
-    /// Counts a payload that must not be lost, even if the backlog is full.
-    pub(crate) fn count(&self, payload: Bytes) -> Bytes {
+    fn count(&self, payload: Bytes) -> Bytes {
         let Some(counts) = self.0.as_ref().filter(|_| payload.len() >= SMALL_BYTES) else {
             return payload;
         };
@@ -76,17 +75,26 @@ impl Backlog {
         Bytes::from_owner(Held { payload, counts: Arc::clone(counts) })
     }
 
-    /// Counts the result of a command, which cannot be asked for again. So it is dropped only if
-    /// this backlog is full, and all together have twice their limit.
-    pub(crate) fn hold_result(&self, outcome: Outcome) -> Outcome {
-        let total_bytes = || self.0.as_ref().map_or(0, |it| it.total_bytes.load(Ordering::Relaxed));
-        match outcome {
-            Outcome::Done(_) if total_bytes() >= 2 * MAX_TOTAL_BYTES => {
-                self.hold_outcome(outcome).unwrap_or(Outcome::AlreadyApplied)
-            }
-            Outcome::Done(result) => Outcome::Done(self.count(result)),
-            Outcome::Refused(_) | Outcome::AlreadyApplied => outcome,
+    /// Counts a payload that cannot be asked for again. So it is dropped only if this backlog is full,
+    /// and all together have twice their limit.
+    pub(crate) fn hold_only_copy(&self, payload: Bytes) -> Option<Bytes> {
+        let total_bytes = self.0.as_ref().map_or(0, |it| it.total_bytes.load(Ordering::Relaxed));
+        if total_bytes >= 2 * MAX_TOTAL_BYTES {
+            self.hold(payload)
+        } else {
+            Some(self.count(payload))
         }
+    }
+
+    /// Counts the result of a command like [`Self::hold_only_copy`].
+    pub(crate) fn hold_result(&self, Submitted { index, outcome }: Submitted) -> Submitted {
+        let outcome = match outcome {
+            Outcome::Done(it) => {
+                self.hold_only_copy(it).map_or(Outcome::AlreadyApplied, Outcome::Done)
+            }
+            Outcome::Refused(_) | Outcome::AlreadyApplied => outcome,
+        };
+        Submitted { index, outcome }
     }
 
     /// Counts an answer to a read like [`Self::hold`], except refusals, which are short.
@@ -178,9 +186,8 @@ mod tests {
 
     #[test]
     fn results_of_commands_are_kept_far_beyond_a_full_backlog() {
-        let (backlog, result) = (Backlog::new(Arc::default()), Outcome::Done(vec![7; MIB].into()));
-        let held = std::iter::repeat_with(|| backlog.hold_result(result.clone()));
-        let held: Vec<_> = held.take_while(|it| *it != Outcome::AlreadyApplied).collect();
+        let (backlog, result) = (Backlog::new(Arc::default()), Bytes::from(vec![7; MIB]));
+        let held: Vec<_> = std::iter::from_fn(|| backlog.hold_only_copy(result.clone())).collect();
         assert_eq!(held.len(), 2 * MAX_TOTAL_BYTES / MIB);
     }
 

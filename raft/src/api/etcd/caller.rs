@@ -11,7 +11,7 @@ use prost::Message;
 use protocol::etcd::messages::{Done, ResponseHeader};
 use protocol::etcd::{Call, HistoryRequest, Json};
 use protocol::token::{Role, Token};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 use tonic::Status;
 
@@ -48,6 +48,8 @@ pub(super) struct Peer {
     /// Whether it has made a call that needs a role. Otherwise its connection is closed soon.
     pub(super) has_had_a_role: AtomicBool,
     pub(super) is_encrypted: bool,
+    /// The turns of the whole port, see [`MAX_LONG_RANGES`](super::kv::MAX_LONG_RANGES).
+    pub(super) long_ranges: Arc<Semaphore>,
     pub(super) stopping: watch::Receiver<bool>,
 }
 

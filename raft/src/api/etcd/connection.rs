@@ -19,13 +19,13 @@ use protocol::wire::{Io, Listener};
 use rustls::ServerConfig;
 use tokio::io::{AsyncReadExt, join, split};
 use tokio::sync::{Semaphore, oneshot, watch};
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::authority::Repaired;
 use super::caller::Peer;
 use super::corked::Corked;
-use super::paced::{BACKLOG_PAUSE, Paced};
-use super::{http2, routes};
+use super::paced::Paced;
+use super::{http2, kv, routes};
 use crate::api::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
 use crate::api::http::{https, refuse};
 use crate::api::server::{ClientServer, Shared};
@@ -42,6 +42,7 @@ struct Port {
     tls: Option<Arc<ServerConfig>>,
     http1: Builder,
     idle_timeout: Duration,
+    long_ranges: Arc<Semaphore>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -67,6 +68,7 @@ pub(crate) async fn run(
         tls,
         http1,
         idle_timeout,
+        long_ranges: Arc::new(Semaphore::new(kv::MAX_LONG_RANGES)),
         stopping: stopping.clone(),
     });
     let slots = Arc::new(Semaphore::new(max_connections));
@@ -127,15 +129,13 @@ impl Port {
             role,
             has_had_a_role: role.is_some().into(),
             is_encrypted: matches!(io, Io::Tls(_)),
+            long_ranges: Arc::clone(&self.long_ranges),
             stopping: stopping.clone(),
         });
-        let handler = |request: Request<axum::body::Body>| {
-            let is_watch =
-                matches!(request.uri().path().rsplit('/').next(), Some("Watch" | "watch"));
+        let handler = |request| {
             let backlog = peer.server.backlog.clone();
             let answering = routes::serve(Arc::clone(&peer), request);
-            answering
-                .map(move |answer| answer.map(|body| Held { body, backlog, is_watch, pause: None }))
+            answering.map(|answer| answer.map(|body| Held { body, backlog }))
         };
         let stop = async move { drop(stopping.wait_for(|stop| *stop).await) };
         let (reader, writer) = split(io);
@@ -171,13 +171,11 @@ impl Port {
     }
 }
 
-/// Counts an answer in the backlog of its connection until it is sent. While too many are unread,
-/// a watch makes no further message. Other calls wait before they are executed.
+/// Counts an answer in the backlog of its connection until it is sent. Calls wait for room before they are
+/// executed. One is reset only if that has not helped.
 struct Held {
     body: axum::body::Body,
     backlog: Backlog,
-    is_watch: bool,
-    pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl Body for Held {
@@ -188,13 +186,17 @@ impl Body for Held {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        while self.is_watch && self.backlog.is_full() {
-            let pause = self.pause.get_or_insert_with(|| Box::pin(sleep(BACKLOG_PAUSE)));
-            ready!(pause.as_mut().poll(context));
-            self.pause = None;
-        }
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        Poll::Ready(frame.map(|frame| Ok(frame?.map_data(|data| self.backlog.count(data)))))
+        Poll::Ready(frame.map(|frame| {
+            match frame?.into_data() {
+                Ok(data) => self
+                    .backlog
+                    .hold_only_copy(data)
+                    .map(Frame::data)
+                    .ok_or_else(|| axum::Error::new("too many unread answers")),
+                Err(trailers) => Ok(trailers),
+            }
+        }))
     }
 
     fn is_end_stream(&self) -> bool {

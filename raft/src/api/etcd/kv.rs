@@ -1,6 +1,7 @@
 //! Keys and leases. The store answers; these handlers complete the header, and join the parts of a
 //! range.
 
+use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use prost::Message;
 use protocol::etcd::messages::{
@@ -9,15 +10,18 @@ use protocol::etcd::messages::{
     LeaseResponse, LeaseRevokeRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
-use protocol::etcd::{HistoryRequest, KeyRange, Operation};
+use protocol::etcd::{HistoryRequest, KeyRange, Operation, RangePart};
 use protocol::token::Role;
+use tokio::time::timeout_at;
 use tonic::Status;
 
 use super::caller::{Caller, Messages};
-use crate::api::server::Source;
+use crate::api::server::{Source, StoreError};
 
 /// Longest answer to a range, in bytes (64 MiB).
 const MAX_RANGE_BYTES: usize = 64 << 20;
+/// Most ranges of several parts that a node joins at a time. Further ones wait.
+pub(super) const MAX_LONG_RANGES: usize = 8;
 /// A client renews all its leases on one stream.
 const MAX_RENEWALS_IN_FLIGHT: usize = 256;
 
@@ -50,10 +54,22 @@ pub(super) async fn range(
     caller: &Caller,
     mut request: RangeRequest,
 ) -> Result<RangeResponse, Status> {
-    let (mut whole, mut bytes) = (RangeResponse::default(), 0);
+    let (mut whole, mut bytes, mut turn) = (RangeResponse::default(), 0, None);
     loop {
-        let part = caller.read(source(request.serializable), request.clone()).await?;
-        let part_bytes = if part.next_key.is_empty() { 0 } else { part.encoded_len() };
+        let mut part = caller.read(source(request.serializable), request.clone()).await?;
+        let mut part_bytes = 0;
+        if !part.next_key.is_empty() {
+            let turns = &caller.peer.long_ranges;
+            turn = turn.or_else(|| turns.try_acquire().ok());
+            if turn.is_none() {
+                drop(part);
+                let waited = timeout_at(caller.deadline().into(), turns.acquire()).await;
+                turn = Some(waited.ok().and_then(Result::ok).ok_or(StoreError::Busy)?);
+                continue;
+            }
+            part_bytes = part.encoded_len();
+            copy_out(&mut part);
+        }
         if !request.join(&mut whole, part) {
             return Ok(RangeResponse { header: caller.complete(whole.header.as_ref()), ..whole });
         }
@@ -64,6 +80,14 @@ pub(super) async fn range(
                 "the answer would have more than 64 MiB; read the range in pages, with a limit",
             ));
         }
+    }
+}
+
+/// Otherwise the parts would fill the backlog, and the next one would wait for their end.
+fn copy_out(part: &mut RangePart) {
+    let pairs = part.found.kvs.iter_mut().flat_map(|kv| [&mut kv.key, &mut kv.value]);
+    for bytes in pairs.chain([&mut part.next_key]) {
+        *bytes = Bytes::copy_from_slice(bytes);
     }
 }
 

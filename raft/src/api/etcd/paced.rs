@@ -17,7 +17,7 @@ use crate::intake::Lane;
 use crate::pipeline::backlog::Backlog;
 
 /// Time between two looks at a backlog.
-pub(super) const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
+const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
 
 pub(super) struct Paced<R> {
     reader: R,

@@ -111,10 +111,7 @@ impl ClientServer {
         command: &[u8],
         submitted: Result<Submitted, SubmitError>,
     ) -> Result<Submitted, SubmitError> {
-        let submitted = submitted.map(|Submitted { index, outcome }| Submitted {
-            index,
-            outcome: self.backlog.hold_result(outcome),
-        });
+        let submitted = submitted.map(|it| self.backlog.hold_result(it));
         self.shared.metrics.note_submit(took, &submitted);
         self.note_activity(took, command, &submitted);
         submitted

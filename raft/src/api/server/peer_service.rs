@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::client_service::ClientServer;
 use super::shared::Shared;
 use crate::consensus::{AppendRequest, Envelope, Index, Message, NodeId, Term, Token};
+use crate::intake::Lane;
 use crate::peer::forward;
 use crate::peer::greeter::Greeter;
 use crate::peer::peer_contract::{
@@ -47,7 +48,8 @@ type Unanswered = BoxStream<'static, (usize, ForwardResponse)>;
 /// Partly answered batches. They are dropped with their connection.
 #[derive(Default)]
 struct Parked {
-    batches: BTreeMap<u64, Unanswered>,
+    /// Each with the time since which it waits for the next call.
+    batches: BTreeMap<u64, (Instant, Unanswered)>,
     newest: u64,
 }
 
@@ -60,7 +62,8 @@ impl std::fmt::Debug for Parked {
 impl PeerServer {
     pub(super) fn new(shared: Shared, peer: NodeId) -> Self {
         let shared = Arc::new(shared);
-        let local = ClientServer::of_connection(Arc::clone(&shared));
+        let lane = Lane::of_peer(&shared.metrics.intake);
+        let local = ClientServer { lane, ..ClientServer::of_connection(Arc::clone(&shared)) };
         let greeter = Arc::new(Greeter::new(shared.inbox.clone(), peer));
         Self { shared, peer, local, parked: Arc::default(), greeter, was_greeted: Arc::default() }
     }
@@ -97,7 +100,8 @@ impl PeerServer {
         match request {
             Forward::Submit(request) => {
                 let request = Submit { forward, for_kv, ..request };
-                ForwardResponse::Submit(self.local.submit_until(due, request).await)
+                let submitted = self.local.submit_until(due, request).await;
+                ForwardResponse::Submit(submitted.map(|it| self.local.backlog.hold_result(it)))
             }
             Forward::OpenSession { nonce, ttl_ms } => {
                 let request = OpenSession { forward, ttl_ms };
@@ -154,6 +158,13 @@ impl PeerServer {
         answers
     }
 
+    /// A peer that was paused has given up, and never asks. Its answers would fill its backlog.
+    pub(super) fn forget_lost_tickets(&self, now: Instant) {
+        let mut parked = self.parked.lock().unwrap_or_else(PoisonError::into_inner);
+        let patience = self.shared.request_timeout + Duration::from_secs(1);
+        parked.batches.retain(|_, (since, _)| now < *since + patience);
+    }
+
     fn park(
         &self,
         unanswered: Unanswered,
@@ -165,7 +176,7 @@ impl PeerServer {
         }
         parked.newest += 1;
         let ticket = parked.newest;
-        parked.batches.insert(ticket, prepare(unanswered));
+        parked.batches.insert(ticket, (Instant::now(), prepare(unanswered)));
         Ok(ticket)
     }
 }
@@ -197,6 +208,7 @@ async fn uncancelled(
 
 impl PeerService for PeerServer {
     async fn greet(self, _: Context, greeting: Greeting) -> Greeting {
+        self.forget_lost_tickets(Instant::now());
         let turn =
             if self.was_greeted.swap(true, Ordering::Relaxed) { Turn::Later } else { Turn::First };
         match self.greeter.hear(greeting, turn).await {
@@ -265,7 +277,7 @@ impl PeerService for PeerServer {
             parked.batches.remove(&ticket)
         };
         match parked {
-            Some(unanswered) => self.answer(unanswered, identity).await,
+            Some((_, unanswered)) => self.answer(unanswered, identity).await,
             None => Answers::default(),
         }
     }

@@ -244,6 +244,9 @@ async fn forwarded_request_ends_although_its_peer_never_asks_again() {
         }
     };
     timeout(TIMEOUT, ended).await.unwrap();
+    peer.forget_lost_tickets(std::time::Instant::now() + 2 * TIMEOUT);
+    let rest = peer.forward_rest(tarpc::context::current(), first.rest.unwrap()).await;
+    assert_eq!(rest.outcomes, []);
 }
 
 #[tokio::test]
