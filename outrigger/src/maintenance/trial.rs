@@ -11,6 +11,7 @@ use protocol::compat::{Capabilities, MachineRequest, MachineState};
 use protocol::machine::agenda::{Position, Report, Review};
 use protocol::machine::calls::Call;
 use protocol::machine::entries::{Entry, EntryBlobBuilder};
+use protocol::machine::failure::RESTARTS;
 use protocol::machine::tables::SQL_QUERY;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::{Version, VersionServiceClient};
@@ -245,7 +246,7 @@ impl Trial {
         };
         // Only `attach` says why a program has ended.
         match self.attach(ANSWER_LIMIT).await {
-            Ok(Err(AttachError::NotRunning { reason, .. })) => bail!(reason),
+            Ok(Err(AttachError::NotRunning { reason, .. })) => bail!(reason.replace(RESTARTS, "")),
             Ok(_) | Err(_) => bail!(error),
         }
     }

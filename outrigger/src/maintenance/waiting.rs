@@ -114,7 +114,12 @@ impl Preview<'_> {
         } else if agenda.wake_at_ms.is_some() {
             self.let_time_pass().await?;
         }
-        self.try_all("waiting effects (with an empty result)", effects, agenda.effects).await
+        self.try_all(
+            "outcomes of waiting effects (the effects themselves are not tried)",
+            effects,
+            agenda.effects,
+        )
+        .await
     }
 
     async fn migrate(&mut self) -> Result<()> {
