@@ -215,6 +215,11 @@ impl NodeDescription {
         logs::last_output(&self.log_file(Program::StateMachine), SHOWN_LINES)
     }
 
+    /// Returns why the user's program failed last.
+    pub(crate) fn last_failure(&self) -> Option<String> {
+        logs::last_failure(&self.log_file(Program::StateMachine))
+    }
+
     /// Returns one process, or all of them.
     pub(crate) fn select(
         &self,

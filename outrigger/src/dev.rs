@@ -223,6 +223,9 @@ impl Foreground {
                 State::Failed(reason) => bail!(reason),
             };
             if readiness.catch_up.stalled() > limit {
+                for node in &self.found.description.nodes {
+                    readiness.catch_up.complete(&node.name, || node.last_failure());
+                }
                 let reason = readiness.catch_up.explain(&reason);
                 bail!("not ready after {} s: {reason}", started.elapsed().as_secs());
             }

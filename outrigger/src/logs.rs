@@ -112,6 +112,15 @@ pub(crate) fn last_output(path: &Path, lines: usize) -> String {
     shown[shown.len().saturating_sub(lines)..].join("\n")
 }
 
+/// Returns why a program failed last, from the log of its state machine.
+pub(crate) fn last_failure(path: &Path) -> Option<String> {
+    let log = tail(path, usize::MAX);
+    let line =
+        log.lines().rfind(|line| matches!(ProgramLine::of(line), Some(ProgramLine::Failed)))?;
+    let (reason, _pause) = line.split_once("reason=")?.1.rsplit_once(" pause_ms=")?;
+    Some(reason.trim_matches('"').to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -155,6 +164,17 @@ mod tests {
         });
         let expected = "started\napplied 1\nTraceback\nValueError\nentry 7 breaks the program\napplied 1\nstarted";
         assert_eq!(shown.collect::<Vec<_>>().join("\n"), expected);
+    }
+
+    #[test]
+    fn log_has_the_reason_of_the_last_failure() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert_eq!(last_failure(file.path()), None);
+        let lines = ["log/failed", "log/output"]
+            .map(|name| format!("2026-12-22T16:00:00Z  WARN {}\n", sentence(name)));
+        fs::write(file.path(), lines.concat()).unwrap();
+        let reason = "the program ended (exit status: 3): ValueError (at entry 1)";
+        assert_eq!(last_failure(file.path()).as_deref(), Some(reason));
     }
 
     #[test]

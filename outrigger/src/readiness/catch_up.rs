@@ -49,6 +49,17 @@ impl CatchUp {
         self.worked.elapsed()
     }
 
+    /// Takes the reason from `logged` if the status only said that the program of `node` ended. It
+    /// has the reason for a moment, which can fall between two looks.
+    pub(crate) fn complete(&mut self, node: &str, logged: impl FnOnce() -> Option<String>) {
+        if let Some(failure) = self.nodes.get_mut(node).and_then(|node| node.failure.as_mut())
+            && MachineState::of(failure) == MachineState::Ended
+            && let Some(reason) = logged()
+        {
+            *failure = reason;
+        }
+    }
+
     /// Adds the failures to `reason`. The status shows a failure only until the next attempt.
     pub(crate) fn explain(&self, reason: &str) -> String {
         let failures = self.nodes.iter().filter_map(|(name, node)| {
@@ -144,6 +155,19 @@ mod tests {
             progress.work(machine, 0, 9, now);
         }
         assert_eq!(progress.failure.as_deref(), Some(reason));
+    }
+
+    #[test]
+    fn reason_that_fell_between_two_looks_comes_from_the_log() {
+        let (now, mut catch_up) = (Instant::now(), CatchUp::new());
+        for (name, failure) in [("a", sentence("status/ended")), ("b", "it is on fire")] {
+            let mut progress = Progress::new(9, now);
+            progress.work("restoring the snapshot at index 3", 0, 9, now);
+            progress.work(failure, 0, 9, now);
+            catch_up.nodes.insert(name.to_owned(), progress);
+            catch_up.complete(name, || Some("no answer to restore".to_owned()));
+        }
+        assert_eq!(catch_up.explain("late"), "late\na: no answer to restore\nb: it is on fire");
     }
 
     #[test]
