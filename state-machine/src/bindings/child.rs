@@ -24,10 +24,8 @@ use crate::mutex::locked;
 
 /// Set in the environment of a program.
 pub(crate) const PROGRAM_VARIABLE: &str = "STARTED_AS_OUTRIGGER_PROGRAM";
-/// Time for the program to end after its input was closed. Then it is killed.
+/// Time for the program to end after its input or its output was closed. Then it is killed.
 const STOP_GRACE: Duration = Duration::from_secs(4);
-/// Maximum time between the end of the output and the end of the process.
-const EXIT_WAIT: Duration = Duration::from_secs(1);
 
 /// A program to start.
 #[derive(Debug)]
@@ -139,7 +137,7 @@ impl ChildProcess {
 
     /// Returns why a pipe was closed: usually because the process ended.
     pub(super) fn why_closed(&mut self, pipe: &'static str) -> ProgramError {
-        if !self.has_ended(EXIT_WAIT) {
+        if !self.has_ended(STOP_GRACE) {
             return ProgramError::Closed(pipe);
         }
         // Before `wait`, so that the id still belongs to this group.

@@ -67,6 +67,13 @@ fn silent_and_stopped_programs_are_reported() {
     assert_eq!(error_of("kill -STOP $$", LIMIT), "the program was stopped by a signal");
 }
 
+/// An interpreter closes its files before it prints the error, and may need seconds in between.
+#[test]
+fn program_that_ends_slowly_is_reported_with_its_error() {
+    let error = error_of("exec >&-; sleep 1.2; echo 'a bug' >&2; exit 1", LIMIT);
+    assert_eq!(error, "the program ended (exit status: 1): a bug");
+}
+
 #[test]
 fn closed_output_is_reported() {
     assert_eq!(
