@@ -32,6 +32,7 @@ use crate::attachment::AttachmentFile;
 use crate::bindings::LOCK_FILE;
 use crate::bindings::effect_workers::{EffectWorkers, Open};
 use crate::bindings::process::CommandLine;
+use crate::bindings::program::successor::Successor;
 use crate::bindings::program::with_tables::WithTables;
 use crate::bindings::program::{Launcher, Program};
 use crate::bindings::query_workers::QueryWorkers;
@@ -226,7 +227,8 @@ async fn run_program<L: Launcher>(
     let keeper =
         has_versions.then(|| Keeper::new(Arc::<Runner<L>>::clone(&runner), &config)).transpose()?;
     let choice = keeper.as_ref().map(|keeper| keeper.choice.clone());
-    let [effects, queries] = ["effects", "queries"].map(|name| config.data_dir.join(name));
+    let [effects, queries, next] =
+        ["effects", "queries", "next"].map(|name| config.data_dir.join(name));
     let open = |directory: &Path| {
         let _ = locked.send(());
         let program = runner.open(directory, choice.clone())?;
@@ -236,6 +238,7 @@ async fn run_program<L: Launcher>(
         };
         let open_worker: Arc<Open<L>> = Arc::new(open_worker);
         let program = program.with_performer(EffectWorkers::new(effects, Arc::clone(&open_worker)));
+        let program = program.with_successor(Successor::new(&next, Arc::clone(&open_worker)));
         Ok(WithTables::new(program, Some(QueryWorkers::new(queries, open_worker))))
     };
     let versions = async {

@@ -141,6 +141,39 @@ fn new_migration_runs_only_with_its_version_and_only_if_the_data_allows_it() {
 }
 
 #[test]
+fn process_that_has_started_beside_the_trial_takes_the_commands_after_the_switch() {
+    let Some(cluster) = start("1") else { return };
+    let file = cluster.path("app/counts.py");
+    let program = fs::read_to_string(&file).unwrap();
+    // The start fails for the last version, so the switch must start it again.
+    for (fails, home) in [(0, "next/0"), (0, "next/1"), (1, "machine")] {
+        cluster.client(&["submit", ADD]);
+        let hooks = format!(
+            r#"
+# For {home}.
+def greet(directory):
+    global HOME
+    HOME = directory
+    time.sleep(0.5)  # As if it had many imports.
+    if {fails} and "/next/" in HOME:
+        os._exit(1)
+    return TABLES
+
+def add(name, amount=1, add=add):
+    return add(name, amount) if name != "home" else HOME
+
+while line :="#
+        );
+        let greets = program.replace("tables=TABLES", r#"tables=greet(request["dir"])"#);
+        fs::write(&file, greets.replace("\nwhile line :=", &hooks)).unwrap();
+        cluster.control(&["upgrade"]);
+        let told = cluster.client(&["submit", r#"add {"name": "home"}"#]);
+        assert!(told.contains(&format!("/node1/{home}/program")), "{told}");
+    }
+    assert_eq!(cluster.client(&["query", COUNT]), "3\n");
+}
+
+#[test]
 fn cluster_goes_back_by_itself_if_a_migration_fails_only_after_its_trial() {
     let Some(cluster) = start("3") else { return };
     cluster.client(&["submit", ADD]);

@@ -20,6 +20,7 @@ use protocol::machine::versions::Version;
 use protocol::machine::{CommandResult, LogId, Notice, PROGRAM_TYPE, ValidationResult, failure};
 use tracing::{error, info, warn};
 
+use self::successor::Successor;
 use super::error::ProgramError;
 use super::failed_work::{self, Keeping};
 use super::failures::Failures;
@@ -115,6 +116,8 @@ pub struct Program<L: Launcher> {
     last_surroundings: u32,
     /// `None` in trials and checks, so they cannot carry out an effect.
     effect_worker: Option<Box<dyn Performer>>,
+    /// Only the program of a node has one.
+    successor: Option<Successor<L>>,
 }
 
 impl<L: Launcher> Program<L> {
@@ -150,11 +153,16 @@ impl<L: Launcher> Program<L> {
             traces: Cell::default(),
             last_surroundings: 0,
             effect_worker: None,
+            successor: None,
         })
     }
 
     pub(crate) fn with_versions(self, versions: Option<Choice>) -> Self {
         Self { versions, ..self }
+    }
+
+    pub(crate) fn with_successor(self, successor: Successor<L>) -> Self {
+        Self { successor: Some(successor), ..self }
     }
 
     /// Sets who performs the effects.
@@ -192,6 +200,24 @@ impl<L: Launcher> Program<L> {
     }
 
     fn launch(&mut self, owner: &Attachment) -> Result<(), ProgramError> {
+        let successor = self.needed().zip(self.successor.as_mut());
+        let running = match successor.and_then(|(needed, it)| it.take(needed, owner)) {
+            Some(running) => {
+                info!("the program that was started for this version takes over");
+                Running { started: self.launcher.now(), ..running }
+            }
+            None => self.start_process(owner)?,
+        };
+        // With other libraries, the work may not fail.
+        let now = running.surroundings.checksum();
+        let has_moved = std::mem::replace(&mut self.last_surroundings, now) != now;
+        self.mishaps.forget_spoilers(if has_moved { u64::MAX } else { self.applied.index });
+        self.timing.started();
+        self.running = Some(running);
+        Ok(())
+    }
+
+    fn start_process(&mut self, owner: &Attachment) -> Result<Running<L::Running>, ProgramError> {
         let failed = |error| ProgramError::Version(format!("{error}"));
         let plan = self.versions.as_ref().map(Choice::plan).transpose().map_err(failed)?;
         let plan = plan.map(|(command, plan)| {
@@ -290,16 +316,10 @@ impl<L: Launcher> Program<L> {
         }
         self.applied = applied;
         self.durable_index = self.applied.index;
-        // With other libraries, the work may not fail.
-        let now = running.surroundings.checksum();
-        let has_moved = std::mem::replace(&mut self.last_surroundings, now) != now;
-        self.mishaps.forget_spoilers(if has_moved { u64::MAX } else { applied.index });
         let version = answer.version.map(|version| version.0);
         let applied_index = self.applied.index;
         info!(name = answer.name, version, applied_index, "program ready");
-        self.timing.started();
-        self.running = Some(running);
-        Ok(())
+        Ok(running)
     }
 
     fn note_failure(&mut self, started: Option<Instant>, reason: &str) {
@@ -529,6 +549,10 @@ impl<L: Launcher> Machine for Program<L> {
         }
         let Some(running) = &self.running else { return Ok(None) };
         running.conversation.borrow_mut().check()?;
+        if let Some((successor, choice)) = self.successor.as_mut().zip(self.versions.as_ref()) {
+            let next = choice.offered().filter(|it| Some(*it) != running.version);
+            successor.prepare(next.filter(|_| running.tables.is_some()), running.owner);
+        }
         Ok(Some(CHECK_INTERVAL))
     }
 
@@ -739,6 +763,7 @@ impl From<ProgramError> for MachineError {
     }
 }
 
+pub(crate) mod successor;
 #[cfg(test)]
 mod tests;
 pub(crate) mod with_tables;

@@ -15,7 +15,9 @@ use super::store::{Introduction, VersionError, VersionStore};
 #[derive(Debug, Default)]
 pub(super) struct Situation {
     pub(super) needed: Option<Version>,
-    /// The version before it that could use the tables, as far as this process knows.
+    /// The version that this node offers.
+    pub(super) offered: Option<Version>,
+    /// The version before the needed one that could use the tables, as far as this process knows.
     pub(super) previous: Option<Version>,
     /// Whether the migrations of the needed version fail, and whether that is news.
     pub(super) cannot_migrate: Option<bool>,
@@ -59,6 +61,10 @@ impl Choice {
 
     pub(crate) fn needed(&self) -> Option<Version> {
         self.situation.borrow().needed
+    }
+
+    pub(crate) fn offered(&self) -> Option<Version> {
+        self.situation.borrow().offered
     }
 
     /// Resolves when `raft` names another version than this one.

@@ -235,6 +235,14 @@ impl Keeper {
         if let Err(error) = &offer {
             warn!(reason = error.to_string(), "the program's files are not used");
         }
+        self.note_offer(offer);
+    }
+
+    fn note_offer(&self, offer: Result<Offer, VersionError>) {
+        self.choice.situation.send_if_modified(|now| {
+            now.offered = offer.as_ref().ok().map(|offer| offer.version);
+            false
+        });
         locked(&self.files).offer = Some(offer);
     }
 
@@ -354,7 +362,7 @@ impl VersionService for Caller {
             return Err(format!("this node has no copy of version {version}"));
         }
         let offer = Offer { recompute, by_operator: true, ..new_offer(version) };
-        locked(&self.keeper.files).offer = Some(Ok(offer));
+        self.keeper.note_offer(Ok(offer));
         Ok(offer)
     }
 
