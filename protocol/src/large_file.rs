@@ -11,8 +11,8 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Smaller files go at once.
-const LARGE_BYTES: u64 = 128 << 20;
+/// Smaller files go at once. The log deletes many segments together, so they count as large.
+const LARGE_BYTES: u64 = 32 << 20;
 const STEP_BYTES: u64 = 4 << 20;
 /// After each step, the disk is left alone for this many times as long.
 const REST_FACTOR: u32 = 3;

@@ -10,8 +10,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::sync::{Mutex, Notify, Semaphore};
 
-/// Weight of the commands in progress. The store does them within a tenth of a second.
-const IN_PROGRESS_BYTES: usize = 4 << 20;
+/// Weight of the commands in progress: 2.5 MiB, so two of 1 MiB. A slow disk does them within a tenth of a second.
+const IN_PROGRESS_BYTES: usize = 5 << 19;
 /// A command weighs this much more than its size.
 const COMMAND_BYTES: usize = 1 << 10;
 /// The only command of a connection needs no place, if it is shorter.
@@ -191,7 +191,8 @@ mod tests {
 
     use super::*;
 
-    const LARGE: usize = (1 << 20) - COMMAND_BYTES;
+    const WEIGHT: usize = IN_PROGRESS_BYTES / 4;
+    const LARGE: usize = WEIGHT - COMMAND_BYTES;
 
     /// Takes all places, and lets further commands wait.
     async fn flood(lane: &Arc<Lane>, waiting: usize) -> (Vec<Place>, Vec<BoxFuture<'_, Place>>) {
@@ -234,7 +235,7 @@ mod tests {
     async fn connection_is_read_again_when_a_waiting_command_gives_up() {
         let intake = Arc::default();
         let lane = Lane::new(&intake);
-        let (places, mut line) = flood(&lane, 8).await;
+        let (places, mut line) = flood(&lane, MAX_LANE_BYTES.div_ceil(WEIGHT)).await;
         let mut clear = lane.until_clear().boxed();
         assert!(poll_immediate(&mut clear).await.is_none());
         line.pop();
@@ -249,7 +250,7 @@ mod tests {
         let lanes = [(); 3].map(|()| Lane::new(&intake));
         let _one = flood(&lanes[0], 1).await;
         assert!(!lanes[0].is_jammed());
-        let _many = flood(&lanes[1], MAX_WAITING_BYTES >> 20).await;
+        let _many = flood(&lanes[1], MAX_WAITING_BYTES / WEIGHT).await;
         assert_eq!(lanes.each_ref().map(|lane| lane.is_jammed()), [true, true, false]);
     }
 }

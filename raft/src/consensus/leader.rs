@@ -26,7 +26,12 @@ pub struct Leader {
     uncommitted: Uncommitted,
     heartbeat_elapsed_ticks: u32,
     transfer: Option<Transfer>,
+    /// The end of its durable log, and for how many ticks the others have been ahead of that.
+    overtaken: (Index, u32),
 }
+
+/// After this many election timeouts, a leader with a stalled disk resigns, even if no other disk is faster.
+const STALLED_TIMEOUTS: u32 = 5;
 
 impl Role for Leader {
     const NAME: RoleName = RoleName::Leader;
@@ -81,6 +86,7 @@ impl Leader {
             uncommitted: Uncommitted::default(),
             heartbeat_elapsed_ticks: 0,
             transfer: None,
+            overtaken: (Index(0), 0),
         }
     }
 }
@@ -121,7 +127,7 @@ impl Replica<Leader> {
                 .into_follower(term, None, "no contact with a quorum for an election timeout")
                 .into();
         }
-        if self.common.is_disk_stalled() {
+        if self.is_held_up_by_its_disk() {
             return self.resign("the disk is stalled");
         }
         self.tick_transfer();
@@ -133,6 +139,18 @@ impl Replica<Leader> {
             self.heartbeat();
         }
         self.into()
+    }
+
+    /// Called at each tick. An overload slows all disks down, and then an election only makes it worse. So a
+    /// slow write counts from when the others have committed it.
+    fn is_held_up_by_its_disk(&mut self) -> bool {
+        let (durable, limit) =
+            (self.common.durability.index(), self.common.config.election_ticks_min);
+        let (before, ticks) = self.role.overtaken;
+        let ticks = if before == durable { ticks } else { 0 };
+        let ticks = if self.common.commit_index() > durable { ticks + 1 } else { 0 };
+        self.role.overtaken = (durable, ticks);
+        ticks > limit || self.common.has_write_older_than(limit.saturating_mul(STALLED_TIMEOUTS))
     }
 
     /// Check-quorum (thesis §6.2): a leader without contact to a quorum cannot commit, so it steps

@@ -241,8 +241,11 @@ impl Common {
 
     /// Whether the oldest pending write takes longer than an election timeout.
     pub(super) fn is_disk_stalled(&self) -> bool {
-        let limit = u64::from(self.config.election_ticks_min);
-        self.durability.oldest_pending().is_some_and(|since| self.now - since > limit)
+        self.has_write_older_than(self.config.election_ticks_min)
+    }
+
+    pub(super) fn has_write_older_than(&self, ticks: u32) -> bool {
+        self.durability.oldest_pending().is_some_and(|since| self.now - since > ticks.into())
     }
 
     /// Enters a new term, or votes in the current one.
