@@ -89,7 +89,7 @@ impl Snapshotter {
         let mut checks = interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
-        let mut not_before = Instant::now();
+        let (mut not_before, mut rested) = (Instant::now(), Instant::now());
         // A snapshot was due, and failed. The state machine may not ask for it again.
         let mut is_owed = false;
         // When the snapshot that is due begins, and how long the last one took.
@@ -106,7 +106,7 @@ impl Snapshotter {
                 }
             }
             requests.retain(|request: &SnapshotRequest| !request.is_closed());
-            let is_due = Instant::now() >= not_before && self.is_due(is_owed);
+            let is_due = Instant::now() >= not_before && self.is_due(is_owed, rested);
             let has_leader = self.leader.borrow().is_some();
             let is_stopping = *is_urgent.borrow();
             let is_wanted = if requests.is_empty() {
@@ -124,7 +124,7 @@ impl Snapshotter {
                 }
                 continue;
             }
-            let was_due = is_owed || self.is_due(false);
+            let was_due = is_owed || self.is_due(false, rested);
             let begun = Instant::now();
             let taken = self.take_and_count_seconds(&is_urgent).await;
             // An operator may have got the last snapshot again, in no time.
@@ -135,6 +135,7 @@ impl Snapshotter {
                 Ok(_) => {
                     backoff.reset();
                     not_before = Instant::now();
+                    rested = not_before + schedule::REST_FACTOR * begun.elapsed();
                 }
                 Err(error) => {
                     self.metrics.snapshots_failed.inc();
@@ -156,7 +157,7 @@ impl Snapshotter {
         status.is_some_and(|core| self.status.borrow().is_known_as_committed(core.commit_index))
     }
 
-    fn is_due(&self, is_owed: bool) -> bool {
+    fn is_due(&self, is_owed: bool, rested: Instant) -> bool {
         let newest = self.store.newest();
         let status = self.status.borrow();
         let taken = newest.as_ref().map_or(0, |snapshot| snapshot.meta.last.index.0);
@@ -166,6 +167,7 @@ impl Snapshotter {
         let leads = *self.leader.borrow() == Some(self.node.id);
         let bytes = newest.map_or(0, |snapshot| snapshot.bytes);
         let grown = self.metrics.log_grown_bytes.load(Ordering::Relaxed);
+        let grown = if Instant::now() < rested { schedule::while_resting(grown) } else { grown };
         is_owed
             || self.known_machine.borrow().wants_snapshot
             || self.schedule.is_due(grown, bytes, leads)

@@ -26,6 +26,17 @@ impl Schedule {
     }
 }
 
+/// After a snapshot, the disk rests for this many times as long as it took.
+pub(crate) const REST_FACTOR: u32 = 3;
+/// Most that the log grows further during that rest.
+const MAX_DELAYED_BYTES: u64 = 1 << 30;
+
+/// Returns how much of the growth of the log counts during a rest. Under the heaviest load, snapshots
+/// would otherwise write as much as the log.
+pub(crate) fn while_resting(grown_bytes: u64) -> u64 {
+    (grown_bytes / u64::from(REST_FACTOR + 1)).max(grown_bytes.saturating_sub(MAX_DELAYED_BYTES))
+}
+
 /// Returns how long the voter at `place` waits with a snapshot that will take about `expected`.
 ///
 /// A snapshot costs CPU and disk. While one of three voters is slow, the other two are still a
@@ -63,6 +74,11 @@ mod tests {
             assert!(times[0].1 <= times[1].0 && times[1].1 <= times[2].0, "{times:?}");
         }
         assert_eq!(offset(ms(7), takes[0], 0, 1), Duration::ZERO, "the only voter does not wait");
+    }
+
+    #[test]
+    fn rest_lets_the_log_grow_four_times_as_much_but_by_one_gib_at_most() {
+        assert_eq!([256, 1024, 5000].map(|mib| while_resting(mib * MIB) / MIB), [64, 256, 3976]);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::mutex::locked;
 
 /// New tables are merged when there are this many. With fjall's defaults, each 12 MiB of changes
 /// would rewrite up to 256 MiB.
-const NEW_TABLES: u8 = 12;
+pub(super) const NEW_TABLES: u8 = 12;
 /// Size of the first level below the new tables.
 const LEVEL_BYTES: u64 = 96 << 20;
 /// A memtable of this size is large.
@@ -43,6 +43,21 @@ fn at(new_tables: u8) -> Arc<Leveled> {
 pub(super) struct EarlyMerges(Mutex<(u64, Option<JoinHandle<()>>)>);
 
 impl EarlyMerges {
+    /// fjall looks for due merges only after its own new tables.
+    pub(super) fn note_new_table(&self, database: &Database, keyspace: &Keyspace) {
+        let (_, thread) = &mut *locked(&self.0);
+        if thread.as_ref().is_some_and(|it| !it.is_finished()) {
+            return;
+        }
+        let keyspace = keyspace.clone();
+        let unused_below = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
+        // A merge of fjall meets the same error, and reports it.
+        let merge = move || {
+            drop((0..MISSED_MERGES).try_for_each(|_| keyspace.tree.compact(usual(), unused_below)));
+        };
+        *thread = Builder::new().name("merge".to_owned()).spawn(merge).ok();
+    }
+
     pub(super) fn note_iterator(&self, database: &Database, keyspace: &Keyspace) {
         let (searches, thread) = &mut *locked(&self.0);
         let tables = keyspace.l0_table_count();

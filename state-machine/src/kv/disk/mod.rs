@@ -17,7 +17,7 @@
 //!
 //! Changes are collected in memory. They are written to the store as one batch on a sync, or when
 //! they reach a size limit. Meanwhile the next changes are collected. After a crash, the state is
-//! the one after the last written batch.
+//! the one after the last written batch. A [large one](large_batch) bypasses the journal.
 //!
 //! Keys in the keyspace:
 //!
@@ -34,6 +34,7 @@
 mod checks;
 mod directory;
 mod flush;
+mod large_batch;
 mod loading;
 mod merging;
 mod overlay;

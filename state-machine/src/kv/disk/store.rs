@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use fjall::{
-    CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions,
-    OwnedWriteBatch, PersistMode,
+    CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode,
 };
 use lsm_tree::{AbstractTree, Guard};
 
 use super::checks::{check_format, check_manifests, damaged};
 use super::directory::store_path;
+use super::large_batch::{self, Items};
 use super::merging::{self, EarlyMerges};
 use super::pages::Pages;
 use super::position::{FORMAT_WITH_PAGES, POSITION_KEY, Position};
@@ -38,6 +38,8 @@ const MAX_JOURNAL_BYTES: u64 = 64 << 20;
 const MAX_MEMTABLE_BYTES: u64 = 2 << 20;
 /// Such values get files of their own, so that merges do not copy them. A page of the history is smaller.
 const LARGE_VALUE_BYTES: u32 = 32 << 10;
+/// A file of large values is rewritten when this share of it is outdated.
+const STALE_SHARE: f32 = 0.5;
 const CACHE_BYTES: u64 = 64 << 20;
 /// Limits of a small store. Deleted keys and old values count, until a merge drops them.
 const SMALL_ITEMS: usize = 20_000;
@@ -91,6 +93,7 @@ impl Store {
             // fjall keeps the options with which a store was created.
             let separation = KvSeparationOptions::default()
                 .separation_threshold(LARGE_VALUE_BYTES)
+                .staleness_threshold(STALE_SHARE)
                 .compression(CompressionType::None);
             options.max_memtable_size(MAX_MEMTABLE_BYTES).with_kv_separation(Some(separation))
         };
@@ -127,34 +130,46 @@ impl Store {
 
     /// Writes the changes and the applied log id, atomically.
     pub(super) fn write(&mut self, changes: &Changes, applied: LogId) -> Result<(), MachineError> {
-        let mut batch: OwnedWriteBatch = self.database.batch();
+        let mut items = Items::with_capacity(changes.len() + 4);
         let mut next = self.position.next(applied);
         let places = self.pages.write(next.batches, changes);
         let places = places.map_err(MachineError::storage("writing the history"))?;
         for (key, change) in changes {
             if let Some(place) = places.get(key) {
-                batch.insert(&self.keyspace, place_key(key), &own::encode(place)[..]);
+                items.push((place_key(key), Some(own::encode(place))));
                 next.format = FORMAT_WITH_PAGES;
                 continue;
             }
             if self.pages.forget(key) {
-                batch.remove(&self.keyspace, place_key(key));
+                items.push((place_key(key), None));
             }
-            match change {
-                Some(value) => batch.insert(&self.keyspace, user_key(key), &value[..]),
-                None => batch.remove(&self.keyspace, user_key(key)),
-            }
+            items.push((user_key(key), change.clone()));
         }
         let (old, new) = (self.position.links(), next.links());
-        for link in old.iter().filter(|link| !new.contains(link)) {
-            batch.remove(&self.keyspace, &link[..]);
-        }
-        for link in new.iter().filter(|link| !old.contains(link)) {
-            batch.insert(&self.keyspace, &link[..], []);
-        }
+        items.extend(old.iter().filter(|it| !new.contains(it)).map(|it| (it.clone(), None)));
+        items
+            .extend(new.into_iter().filter(|it| !old.contains(it)).map(|it| (it, Some("".into()))));
         self.position = next;
-        batch.insert(&self.keyspace, POSITION_KEY, self.position.encode());
-        batch.commit().map_err(|error| self.refused("writing a batch", error))
+        items.push((POSITION_KEY.into(), Some(self.position.encode().into())));
+        self.commit(items).map_err(|error| self.refused("writing a batch", error))
+    }
+
+    fn commit(&self, items: Items) -> fjall::Result<()> {
+        let bytes = items.iter().map(|(key, it)| key.len() + it.as_ref().map_or(0, Bytes::len));
+        let is_large = bytes.sum::<usize>() as u64 >= MAX_MEMTABLE_BYTES;
+        if is_large && large_batch::is_allowed(&self.keyspace) {
+            large_batch::write(&self.database, &self.keyspace, items)?;
+            self.early_merges.note_new_table(&self.database, &self.keyspace);
+            return Ok(());
+        }
+        let mut batch = self.database.batch();
+        for (key, value) in items {
+            match value {
+                Some(value) => batch.insert(&self.keyspace, key, &value[..]),
+                None => batch.remove(&self.keyspace, key),
+            }
+        }
+        batch.commit()
     }
 
     /// Writes pairs directly as tables, without journal and memtable. They are durable afterwards.
