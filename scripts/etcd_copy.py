@@ -25,7 +25,7 @@ from typing import Any, NamedTuple
 
 # The limits of Outrigger. Those of etcd are higher.
 MAX_KEY_BYTES = 4096
-MAX_VALUE_BYTES = 1016 * 1024
+MAX_VALUE_BYTES = 1536 * 1024
 PAGE_KEYS = 500
 # The default of etcd's --max-txn-ops.
 TXN_PUTS = 128

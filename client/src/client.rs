@@ -92,7 +92,7 @@ impl Client {
         for_kv: bool,
         command: Bytes,
     ) -> Result<Receipt<Bytes>, Error> {
-        check_size(&command)?;
+        check_size(for_kv, &command)?;
         let mut sent = Instant::now();
         let deadline = sent + self.options().timeout;
         if let Some(command_id) = self.repeated {
@@ -150,7 +150,7 @@ impl Client {
         for_kv: bool,
         query: Bytes,
     ) -> Result<Answer<Bytes>, Error> {
-        check_size(&query)?;
+        check_size(for_kv, &query)?;
         let forward = self.options().forward;
         let request = Query { query, after_index: 0, forward, for_kv };
         let ask = |client: NodeClient, context| {
@@ -388,9 +388,10 @@ pub(crate) fn answer_of(outcome: Outcome) -> Result<Option<Bytes>, Refusal> {
 }
 
 /// Refuses requests that every node would refuse.
-pub(crate) fn check_size(bytes: &Bytes) -> Result<(), Refusal> {
-    if bytes.len() <= MAX_COMMAND_BYTES {
+pub(crate) fn check_size(for_kv: bool, bytes: &Bytes) -> Result<(), Refusal> {
+    let limit = if for_kv { protocol::kv::command::MAX_REQUEST_BYTES } else { MAX_COMMAND_BYTES };
+    if bytes.len() <= limit {
         return Ok(());
     }
-    Err(Refusal::TooLarge { bytes: bytes.len() as u64, limit: MAX_COMMAND_BYTES as u64 })
+    Err(Refusal::TooLarge { bytes: bytes.len() as u64, limit: limit as u64 })
 }

@@ -80,7 +80,7 @@ impl Client {
         max_stale: Duration,
         decode: impl FnOnce(&Bytes) -> Result<T, MalformedAnswer>,
     ) -> Result<Recent<T>, Error> {
-        check_size(&query)?;
+        check_size(false, &query)?;
         let max_stale_ms = max_stale.as_millis().try_into().unwrap_or(u64::MAX);
         let forward = self.retrier.options.forward;
         let request = RecentQuery { query, max_stale_ms, forward, for_kv };

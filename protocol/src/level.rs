@@ -7,6 +7,7 @@
 //! | 2 | [events](crate::machine::agenda); the entry that resumes effects; format 6 of the session table |
 //! | 3 | in the key-value store: `EXPIRE`, the [requests of etcd](crate::etcd), and format 3 of its snapshot |
 //! | 4 | checksums of results; format 7 of the session table; the events that repeat and drop failed work |
+//! | 5 | in the key-value store: values of more than 1016 KiB, and commands of more than 1 MiB |
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 4;
+pub const KNOWN: Level = 5;
 
 /// The key-value store is the same up to this level, whichever level it names.
 pub const FIRST_OF_STORE: Level = 2;
@@ -40,6 +41,14 @@ pub fn store_version() -> String {
 /// Returns a version that names the level of this build, too.
 pub fn added_to(version: &str) -> String {
     format!("{version}{MARK}{KNOWN}")
+}
+
+/// Returns why a command is refused.
+#[doc(hidden)]
+pub fn lacking(needed: Level, cluster: Level) -> String {
+    format!(
+        "this command needs level {needed}, but the cluster has level {cluster}: upgrade all nodes"
+    )
 }
 
 /// Returns the highest level that a key-value store with this version knows.

@@ -32,7 +32,7 @@ pub const HEADER_BYTES: usize = 33;
 /// Longest type of a state machine, in bytes.
 pub(crate) const MAX_MACHINE_BYTES: usize = 255;
 /// Longest payload of an entry with a command.
-pub const MAX_PAYLOAD_BYTES: usize = HEADER_BYTES + MAX_COMMAND_BYTES;
+pub const MAX_PAYLOAD_BYTES: usize = HEADER_BYTES + protocol::kv::command::MAX_REQUEST_BYTES;
 
 /// Size of a buffer that small payloads share.
 const SHARED_BYTES: usize = 32 * 1024;

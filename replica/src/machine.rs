@@ -142,6 +142,10 @@ impl<M: Machine> Machine for Observed<M> {
         self.machine.has_timers()
     }
 
+    fn follow_level(&mut self, level: u16) {
+        self.machine.follow_level(level);
+    }
+
     fn keep_failed_work(&mut self, keeps: bool) {
         self.machine.keep_failed_work(keeps);
     }

@@ -29,7 +29,7 @@ from harness.web import Connection
 TARGET = REPOSITORY / os.environ.get("CARGO_TARGET_DIR", "target")
 BIN = Path(os.environ.get("BIN") or TARGET / "dist").resolve()
 KIB, MIB = 1 << 10, 1 << 20
-MAX_VALUE_BYTES = 1016 * KIB
+LARGE_VALUE_BYTES = 1016 * KIB
 # Large values get fewer than 1,000 keys, because the load keeps all values in memory.
 MAX_DATA_BYTES = 64 * MIB
 KEYS_PER_ROW, KEYS_PER_REQUEST, CONCURRENT_REQUESTS = 1_000_000, 128, 8
@@ -61,7 +61,7 @@ class Result(NamedTuple):
     errors: int
 
 
-SIZES = {1: "1 B", 256: "256 B", 4 * KIB: "4 KiB", 64 * KIB: "64 KiB", MAX_VALUE_BYTES: "1016 KiB"}
+SIZES = {1: "1 B", 256: "256 B", 4 * KIB: "4 KiB", 64 * KIB: "64 KiB", LARGE_VALUE_BYTES: "1016 KiB"}
 SERIES = (
     Series("voters", "256 clients, 256 B", False, [
         (n, str(n), Case(voters=n)) for n in (1, 3, 5, 7)

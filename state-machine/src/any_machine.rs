@@ -73,6 +73,7 @@ impl Machine for AnyMachine {
         apply(entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError>;
         perform(effect: Effect, attempt: u32) -> Receiver<Attempt>;
         keep_failed_work(keeps: bool);
+        follow_level(level: u16);
         sync() -> Result<(), MachineError>;
         begin_sync() -> Result<(), MachineError>;
         begin_restore() -> Result<(), RestoreFailure>;

@@ -196,6 +196,12 @@ pub trait Machine: Send + 'static {
         let _ = keeps;
     }
 
+    /// Says which [level](protocol::machine::entries::EntryBlob::level) the next entries have.
+    #[doc(hidden)]
+    fn follow_level(&mut self, level: u16) {
+        let _ = level;
+    }
+
     /// Lists waiting timers and failed work, or says why it cannot.
     ///
     /// # Errors

@@ -21,7 +21,7 @@ pub struct Workload {
     /// connection has one session
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = within::<usize>(1..=1_000))]
     pub connections: usize,
-    /// Size of a value, 0–1040384 bytes
+    /// Size of a value, 0–1572864 bytes
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = within::<usize>(0..=MAX_VALUE_BYTES))]
     pub value_bytes: usize,
     /// Number of keys, 1–1000000. Each key has 24 bytes, and each request uses a random key

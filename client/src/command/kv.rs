@@ -70,7 +70,7 @@ fn definition(verb: &Verb) -> Option<clap::Command> {
                 .arg(words("values", "VALUES").help(
                     "EXPECTED: one word, in quotes if it contains spaces; or --absent, if KEY must \
                      not exist. VALUE: all other words, joined by single spaces. Both together: up \
-                     to 1016 KiB",
+                     to 1.5 MiB",
                 ))
                 .override_usage(format!(
                     "{name} [OPTIONS] <KEY> <EXPECTED> <VALUE>...\n       \
@@ -80,9 +80,9 @@ fn definition(verb: &Verb) -> Option<clap::Command> {
             Slot::Value(_) => so_far.arg(words("value", "VALUE").help(format!(
                 "Words, joined by single spaces{}",
                 match *name {
-                    "put" => ", up to 1016 KiB in all. A single - reads standard input",
-                    "append" => "; up to 1016 KiB together with the current value",
-                    _ => ", up to 1016 KiB in all",
+                    "put" => ", up to 1.5 MiB in all. A single - reads standard input",
+                    "append" => "; up to 1.5 MiB together with the current value",
+                    _ => ", up to 1.5 MiB in all",
                 }
             ))),
             Slot::By(_) => {

@@ -381,7 +381,7 @@ async fn oversized_commands_and_queries_are_not_sent() {
     for error in [
         client.submit(long.clone()).await.unwrap_err(),
         client.query(long).await.unwrap_err(),
-        client.put("k", vec![b'x'; MAX_COMMAND_BYTES]).await.unwrap_err(),
+        client.put("k", vec![b'x'; 2 * MAX_COMMAND_BYTES]).await.unwrap_err(),
         client.put("", "v").await.unwrap_err(),
     ] {
         assert!(matches!(error, Error::Refused(_)), "{error}");

@@ -114,14 +114,14 @@ async fn refused_client_commands_explain_why() {
     let http_port = format!("--endpoints={}", status.http_address);
     succeed(&through, &["PUT", "k", "no number"]);
     let long = "x".repeat(100_000);
-    let too_long = [&["PUT", "k"][..], &[long.as_str(); 11]].concat();
+    let too_long = [&["PUT", "k"][..], &[long.as_str(); 16]].concat();
     assert!(too_long.len() * long.len() > MAX_COMMAND_BYTES);
     let dead = ["--endpoints=127.0.0.1:1", SHORT, "PUT", "k", "v"];
     for (words, code, kind, part) in [
         (&["INCR", "k"][..], 1, "refused", "not a whole number"),
         (&["submit", "FROB"], 1, "refused", "unknown verb"),
         (&["query", "FROB"], 1, "refused", "unknown verb"),
-        (&too_long, 1, "refused", "1040384"),
+        (&too_long, 1, "refused", "1572864"),
         (&["PUT", "", "v"], 1, "refused", "1 to 4096"),
         (&["GET", "missing"], 1, "not-found", "missing"),
         (&["CAS", "k", "something", "new"], 1, "mismatch", "\"k\" is \"no number\""),

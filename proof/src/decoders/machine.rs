@@ -211,8 +211,10 @@ pub(super) fn batch(bytes: &[u8]) -> bool {
     let mut again = Vec::new();
     for entry in &entries {
         let mut record = EntryBlobBuilder::new();
-        // The mark is no part of the decoded entry.
-        if EntryBlob::from_bytes(batch.as_bytes().slice(again.len()..)).unmarked() == 0 {
+        // Level and mark are no part of the decoded entry.
+        let rest = EntryBlob::from_bytes(batch.as_bytes().slice(again.len()..));
+        record.name_level(rest.level());
+        if rest.unmarked() == 0 {
             record.mark_keeping();
         }
         record.push(&entry.header, &entry.command);

@@ -149,7 +149,11 @@ impl<T: DeserializeOwned> Receiver<T> {
     /// The connection has ended, or the batch is malformed or too long.
     pub async fn receive(&mut self) -> io::Result<Vec<T>> {
         let frame = self.0.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
-        let (mut items, mut rest) = (Vec::new(), &frame[..]);
+        wire::sharing(frame, Self::decode)
+    }
+
+    fn decode(mut rest: &[u8]) -> io::Result<Vec<T>> {
+        let mut items = Vec::new();
         while !rest.is_empty() {
             if items.len() == MAX_BATCH_ITEMS {
                 return Err(wire::malformed(format!(

@@ -168,7 +168,9 @@ pub struct Submit {
     /// The client has received the answers to all lower sequence numbers. The cluster can forget
     /// them.
     pub acked_below: u64,
-    /// Bytes for the state machine, at most [`MAX_COMMAND_BYTES`].
+    /// Bytes for the state machine, at most [`MAX_COMMAND_BYTES`]. The key-value store takes
+    /// [more](crate::kv::command::MAX_REQUEST_BYTES).
+    #[serde(deserialize_with = "wire::shared")]
     pub command: Bytes,
     /// Whether a follower forwards the command to the leader.
     pub forward: bool,
@@ -293,7 +295,8 @@ pub const NO_ROOM: &str = "no room for writes: ";
 /// A read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Query {
-    /// Bytes for the state machine, at most [`MAX_COMMAND_BYTES`].
+    /// Bytes for the state machine, at most [`MAX_COMMAND_BYTES`]. The key-value store takes
+    /// [more](crate::kv::command::MAX_REQUEST_BYTES).
     pub query: Bytes,
     /// Waits until an entry after this log index is committed, or until shortly before the
     /// deadline. Zero does not wait. To wait for the next change, use the `read_index` of the last

@@ -156,11 +156,10 @@ impl Capabilities {
     pub fn refusal(self, command: &Bytes, level: Level) -> Option<String> {
         let level = level.max(FIRST_OF_STORE);
         self.level.filter(|known| self.has_keys() && *known > level)?;
-        match Command::decode(command).map(|command| command.level()) {
+        // Sizes are left to the store: a request of etcd that it refuses still begins the history.
+        match Command::decode(command).map(|command| command.level_of_verbs()) {
             Ok(needed) if needed <= level => None,
-            Ok(needed) => Some(format!(
-                "this command needs level {needed}, but the cluster has level {level}: upgrade all nodes"
-            )),
+            Ok(needed) => Some(level::lacking(needed, level)),
             Err(error) => Some(error.to_string()),
         }
     }

@@ -45,6 +45,24 @@ impl Request {
             | Self::Leases(_) => Ok(()),
         }
     }
+
+    /// Returns the length of the longest value that it may put.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the others have no value")]
+    pub(crate) fn most_value_bytes(&self) -> usize {
+        match self {
+            Self::Put(put) => put.value.len(),
+            Self::Txn(txn) => most_value_bytes(txn),
+            _ => 0,
+        }
+    }
+}
+
+fn most_value_bytes(txn: &TxnRequest) -> usize {
+    let bytes = txn.success.iter().chain(&txn.failure).map(|operation| {
+        let own = operation.request_put.as_ref().map_or(0, |put| put.value.len());
+        own.max(operation.request_txn.as_deref().map_or(0, most_value_bytes))
+    });
+    bytes.max().unwrap_or(0)
 }
 
 fn require(holds: bool, otherwise: Refusal) -> Result<(), Refusal> {

@@ -45,13 +45,32 @@ use super::line;
 use super::list::Range;
 pub use super::table::Command;
 use super::table::{Field, Slot, VERBS};
+use crate::client::MAX_COMMAND_BYTES;
 use crate::etcd;
+use crate::level::Level;
 
 /// Longest key, in bytes (4 KiB).
 pub const MAX_KEY_BYTES: usize = 4096;
 
-/// Longest value, in bytes (1 MiB − 8 KiB). With the longest key, it fits into a log entry.
-pub const MAX_VALUE_BYTES: usize = (1 << 20) - (8 << 10);
+/// Longest value, in bytes (1.5 MiB).
+pub const MAX_VALUE_BYTES: usize = 3 << 19;
+
+/// Longest command or query of the store, in bytes. The longest value fits, with the longest key.
+pub const MAX_REQUEST_BYTES: usize = MAX_VALUE_BYTES + (8 << 10);
+
+/// Longest answer to a query, in bytes. A change fits, with the value before it.
+#[doc(hidden)]
+pub const MAX_ANSWER_BYTES: usize = 2 * MAX_REQUEST_BYTES;
+
+/// Below this level, the limits of the store are those of programs: a command has 1 MiB.
+#[doc(hidden)]
+pub const LARGE_LEVEL: Level = 5;
+
+/// Returns the longest value at a level.
+#[doc(hidden)]
+pub fn max_value_bytes(level: Level) -> usize {
+    if level >= LARGE_LEVEL { MAX_VALUE_BYTES } else { MAX_COMMAND_BYTES - (8 << 10) }
+}
 
 /// Most operations in a transaction.
 pub const MAX_OPERATIONS: usize = 128;
@@ -176,8 +195,32 @@ impl Command {
 
     /// Returns the level that a cluster needs for this command, including its operations.
     pub fn level(&self) -> u16 {
+        let is_large = self.most_value_bytes() > max_value_bytes(LARGE_LEVEL - 1);
+        self.level_of_verbs().max(if is_large { LARGE_LEVEL } else { 0 })
+    }
+
+    /// Like [`Command::level`], whatever the sizes are.
+    #[doc(hidden)]
+    pub fn level_of_verbs(&self) -> u16 {
         let operations = if let Self::Transaction(all) = self { &all[..] } else { &[] };
-        operations.iter().map(Self::level).fold(self.verb().level, u16::max)
+        operations.iter().map(Self::level_of_verbs).fold(self.verb().level, u16::max)
+    }
+
+    /// Returns the largest size that is limited to [`MAX_VALUE_BYTES`].
+    #[doc(hidden)]
+    pub fn most_value_bytes(&self) -> usize {
+        let bytes = |field: &Field<'_>| match *field {
+            Field::Value(value) | Field::Expected(Some(value)) => value.len(),
+            Field::Operations(all) => all.iter().map(Self::most_value_bytes).max().unwrap_or(0),
+            Field::Request(request) => request.most_value_bytes(),
+            Field::Key(_)
+            | Field::Range(_)
+            | Field::Expected(None)
+            | Field::By(_)
+            | Field::Index(_)
+            | Field::Ttl(_) => 0,
+        };
+        self.with_fields(|fields| fields.iter().map(bytes).sum())
     }
 
     /// Returns the bytes to store; empty if the command has none.
@@ -339,6 +382,30 @@ mod tests {
     }
 
     #[test]
+    fn value_that_an_earlier_level_has_refused_needs_level_5() {
+        use etcd::messages::{PutRequest, RequestOp, TxnRequest};
+        for (bytes, is_large) in [(1016 << 10, false), ((1016 << 10) + 1, true)] {
+            let (key, value) = (Bytes::from("k"), Bytes::from(vec![0; bytes]));
+            let put = Command::Put { key: key.clone(), value: value.clone() };
+            let of_etcd = PutRequest { value: value.clone(), ..PutRequest::default() };
+            let inside = |it| TxnRequest { failure: vec![it], ..TxnRequest::default() };
+            let nested =
+                RequestOp { request_put: Some(of_etcd.clone().into()), ..RequestOp::default() };
+            let nested =
+                RequestOp { request_txn: Some(inside(nested).into()), ..RequestOp::default() };
+            for command in [
+                Command::Transaction(vec![put.clone(), put.clone()]),
+                put,
+                Command::Cas { key, expected: Some(value.slice(..9)), value: value.slice(9..) },
+                Command::Etcd(Box::new(of_etcd.into())),
+                Command::Etcd(Box::new(inside(nested).into())),
+            ] {
+                assert_eq!(command.level() == LARGE_LEVEL, is_large, "{}", command.verb().usage);
+            }
+        }
+    }
+
+    #[test]
     fn command_lines_are_decoded() {
         let key = Bytes::from_static(b"k");
         let cases: &[(&str, Command)] = &[
@@ -483,7 +550,7 @@ mod tests {
             key: vec![0; MAX_KEY_BYTES].into(),
             value: vec![0; MAX_VALUE_BYTES].into(),
         };
-        assert!(command.encode().unwrap().len() <= crate::client::MAX_COMMAND_BYTES);
+        assert!(command.encode().unwrap().len() <= MAX_REQUEST_BYTES);
         let too_large =
             Command::Put { key: "k".into(), value: vec![0; MAX_VALUE_BYTES + 1].into() };
         let bytes = MAX_VALUE_BYTES + 1;
@@ -493,7 +560,7 @@ mod tests {
             expected: Some(vec![0; expected_bytes].into()),
             value: vec![0; MAX_VALUE_BYTES - 5].into(),
         };
-        assert!(both(5).encode().unwrap().len() <= crate::client::MAX_COMMAND_BYTES);
+        assert!(both(5).encode().unwrap().len() <= MAX_REQUEST_BYTES);
         assert_eq!(both(6).encode(), Err(CommandError::ValueTooLarge { bytes }));
     }
 

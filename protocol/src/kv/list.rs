@@ -15,7 +15,7 @@ use super::answer::{MalformedAnswer, put_sized, take_sized};
 pub const MAX_LIST_PAIRS: u32 = 10_000;
 /// Default number of pairs in an answer.
 pub const DEFAULT_LIST_PAIRS: u32 = 1_000;
-/// Longest answer in bytes (1 MiB). The largest pair fits.
+/// Longest answer in bytes (1 MiB), unless it has only one pair.
 pub const MAX_LIST_BYTES: usize = 1 << 20;
 
 const MORE: u8 = 1;
@@ -77,12 +77,12 @@ impl ListEncoder {
         Self(BytesMut::from(&[if keys_only { KEYS_ONLY } else { 0 }][..]))
     }
 
-    /// Adds a pair with the index of its last change. Returns false and adds nothing if the answer
-    /// would exceed [`MAX_LIST_BYTES`].
+    /// Adds a pair with the index of its last change. Returns false and adds nothing if it is not
+    /// the first, and the answer would exceed [`MAX_LIST_BYTES`].
     pub fn push(&mut self, key: &[u8], index: u64, value: &[u8]) -> bool {
         let keys_only = self.0[0] & KEYS_ONLY != 0;
         let bytes = 10 + key.len() + if keys_only { 0 } else { 4 + value.len() };
-        if self.0.len() + bytes > MAX_LIST_BYTES {
+        if self.0.len() > 1 && self.0.len() + bytes > MAX_LIST_BYTES {
             return false;
         }
         self.0.put_u16_le(u16::try_from(key.len()).expect("keys are at most MAX_KEY_BYTES"));

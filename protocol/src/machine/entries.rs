@@ -6,7 +6,7 @@
 //! | offset | bytes | field | meaning |
 //! |---|---|---|---|
 //! | 0 | 4 | `len` | length of `command` |
-//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command, 2 = [event](Entry::event); 128 more with a [mark](EntryBlobBuilder::mark_keeping) |
+//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command, 2 = [event](Entry::event); 128 more with a [mark](EntryBlobBuilder::mark_keeping); for the key-value store, 4 more for each [level](EntryBlob::level) above 4 |
 //! | 5 | 8 | `term` | term in which the entry was appended |
 //! | 13 | 8 | `time_ms` | the leader's clock in ms since 1970; never decreases along the log |
 //! | 21 | 8 | `session` | session id of the client, 0 = none |
@@ -21,18 +21,23 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::agenda::Event;
-use crate::client::MAX_COMMAND_BYTES;
+use crate::kv::command::MAX_REQUEST_BYTES;
+use crate::level::Level;
 
 /// Length of a record before its command, in bytes.
 pub const ENTRY_HEADER_BYTES: usize = 37;
 
 /// Longest batch, in bytes: 1 MiB of records, and one more entry of the largest size.
-pub const MAX_BATCH_BYTES: usize = (1 << 20) + ENTRY_HEADER_BYTES + MAX_COMMAND_BYTES;
+pub const MAX_BATCH_BYTES: usize = (1 << 20) + ENTRY_HEADER_BYTES + MAX_REQUEST_BYTES;
 
 /// Decoded as a skip with bytes, because released programs match on all of [`EntryKind`].
 const EVENT: u8 = 2;
 /// A bit of the kind: see [`EntryBlobBuilder::mark_keeping`].
 const KEEPING: u8 = 128;
+/// Bits of the kind: see [`EntryBlob::level`].
+const LEVEL: u8 = 0b0111_1100;
+/// The level of a record without these bits.
+const UNNAMED_LEVEL: Level = 4;
 /// Offset of the kind in a record.
 const KIND_AT: usize = 4;
 
@@ -132,9 +137,9 @@ pub enum BlobError {
         /// Number of bytes from the offset to the end of the batch.
         left: u64,
     },
-    /// A command exceeds [`MAX_COMMAND_BYTES`].
+    /// A command exceeds [`MAX_REQUEST_BYTES`].
     #[error(
-        "record at byte {offset}: the command has {bytes} bytes, more than the limit of {MAX_COMMAND_BYTES}"
+        "record at byte {offset}: the command has {bytes} bytes, more than the limit of {MAX_REQUEST_BYTES}"
     )]
     CommandTooLarge {
         /// Offset of the record.
@@ -156,7 +161,7 @@ pub enum BlobError {
 /// reads it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct EntryBlob(Bytes);
+pub struct EntryBlob(#[serde(deserialize_with = "crate::wire::shared")] Bytes);
 
 impl EntryBlob {
     /// Wraps received bytes without checking them.
@@ -196,6 +201,13 @@ impl EntryBlob {
         self.entries().collect()
     }
 
+    /// Returns the [level](crate::level) that the cluster had at these entries, but at least 4. Only the
+    /// key-value store is told, because its rules depend on it.
+    #[doc(hidden)]
+    pub fn level(&self) -> Level {
+        UNNAMED_LEVEL + self.0.get(KIND_AT).map_or(0, |kind| Level::from((kind & LEVEL) >> 2))
+    }
+
     /// Returns the number of entries before the first one with a
     /// [mark](EntryBlobBuilder::mark_keeping).
     pub fn unmarked(&self) -> usize {
@@ -228,11 +240,11 @@ impl Entries {
             return Err(incomplete(ENTRY_HEADER_BYTES, self.rest.len()));
         };
         let command_bytes = head.get_u32_le() as usize;
-        if command_bytes > MAX_COMMAND_BYTES {
+        if command_bytes > MAX_REQUEST_BYTES {
             return Err(BlobError::CommandTooLarge { offset, bytes: command_bytes as u64 });
         }
         let kind = head.get_u8();
-        let kind = match kind & !KEEPING {
+        let kind = match kind & !(KEEPING | LEVEL) {
             0 if command_bytes == 0 => EntryKind::Skip,
             1 => EntryKind::Command,
             EVENT if command_bytes > 0 => EntryKind::Skip,
@@ -293,16 +305,23 @@ impl EntryBlobBuilder {
     /// Marks all further entries: work that fails at them [is kept](super::timers). Only a state
     /// machine that announces this can read the mark.
     pub fn mark_keeping(&mut self) {
-        self.mark = KEEPING;
+        self.mark |= KEEPING;
+    }
+
+    /// Names [the level](EntryBlob::level) of all entries. Call it before the first one.
+    #[doc(hidden)]
+    pub fn name_level(&mut self, level: Level) {
+        let bits = u8::try_from(level.saturating_sub(UNNAMED_LEVEL) << 2).ok();
+        self.mark |= bits.filter(|bits| bits & !LEVEL == 0).expect("the level is below 36");
     }
 
     /// Adds one entry. A skip with bytes is an [event](Entry::event).
     ///
     /// # Panics
-    /// The command exceeds [`MAX_COMMAND_BYTES`]. Entries are checked before they are proposed.
+    /// The command exceeds [`MAX_REQUEST_BYTES`]. Entries are checked before they are proposed.
     pub fn push(&mut self, header: &EntryHeader, command: &[u8]) {
         assert!(
-            command.len() <= MAX_COMMAND_BYTES,
+            command.len() <= MAX_REQUEST_BYTES,
             "command of {} bytes exceeds the limit",
             command.len()
         );
@@ -423,6 +442,19 @@ mod tests {
             assert_eq!(blob.decode(), Err(error));
             let decoded: Vec<_> = blob.entries().collect();
             assert_eq!(decoded.len(), 2, "iteration stops after the first error");
+        }
+    }
+
+    #[test]
+    fn level_changes_no_entry_and_no_byte_up_to_level_4() {
+        let entry = Entry::with_command("x");
+        for (level, kind, named) in [(0, 1, 4), (4, 1, 4), (5, 5, 5), (35, 125, 35)] {
+            let mut blob = EntryBlobBuilder::new();
+            blob.name_level(level);
+            blob.push(&entry.header, &entry.command);
+            let blob = blob.finish();
+            assert_eq!((blob.as_bytes()[KIND_AT], blob.level()), (kind, named));
+            assert_eq!((blob.decode(), blob.unmarked()), (Ok(vec![entry.clone()]), 1));
         }
     }
 

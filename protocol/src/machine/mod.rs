@@ -203,6 +203,7 @@ pub struct Query {
     /// The state must include at least this index.
     pub min_applied_index: u64,
     /// Bytes for the state machine.
+    #[serde(deserialize_with = "wire::shared")]
     pub query: Bytes,
 }
 
@@ -602,7 +603,7 @@ pub async fn connect(
     limit: Duration,
 ) -> Result<Connection<StateMachineServiceClient>, ConnectError> {
     let hello = Hello::new(Service::StateMachine, cluster, node, boot);
-    wire::connect(endpoint, None, hello, limit, StateMachineServiceClient::new).await
+    wire::connect_sharing(endpoint, None, hello, limit, StateMachineServiceClient::new).await
 }
 
 /// Serves an accepted connection until the caller closes it. With `has_capacity` false, rejects it

@@ -18,6 +18,7 @@ use tarpc::tokio_serde::{Deserializer, Serializer};
 use tarpc::tokio_util::codec::{LengthDelimitedCodec, length_delimited};
 use tarpc::{ClientMessage, RequestName, Response, ServerError};
 
+use super::frames;
 use super::io::Io;
 
 /// Longest frame in bytes, without its length prefix.
@@ -48,7 +49,7 @@ pub(crate) fn encode(item: &impl Serialize) -> postcard::Result<Bytes> {
 }
 
 /// Ignores bytes after the message: they are fields of a newer release.
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     // tarpc adds the peer's deadline to the clock while decoding, and panics if that overflows.
     match catch_unwind(AssertUnwindSafe(|| postcard::from_bytes(bytes))) {
         Ok(decoded) => decoded.map_err(malformed),
@@ -106,16 +107,20 @@ impl<T: DeserializeOwned> Deserializer<ClientMessage<T>> for Codec {
     type Error = io::Error;
 
     fn deserialize(self: Pin<&mut Self>, bytes: &BytesMut) -> io::Result<ClientMessage<T>> {
-        if has_overflowing_deadline(bytes) {
-            return Err(malformed("deadline out of range"));
-        }
-        let mut message = decode(bytes)?;
-        if let ClientMessage::Request(request) = &mut message {
-            let latest = Instant::now() + MAX_DEADLINE;
-            request.context.deadline = request.context.deadline.min(latest);
-        }
-        Ok(message)
+        decode_request(bytes)
     }
+}
+
+fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<ClientMessage<T>> {
+    if has_overflowing_deadline(bytes) {
+        return Err(malformed("deadline out of range"));
+    }
+    let mut message = decode(bytes)?;
+    if let ClientMessage::Request(request) = &mut message {
+        let latest = Instant::now() + MAX_DEADLINE;
+        request.context.deadline = request.context.deadline.min(latest);
+    }
+    Ok(message)
 }
 
 impl<T: DeserializeOwned> Deserializer<Response<T>> for Codec {
@@ -199,8 +204,7 @@ where
         };
         serve.serve(context, request).await
     });
-    let transport: Transport<ClientMessage<IfKnown<Req>>, Response<Resp>> =
-        tarpc::serde_transport::new(framing().new_framed(io), Codec);
+    let transport = frames::transport::<_, Response<Resp>>(io, decode_request::<IfKnown<Req>>);
     let channel = BaseChannel::with_defaults(transport);
     let mut requests =
         Box::pin(channel.max_concurrent_requests(MAX_REQUESTS_PER_CONNECTION).requests());
@@ -238,14 +242,10 @@ mod tests {
         BytesMut::from(&message[..])
     }
 
-    fn decode_request(bytes: &BytesMut) -> io::Result<ClientMessage<u8>> {
-        Pin::new(&mut Codec).deserialize(bytes)
-    }
-
     #[test]
     fn excessive_deadline_never_panics() {
         for secs in [0, 1, 10_u64.pow(10), u64::MAX / 2, u64::MAX] {
-            match decode_request(&request_due_in(secs)) {
+            match decode_request::<u8>(&request_due_in(secs)) {
                 Ok(ClientMessage::Request(request)) => {
                     assert!(request.context.deadline <= Instant::now() + MAX_DEADLINE);
                     assert_eq!((request.id, request.message), (1, 7));
@@ -260,7 +260,7 @@ mod tests {
     fn truncated_message_is_rejected() {
         let whole = request_due_in(10);
         for length in 0..whole.len() {
-            assert!(decode_request(&BytesMut::from(&whole[..length])).is_err(), "cut at {length}");
+            assert!(decode_request::<u8>(&whole[..length]).is_err(), "cut at {length}");
         }
     }
 

@@ -6,10 +6,12 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tarpc::client::{Config, NewClient};
+use tarpc::tokio_util::codec::Framed;
 use tarpc::{ClientMessage, Response};
 use tokio::task::JoinHandle;
 
-use super::codec::{Transport, client_transport};
+use super::codec::{Transport, client_transport, decode};
+use super::frames::{Frames, transport};
 use super::{Credentials, Endpoint, Hello, HelloError, HelloRefusal, Io};
 
 /// A connection to a server. It does not reconnect: after it closes, every call fails.
@@ -75,10 +77,39 @@ where
     D: Future<Output = Result<(), E>> + Send + 'static,
 {
     let (io, theirs) = open(endpoint, credentials, hello, limit).await?;
-    let NewClient { client, dispatch } = new_client(Config::default(), client_transport(io));
+    Ok(drive(new_client(Config::default(), client_transport(io)), theirs))
+}
+
+/// Like [`connect`], with one copy less of each request.
+///
+/// # Errors
+/// See [`ConnectError`].
+#[doc(hidden)]
+pub async fn connect_sharing<Req, Resp, C, D, E>(
+    endpoint: &Endpoint,
+    credentials: Option<&Credentials>,
+    hello: Hello,
+    limit: Duration,
+    new_client: impl FnOnce(
+        Config,
+        Framed<Io, Frames<Response<Resp>, ClientMessage<Req>>>,
+    ) -> NewClient<C, D>,
+) -> Result<Connection<C>, ConnectError>
+where
+    Resp: DeserializeOwned,
+    D: Future<Output = Result<(), E>> + Send + 'static,
+{
+    let (io, theirs) = open(endpoint, credentials, hello, limit).await?;
+    Ok(drive(new_client(Config::default(), transport(io, decode)), theirs))
+}
+
+fn drive<C, D, E>(NewClient { client, dispatch }: NewClient<C, D>, theirs: Hello) -> Connection<C>
+where
+    D: Future<Output = Result<(), E>> + Send + 'static,
+{
     // The error can be dropped: each waiting call also gets it.
     let closed = tokio::spawn(async move { drop(dispatch.await) });
-    Ok(Connection { client, theirs, closed })
+    Connection { client, theirs, closed }
 }
 
 /// Connects and exchanges hellos. Returns the connection, and the server's hello.

@@ -28,6 +28,7 @@
 mod codec;
 mod connection;
 mod endpoint;
+mod frames;
 mod hello;
 mod hosts;
 mod io;
@@ -40,8 +41,10 @@ pub use codec::{
 };
 pub(crate) use codec::{encode, framing, malformed};
 pub(crate) use connection::open;
-pub use connection::{ConnectError, Connection, ServeError, connect};
+pub use connection::{ConnectError, Connection, ServeError, connect, connect_sharing};
 pub use endpoint::{Endpoint, EndpointError, Listener};
+pub use frames::shared;
+pub(crate) use frames::sharing;
 pub use hello::{HELLO_TIMEOUT, Hello, HelloError, HelloRefusal, Service};
 pub use hosts::Hosts;
 pub use io::Io;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use protocol::client::operation::{OperationError, OperationOutcome};
 use protocol::client::{Answer, LeaderHint, Outcome, QueryError, SubmitError, Submitted};
-use protocol::machine::MAX_RESULT_BYTES;
+use protocol::kv::command::MAX_ANSWER_BYTES as MAX_RESULT_BYTES;
 use tokio::sync::oneshot;
 
 use crate::deadline;

@@ -144,6 +144,7 @@ pub struct AppendEntries {
     /// these reads (Raft thesis, §6.4).
     pub read_seq: u64,
     /// Encoded by [`crate::pipeline::entries`].
+    #[serde(deserialize_with = "wire::shared")]
     pub entries: Bytes,
     /// Whether the leader's state machine works.
     pub serves: bool,
@@ -221,7 +222,7 @@ pub async fn connect(
     hello: Hello,
     limit: Duration,
 ) -> Result<Connection<PeerServiceClient>, ConnectError> {
-    wire::connect(endpoint, Some(credentials), hello, limit, PeerServiceClient::new).await
+    wire::connect_sharing(endpoint, Some(credentials), hello, limit, PeerServiceClient::new).await
 }
 
 /// Serves a peer's connection after the hellos.

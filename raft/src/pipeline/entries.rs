@@ -45,7 +45,7 @@ pub fn encode(entries: &[Entry]) -> Bytes {
         };
         buffer.put_u8(kind);
         buffer.put_u64_le(entry.id.term.0);
-        buffer.put_u32_le(u32::try_from(payload.len()).expect("entries are limited to 1 MiB"));
+        buffer.put_u32_le(u32::try_from(payload.len()).expect("entries are limited"));
         buffer.put_slice(&payload);
     }
     buffer.freeze()

@@ -128,7 +128,7 @@ fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade()
 #[test]
 fn first_command_of_a_program_waits_for_the_level_that_checks_results() {
     // The level that the third program knows, if it starts; the level of the first command.
-    for (third, expected) in [(Some(KNOWN), KNOWN), (None, KNOWN), (Some(3), 0)] {
+    for (third, expected) in [(Some(KNOWN), 4), (None, 4), (Some(3), 0)] {
         let new = |id| {
             let mut node = Node::new(id, Restored::default(), commits(), Store::default());
             node.stage = node.stage.with_first_command_delayed(true);

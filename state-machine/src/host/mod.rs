@@ -17,6 +17,7 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use protocol::compat::Capabilities;
+use protocol::kv;
 use protocol::machine::entries::Entry;
 use protocol::machine::failure::one_line;
 use protocol::machine::queries::{Answers, Queries};
@@ -225,7 +226,8 @@ impl<M: Machine, T> Host<M, T> {
         };
         let unmarked =
             if self.machine.has_timers() { request.entries.unmarked() } else { entries.len() };
-        let batch = Batch { first_index: request.first_index, entries, unmarked, ticket };
+        let level = request.entries.level();
+        let batch = Batch { first_index: request.first_index, entries, unmarked, level, ticket };
         let expected = self.machine.applied().index + 1;
         if batch.first_index > expected {
             if !self.machine.is_running() {
@@ -260,7 +262,7 @@ impl<M: Machine, T> Host<M, T> {
         now: Instant,
         batch: Batch<T>,
     ) -> Result<(T, Result<Applied, ApplyError>), MachineError> {
-        let Batch { first_index, entries, unmarked, ticket } = batch;
+        let Batch { first_index, entries, unmarked, level, ticket } = batch;
         let known = usize::try_from(self.machine.applied().index + 1 - first_index)
             .unwrap_or(usize::MAX)
             .min(entries.len());
@@ -268,6 +270,7 @@ impl<M: Machine, T> Host<M, T> {
             (first_index..).take(known).map(|it| self.kept.take(it)).collect();
         let new = &entries[known..];
         if let Some(last) = new.last() {
+            self.machine.follow_level(level);
             let (dropping, keeping) = new.split_at(unmarked.saturating_sub(known));
             for (part, keeps) in [(dropping, false), (keeping, true)] {
                 if !part.is_empty() {
@@ -372,7 +375,8 @@ impl<M: Machine, T> Host<M, T> {
             None => self.machine.query(&request.query)?,
         };
         let bytes = result_bytes(&answer);
-        if bytes > MAX_RESULT_BYTES {
+        let is_store = || self.machine.name() == protocol::machine::KV_TYPE;
+        if bytes > MAX_RESULT_BYTES && (bytes > kv::command::MAX_ANSWER_BYTES || !is_store()) {
             return Ok(Err(QueryError::TooLarge { bytes: bytes as u64 }));
         }
         Ok(Ok(answer))

@@ -16,6 +16,7 @@ pub(super) struct Batch<T> {
     pub(super) entries: Vec<Entry>,
     /// Number of the first entries, at which failed work is not kept yet.
     pub(super) unmarked: usize,
+    pub(super) level: protocol::level::Level,
     pub(super) ticket: T,
 }
 

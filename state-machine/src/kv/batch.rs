@@ -9,6 +9,7 @@ use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 use bytes::Bytes;
 use protocol::etcd::Refusal;
+use protocol::level::Level;
 
 use super::engine::{Changes, Engine};
 use super::own::{self, Ledger};
@@ -51,6 +52,8 @@ pub(super) struct Batch<'a, E> {
     pub(super) changes: BTreeMap<Bytes, Option<Record>>,
     /// Index of the current entry.
     pub(super) index: u64,
+    /// The level of the cluster at that entry. It chooses the rules.
+    pub(super) level: Level,
     /// Size of the values that the current entry has appended to. An entry over the limit is
     /// refused.
     pub(super) appended_bytes: usize,
@@ -91,6 +94,7 @@ impl<'a, E: Engine> Batch<'a, E> {
             engine,
             changes: BTreeMap::new(),
             index: engine.applied().index,
+            level: 0,
             appended_bytes: 0,
             copied_bytes: 0,
             has_history: false,

@@ -57,7 +57,8 @@ impl<E: Engine> Batch<'_, E> {
             Request::KeepAlive(lease) => encode(&self.keep_alive(lease.id)?),
             Request::TimeToLive(lease) => encode(&self.time_to_live(lease)?),
             Request::Leases(_) => encode(&self.leases()?),
-            Request::History(history) => encode(&self.read_history(history)?),
+            // One change can be larger than the limit of the others.
+            Request::History(history) => Ok(self.read_history(history)?.encode_to_vec().into()),
         }
     }
 

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use bytes::{Bytes, BytesMut};
 use protocol::etcd::{self, Refusal};
 use protocol::kv::command::{
-    CasResult, Command, HOLDS, MAX_APPENDED_BYTES, MAX_TTL_MS, MAX_VALUE_BYTES, TransactionResult,
+    CasResult, Command, HOLDS, MAX_APPENDED_BYTES, MAX_TTL_MS, TransactionResult,
     encode_cas_result, encode_check, encode_transaction, encode_value, encode_versioned,
+    max_value_bytes,
 };
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
@@ -50,13 +51,7 @@ impl<E: Engine> Batch<'_, E> {
                 CommandResult::Skipped
             }
             EntryKind::Command => match Command::decode(&entry.command) {
-                Ok(command) => {
-                    if command.level() >= etcd::LEVEL {
-                        self.begin_history()?;
-                        self.note_time(&entry.header);
-                    }
-                    self.execute(command)?
-                }
+                Ok(command) => self.run_command(command, entry)?,
                 Err(error) => refused(&error.to_string()),
             },
         };
@@ -64,6 +59,26 @@ impl<E: Engine> Batch<'_, E> {
             self.end_entry()?;
         }
         Ok(result)
+    }
+
+    /// A value that is too large for its level has the effects that it had in earlier releases.
+    fn run_command(
+        &mut self,
+        command: Command,
+        entry: &Entry,
+    ) -> Result<CommandResult, MachineError> {
+        let most = max_value_bytes(self.level);
+        let bytes = if entry.command.len() > most { command.most_value_bytes() } else { 0 };
+        if bytes > most && !matches!(command, Command::Etcd(_)) {
+            return Ok(refused(&format!(
+                "the value has {bytes} bytes, more than the limit of {most}"
+            )));
+        }
+        if command.level_of_verbs() >= etcd::LEVEL {
+            self.begin_history()?;
+            self.note_time(&entry.header);
+        }
+        if bytes > most { Ok(refused(Refusal::TooLarge.text())) } else { self.execute(command) }
     }
 
     fn execute(&mut self, command: Command) -> Result<CommandResult, MachineError> {
@@ -164,9 +179,10 @@ impl<E: Engine> Batch<'_, E> {
         let (index, present) =
             self.get(&key)?.map(|found| (found.index, found.value)).unwrap_or_default();
         let bytes = present.len() + value.len();
-        if bytes > MAX_VALUE_BYTES {
+        let most = max_value_bytes(self.level);
+        if bytes > most {
             return Ok(refused(&format!(
-                "APPEND: the value would have {bytes} bytes; up to {MAX_VALUE_BYTES} are possible"
+                "APPEND: the value would have {bytes} bytes; up to {most} are possible"
             )));
         }
         // A value written by this entry is already counted, or limited by the size of the entry.
@@ -248,7 +264,7 @@ mod tests {
         // The value now has spare capacity.
         let (place, bytes) = place_after(append(1));
         for (operations, added) in
-            [(vec![append(1)], 1), (vec![check, append(1)], 2), (vec![append(MAX_VALUE_BYTES)], 2)]
+            [(vec![append(1)], 1), (vec![check, append(1)], 2), (vec![append(1 << 20)], 2)]
         {
             let after = place_after(Command::Transaction(operations));
             assert_eq!(after, (place, bytes + added));

@@ -27,7 +27,7 @@ const TRIMMED_BYTES: u64 = MAX_HISTORY_BYTES - (1 << 20);
 /// A page is larger only if it has a single event. Each batch copies the newest one.
 const PAGE_BYTES: usize = 16 << 10;
 /// The largest event fits.
-pub(super) const MAX_PAGE_BYTES: usize = 2 << 20;
+pub(super) const MAX_PAGE_BYTES: usize = protocol::kv::command::MAX_ANSWER_BYTES;
 /// Size of the pages that one query reads, unless the first one is larger.
 const PART_BYTES: usize = 1 << 20;
 

@@ -268,18 +268,37 @@ fn records_of_the_store_cannot_be_read_or_changed() {
 #[test]
 fn history_is_bounded_and_the_largest_event_can_be_read() {
     let mut store = with_history();
+    store.follow_level(5);
     for _ in 0..20 {
         submit(&mut store, put(vec![b'k'; MAX_KEY_BYTES], vec![7; MAX_VALUE_BYTES])).unwrap();
     }
     let (body, first) = (dump(&store), events(&store, 1).unwrap_err());
-    assert!((body.len() as u64) < MAX_HISTORY_BYTES + (4 << 20));
+    assert!((body.len() as u64) < MAX_HISTORY_BYTES + (5 << 20));
     let mut copy = Kv::new(MemoryEngine::new());
     copy.begin_restore().unwrap();
     copy.write_restore(&body).unwrap();
     copy.finish_restore(store.applied()).unwrap();
     let revisions: Vec<_> = events(&copy, first).unwrap().iter().map(Event::revision).collect();
     assert_eq!(revisions, (first..=21).collect::<Vec<_>>());
-    assert!(revisions.len() >= 15);
+    assert!(revisions.len() >= 10);
+}
+
+/// Release 0.1.6 does the same, so the copies stay equal during an upgrade.
+#[test]
+fn put_that_is_too_large_for_its_level_begins_the_history_only_as_a_request_of_etcd() {
+    let (mut store, value) = (Kv::new(MemoryEngine::new()), vec![7; 1020 << 10]);
+    let empty = dump(&store);
+    let expiring = Command::put_with_ttl("k".into(), value.clone().into(), 9).encode().unwrap();
+    let refused = "the value has 1044480 bytes, more than the limit of 1040384";
+    assert_eq!(
+        store.apply(&entries(&[&expiring])).unwrap(),
+        [CommandResult::Refused(refused.into())]
+    );
+    assert!(dump(&store) == empty);
+    assert_eq!(submit(&mut store, put(vec![b'k'], value.clone())), Err(Refusal::TooLarge));
+    assert!(dump(&store) != empty && dump(&store).len() < 1000);
+    store.follow_level(5);
+    submit(&mut store, put(vec![b'k'], value)).unwrap();
 }
 
 #[test]

@@ -62,8 +62,9 @@ mod tests {
 
     fn list(engine: &MemoryEngine, range: &Range) -> List {
         let answer = read(engine, range).unwrap();
-        assert!(answer.len() <= MAX_LIST_BYTES);
-        decode_list(&answer).unwrap()
+        let list = decode_list(&answer).unwrap();
+        assert!(answer.len() <= MAX_LIST_BYTES || list.pairs.len() == 1);
+        list
     }
 
     #[test]
@@ -82,7 +83,7 @@ mod tests {
         }
         assert_eq!(list(&engine, &range), List { pairs: Vec::new(), more: false });
         let keys = list(&engine, &Range { keys_only: true, ..Range::of_prefix(Bytes::new()) });
-        assert_eq!((keys.pairs.len(), keys.more), (8, true), "reading is bounded, too");
+        assert_eq!((keys.pairs.len(), keys.more), (5, true), "reading is bounded, too");
     }
 
     proptest! {

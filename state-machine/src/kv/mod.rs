@@ -33,6 +33,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::etcd::Request;
 use protocol::kv::command::Command;
+use protocol::level::Level;
 use protocol::machine::entries::Entry;
 use protocol::machine::{CommandResult, ValidationResult};
 
@@ -53,12 +54,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Kv<E> {
     engine: E,
     restoring: Option<DumpParser>,
+    /// That of the next entries.
+    level: Level,
 }
 
 impl<E: Engine> Kv<E> {
     /// Takes an opened engine.
     pub fn new(engine: E) -> Kv<E> {
-        Kv { engine, restoring: None }
+        Kv { engine, restoring: None, level: 0 }
     }
 }
 
@@ -104,6 +107,10 @@ impl<E: Engine> Machine for Kv<E> {
         self.engine.durable_index()
     }
 
+    fn follow_level(&mut self, level: Level) {
+        self.level = level;
+    }
+
     fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
         let mut applied = self.engine.applied();
         let mut batch = Batch::open(&self.engine)?;
@@ -122,6 +129,7 @@ impl<E: Engine> Machine for Kv<E> {
             applied = LogId { term: entry.header.term, index: applied.index + 1 };
             // The host skips results over its limit. This loop drops them earlier to save memory:
             // many short commands can have large answers.
+            batch.level = self.level;
             let result = batch.run(entry, applied.index)?;
             let left_bytes = room_bytes.checked_sub(result_bytes(&result));
             room_bytes = left_bytes.unwrap_or(room_bytes);

@@ -278,9 +278,9 @@ fn list_is_sorted_and_can_continue() {
 }
 
 #[test]
-fn append_over_the_size_limit_is_refused() {
+fn append_over_the_size_limit_of_its_level_is_refused() {
     on_both_engines(|machine| {
-        let put = format!("PUT k {}", "v".repeat(MAX_VALUE_BYTES));
+        let put = format!("PUT k {}", "v".repeat(1016 << 10));
         assert_eq!(apply(machine, &[put.as_str(), "APPEND k "]), ["done ", "done 1040384"]);
         let refused =
             "refused APPEND: the value would have 1040385 bytes; up to 1040384 are possible";
@@ -289,6 +289,11 @@ fn append_over_the_size_limit_is_refused() {
         let results = ["done 1040384", refused, "done 1", "done 1", "done 2", "done \\x01vw"];
         assert_eq!(apply(machine, &batch), results);
         assert_eq!(apply(machine, &[put.as_str()]), ["done "]);
+        machine.follow_level(5);
+        let rest = format!("APPEND k {}", "v".repeat(MAX_VALUE_BYTES - (1016 << 10)));
+        let refused =
+            "refused APPEND: the value would have 1572865 bytes; up to 1572864 are possible";
+        assert_eq!(apply(machine, &[&rest, "APPEND k v"]), ["done 1572864", refused]);
         assert_eq!(get(machine, "k").map(|value| value.len()), Some(MAX_VALUE_BYTES));
     });
 }

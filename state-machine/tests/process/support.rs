@@ -246,6 +246,7 @@ pub(crate) fn blob<C: AsRef<[u8]>>(commands: &[C]) -> EntryBlob {
     let header =
         EntryHeader { kind: EntryKind::Command, term: 1, time_ms: 0, session: 0, sequence: 0 };
     let mut builder = EntryBlobBuilder::new();
+    builder.name_level(protocol::level::KNOWN);
     for command in commands {
         builder.push(&header, command.as_ref());
     }

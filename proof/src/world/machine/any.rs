@@ -56,6 +56,10 @@ impl AnyMachine {
 }
 
 impl Machine for AnyMachine {
+    fn follow_level(&mut self, level: u16) {
+        self.0.follow_level(level);
+    }
+
     fn name(&self) -> &'static str {
         self.0.name()
     }

@@ -21,7 +21,7 @@ use crate::api::server::{ClientServer, Shared, Source, StoreError};
 /// Time between two looks at the token and the leader of a stream.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Most bytes of a request. JSON needs a third more than a command.
-const MAX_REQUEST_BYTES: usize = 2 << 20;
+const MAX_REQUEST_BYTES: usize = protocol::kv::command::MAX_REQUEST_BYTES * 3 / 2;
 /// The same for a client without a role. A token fits.
 pub(super) const MAX_OPEN_REQUEST_BYTES: usize = 8 << 10;
 

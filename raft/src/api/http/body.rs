@@ -9,7 +9,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::BytesMut;
 use futures_util::StreamExt;
-use protocol::client::MAX_COMMAND_BYTES;
+use protocol::kv::command::MAX_REQUEST_BYTES;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -19,7 +19,7 @@ use super::problem::{Kind, Problem};
 use crate::pipeline::backlog::Backlog;
 
 /// Maximum size of a command in JSON, in bytes. JSON rarely more than doubles the size.
-pub(super) const MAX_JSON_BYTES: usize = 2 * MAX_COMMAND_BYTES;
+pub(super) const MAX_JSON_BYTES: usize = 2 * MAX_REQUEST_BYTES;
 /// Longest wait for a complete body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer documents count towards the memory limit. The result of a write is shorter, and therefore

@@ -10,7 +10,9 @@ use protocol::client::{
 };
 use protocol::compat::Capabilities;
 use protocol::kv;
-use protocol::level::{FIRST_OF_STORE, KNOWN, Level};
+use protocol::kv::command::{LARGE_LEVEL, MAX_REQUEST_BYTES};
+use protocol::level::{self, FIRST_OF_STORE, KNOWN, Level};
+use protocol::machine::KV_TYPE;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, sleep_until, timeout, timeout_at};
@@ -74,12 +76,19 @@ impl ClientServer {
         due: Instant,
         request: Submit,
     ) -> Result<Submitted, SubmitError> {
-        check_size(&request.command)
-            .map_err(|(bytes, limit)| SubmitError::TooLarge { bytes, limit })?;
+        let too_large = |(bytes, limit)| SubmitError::TooLarge { bytes, limit };
+        self.check_size(&request.command, MAX_REQUEST_BYTES).map_err(too_large)?;
         self.check_type(request.for_kv, |reason| SubmitError::Refused { reason })?;
         if is_above_level(&request, self.shared.commits.borrow().level) {
             Box::pin(self.wait_for_level(due, &request)).await;
+            // Earlier releases could not even store a longer entry.
+            let level = self.shared.commits.borrow().level;
+            if level < LARGE_LEVEL && is_above_level(&request, LARGE_LEVEL - 1) {
+                self.check_size(&request.command, MAX_REQUEST_BYTES).map_err(too_large)?;
+                return Err(SubmitError::Refused { reason: level::lacking(LARGE_LEVEL, level) });
+            }
         }
+        self.check_size(&request.command, MAX_COMMAND_BYTES).map_err(too_large)?;
         let _place = match self.try_enter(&request.command) {
             Some(place) => Some(place),
             None if is_keep_alive(&request.command) => None,
@@ -162,7 +171,8 @@ impl ClientServer {
 
     /// Checks a read, and counts it as waiting.
     pub(super) fn admit_query(&self, query: &Bytes, for_kv: bool) -> Result<Ticket, QueryError> {
-        check_size(query).map_err(|(bytes, limit)| QueryError::TooLarge { bytes, limit })?;
+        self.check_size(query, MAX_COMMAND_BYTES)
+            .map_err(|(bytes, limit)| QueryError::TooLarge { bytes, limit })?;
         self.check_type(for_kv, |reason| QueryError::Refused { reason })?;
         let waits = self.shared.metrics.requests_waiting.issue();
         if self.is_busy() { Err(QueryError::Busy) } else { Ok(waits) }
@@ -280,6 +290,19 @@ impl ClientServer {
             return SubmitError::Refused { reason: reason.to_owned() };
         }
         SubmitError::Busy
+    }
+
+    /// Returns the size and its limit, if a command or query is too long. `if_unknown` is the limit while the
+    /// type of the state machine is not known.
+    fn check_size(&self, bytes: &Bytes, if_unknown: usize) -> Result<(), (u64, u64)> {
+        if bytes.len() <= MAX_COMMAND_BYTES {
+            return Ok(());
+        }
+        let (machine, commits) = (self.shared.machine.borrow(), self.shared.commits.borrow());
+        let recorded = Some(&*commits.cluster_machine).filter(|name| !name.is_empty());
+        let of_type = |name| if name == KV_TYPE { MAX_REQUEST_BYTES } else { MAX_COMMAND_BYTES };
+        let limit = recorded.or(machine.name.as_deref()).map_or(if_unknown, of_type);
+        if bytes.len() > limit { Err((bytes.len() as u64, limit as u64)) } else { Ok(()) }
     }
 
     /// Refuses requests for the key-value store if the cluster runs another state machine.
@@ -529,9 +552,10 @@ fn needs_record(request: &Bytes, machine: &KnownMachine, status: &CommitsStatus)
 /// Returns whether this is a command that the key-value store does not have at this level.
 pub(super) fn is_above_level(request: &Submit, level: Level) -> bool {
     let needs_more = |command: kv::command::Command| command.level() > level.max(FIRST_OF_STORE);
-    level < KNOWN
-        && request.for_kv
-        && kv::command::Command::decode(&request.command).is_ok_and(needs_more)
+    level < LARGE_LEVEL && request.command.len() > MAX_COMMAND_BYTES
+        || level < KNOWN
+            && request.for_kv
+            && kv::command::Command::decode(&request.command).is_ok_and(needs_more)
 }
 
 /// A lease must not end because its node has much to do.
@@ -566,11 +590,4 @@ pub(super) fn stopping() -> SubmitError {
 
 fn unknown(reason: &str) -> SubmitError {
     SubmitError::Unknown { reason: reason.to_owned() }
-}
-
-fn check_size(bytes: &Bytes) -> Result<(), (u64, u64)> {
-    if bytes.len() > MAX_COMMAND_BYTES {
-        return Err((bytes.len() as u64, MAX_COMMAND_BYTES as u64));
-    }
-    Ok(())
 }

@@ -196,7 +196,7 @@ fn read(bytes: usize) -> (Forward, u32) {
 
 /// Returns a request that is refused at once, because it is too large.
 fn quick() -> (Forward, u32) {
-    read(client::MAX_COMMAND_BYTES + 1)
+    read(protocol::kv::command::MAX_REQUEST_BYTES + 1)
 }
 
 /// Returns the command that a handler has sent to the first stage.

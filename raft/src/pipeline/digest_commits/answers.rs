@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
+use protocol::level::Level;
 use protocol::machine::entries::{EntryHeader, EntryKind};
 
 use super::super::SubmitOutcome;
@@ -37,6 +38,8 @@ pub(super) struct Prepared {
     pub(super) command: Bytes,
     /// Replaces the state machine's result.
     pub(super) refusal: Option<String>,
+    /// The level whose rules apply; 0 if the state machine has no such rules.
+    pub(super) level: Level,
 }
 
 impl Sessions {
@@ -147,10 +150,10 @@ impl Sessions {
             let record = command.filter(|command| command.kind == Kind::Machine);
             let sequence = record.map_or(0, |record| record.sequence);
             let header = EntryHeader { kind: EntryKind::Skip, term, time_ms, session: 0, sequence };
-            return Prepared { id, header, command: event, refusal: None };
+            return Prepared { id, header, command: event, refusal: None, level: 0 };
         };
         let header = EntryHeader { kind: EntryKind::Command, term, time_ms, session, sequence };
-        Prepared { id, header, command: body, refusal: None }
+        Prepared { id, header, command: body, refusal: None, level: 0 }
     }
 }
 

@@ -89,25 +89,26 @@ impl Batches {
     }
 
     /// Returns the next batch and its indexes, unless too many are in flight. A batch ends at
-    /// `stop`, and before `held`.
+    /// `stop`, and before `held` or another level.
     pub(super) fn next_batch(
         &mut self,
         now: u64,
         stop: Option<Index>,
         held: Option<Index>,
     ) -> Option<(RangeInclusive<Index>, EntryBlob)> {
-        let first = self.unsent.front()?.id.index;
+        let (first, level) = self.unsent.front().map(|entry| (entry.id.index, entry.level))?;
         if self.in_flight.len() >= MAX_APPLIES_IN_FLIGHT || held.is_some_and(|held| held <= first) {
             return None;
         }
         let expected = self.unsent.len().min(self.pace.commands());
         let bytes = self.unsent_bytes / self.unsent.len() * expected;
         let mut blob = EntryBlobBuilder::with_capacity(bytes.min(BATCH_BYTES));
+        blob.name_level(level);
         let mut batch = Vec::with_capacity(expected);
         let (mut commands, mut private, mut session) = (0, 0, 0);
         while blob.len_bytes() < BATCH_BYTES
             && commands < self.pace.commands()
-            && let Some(entry) = self.unsent.pop_front()
+            && let Some(entry) = self.unsent.pop_front_if(|entry| entry.level == level)
         {
             self.unsent_bytes -= weight_bytes(&entry);
             // An event can take as long as a command.

@@ -265,14 +265,15 @@ impl DigestCommits {
             let mut prepared = self.sessions.prepare(entry.id, command, self.can.has_agenda);
             // Migrations run at the first entry with a time. A later quarantine must not change which.
             prepared.header.time_ms = time_ms.unwrap_or(prepared.header.time_ms);
+            let level = self.sessions.level_at(index);
+            prepared.level = if self.can.has_keys() { level } else { 0 };
             if prepared.header.kind == EntryKind::Command
-                && let Some(reason) =
-                    self.can.refusal(&prepared.command, self.sessions.level_at(index))
+                && let Some(reason) = self.can.refusal(&prepared.command, level)
             {
                 // A state machine that has such rules refuses an empty command.
                 (prepared.command, prepared.refusal) = (Bytes::new(), Some(reason));
             }
-            if self.can.keeps_failed_work_at(self.sessions.level_at(index)) {
+            if self.can.keeps_failed_work_at(level) {
                 self.batches.keeping_from.get_or_insert(index);
             }
             if (prepared.header.kind == EntryKind::Command || time_ms.is_some())

@@ -163,6 +163,7 @@ impl<L: Launcher> Machine for WithTables<L> {
 
     of_program! { &mut Self:
         notify(notice: &Notice) -> Result<(), MachineError>;
+        follow_level(level: u16);
     }
 
     of_either! { &Self, as_ref:
