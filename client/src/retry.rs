@@ -210,7 +210,17 @@ impl Retrier {
                                 return Err(retry.give_up(None));
                             }
                             Ok(pause) => start = Instant::now() + pause,
-                            Err(refusal) => return Err(retry.give_up(Some(refusal))),
+                            Err(refusal) => {
+                                // Other attempts may be about to get it, too. While one is open, the outcome is unknown.
+                                let until = deadline.min(Instant::now() + 4 * half);
+                                while let Ok(Some(other)) = timeout_at(until, attempts.next()).await {
+                                    match other {
+                                        (_, Ok(answer)) => return Ok(answer),
+                                        (at, Err(failure)) => drop(retry.after(&at, failure)),
+                                    }
+                                }
+                                return Err(retry.give_up(Some(refusal)));
+                            }
                         }
                     }
                 },

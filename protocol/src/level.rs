@@ -47,7 +47,7 @@ pub fn added_to(version: &str) -> String {
 #[doc(hidden)]
 pub fn lacking(needed: Level, cluster: Level) -> String {
     format!(
-        "this command needs level {needed}, but the cluster has level {cluster}: upgrade all nodes"
+        "this command needs level {needed}, but the cluster has level {cluster}: upgrade all nodes, and release the level if you hold it"
     )
 }
 

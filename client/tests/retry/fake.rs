@@ -30,6 +30,7 @@ pub(crate) enum Step {
     Hang,
     /// Reports the command as applied after a notification.
     Wait(Arc<Notify>),
+    SayAfter(Arc<Notify>, SubmitError),
 }
 
 /// A running fake node, stopped on drop.
@@ -202,6 +203,10 @@ impl ClientService for Connection {
             None => {}
             Some(Step::Say(error)) => return Err(error),
             Some(Step::Wait(released)) => released.notified().await,
+            Some(Step::SayAfter(released, error)) => {
+                released.notified().await;
+                return Err(error);
+            }
             Some(Step::Hang) => std::future::pending::<()>().await,
             Some(Step::Break) => {
                 self.closed.notify_one();

@@ -209,6 +209,23 @@ async fn unresponsive_node_makes_client_try_another() {
     assert_eq!(node.command_ids().len(), 2, "the unresponsive node is not tried again");
 }
 
+/// Found with a value that needs a level: each node waits a moment for it.
+#[tokio::test]
+async fn late_refusal_of_two_nodes_is_no_unknown_outcome() {
+    let released = [(); 2].map(|()| Arc::<Notify>::default());
+    let refusal = SubmitError::Refused { reason: "too early".to_owned() };
+    let [one, other] = released.clone().map(|it| [Step::SayAfter(it, refusal.clone())]);
+    let (first, second) = (Fake::start().await.then(one), Fake::start().await.then(other));
+    let options = options(&[&first.endpoint, &second.endpoint]);
+    let client = Client::new(Options { hedging_delay: 2 * SHORT, ..options });
+    let (end, ()) = tokio::join!(client.submit(command()), async {
+        wait_while(|| second.command_ids().is_empty()).await;
+        released[0].notify_one();
+        released[1].notify_one();
+    });
+    assert_eq!(end, Err(Refusal::Machine("too early".into()).into()));
+}
+
 #[tokio::test]
 async fn waiting_command_stays_pending_during_other_attempts() {
     let released = Arc::<Notify>::default();

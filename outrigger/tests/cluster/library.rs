@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use protocol::client::batch::{self, Call, Reply};
 use protocol::client::{
-    ClientServiceRequest as Request, ClientServiceResponse as Response, MAX_COMMAND_BYTES, Outcome,
-    Query, Submit, SubmitError,
+    ClientServiceRequest as Request, ClientServiceResponse as Response, Outcome, Query, Submit,
+    SubmitError,
 };
+use protocol::kv::command::MAX_REQUEST_BYTES;
 use protocol::settings::Program;
 use raft_client::{Client, Credentials, Endpoint, Options, Role, Token};
 use tokio::task::JoinSet;
@@ -117,7 +118,7 @@ async fn each_call_of_a_batch_has_its_own_answer() {
     // The second round repeats the first.
     let mut rounds = Vec::new();
     for node in [cluster.follower().await, cluster.leader().await] {
-        let too_large = "x".repeat(MAX_COMMAND_BYTES + 1);
+        let too_large = "x".repeat(MAX_REQUEST_BYTES + 1);
         let bad = [submit(7, 1, "INCR n"), submit(0, 0, "FROB n"), submit(0, 0, &too_large)];
         let good = commands.iter().map(|&(session, sequence)| submit(session, sequence, "INCR n"));
         let answers =

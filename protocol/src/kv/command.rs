@@ -45,7 +45,6 @@ use super::line;
 use super::list::Range;
 pub use super::table::Command;
 use super::table::{Field, Slot, VERBS};
-use crate::client::MAX_COMMAND_BYTES;
 use crate::etcd;
 use crate::level::Level;
 
@@ -69,7 +68,7 @@ pub const LARGE_LEVEL: Level = 5;
 /// Returns the longest value at a level.
 #[doc(hidden)]
 pub fn max_value_bytes(level: Level) -> usize {
-    if level >= LARGE_LEVEL { MAX_VALUE_BYTES } else { MAX_COMMAND_BYTES - (8 << 10) }
+    if level >= LARGE_LEVEL { MAX_VALUE_BYTES } else { 1016 << 10 }
 }
 
 /// Most operations in a transaction.
@@ -470,7 +469,7 @@ mod tests {
             (b"INCR k 1.5", "INCR needs an integer"),
             (b"INCR k 9223372036854775808", "INCR needs an integer"),
             (long_key.as_bytes(), "the key has 4097 bytes"),
-            (long_value.as_bytes(), "the value has 1040385 bytes"),
+            (long_value.as_bytes(), "the value has 1572865 bytes"),
         ];
         for (line, reason) in cases {
             let error = decode(line).unwrap_err().to_string();

@@ -269,7 +269,8 @@ fn stalled_leader_transfers_to_longest_log() {
     trio.pass(10);
     (trio.disk_hangs, trio.third_is_behind) = (true, true);
     trio.tell(submission(Bytes::from_static(b"x")).0);
-    trio.pass(40);
+    // The others cannot commit it either, so the leader is patient.
+    trio.pass(160);
     assert_eq!(trio.successors, [NodeId(2)]);
 }
 

@@ -56,7 +56,10 @@ async fn largest_batch_value_and_answer_are_accepted() {
     let (_data_dir, _daemon, raft) = Daemon::fresh(&[]).await;
     let value = Bytes::from(vec![0xee; MAX_VALUE_BYTES]);
     let put = Command::Put { key: "k".into(), value: value.clone() }.encode().unwrap();
-    let applied = raft.try_apply(1, blob(&[&put, &put])).await.unwrap().unwrap();
+    // `raft` closes a batch at 1 MiB.
+    let before = Command::Put { key: "k".into(), value: value.slice(..(1 << 20) - 50) };
+    let applied =
+        raft.try_apply(1, blob(&[&before.encode().unwrap(), &put])).await.unwrap().unwrap();
     assert_eq!(applied.results.len(), 2);
     let query = Command::Get { key: "k".into() }.encode().unwrap();
     let query = Query { boot: 1, min_applied_index: 2, query };

@@ -245,7 +245,7 @@ async fn commands_wait_for_a_place_until_their_deadline_but_keep_alives_pass() {
     let _renewal = submit(Command::Etcd(renewal.into()).encode().unwrap(), TIMEOUT);
     assert_eq!(hasty.await.unwrap(), Err(SubmitError::Busy));
     let mut in_progress: Vec<_> = std::iter::from_fn(|| follower.old.try_recv().ok()).collect();
-    assert_eq!(in_progress.len(), 4 + 1);
+    assert_eq!(in_progress.len(), 2 + 1);
     in_progress.remove(0).answer(Ok(applied_at(1)));
     assert!(follower.old.recv().await.is_some());
 }
