@@ -4556,4 +4556,25 @@ use state_machine::simulate_tables as _;
 {fn f<This:state_machine::machine::Machine>(){let _:Vec<protocol::machine::calls::Trace>=<This as state_machine::machine::Machine>::take_traces(v::<&This>());}}
 {fn f<This:state_machine::machine::Machine>(){let _:_=<This as state_machine::machine::Machine>::query_beside(v::<&This>(),v::<&bytes::Bytes>(),v::<u64>());}}
 {fn f<This:state_machine::machine::Machine>(){let _:bool=<This as state_machine::machine::Machine>::has_tables(v::<&This>());}}
+use protocol::large_file as _;
+use protocol::large_file::kept as _;
+use protocol::large_file::remove as _;
+use protocol::large_file::remove_all as _;
+use raft::pipeline::digest_commits::Passed as _;
+use raft_client::bench::run_at as _;
+use state_machine::bytes_of_tables as _;
+use state_machine::check_room as _;
+{async fn f<T>()where T:raft_client::bench::Target{let _:Result<raft_client::bench::Report,raft_client::bench::BenchError>=raft_client::bench::run_at::<T>(v::<Option<std::num::NonZeroU32>>(),v::<&raft_client::bench::Workload>(),v::<Vec<T>>()).await;}}
+{fn f()where raft::pipeline::digest_commits::Passed:Clone+Copy+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f(){if let raft::pipeline::digest_commits::Passed{entry:it,..}=v::<&raft::pipeline::digest_commits::Passed>(){let _:&raft::consensus::Index=it;}}}
+{fn f(){if let raft::pipeline::digest_commits::Passed{version:it,..}=v::<&raft::pipeline::digest_commits::Passed>(){let _:&protocol::machine::versions::Version=it;}}}
+{fn f(){let _:Option<u64>=state_machine::bytes_of_tables(v::<&std::path::Path>());}}
+{fn f(){let _:protocol::compat::Worded<()>=state_machine::check_room(v::<&std::path::Path>(),v::<u64>());}}
+{fn f(){let _:raft::pipeline::digest_commits::DigestCommits=<raft::pipeline::digest_commits::DigestCommits>::with_passed(v::<raft::pipeline::digest_commits::DigestCommits>(),v::<Option<raft::pipeline::digest_commits::Passed>>());}}
+{fn f(){let _:raft::pipeline::digest_entries::DigestEntries=<raft::pipeline::digest_entries::DigestEntries>::with_first_command_delayed(v::<raft::pipeline::digest_entries::DigestEntries>(),v::<bool>());}}
+{fn f(){let _:std::io::Result<()>=protocol::large_file::remove(v::<&std::path::Path>());}}
+{fn f(){let _:std::io::Result<()>=protocol::large_file::remove_all(v::<&std::path::Path>());}}
+{fn f(){let _:std::io::Result<std::fs::File>=protocol::large_file::kept(v::<std::fs::File>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::AskSwitch(v::<raft::pipeline::Reply<Option<raft::pipeline::digest_commits::Passed>>>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::SwitchNoted(v::<raft::pipeline::digest_commits::Passed>());}}
 }
