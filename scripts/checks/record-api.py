@@ -296,7 +296,9 @@ def lines_of(crates: dict[str, Json]) -> set[str]:
     lines = {f"use {path} as _;" for path, *_ in items}
     for path, owner, place, item in items:
         if public[place] == path:
-            lines.update(Writer(crates[owner], public).uses(path, item))
+            # A bound can name a private type. Then only the path is recorded.
+            with suppress(Unnameable):
+                lines.update(Writer(crates[owner], public).uses(path, item))
     return lines
 
 

@@ -4577,4 +4577,22 @@ use state_machine::check_room as _;
 {fn f(){let _:std::io::Result<std::fs::File>=protocol::large_file::kept(v::<std::fs::File>());}}
 {fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::AskSwitch(v::<raft::pipeline::Reply<Option<raft::pipeline::digest_commits::Passed>>>());}}
 {fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::SwitchNoted(v::<raft::pipeline::digest_commits::Passed>());}}
+use protocol::kv::command::LARGE_LEVEL as _;
+use protocol::kv::command::MAX_ANSWER_BYTES as _;
+use protocol::kv::command::MAX_REQUEST_BYTES as _;
+use protocol::kv::command::max_value_bytes as _;
+use protocol::level::lacking as _;
+use protocol::wire::connect_sharing as _;
+use protocol::wire::shared as _;
+{fn f(){let _:&protocol::level::Level=&protocol::kv::command::LARGE_LEVEL;}}
+{fn f(){let _:&usize=&protocol::kv::command::MAX_ANSWER_BYTES;}}
+{fn f(){let _:&usize=&protocol::kv::command::MAX_REQUEST_BYTES;}}
+{fn f(){let _:()=<protocol::machine::entries::EntryBlobBuilder>::name_level(v::<&mut protocol::machine::entries::EntryBlobBuilder>(),v::<protocol::level::Level>());}}
+{fn f(){let _:String=protocol::level::lacking(v::<protocol::level::Level>(),v::<protocol::level::Level>());}}
+{fn f(){let _:protocol::level::Level=<protocol::machine::entries::EntryBlob>::level(v::<&protocol::machine::entries::EntryBlob>());}}
+{fn f(){let _:u16=<protocol::kv::table::Command>::level_of_verbs(v::<&protocol::kv::table::Command>());}}
+{fn f(){let _:usize=<protocol::kv::table::Command>::most_value_bytes(v::<&protocol::kv::table::Command>());}}
+{fn f(){let _:usize=protocol::kv::command::max_value_bytes(v::<protocol::level::Level>());}}
+{fn f<'de,D>()where D:serde::Deserializer<'de>{let _:Result<bytes::Bytes,D::Error>=protocol::wire::shared::<D>(v::<D>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:()=<This as state_machine::machine::Machine>::follow_level(v::<&mut This>(),v::<u16>());}}
 }
