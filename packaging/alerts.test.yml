@@ -90,6 +90,9 @@ tests:
       - {series: 'outrigger_backup_interval_seconds{job="outrigger", instance="a1"}', values: 300x30}
       - {series: 'outrigger_backup_good_timestamp_seconds{job="outrigger", instance="a1", schedule="works"}', values: 0+60x30}
       - {series: 'outrigger_backup_interval_seconds{job="outrigger", instance="a1", schedule="works"}', values: 60x30}
+      - {series: 'outrigger_archive_last_timestamp_seconds{job="outrigger", instance="a1", schedule="stopped"}', values: 0x30}
+      - {series: 'outrigger_archive_last_timestamp_seconds{job="outrigger", instance="a1", schedule="works"}', values: 0+60x30}
+      - {series: 'outrigger_archive_gaps{job="outrigger", instance="a1", schedule="works"}', values: 0x15 1x15}
       - {series: 'outrigger_starts_total{job="outrigger", instance="a1"}', values: 0+1x30}
       - {series: 'outrigger_leader_losses_total{job="outrigger", instance="a1"}', values: 0+1x30}
       - {series: 'outrigger_certificate_expiry_timestamp_seconds{job="outrigger", instance="a1"}', values: 86400x30}
@@ -111,3 +114,5 @@ tests:
           - {labels: '{alertname="OutriggerCertificateExpires", cluster="a", name="n1"}', value: 1}
           - {labels: '{alertname="OutriggerBackupFailed", cluster="a", name="n1"}', value: 1}
           - {labels: '{alertname="OutriggerBackupOverdue", cluster="a", name="n1"}', value: 1}
+          - {labels: '{alertname="OutriggerArchiveBehind", cluster="a", name="n1"}', value: 1}
+          - {labels: '{alertname="OutriggerArchiveGap", cluster="a", name="n1"}', value: 1}

@@ -213,3 +213,21 @@ groups:
         annotations:
           summary: "The newest backup {{ $labels.schedule }} of cluster {{ $labels.cluster }}, on {{ $labels.name }}, is {{ $value | humanizeDuration }} old"
           description: Check that the scheduled backup still runs. If it has ended, run `outrigger save --forget NAME`.
+
+      # The newest note of each archive counts, on whichever node it is.
+      - alert: OutriggerArchiveBehind
+        expr: |
+          time() - topk by (cluster, schedule) (1,
+            outrigger_archive_last_timestamp_seconds * on (job, instance) group_left (cluster, name) outrigger:node) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive {{ $labels.schedule }} of cluster {{ $labels.cluster }}, says {{ $labels.name }}, lacks the newest entries"
+          description: Check that `outrigger save --archive` runs, and the space of its destination. `outrigger status` shows what can be restored.
+
+      - alert: OutriggerArchiveGap
+        expr: (outrigger_archive_gaps > min_over_time(outrigger_archive_gaps[1h])) * on (job, instance) group_left (cluster, name) outrigger:node
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive {{ $labels.schedule }} of cluster {{ $labels.cluster }}, says {{ $labels.name }}, has a new gap"
+          description: A file is missing, or the nodes deleted entries before they were archived. Raise --keep-trailing-mib.

@@ -238,6 +238,7 @@ if [[ -n $all ]]; then
   stage release env BIN="$packaged" scripts/scenarios/smoke.sh
   stage upgrades scenario upgrades 4
   stage effects scenario effects 600
+  stage archive scenario archive 2 --seconds 3
   stage containers containers
   wait_for scenarios_of_operators
   # These judge by the clock, and make little load.

@@ -86,7 +86,8 @@ impl Client {
 
     /// Sends a query of etcd's API. Before that, the node waits up to a second for an entry after
     /// `after_index`, unless that is 0. Also returns the read index.
-    pub(crate) async fn read_store<C: Call>(
+    #[doc(hidden)]
+    pub async fn read_store<C: Call>(
         &self,
         call: C,
         after_index: u64,

@@ -196,10 +196,15 @@ impl From<SubmitError> for AttemptError {
             SubmitError::Denied(denied) => {
                 Next::Stop(Refusal::Denied { reason: denied.to_string() })
             }
+            SubmitError::Refused { reason } if error.is_not_allowed() => not_allowed(reason),
             SubmitError::Refused { reason } => Next::Stop(Refusal::Machine(reason.clone().into())),
         };
         Self::not_applied(next, error.to_string())
     }
+}
+
+fn not_allowed(reason: &str) -> Next {
+    Next::Stop(Refusal::Denied { reason: reason.to_owned() })
 }
 
 impl From<QueryError> for AttemptError {
@@ -215,6 +220,7 @@ impl From<QueryError> for AttemptError {
                 let next = Next::Stop(Refusal::Machine(reason.clone().into()));
                 return Self { next, ..Self::unknown(reason.as_str()) };
             }
+            QueryError::Refused { reason } if error.is_not_allowed() => not_allowed(reason),
             QueryError::Refused { reason } => Next::Stop(Refusal::Machine(reason.clone().into())),
         };
         Self::not_applied(next, error.to_string())
@@ -225,6 +231,7 @@ impl From<WatchError> for AttemptError {
     fn from(error: WatchError) -> Self {
         let next = match &error {
             WatchError::Compacted { first } => Next::Stop(Refusal::Compacted { first: *first }),
+            WatchError::Unavailable { reason } if error.is_not_allowed() => not_allowed(reason),
             WatchError::Unavailable { .. } => Next::OtherNode(None),
         };
         Self::not_applied(next, error.to_string())

@@ -239,11 +239,11 @@ class Runner {
   }
 
   /** Takes an entry of the protocol. Returns the result for the protocol, unless it is an event. */
-  apply({ index, time_ms, session, command, event }) {
+  apply({ index, time_ms, session, caller, command, event }) {
     const step = { index, timeMs: time_ms, cluster: this.cluster, machine: this.#machine, ids: 0 };
     if (event?.back_ms) this.agenda.timers.moveBack(event.back_ms);
     this.#fireTimers(step);
-    if (!event) return this.#applyCommand(command, session, step);
+    if (!event) return this.#applyCommand(command, { session, caller }, step);
     this.#applyEvent(event, step);
   }
 
@@ -298,7 +298,7 @@ class Runner {
     else if (kept && event.failed) agenda.keep(kept.work, { ...kept.failure, error: event.reason });
   }
 
-  #applyCommand(command, session, step) {
+  #applyCommand(command, client, step) {
     // At a limit, only a run shows whether the command adds more. That run must be undone.
     const limit = this.agenda.reachedLimit();
     const before = limit && this.#guard.copy(LIMIT_STATE_VALUES);
@@ -307,7 +307,7 @@ class Runner {
     const changes = new Changes();
     this.applying = step.index;
     const answer = result(() => changes.record(
-      () => this.#machine.apply(this.#decode(command), new Entry(step, changes, session, null))));
+      () => this.#machine.apply(this.#decode(command), new Entry(step, changes, client, null))));
     const isRefused = answer.refused !== undefined;
     const exceeded = limit && !isRefused && this.agenda.reachedLimit(changes);
     if (exceeded) this.#guard.undo(before);
@@ -347,7 +347,7 @@ class Runner {
     const before = this.#guard.copy(this.#carefulRuns > 0 ? LIMIT_STATE_VALUES : SMALL_STATE_VALUES);
     this.#carefulRuns = Math.max(0, this.#carefulRuns - 1);
     const changes = new Changes();
-    const entry = new Entry(step, changes, undefined, work.outcome ? null : work.id);
+    const entry = new Entry(step, changes, {}, work.outcome ? null : work.id);
     let isRefused = false;
     try {
       // `performed` gets a copy: if it fails, the effect is kept as it was.
@@ -533,10 +533,11 @@ class Entry {
   #timer;
   #draws = 0;
 
-  constructor(step, changes, session, timer) {
+  constructor(step, changes, { session, caller }, timer) {
     this.index = step.index;
     this.timeMs = step.timeMs;
     this.session = session;
+    this.caller = caller; // The name in the token or certificate of the client.
     this.#step = step;
     this.#changes = changes;
     this.#timer = timer;

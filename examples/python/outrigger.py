@@ -212,6 +212,7 @@ class Entry:
         self.index = fields["index"]  # Position in the log.
         self.time_ms = fields["time_ms"]  # Unix time in milliseconds. Use it instead of the clock.
         self.session = fields.get("session")  # Session of the client, or None.
+        self.caller = fields.get("caller")  # The name in its token or certificate, or None.
         self._seed = f"{cluster}/{self.index}"
 
     @functools.cached_property

@@ -23,6 +23,7 @@ use crate::dev::{self, Dev};
 use crate::level::{self, Level};
 use crate::maintenance::{self, Upgrade};
 use crate::node::{self, Node};
+use crate::past::{self, AsOf, BringBack};
 use crate::save::{self, Save};
 use crate::supervisor::this_executable;
 use crate::variables;
@@ -82,8 +83,18 @@ enum Verb {
     /// Install the new release, and run `outrigger level hold` on each machine before you restart its
     /// node. When you trust the new release, run `outrigger level release` on each machine.
     Level(Level),
-    /// Write the state of a running cluster to a file, once or on a schedule
+    /// Write the state of a running cluster to a file, once or on a schedule; or keep an archive
     Save(Box<Save>),
+    /// Answer get, list, query or sql as of a past moment, from an archive
+    ///
+    /// Example: outrigger as-of /backups/shop 10m get color. It restores that moment in a temporary
+    /// directory, and needs no cluster. It runs the program that the archive contains.
+    AsOf(AsOf),
+    /// Copy the keys with a prefix from a past moment of an archive into the running cluster
+    ///
+    /// Example: outrigger bring-back /backups/shop 10m team-a/. It deletes nothing, and leaves out keys
+    /// that had a lease or a time to live.
+    BringBack(BringBack),
     /// Test whether all copies of your program compute the same
     Check(Check),
     /// Print completions for a shell
@@ -117,7 +128,7 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
     if is_option || is_client_command(verb) {
         variables::warn_of_misspelt(definition);
         return match with_cluster(arguments) {
-            Ok(arguments) => raft_client::command::main(&arguments),
+            Ok(arguments) => raft_client::command::main_with(&arguments, past::read_archive),
             Err(error) => {
                 fail(&error.into());
                 ExitCode::from(NO_LEADER)
@@ -186,7 +197,9 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
         Verb::Ps(place) => commands::list(&place),
         Verb::Upgrade(upgrade) => maintenance::upgrade(&upgrade),
         Verb::Level(level) => level::run(&level),
-        Verb::Save(save) => save::run(&save),
+        Verb::Save(save) => save::run(*save),
+        Verb::AsOf(question) => past::as_of(question),
+        Verb::BringBack(keys) => past::bring_back(&keys),
         Verb::Check(check) => check::run(&check),
         Verb::Completions { shell } => {
             clap_complete::generate(shell, &mut definition(), "outrigger", &mut io::stdout());

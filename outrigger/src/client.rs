@@ -24,6 +24,9 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
     // It needs the key, but no node that answers.
     let makes_token = command == "token";
     let is_given = |id| given.value_source(id) == Some(ValueSource::CommandLine);
+    if command == "log" && is_given("archive") {
+        return Ok(arguments);
+    }
     let is_set = |variable| environment::value(variable).is_some();
     let has_credentials = is_given("key_file") || is_given("token");
     let names_nodes = is_set("OUTRIGGER_ENDPOINTS") || is_set("OUTRIGGER_ENDPOINTS_FILE");

@@ -33,6 +33,7 @@ use crate::control::{self, ControlError, Request, RunningSupervisor};
 use crate::logs::{self, Follower, ProgramOutput};
 use crate::ports::{self, HTTP_OFFSET, RAFT_OFFSET};
 use crate::readiness::{Readiness, State};
+use crate::scratch::source_of_load;
 use crate::signals::StopSignals;
 use crate::supervisor::{Programs, check_load, children, create_directory, this_executable};
 
@@ -75,9 +76,13 @@ pub(crate) struct Dev {
     /// [default: a temporary directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<PathBuf>,
-    /// Begin with saved data: a file from `outrigger save`, or the directory of a stopped node
+    /// Begin with saved data: a file from `outrigger save`, an archive, or the directory of a stopped node
     #[arg(long, value_name = "PATH")]
     pub(crate) load: Option<PathBuf>,
+    /// With an archive: begin at this entry or time, such as 10m for ten minutes ago, or
+    /// 2026-05-04T14:30:00Z [default: its end]
+    #[arg(long, value_name = "WHEN", requires = "load")]
+    until: Option<String>,
     /// First port. Each node has ten ports: node 1 from 6000, node 2 from 6010 [default: 6000]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     pub(crate) port_base: Option<u16>,
@@ -92,15 +97,26 @@ pub(crate) struct Dev {
     pub(crate) programs: Programs,
 }
 
+impl Dev {
+    fn unpack_load(&self, cluster: &mut Cluster) -> Result<()> {
+        if let Some(source) = cluster.load.as_mut().filter(|_| self.load.is_some()) {
+            *source = source_of_load(source, self.until.as_deref(), &cluster.directory, false)?;
+        }
+        Ok(())
+    }
+}
+
 pub(crate) fn run(dev: &Dev) -> Result<ExitCode> {
     // Before any directory is created, or any setting is replaced.
     dev.programs.check()?;
     check_load(dev.load.as_deref())?;
     commands::runtime()?.block_on(async {
         let mut stops = StopSignals::listen()?;
-        let cluster = Cluster::open(dev)?;
+        let mut cluster = Cluster::open(dev)?;
         let temporary = cluster.is_temporary.then(|| cluster.directory.clone());
-        let mut foreground = Foreground::start(cluster, dev.detach).inspect_err(|_| {
+        let started =
+            dev.unpack_load(&mut cluster).and_then(|()| Foreground::start(cluster, dev.detach));
+        let mut foreground = started.inspect_err(|_| {
             // Nothing uses the directory yet.
             drop(temporary.map(fs::remove_dir_all));
         })?;

@@ -14,6 +14,7 @@
 //! | [`control`] | requests from the other commands to a supervisor |
 //! | [`commands`] | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
 //! | [`save`], [`maintenance`], [`level`] | `save`, `upgrade`, `level` |
+//! | [`past`], [`scratch`] | `as-of` and `bring-back`; a node with a past state from an archive |
 //! | [`check`] | finds programs whose copies differ |
 //! | [`readiness`] | checks whether a cluster is ready, and why not |
 //! | [`sweeper`] | removes temporary files, also after a kill |
@@ -31,12 +32,14 @@ mod logs;
 mod maintenance;
 mod node;
 mod notify;
+mod past;
 mod ports;
 mod readiness;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]
 mod recorded;
 mod save;
+mod scratch;
 mod signals;
 mod supervisor;
 mod sweeper;

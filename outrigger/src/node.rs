@@ -11,12 +11,14 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use protocol::settings::{Common, log};
+use raft::membership::identity;
 use serde::Serialize;
 
 use self::config::Config;
 use crate::commands::{print_line, usage};
 use crate::control::{self, ControlError};
 use crate::ports;
+use crate::scratch::source_of_load;
 use crate::supervisor::{self, Bootstrap, NodeProvider, NodeSettings, Programs, check_load, lock};
 
 const DEFAULT_PORT_BASE: u16 = 6000;
@@ -42,11 +44,15 @@ pub(crate) struct Node {
     #[arg(long, value_name = "TOKEN", env = "OUTRIGGER_JOIN_TOKEN", hide_env_values = true)]
     #[serde(skip)]
     join_token: Option<String>,
-    /// Create a new cluster with saved data: a file from `outrigger save`, or the directory of a
-    /// stopped node. Remove this flag after the first start. Otherwise, the node creates another
+    /// Create a new cluster with saved data: a file from `outrigger save`, an archive, or the directory
+    /// of a stopped node. Remove this flag after the first start. Otherwise, the node creates another
     /// cluster if its disk is empty
     #[arg(long, value_name = "PATH", conflicts_with_all = ["join", "join_token"])]
     load: Option<PathBuf>,
+    /// With an archive: begin at this entry or time, such as 10m for ten minutes ago, or
+    /// 2026-05-04T14:30:00Z [default: its end]
+    #[arg(long, value_name = "WHEN")]
+    until: Option<String>,
     /// IP address to listen on [default: 127.0.0.1]
     #[arg(long, value_name = "IP", env = "OUTRIGGER_BIND")]
     bind: Option<IpAddr>,
@@ -112,7 +118,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
     if config.given.common.print_config {
         return print_line(&config.to_text());
     }
-    let Config { given, node, etcd_port, .. } = config;
+    let Config { given, mut node, etcd_port, .. } = config;
     let directory = control::real_path(&node.dir)?;
     match control::find(Some(&directory)) {
         Ok(found) => {
@@ -134,6 +140,14 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
     }
     if let Some(used) = etcd_port.and_then(|port| ports::find_used_tcp(port, node.bind)) {
         bail!("{used}. Stop it, or use another port: --raft-flags='--etcd-port N'");
+    }
+    let has_begun = identity::has_started(&directory.join("raft"));
+    match &mut node.load {
+        Some(source) => {
+            *source = source_of_load(source, given.until.as_deref(), &directory, has_begun)?;
+        }
+        None if given.until.is_some() && !has_begun => bail!(usage("--until needs --load ARCHIVE")),
+        None => {}
     }
     let grace = Duration::from_secs(given.stop_grace_s);
     supervisor::run(OneNode(node), 1, grace)

@@ -6,11 +6,14 @@ use std::ffi::OsString;
 use std::fs;
 use std::io::{self, BufRead, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::LazyLock;
 use std::time::Duration;
+
+use tempfile::TempDir;
 
 use crate::commands::runtime;
 use crate::control::pause;
@@ -32,6 +35,14 @@ pub(crate) fn remove_at_exit(path: &Path) {
     if let Ok(Child { stdin: Some(input), .. }) = &*SWEEPER {
         drop((&*input).write_all(&[path.as_os_str().as_bytes(), b"\0"].concat()));
     }
+}
+
+/// Returns a temporary directory that only this user can read.
+pub(crate) fn private_directory(purpose: &str) -> io::Result<TempDir> {
+    let (prefix, mode) = (format!("outrigger-{purpose}-"), fs::Permissions::from_mode(0o700));
+    let directory = tempfile::Builder::new().prefix(&prefix).permissions(mode).tempdir()?;
+    remove_at_exit(directory.path());
+    Ok(directory)
 }
 
 pub(crate) fn main() -> ExitCode {

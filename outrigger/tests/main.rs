@@ -34,7 +34,10 @@ mod cluster {
 
 /// The command `outrigger`, run as a person would.
 mod command {
+    mod access;
+    mod archive;
     mod backups;
+    mod callers;
     mod check;
     mod clocks;
     mod copies;

@@ -13,8 +13,8 @@ const LAYERS: [(&str, &str); 7] = [
     ),
     (
         "raft",
-        "consensus sorted_queue wal command session snapshots membership backoff fatal intake activity decisions \
-         counters control pipeline peer api offline settings process lib main",
+        "consensus sorted_queue wal command session shown snapshots membership backoff fatal intake activity decisions \
+         counters control pipeline peer archive api offline settings process lib main",
     ),
     (
         "member",
@@ -36,7 +36,7 @@ const LAYERS: [(&str, &str); 7] = [
     (
         "outrigger",
         "logs notify ports signals variables control commands client level readiness supervisor \
-         sweeper maintenance check save node cluster=dev cli main",
+         sweeper maintenance check scratch save past node cluster=dev cli main",
     ),
 ];
 

@@ -6,6 +6,9 @@
 //! The file has one key per line, in 64 hexadecimal digits. A line that begins with `#` is a
 //! comment. The first key is used, and all are accepted. So a key can be replaced while the cluster
 //! runs: add the new key on all nodes, then move it to the front, then remove the old one.
+//!
+//! A line `#retired UNTIL KEY` names a replaced key. Until that time, in seconds since 1970, its tokens
+//! for reading and writing stay valid. It opens nothing else.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -28,6 +31,8 @@ use crate::text_file;
 pub const KEY_FILE: &str = "cluster.key";
 /// Maximum number of keys in a file.
 pub const MAX_KEYS: usize = 8;
+const MAX_RETIRED: usize = 64;
+const RETIRED: &str = "#retired ";
 const MAX_FILE_BYTES: u64 = 16 * 1024;
 /// Time between two checks for a changed file.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,7 +47,10 @@ pub struct ClusterKey([u8; 32]);
 
 /// The keys of a cluster, at least one. The first is used, all are accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClusterKeys(Arc<[ClusterKey]>);
+pub struct ClusterKeys(Arc<[ClusterKey]>, Retired);
+
+/// Replaced keys, each with the end of its tokens.
+type Retired = Arc<[(ClusterKey, u64)]>;
 
 /// The text contains no valid keys. The error never contains the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -116,7 +124,7 @@ impl fmt::Debug for ClusterKey {
 impl ClusterKeys {
     /// Creates a set with one new key.
     pub fn random() -> Self {
-        Self(Arc::new([ClusterKey::random()]))
+        Self(Arc::new([ClusterKey::random()]), Retired::default())
     }
 
     /// Returns the key to use.
@@ -134,12 +142,31 @@ impl ClusterKeys {
     #[must_use]
     pub fn followed_by(&self, others: &Self) -> Self {
         let own = self.iter().take(MAX_KEYS - others.0.len().min(MAX_KEYS - 1));
-        Self(own.chain(others.iter()).take(MAX_KEYS).cloned().collect())
+        let retired = if self.1.is_empty() { &others.1 } else { &self.1 };
+        Self(own.chain(others.iter()).take(MAX_KEYS).cloned().collect(), Arc::clone(retired))
+    }
+
+    /// Returns these keys, with which the tokens of `old` for reading and writing go on for a time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retiring(&self, old: &Self, grace: Duration) -> Self {
+        let now_s = crate::wall_clock_ms() / 1_000;
+        let until_s = now_s.saturating_add(grace.as_secs());
+        let earlier = old.retired().filter(|(_, until_s)| *until_s > now_s).cloned();
+        let retired = old.iter().map(|key| (key.clone(), until_s)).chain(earlier);
+        Self(Arc::clone(&self.0), retired.take(MAX_RETIRED).collect())
+    }
+
+    /// Returns the retired keys, each with the end of its tokens in seconds since 1970.
+    #[doc(hidden)]
+    pub fn retired(&self) -> impl Iterator<Item = &(ClusterKey, u64)> {
+        self.1.iter()
     }
 
     /// Returns the content of a key file.
     pub fn to_text(&self) -> String {
-        self.0.iter().map(|key| to_hex(&key.0) + "\n").collect()
+        let retired = self.retired().map(|(key, end)| format!("{RETIRED}{end} {}", to_hex(&key.0)));
+        self.iter().map(|key| to_hex(&key.0)).chain(retired).map(|line| line + "\n").collect()
     }
 }
 
@@ -150,9 +177,13 @@ impl FromStr for ClusterKeys {
         let keys = text_file::lines(text)
             .map(|(line, text)| ClusterKey::parse(text).ok_or(KeyError::Malformed { line }))
             .collect::<Result<Vec<_>, _>>()?;
+        let retired = text.lines().filter_map(|line| {
+            let (until_s, key) = line.trim().strip_prefix(RETIRED)?.split_once(' ')?;
+            Some((ClusterKey::parse(key)?, until_s.parse().ok()?))
+        });
         match keys.len() {
             0 => Err(KeyError::Empty),
-            1..=MAX_KEYS => Ok(Self(keys.into())),
+            1..=MAX_KEYS => Ok(Self(keys.into(), retired.take(MAX_RETIRED).collect())),
             many => Err(KeyError::TooMany(many)),
         }
     }
@@ -328,7 +359,8 @@ mod tests {
 
     #[test]
     fn keys_are_read_from_text() {
-        let keys = ClusterKeys(Arc::new([ClusterKey::random(), ClusterKey::random()]));
+        let keys =
+            ClusterKeys(Arc::new([ClusterKey::random(), ClusterKey::random()]), Retired::default());
         let text = format!("# first\n{}\n", keys.to_text());
         assert_eq!(text.parse(), Ok(keys));
         let key = "ab".repeat(32);

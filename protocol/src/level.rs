@@ -8,6 +8,7 @@
 //! | 3 | in the key-value store: `EXPIRE`, the [requests of etcd](crate::etcd), and format 3 of its snapshot |
 //! | 4 | checksums of results; format 7 of the session table; the events that repeat and drop failed work |
 //! | 5 | in the key-value store: values of more than 1016 KiB, and commands of more than 1 MiB |
+//! | 6 | callers in entries; the entries about access and operations; format 8 of the session table |
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +16,10 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 5;
+pub const KNOWN: Level = 6;
+
+/// Entries name their caller from this level on, and tokens can be revoked.
+pub const CALLERS: Level = 6;
 
 /// The key-value store is the same up to this level, whichever level it names.
 pub const FIRST_OF_STORE: Level = 2;

@@ -1,8 +1,13 @@
 //! Tokens: limited rights for processes without the cluster key, on any machine.
 //!
 //! A token contains a role, the end of its validity, and a code that only processes with the
-//! cluster key can compute. So every node can check every token, and no node stores any. To revoke
-//! all tokens, replace the cluster key.
+//! cluster key can compute. So every node can check every token, and no node stores any. Only
+//! revocations are in the log. To end all tokens at once, replace the cluster key.
+//!
+//! A token with a name has further claims after its code, and its code has another purpose. So a
+//! release that knows no limits refuses it, also with those claims cut off.
+
+mod limits;
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,12 +17,14 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
-use crate::keys::ClusterKeys;
-use crate::wire::PublicKey;
+pub use self::limits::{InvalidClaim, Limits, check_name};
+use crate::keys::{ClusterKey, ClusterKeys};
+use crate::wire::{Grant, PublicKey};
 
 /// Maximum length of a token in bytes.
 pub const MAX_TOKEN_BYTES: usize = 4096;
 const MAX_ADDRESSES: usize = 9;
+const DAY_S: u64 = 86_400;
 
 /// Rights of a client. Each role includes the roles before it.
 #[derive(
@@ -73,6 +80,43 @@ impl Role {
 pub struct Token {
     claims: Claims,
     code: [u8; 32],
+    /// Only the text form has it.
+    #[serde(skip)]
+    holder: Option<Box<Holder>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Holder {
+    name: String,
+    /// In milliseconds since 1970. The revocation of a name spares later tokens.
+    made_ms: u64,
+    limits: Limits,
+}
+
+/// Identifies a token, and is no secret. Its first 16 bits are the day after the token's end, so a
+/// revocation says how long it must be kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct TokenId(u64);
+
+impl TokenId {
+    /// Reads 16 hexadecimal digits.
+    pub fn parse(text: &str) -> Option<Self> {
+        let is_id = text.len() == 16 && text.bytes().all(|it| it.is_ascii_hexdigit());
+        u64::from_str_radix(text, 16).ok().filter(|_| is_id).map(Self)
+    }
+
+    /// Whether the token has certainly expired at this time, in milliseconds since 1970.
+    pub fn has_expired_at(self, time_ms: u64) -> bool {
+        let day = self.0 >> 48;
+        day < u16::MAX.into() && day < time_ms / 1_000 / DAY_S
+    }
+}
+
+impl fmt::Display for TokenId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,8 +150,62 @@ impl Token {
             cluster: PublicKey::of(keys.first()),
             addresses: addresses.iter().take(MAX_ADDRESSES).cloned().collect(),
         };
-        let code = keys.first().authenticate("token", &claims.encode());
-        Self { claims, code }
+        Self { claims, code: [0; 32], holder: None }.signed(keys)
+    }
+
+    /// Returns the token with a name and limits. Programs and the log see the name as the caller.
+    ///
+    /// # Errors
+    /// The name or a limit is not allowed, or the token would be too long.
+    pub fn named(
+        self,
+        keys: &ClusterKeys,
+        name: &str,
+        limits: Limits,
+    ) -> Result<Self, InvalidClaim> {
+        check_name(name)?;
+        limits.check(self.claims.role)?;
+        let holder = Holder { name: name.to_owned(), made_ms: crate::wall_clock_ms(), limits };
+        let token = Self { holder: Some(holder.into()), ..self }.signed(keys);
+        (token.to_string().len() <= MAX_TOKEN_BYTES).then_some(token).ok_or(InvalidClaim::TooMuch)
+    }
+
+    fn signed(self, keys: &ClusterKeys) -> Self {
+        let (purpose, text) = self.signed_text();
+        Self { code: keys.first().authenticate(purpose, &text), ..self }
+    }
+
+    fn signed_text(&self) -> (&'static str, Vec<u8>) {
+        match &self.holder {
+            None => ("token", encode(&self.claims)),
+            Some(holder) => ("named token", encode(&(&self.claims, holder))),
+        }
+    }
+
+    /// Returns its id.
+    pub fn id(&self) -> TokenId {
+        let day = (self.claims.expires_s / DAY_S + 1).min(u16::MAX.into());
+        let part = self.code.iter().take(6).fold(0, |sum, byte| sum << 8 | u64::from(*byte));
+        TokenId(day << 48 | part)
+    }
+
+    /// Returns its name, if it has one.
+    pub fn name(&self) -> Option<&str> {
+        Some(&self.holder.as_ref()?.name)
+    }
+
+    /// Returns what the log calls its holder: `NAME#ID`, or `#ID`.
+    pub fn caller(&self) -> String {
+        format!("{}#{}", self.name().unwrap_or_default(), self.id())
+    }
+
+    /// Returns its limits, if it has any.
+    pub fn limits(&self) -> Option<&Limits> {
+        Some(&self.holder.as_ref()?.limits).filter(|limits| !limits.is_empty())
+    }
+
+    pub(crate) fn made_ms(&self) -> u64 {
+        self.holder.as_ref().map_or(0, |holder| holder.made_ms)
     }
 
     /// Returns how long the token is still valid, by the clock of this machine.
@@ -131,23 +229,40 @@ impl Token {
             )
         } else {
             format!(
-                "the token has expired by the clock of the node, or was changed. By the clock of \
-                 this machine, it is valid for {} s more. Compare the clocks, or get a new token \
-                 with `outrigger token {role}`",
+                "the token was revoked, or has expired by the clock of the node, or was changed{}. By \
+                 the clock of this machine, it is valid for {} s more. Compare the clocks, or get a \
+                 new token with `outrigger token {role}`",
+                self.name().map_or("", |_| ", or the node's release is too old for names"),
                 self.time_left().as_secs()
             )
         }
     }
 
-    /// Returns the role of the token, if it is valid for a cluster with these keys.
+    /// Returns the role of the token, if it is valid for a cluster with these keys. A token with
+    /// [limits](Self::limits) has less than its role, and fails this check.
     pub fn check(&self, keys: &ClusterKeys) -> Option<Role> {
-        (self.is_of(keys) && !self.is_expired()).then_some(self.claims.role)
+        Some(self.grant(keys)?.role).filter(|_| self.limits().is_none())
+    }
+
+    /// Like [`Self::check`], for a caller that enforces the limits. A retired key counts for reading
+    /// and writing.
+    #[doc(hidden)]
+    pub fn grant(&self, keys: &ClusterKeys) -> Option<Grant> {
+        let (role, (purpose, text)) = (self.claims.role, self.signed_text());
+        let has_signed = |key: &ClusterKey| key.verify(purpose, &text, &self.code);
+        let until_s = if keys.iter().any(has_signed) {
+            u64::MAX
+        } else {
+            keys.retired().find(|(key, _)| role <= Role::Write && has_signed(key))?.1
+        };
+        let left_s = until_s.min(self.claims.expires_s).saturating_sub(now_s());
+        (left_s > 0).then_some(Grant { role, time_left: Duration::from_secs(left_s) })
     }
 
     /// Whether the token was made with one of these keys. It may have expired.
     pub fn is_of(&self, keys: &ClusterKeys) -> bool {
-        let claims = self.claims.encode();
-        keys.iter().any(|key| key.verify("token", &claims, &self.code))
+        let (purpose, text) = self.signed_text();
+        keys.iter().any(|key| key.verify(purpose, &text, &self.code))
     }
 
     /// Whether the token has expired, by the clock of this machine.
@@ -166,10 +281,8 @@ impl Token {
     }
 }
 
-impl Claims {
-    fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("plain values can be encoded")
-    }
+fn encode(value: &impl Serialize) -> Vec<u8> {
+    postcard::to_stdvec(value).expect("plain values can be encoded")
 }
 
 fn now_s() -> u64 {
@@ -178,7 +291,8 @@ fn now_s() -> u64 {
 
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes = postcard::to_stdvec(self).expect("plain values can be encoded");
+        let mut bytes = encode(self);
+        bytes.extend(self.holder.iter().flat_map(encode));
         f.write_str(&BASE64_URL_SAFE_NO_PAD.encode(bytes))
     }
 }
@@ -192,8 +306,12 @@ impl FromStr for Token {
             return Err(MalformedToken);
         }
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).map_err(|_error| MalformedToken)?;
-        match postcard::take_from_bytes(&bytes) {
-            Ok((token, [])) => Ok(token),
+        let (token, rest): (Self, _) = postcard::take_from_bytes(&bytes).or(Err(MalformedToken))?;
+        match postcard::take_from_bytes::<Box<Holder>>(rest) {
+            _ if rest.is_empty() => Ok(token),
+            Ok((holder, [])) if check_name(&holder.name).is_ok() => {
+                Ok(Self { holder: Some(holder), ..token })
+            }
             Ok(_) | Err(_) => Err(MalformedToken),
         }
     }

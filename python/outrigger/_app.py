@@ -42,6 +42,7 @@ class Request(msgspec.Struct):
     args: msgspec.Raw = msgspec.Raw(b"{}")
     index: int = 0
     time_ms: int = 0
+    caller: str | None = None
     work: str = ""
     outcome: dict[str, str] = {}
     effect: msgspec.Raw = msgspec.Raw(b"{}")
@@ -208,7 +209,7 @@ class App:
         if kind == "query":
             return it.write_result(function(Reader(ask, request.time_ms), **args))
         seed = f"{self._cluster}/{request.index}/{request.work}"
-        tx = Transaction(ask, request.time_ms, request.index, seed, self._plans)
+        tx = Transaction(ask, request.time_ms, request.index, seed, self._plans, request.caller)
         if kind != "outcome":
             return it.write_result(function(tx, **args))
         text, failure = request.outcome.get("result"), request.outcome.get("error")

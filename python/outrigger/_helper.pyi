@@ -31,6 +31,7 @@ class Entry:
     index: int
     time_ms: int
     session: str | None
+    caller: str | None
     timer: str | None
     def __init__(self, cluster: str, fields: dict[str, Any]) -> None: ...
     @property

@@ -37,6 +37,8 @@ class Sandbox(Caller):
     The test gets all exceptions of the program, also those of timers.
     """
 
+    caller: str | None = None  # Set it to call commands with this name.
+
     def __init__(self, app: App, now: datetime = _START) -> None:
         path = os.pathsep.join([sysconfig.get_path("scripts"), os.environ.get("PATH", "")])
         if not (command := shutil.which("outrigger", path=path)):
@@ -106,7 +108,8 @@ class Sandbox(Caller):
         return describe(self._app._find(name, "effect"))
 
     def _exchange(self, is_query: bool, text: str, scope: dict[str, Any]) -> str:
-        self._order(**{"query" if is_query else "submit": text})
+        command = {"signed": [text, self.caller]} if self.caller else {"submit": text}
+        self._order(**{"query": text} if is_query else command)
         if "refused" in self._last:
             raise refusal(self._last["refused"], scope)
         return str(self._last["value"])

@@ -103,9 +103,10 @@ class Transaction(Reader):
     """One command. Any exception undoes its statements, timers and effects."""
 
     def __init__(self, ask: Callable[[dict[str, Any]], Any], time_ms: int, index: int, seed: str,
-                 plans: dict[Any, dict[str, Any]]) -> None:
+                 plans: dict[Any, dict[str, Any]], caller: str | None = None) -> None:
         self._ask, self._time_ms, self._seed, self._plans = ask, time_ms, seed, plans
         self.index = index  # Of its entry in the log.
+        self.caller = caller  # The name in the client's token or certificate.
 
     @functools.cached_property
     def random(self) -> random.Random:

@@ -38,6 +38,7 @@ struct Noted {
     at_ms: u64,
     took_us: u64,
     client: Arc<str>,
+    caller: Option<Arc<str>>,
     index: Option<u64>,
     outcome: &'static str,
     command: Vec<u8>,
@@ -48,7 +49,7 @@ impl Activity {
     pub(crate) fn note(
         &self,
         (at_ms, took): (u64, Duration),
-        client: &Arc<str>,
+        (client, caller): (&Arc<str>, Option<&Arc<str>>),
         command: &[u8],
         end: &Result<Submitted, SubmitError>,
     ) {
@@ -69,6 +70,7 @@ impl Activity {
             if list.len() < MAX_ROWS { None } else { list.pop_back() }.unwrap_or_default();
         (noted.at_ms, noted.took_us, noted.outcome) = (at_ms, took_us, outcome);
         (noted.client, noted.index) = (Arc::clone(client), end.as_ref().ok().map(|it| it.index));
+        noted.caller = caller.cloned();
         command[..command.len().min(KEPT_BYTES)].clone_into(&mut noted.command);
         answer[..answer.len().min(KEPT_BYTES)].clone_into(&mut noted.answer);
         list.push_front(noted);
@@ -121,7 +123,10 @@ impl Noted {
         CommandRow {
             at_ms: self.at_ms,
             node: node.to_owned(),
-            client: self.client.to_string(),
+            client: self
+                .caller
+                .as_ref()
+                .map_or_else(|| self.client.to_string(), |it| format!("{it} at {}", self.client)),
             index: self.index,
             command: shortened(decoded.map_or_else(|| text(&self.command), |it| it.to_string())),
             outcome: self.outcome.to_owned(),
@@ -152,11 +157,16 @@ mod tests {
         let (activity, client) = (Activity::default(), Arc::from("HTTP"));
         let ended = |index, outcome| Ok(Submitted { index, outcome });
         let at = |at_ms| (at_ms, Duration::from_millis(2));
-        activity.note(at(1_000), &client, b"INCR a", &ended(1, Outcome::Refused("no".into())));
+        activity.note(
+            at(1_000),
+            (&client, None),
+            b"INCR a",
+            &ended(1, Outcome::Refused("no".into())),
+        );
         let put = format!("PUT a {}", "ü".repeat(5_000));
         for index in 2..1_000 {
             let done = ended(index, Outcome::Done(Bytes::new()));
-            activity.note(at(index * 500), &client, put.as_bytes(), &done);
+            activity.note(at(index * 500), (&client, None), put.as_bytes(), &done);
         }
         let rows = activity.commands("n", true);
         assert_eq!((rows.len(), rows[0].index), (MAX_ROWS + 1, Some(999)));

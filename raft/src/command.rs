@@ -2,12 +2,14 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back, 8 raise the level, 9 switch the program, 10 event, 11 resume effects, 12 an entry that names itself |
+//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back, 8 raise the level, 9 switch the program, 10 event, 11 resume effects, 12 an entry that names itself; 128 more if the entry names its caller |
 //! | 1 | 8 | the cluster's time in milliseconds since 1970, big-endian |
 //! | 9 | 8 | session, big-endian; 0 = none. 2: a random number for the id of the new session |
 //! | 17 | 8 | sequence number, big-endian. 6, for `kv`: the index that keys of format 1 get. 7, from level 2 on: how far the time goes back |
 //! | 25 | 8 | `acked_below`: the client has all answers with a lower sequence number, big-endian |
 //! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; 9: the version, and the first entry that it applies or 0 for the next one, both big-endian; 10: the event, as JSON; 12: its name and fields, as JSON; else nothing |
+//!
+//! A caller stands between the header and the rest: its length (1 byte), and its text.
 //!
 //! The time never goes back along the log, except at kind 7.
 //!
@@ -32,7 +34,12 @@ pub const HEADER_BYTES: usize = 33;
 /// Longest type of a state machine, in bytes.
 pub(crate) const MAX_MACHINE_BYTES: usize = 255;
 /// Longest payload of an entry with a command.
-pub const MAX_PAYLOAD_BYTES: usize = HEADER_BYTES + protocol::kv::command::MAX_REQUEST_BYTES;
+pub const MAX_PAYLOAD_BYTES: usize =
+    HEADER_BYTES + 1 + MAX_CALLER_BYTES + protocol::kv::command::MAX_REQUEST_BYTES;
+/// Longest caller, in bytes.
+pub(crate) const MAX_CALLER_BYTES: usize = u8::MAX as usize;
+/// A bit of the kind.
+const HAS_CALLER: u8 = 128;
 
 /// Size of a buffer that small payloads share.
 const SHARED_BYTES: usize = 32 * 1024;
@@ -95,8 +102,8 @@ pub enum Kind {
 impl Kind {
     /// Returns the kind of a payload that [`Command::decode`] accepts.
     pub fn of(payload: &[u8]) -> Option<Self> {
-        let body_bytes = payload.len().checked_sub(HEADER_BYTES)?;
-        Self::from_byte(payload[0]).filter(|kind| kind.takes(body_bytes))
+        let (kind, _, body) = parts(payload)?;
+        Self::from_byte(kind).filter(|kind| kind.takes(body.len()))
     }
 
     fn from_byte(byte: u8) -> Option<Self> {
@@ -119,7 +126,7 @@ impl Kind {
     /// Whether a body of this length is valid.
     fn takes(self, body_bytes: usize) -> bool {
         match self {
-            Self::Apply => true,
+            Self::Apply => body_bytes <= protocol::kv::command::MAX_REQUEST_BYTES,
             Self::OpenSession => body_bytes == 0 || body_bytes == size_of::<u64>(),
             Self::RenewSession | Self::CloseSession | Self::SetTime | Self::Resume => {
                 body_bytes == 0
@@ -136,21 +143,18 @@ impl Kind {
 impl Command {
     /// Encodes the payload of the entry.
     pub fn encode(&self) -> Bytes {
-        self.encode_in(&mut BytesMut::with_capacity(HEADER_BYTES + self.body.len()))
+        self.encode_in(None, &mut BytesMut::with_capacity(HEADER_BYTES + self.body.len()))
     }
 
     /// Encodes the payload in the free capacity of an empty buffer, or replaces that.
-    pub(crate) fn encode_in(&self, buffer: &mut BytesMut) -> Bytes {
-        let bytes = HEADER_BYTES + self.body.len();
+    pub(crate) fn encode_in(&self, caller: Option<&str>, buffer: &mut BytesMut) -> Bytes {
+        let bytes = HEADER_BYTES + caller.map_or(0, |it| 1 + it.len()) + self.body.len();
         if buffer.capacity() < bytes {
             let is_small = bytes <= SHARED_BYTES / 16;
             *buffer = BytesMut::with_capacity(if is_small { SHARED_BYTES } else { bytes });
         }
-        buffer.put_u8(self.kind as u8);
-        buffer.put_u64(self.time_ms);
-        buffer.put_u64(self.session);
-        buffer.put_u64(self.sequence);
-        buffer.put_u64(self.acked_below);
+        let numbers = [self.time_ms, self.session, self.sequence, self.acked_below];
+        put_head(buffer, self.kind as u8, numbers, caller);
         buffer.put_slice(&self.body);
         buffer.split().freeze()
     }
@@ -158,6 +162,12 @@ impl Command {
     /// Reads only the time stamp of a payload; zero if there is none.
     pub fn time_ms_of(payload: &[u8]) -> u64 {
         payload.get(1..9).map_or(0, |mut stamp| stamp.get_u64())
+    }
+
+    /// Reads only the caller of a payload: `NAME#ID` of a token, or the name of a certificate.
+    #[doc(hidden)]
+    pub fn caller_of(payload: &[u8]) -> Option<&str> {
+        str::from_utf8(parts(payload)?.1?).ok()
     }
 
     /// Turns a record of the state machine into the entry at which the copies are compared.
@@ -228,7 +238,8 @@ impl Command {
     /// Decodes the payload of an entry. The body is a slice of it, not a copy. Returns `None` for
     /// a payload that has none of the [`Kind`]s.
     pub fn decode(payload: &Bytes) -> Option<Self> {
-        let kind = Kind::of(payload)?;
+        let (kind, _, body) = parts(payload)?;
+        let kind = Kind::from_byte(kind).filter(|kind| kind.takes(body.len()))?;
         let mut header = &payload[1..HEADER_BYTES];
         Some(Self {
             kind,
@@ -236,9 +247,33 @@ impl Command {
             session: header.get_u64(),
             sequence: header.get_u64(),
             acked_below: header.get_u64(),
-            body: payload.slice(HEADER_BYTES..),
+            body: payload.slice(payload.len() - body.len()..),
         })
     }
+}
+
+fn put_head(buffer: &mut BytesMut, kind: u8, numbers: [u64; 4], caller: Option<&str>) {
+    buffer.put_u8(kind | caller.map_or(0, |_| HAS_CALLER));
+    for number in numbers {
+        buffer.put_u64(number);
+    }
+    if let Some(caller) = caller {
+        buffer.put_u8(u8::try_from(caller.len()).expect("callers are checked"));
+        buffer.put_slice(caller.as_bytes());
+    }
+}
+
+/// The kind, the caller and the body.
+type Parts<'a> = (u8, Option<&'a [u8]>, &'a [u8]);
+
+fn parts(payload: &[u8]) -> Option<Parts<'_>> {
+    let (header, rest) = payload.split_at_checked(HEADER_BYTES)?;
+    if header[0] & HAS_CALLER == 0 {
+        return Some((header[0], None, rest));
+    }
+    let (length, rest) = rest.split_first()?;
+    let (caller, body) = rest.split_at_checked((*length).into())?;
+    Some((header[0] & !HAS_CALLER, Some(caller), body))
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Counters of this process, updated a few times per request or batch, and never per entry. The
 //! pipeline stages report other values themselves.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::counter::Counter;
@@ -168,7 +168,7 @@ pub struct Metrics {
     /// How often a state machine that worked has failed.
     pub(crate) machine_failures: Counter,
     /// When the certificate for HTTPS expires, in seconds since 1970.
-    pub(crate) certificate_expiry_s: OnceLock<u64>,
+    pub(crate) certificate_expiry_s: watch::Sender<Option<u64>>,
     /// Highest revision that a client of the etcd port was told.
     pub(crate) told_revision: AtomicU64,
     pub(crate) backups: watch::Sender<Schedules>,
@@ -220,7 +220,7 @@ impl Default for Metrics {
             decisions: Decisions::default(),
             leader_losses: Counter::default(),
             machine_failures: Counter::default(),
-            certificate_expiry_s: OnceLock::new(),
+            certificate_expiry_s: watch::Sender::default(),
             told_revision: AtomicU64::new(0),
             backups: watch::Sender::default(),
             room: watch::Sender::default(),

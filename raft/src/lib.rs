@@ -43,6 +43,7 @@
 //! | [`settings`] | flags, environment variables and configuration file |
 //! | [`offline`] | `raft log` and `raft snapshot` |
 //! | `api` | the raft port, the HTTP port, the etcd port |
+//! | [`archive`] | backups and entries in a directory; the restore to a moment |
 //! | `peer` | connections to other nodes and to `member` |
 //! | [`pipeline`] | the two stages of every command, the link to the state machine |
 //! | `control` | what watches the cluster and decides: level, upgrades, timers, quota and more |
@@ -51,7 +52,7 @@
 //! | `activity`, `decisions` | the last commands, for the page; the history, for `explain` |
 //! | [`membership`] | identity of the node; which change of the members comes next |
 //! | [`snapshots`] | the snapshot files |
-//! | [`session`], [`command`] | the table that recognises retries; the header of an entry |
+//! | `shown`, [`session`], [`command`] | entries for people; the table that recognises retries; the header of an entry |
 //! | [`wal`] | the write-ahead log |
 //! | [`consensus`] | Raft without I/O: elections, replication, membership changes |
 //!
@@ -60,6 +61,8 @@
 
 mod activity;
 mod api;
+#[doc(hidden)]
+pub mod archive;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod backoff;
 #[cfg_attr(not(clippy), doc(hidden))]
@@ -85,6 +88,7 @@ mod recorded;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod session;
 pub mod settings;
+mod shown;
 mod sorted_queue;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod wal;
@@ -106,6 +110,7 @@ pub mod network {
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod membership {
     pub mod autopilot;
+    pub(crate) mod gate;
     pub mod identity;
     mod names;
     pub mod node;

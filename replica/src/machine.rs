@@ -146,6 +146,10 @@ impl<M: Machine> Machine for Observed<M> {
         self.machine.follow_level(level);
     }
 
+    fn follow_callers(&mut self, callers: &state_machine::machine::Callers) {
+        self.machine.follow_callers(callers);
+    }
+
     fn keep_failed_work(&mut self, keeps: bool) {
         self.machine.keep_failed_work(keeps);
     }

@@ -11,8 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness.cluster import Cluster
-from harness.node import HTTP, Node
-from harness.run import Run, begin, until
+from harness.node import HTTP, RAFT, Node
+from harness.run import REPOSITORY, Run, begin, until
 from playwright.sync_api import Page, expect, sync_playwright  # type: ignore[import-not-found, unused-ignore]
 
 MARKUP = "<img src=x onerror=document.title='hacked'><b>bold</b>"
@@ -24,6 +24,10 @@ class Shop(outrigger.Machine):
     def apply(self, command, entry):
         if command == "crash":
             os._exit(3)
+        if command == "plan":
+            return entry.after("fail", seconds=0) and None
+        if command == "fail":
+            raise ValueError("<b>too late</b>")
         if command != "sell":
             raise outrigger.Refused(f"no such thing: {command}")
         self.state["sold"] += 1
@@ -103,6 +107,23 @@ def store(page: Page, cluster: Cluster, given: argparse.Namespace) -> None:
     page.click("#save")
     expect(page.locator("#key-news")).to_contain_text("somebody else has changed the key")
 
+    token = cluster.command("token", "write", "--name", "ann").stdout.strip()
+    address = f"--endpoints=127.0.0.1:{follower.port + RAFT}"
+    until("ann writes", lambda: cluster.run.outrigger(address, "--token", token, "put", "a", MARKUP).stdout)
+    page.get_by_role("link", name="Entries").click()
+    expect(page.locator("#entry-rows")).to_contain_text("a session is opened")
+    page.fill("#entry-caller", "ann")
+    page.fill("#entry-since", "10m")
+
+    def shows_only_ann() -> bool:
+        page.press("#entry-caller", "Enter")
+        expect(page.locator("#entry-news")).not_to_contain_text("Searching")
+        return page.locator("#entry-rows tbody tr").count() == 1
+
+    until("the entry of ann is found", shows_only_ann)
+    expect(page.locator("#entry-rows")).to_contain_text("ann#")
+    look(page, "entries", given.screenshots)
+
     until("the page names the leader", shows_leader)
     cluster.command("kill", leader.name)
     killed = time.monotonic()
@@ -142,6 +163,12 @@ def program(page: Page, cluster: Cluster, given: argparse.Namespace) -> None:
     expect(page.locator("#effect-rows")).to_contain_text("<b>no mail server</b>")
     page.get_by_role("button", name="Ask the program").click()
     expect(page.locator("#query-answer")).to_contain_text("sold")
+    page.get_by_role("link", name="Work").click()
+    expect(page.locator("#work-rows tbody").last).to_contain_text("sell")
+    cluster.command("submit", "plan")
+    expect(page.locator("#work-rows tr.failing")).to_contain_text("<b>too late</b>")
+    look(page, "work", given.screenshots)
+    page.get_by_role("link", name="State machine").click()
 
     def is_broken() -> bool:  # On a busy machine, an attempt can end before it reaches the log.
         cluster.command("submit", "--timeout-ms", "500", "crash")
@@ -151,6 +178,18 @@ def program(page: Page, cluster: Cluster, given: argparse.Namespace) -> None:
     expect(page.locator("#headline.failing")).to_contain_text("Writes fail")
     expect(page.locator("#nodes")).to_contain_text("breaks the program each time")
     look(page, "program", given.screenshots)
+
+
+def tables(page: Page, cluster: Cluster, given: argparse.Namespace) -> None:
+    cluster.command("submit", f"add {json.dumps({'name': MARKUP, 'amount': 2**62 + 1})}")
+    page.goto(url(cluster.nodes[0]))
+    page.get_by_role("link", name="Tables").click()
+    page.get_by_role("button", name="counts").click()
+    expect(page.locator("#sql-rows tbody")).to_have_text(f"{MARKUP}{2**62 + 1}")
+    look(page, "tables", given.screenshots)
+    page.fill("#sql-text", "DELETE FROM counts")
+    page.get_by_role("button", name="Run").click()
+    expect(page.locator("#sql-news")).to_contain_text("this statement writes")
 
 
 def main() -> None:
@@ -170,6 +209,9 @@ def main() -> None:
         store(page, keys, run.given)
         shop_start.result()
         program(page, shop, run.given)
+        counts = Cluster(run, size=1, dev="counts", port_offset=60)
+        counts.start("--", "python3", str(REPOSITORY / "examples/python/tables_without_library.py"))
+        tables(page, counts, run.given)
         assert not errors, errors
     print("ok")
 

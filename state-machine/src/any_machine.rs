@@ -74,6 +74,7 @@ impl Machine for AnyMachine {
         perform(effect: Effect, attempt: u32) -> Receiver<Attempt>;
         keep_failed_work(keeps: bool);
         follow_level(level: u16);
+        follow_callers(callers: &crate::machine::Callers);
         sync() -> Result<(), MachineError>;
         begin_sync() -> Result<(), MachineError>;
         begin_restore() -> Result<(), RestoreFailure>;

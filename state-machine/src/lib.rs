@@ -65,4 +65,4 @@ pub use tables::{bytes_of_tables, check_room, simulation::simulate_tables};
 #[cfg_attr(not(clippy), doc(hidden))]
 pub use versions::executable::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, has_versions};
 #[cfg_attr(not(clippy), doc(hidden))]
-pub use versions::service::LOAD_VARIABLE;
+pub use versions::{needed_command, service::LOAD_VARIABLE};

@@ -21,6 +21,24 @@ use tokio::sync::oneshot;
 
 pub use crate::attachment::Attachment;
 
+/// The names in the tokens or certificates of some entries. They are the same on all nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Callers(std::collections::BTreeMap<u64, std::sync::Arc<str>>);
+
+impl Callers {
+    /// Returns the caller of the entry with this index. A client without a name has none.
+    pub fn of(&self, index: u64) -> Option<&str> {
+        self.0.get(&index).map(|name| &**name)
+    }
+}
+
+/// Takes pairs of an index and a name.
+impl<'a> FromIterator<(u64, &'a str)> for Callers {
+    fn from_iter<I: IntoIterator<Item = (u64, &'a str)>>(all: I) -> Self {
+        Self(all.into_iter().map(|(index, name)| (index, name.into())).collect())
+    }
+}
+
 /// Set if this process is one version of an executable.
 pub(crate) static OWN_VERSION: OnceLock<Version> = OnceLock::new();
 pub use crate::checksum::{Comparable, Equality};
@@ -194,6 +212,11 @@ pub trait Machine: Send + 'static {
     /// Says whether work that fails at the next entries is kept. Otherwise it is dropped.
     fn keep_failed_work(&mut self, keeps: bool) {
         let _ = keeps;
+    }
+
+    /// Says who has sent the next entries. A wrapper forwards this method.
+    fn follow_callers(&mut self, callers: &Callers) {
+        let _ = callers;
     }
 
     /// Says which [level](protocol::machine::entries::EntryBlob::level) the next entries have.

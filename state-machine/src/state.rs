@@ -131,6 +131,7 @@ pub struct InMemory<S> {
     first: Option<Bytes>,
     /// Whether work that fails now is kept.
     keeps: bool,
+    callers: crate::machine::Callers,
     mishaps: Mishaps,
     /// Failed work has left changes behind. Nobody may see the state before the next start.
     is_spoiled: bool,
@@ -151,6 +152,7 @@ impl<S: State> InMemory<S> {
             timing: Timing::default(),
             first: None,
             keeps: false,
+            callers: crate::machine::Callers::default(),
             mishaps: Mishaps::default(),
             is_spoiled: false,
             careful_runs: 0,
@@ -172,6 +174,7 @@ impl<S: State> InMemory<S> {
         self.fire_timers(&mut context)?;
         let Some(event) = event else {
             context.session = header.session;
+            context.caller = self.callers.of(index).map(str::to_owned);
             return Ok(result_of(self.run_command(&entry.command, &mut context)));
         };
         self.apply_event(event, &mut context).map(|()| CommandResult::Skipped)
@@ -275,6 +278,10 @@ impl<S: State> Machine for InMemory<S> {
 
     fn has_timers(&self) -> bool {
         true
+    }
+
+    fn follow_callers(&mut self, callers: &crate::machine::Callers) {
+        self.callers.clone_from(callers);
     }
 
     fn keep_failed_work(&mut self, keeps: bool) {

@@ -7,7 +7,6 @@ use crate::{CommandId, Endpoint};
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Parser, Subcommand};
 use protocol::kv::table::VERBS;
-use protocol::token::Role;
 
 use super::common::Common;
 use super::kv::KvCommand;
@@ -89,17 +88,9 @@ pub(crate) enum Verb {
     },
     /// Print the committed entries of the log
     ///
-    /// Prints one entry per line: index, term, time, session and command. The log contains no
+    /// Prints one entry per line: index, term, time, session, caller and command. The log contains no
     /// results: the state machine may have refused a command.
-    Log {
-        /// Log index of the first entry [default: the first one that the node still has; with
-        /// --follow: only new entries]
-        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-        from: Option<u64>,
-        /// Continue with new entries as they are committed
-        #[arg(long)]
-        follow: bool,
-    },
+    Log(super::log::Log),
     /// Show the status of the first node that answers
     Status {
         /// Show every node, including nodes that do not answer
@@ -193,13 +184,20 @@ pub(crate) enum Verb {
     /// Print a token that allows a client or a new node to connect
     ///
     /// Needs the cluster key.
-    Token {
-        /// Rights of the token
-        #[arg(value_enum)]
-        role: Role,
-        /// How long the token is valid, 1 to 315360000 s
-        #[arg(long, value_name = "S", default_value_t = 3600, value_parser = clap::value_parser!(u64).range(1..=315_360_000))]
-        ttl_s: u64,
+    Token(super::access::NewToken),
+    /// End one token, or all tokens and certificates with a name
+    ///
+    /// All nodes refuse them within 2 s, also on open connections. Tokens that you make later with this
+    /// name are valid.
+    Revoke {
+        /// A name, the id of a token as `log` shows it, or the token itself
+        #[arg(value_name = "NAME|ID|TOKEN", allow_hyphen_values = true)]
+        who: String,
+    },
+    /// List the revocations; trust an authority for client certificates, and give rights to their names
+    Access {
+        #[command(subcommand)]
+        action: Option<super::access::Action>,
     },
     /// Replace the cluster key on all nodes
     ///
@@ -208,6 +206,9 @@ pub(crate) enum Verb {
         /// Leave out this node, which is lost. It is locked out until you give it the new key
         #[arg(long, value_name = "NODE")]
         without: Vec<String>,
+        /// Let the tokens for reading and writing go on for this time, such as 2h
+        #[arg(long, value_name = "TIME", value_parser = super::common::duration)]
+        grace: Option<std::time::Duration>,
     },
     /// Check that writes through one node work, and its three processes
     ///
@@ -280,6 +281,8 @@ impl Verb {
                 | Self::Quarantine { .. }
                 | Self::Recompute { .. }
                 | Self::RotateKey { .. }
+                | Self::Revoke { .. }
+                | Self::Access { .. }
                 | Self::LogFilter { filter: Some(_) }
         )
     }

@@ -89,6 +89,9 @@ pub(crate) enum CliError {
     Timers(anyhow::Error),
     #[error(transparent)]
     Lock(#[from] LockError),
+    /// `log` cannot read all that it needs.
+    #[error("{0}")]
+    Log(anyhow::Error),
     /// The runtime cannot start. Nothing was sent.
     #[error("cannot start: {0}")]
     Start(io::Error),
@@ -111,6 +114,8 @@ pub(crate) enum RotationError {
          --without {address}"
     )]
     Node { address: String, reason: anyhow::Error },
+    #[error("--grace: {}. Nothing was changed", protocol::level::lacking(protocol::level::CALLERS, *.0))]
+    Level(protocol::level::Level),
     /// The key file of this command cannot be written.
     #[error(transparent)]
     File(KeyFileError),
@@ -147,6 +152,7 @@ impl CliError {
             Self::NotEqual(_) => ("not-equal", 1),
             Self::Effects(_) => ("effects", 1),
             Self::Timers(_) => ("timers", 1),
+            Self::Log(_) => ("log", 1),
             Self::Name(_) => ("no-such-node", 1),
             Self::Forgotten { .. } => ("compacted", 1),
             Self::Request(Error::Refused(Refusal::Busy { .. } | Refusal::WindowFull)) => {

@@ -1,119 +1,193 @@
-//! Prints committed entries of the log.
+//! Prints committed entries of the log, or of an archive.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use anyhow::anyhow;
+use clap::Args;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use protocol::client::operator::{Described, Operator, Request};
-use protocol::kv::command::Command;
+use protocol::client::log::{Filter, Line, Moment, utc};
+use protocol::client::operator::{CallError, Described, Operator, Request};
 use protocol::machine::KV_TYPE;
-use tokio::sync::OnceCell;
-
-use crate::{Client, CommittedEntry, Error, Options, Refusal, WatchResponse};
+use tokio::time::{Instant, sleep};
 
 use super::error::CliError;
 use super::output::{Format, Report};
+use crate::{Client, Error, Options, Refusal, WatchResponse};
 
-/// Prints entries from `from` on, up to the present end of the log. With `follow`, also prints new
-/// entries, until an error. Without `from`, starts with the first entry that the node still has or,
-/// with `follow`, with the next new entry.
-///
-/// Does not print the last entry, but returns it for the caller to print. If an entry cannot be
-/// printed, returns that entry: the caller tries again and reports the error.
-pub(super) async fn print(
-    client: &Client,
-    format: Format,
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Gives the entries of an archive from this place on to a function, until that returns false.
+pub type ReadArchive =
+    fn(&Path, Option<Moment>, &mut dyn FnMut(Line) -> bool) -> anyhow::Result<()>;
+
+#[derive(Args, Debug)]
+pub(crate) struct Log {
+    /// Log index of the first entry [default: the first one that the node still has; with
+    /// --follow: only new entries]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     from: Option<u64>,
+    /// Continue with new entries as they are committed
+    #[arg(long)]
     follow: bool,
-) -> Result<Report, CliError> {
-    let end = client.watch(0).await?.next;
-    let mut index = from.unwrap_or(if follow { end } else { 1 });
-    if index > end
-        && let Some((_, leader)) = client.leader().await
-        && index - 1 > leader.last_index
-    {
-        return Err(CliError::NoSuchEntry { index, last: leader.commit_index });
-    }
-    let mut starts_anywhere = from.is_none() && !follow;
-    let (mut describer, is_store) = (OnceCell::new(), OnceCell::new());
-    let ask_if_store = async || client.status().await.is_ok_and(|it| it.machine_type == KV_TYPE);
-    loop {
-        let WatchResponse { mut entries, next } = match client.watch(index).await {
-            // Starts at the first entry that is left. If none is left, returns the error.
-            Err(Error::Refused(Refusal::Compacted { first })) if starts_anywhere && first < end => {
-                index = first;
-                continue;
-            }
-            watched => watched?,
-        };
-        starts_anywhere = false;
-        let mut words = BTreeMap::new();
-        if let Some(first) = entries.iter().find(|entry| !entry.is_command())
-            && let Some(node) = describer.get_or_init(|| connect(client)).await
+    #[command(flatten)]
+    filter: Filter,
+    /// Read this archive of `outrigger save --archive`, and no node
+    #[arg(long, value_name = "DIR", conflicts_with = "follow")]
+    pub(super) archive: Option<PathBuf>,
+}
+
+impl Log {
+    /// Prints up to the present end of the log, or with `follow` until an error. If an entry cannot be
+    /// printed, returns that entry: the caller tries again and reports the error.
+    pub(super) async fn print(&self, client: &Client, format: Format) -> Result<Report, CliError> {
+        let (end, follow) = (client.watch(0).await?.next, self.follow);
+        let starts_at_end = follow && self.filter.since.is_none();
+        let mut index = self.from.unwrap_or(if starts_at_end { end } else { 1 });
+        if index > end
+            && let Some((_, leader)) = client.leader().await
+            && index - 1 > leader.last_index
         {
-            words = describe(client, node, first.index, next).await;
-            // The node may have ended.
-            if words.is_empty() {
-                describer = OnceCell::new();
-                if let Some(node) = describer.get_or_init(|| connect(client)).await {
-                    words = describe(client, node, first.index, next).await;
+            return Err(CliError::NoSuchEntry { index, last: leader.commit_index });
+        }
+        let mut starts_anywhere = self.from.is_none() && !starts_at_end;
+        let is_store = client.status().await.is_ok_and(|it| it.machine_type == KV_TYPE);
+        let (mut describer, mut has_gap) = (None, false);
+        loop {
+            let WatchResponse { entries, next } = match client.watch(index).await {
+                // Starts at the first entry that is left. If none is left, returns the error.
+                Err(Error::Refused(Refusal::Compacted { first }))
+                    if starts_anywhere && first < end =>
+                {
+                    (index, has_gap) = (first, true);
+                    continue;
+                }
+                watched => watched?,
+            };
+            starts_anywhere = false;
+            if has_gap && let Some(first) = entries.iter().find(|it| it.time_ms > 0) {
+                has_gap = false;
+                self.warn_of_gap(first.index, first.time_ms);
+            }
+            // Each request can reach another node. If its log ends before `end`, the loop continues.
+            let is_end = !follow && next >= end;
+            if is_end && entries.is_empty() {
+                return Err(CliError::NoSuchEntry {
+                    index,
+                    last: index.min(end).saturating_sub(1),
+                });
+            }
+            let deadline = Instant::now() + client.options().timeout;
+            let (mut words, mut callers) = loop {
+                match describe(client, &mut describer, index, next).await {
+                    Err(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+                    described => break described?,
+                }
+            };
+            for entry in entries {
+                let (caller, text) = (callers.remove(&entry.index), words.remove(&entry.index));
+                if let Some(unprinted) =
+                    self.show(&Line::new(entry, caller, text, is_store), format)
+                {
+                    return Ok(unprinted);
                 }
             }
+            if is_end {
+                return Ok(Report::silent(0));
+            }
+            index = next;
         }
-        let binary: Vec<_> = entries.iter().filter_map(store_words).collect();
-        if !binary.is_empty() && *is_store.get_or_init(ask_if_store).await {
-            words.extend(binary);
+    }
+
+    pub(super) fn print_archive(
+        &self,
+        read: ReadArchive,
+        at: &Path,
+        format: Format,
+    ) -> Result<Report, CliError> {
+        let mut unprinted = None;
+        let mut each = |line| {
+            unprinted = self.show(&line, format);
+            unprinted.is_none()
+        };
+        read(at, self.from.map(Moment::Index).or(self.filter.since), &mut each)
+            .map_err(CliError::Log)?;
+        Ok(unprinted.unwrap_or(Report::silent(0)))
+    }
+
+    /// Returns the entry if it cannot be printed.
+    fn show(&self, line: &Line, format: Format) -> Option<Report> {
+        let report = self.filter.selects(line).then(|| Report::of_entry(line))?;
+        io::stdout().lock().write_all(&report.text(format)).is_err().then_some(report)
+    }
+
+    /// A search must not look complete if the node has deleted a part of what it asks for.
+    fn warn_of_gap(&self, index: u64, time_ms: u64) {
+        let is_complete = match self.filter.since {
+            Some(Moment::Index(since)) => since >= index,
+            Some(Moment::Time(since_ms)) => since_ms > time_ms,
+            None => self.filter.is_empty(),
+        };
+        if !is_complete {
+            let time = utc(time_ms);
+            super::warn(&format!(
+                "the log of the node begins at {time}. For earlier entries, add --archive DIR"
+            ));
         }
-        let report = |entry: &_| Report::of_entry(entry, &words);
-        // Each request can reach another node. If its log ends before `end`, the loop continues.
-        let is_end = !follow && next >= end;
-        let last = if is_end { entries.pop() } else { None };
-        let mut reports = entries.iter().map(report);
-        if let Some(unprinted) = reports.find(|report| !is_printed(report, format)) {
-            return Ok(unprinted);
-        }
-        if is_end {
-            let missing = CliError::NoSuchEntry { index, last: index.min(end).saturating_sub(1) };
-            return last.as_ref().map(report).ok_or(missing);
-        }
-        index = next;
     }
 }
 
-/// `None` unless the entry could be a command of the store in its binary form, as those of etcd's API are.
-fn store_words(entry: &CommittedEntry) -> Option<(u64, String)> {
-    let is_binary = entry.is_command() && entry.command.first().is_some_and(u8::is_ascii_control);
-    let command = is_binary.then(|| Command::decode(&entry.command))?.ok()?;
-    Some((entry.index, command.to_string()))
-}
+type ByIndex = BTreeMap<u64, String>;
 
-/// `None` if no node can describe entries. They then show only their kind.
-async fn connect(client: &Client) -> Option<Operator> {
-    let Options { endpoints, credentials, connect_timeout, .. } = client.options();
-    let connect = |at| Box::pin(Operator::connect(at, credentials.as_ref(), 0, *connect_timeout));
-    let attempts: FuturesUnordered<_> = endpoints.iter().map(connect).collect();
-    attempts.filter_map(|node| std::future::ready(node.ok())).next().await
-}
-
-/// Returns the words for the entries before `end` that are no commands, as far as the node has them.
+/// Returns the words and the callers of the entries before `end`. Nodes of early releases have neither.
 async fn describe(
     client: &Client,
-    node: &Operator,
+    node: &mut Option<Operator>,
     mut from: u64,
     end: u64,
-) -> BTreeMap<u64, String> {
-    let (mut words, limit) = (BTreeMap::new(), client.options().connect_timeout);
-    while from < end
-        && let Ok(Described { entries, next, .. }) =
-            node.call(&Request::Describe { from }, limit).await
-        && next > from
-    {
-        words.extend(entries);
-        from = next;
+) -> Result<(ByIndex, ByIndex), CliError> {
+    let (mut words, mut callers) = (ByIndex::new(), ByIndex::new());
+    let (mut others, mut failure) = (connections(client), CallError::OlderRelease);
+    while from < end {
+        let connected = match node.take() {
+            Some(node) => Ok(node),
+            None => match others.next().await {
+                Some(connected) => connected,
+                None if failure == CallError::OlderRelease => break,
+                None => {
+                    return Err(CliError::Log(anyhow!(
+                        "cannot get the callers from entry {from} on: {failure}"
+                    )));
+                }
+            },
+        };
+        let ask = async {
+            let (connected, limit) = (connected?, client.options().connect_timeout);
+            let described: Described = connected.call(&Request::Describe { from }, limit).await?;
+            let is_behind = || CallError::Failed("the node does not have them yet".to_owned());
+            (described.next > from).then_some((connected, described)).ok_or_else(is_behind)
+        };
+        match ask.await {
+            Ok((connected, described)) => {
+                words.extend(described.entries);
+                callers.extend(described.callers);
+                (*node, from) = (Some(connected), described.next);
+            }
+            Err(CallError::OlderRelease) => return Ok((words, callers)),
+            Err(error) => failure = error,
+        }
     }
-    words
+    Ok((words, callers))
 }
 
-fn is_printed(report: &Report, format: Format) -> bool {
-    io::stdout().lock().write_all(&report.text(format)).is_ok()
+fn connections(
+    client: &Client,
+) -> FuturesUnordered<impl Future<Output = Result<Operator, CallError>>> {
+    let Options { endpoints, credentials, connect_timeout, .. } = client.options();
+    endpoints
+        .iter()
+        .map(|at| Box::pin(Operator::connect(at, credentials.as_ref(), 0, *connect_timeout)))
+        .collect()
 }

@@ -1,5 +1,6 @@
 //! The `raft-client` command.
 
+mod access;
 mod arguments;
 mod cli;
 mod common;
@@ -40,6 +41,8 @@ pub use arguments::matches;
 use error::CliError;
 pub use keeper::LOCK_KEEPER;
 pub use keeper::upload::upload;
+#[doc(hidden)]
+pub use log::ReadArchive;
 use output::Format;
 
 /// Runs the command with these arguments. The first one is the name of the program.
@@ -47,6 +50,15 @@ use output::Format;
 // that crate is not optimised, which is much quicker to build.
 #[inline]
 pub fn main(arguments: &[OsString]) -> ExitCode {
+    main_with(arguments, |_, _, _| {
+        anyhow::bail!("raft-client reads no archives. Use `outrigger log`")
+    })
+}
+
+/// Like [`main`], in a program that can read archives.
+#[doc(hidden)]
+#[inline]
+pub fn main_with(arguments: &[OsString], read_archive: ReadArchive) -> ExitCode {
     if arguments.first().is_some_and(|name| name == LOCK_KEEPER) {
         return keeper::main(&arguments[1..]);
     }
@@ -66,14 +78,20 @@ pub fn main(arguments: &[OsString]) -> ExitCode {
         .init();
     cli.verb.warnings().into_iter().for_each(warn);
     let format = cli.common.output;
-    run::run(cli, |outcome| match outcome {
+    let finish = |outcome: Result<output::Report, CliError>| match outcome {
         Ok(report) if report.is_silent => ExitCode::from(report.exit_code),
         Ok(report) => match print(&report.text(format)) {
             Ok(()) => ExitCode::from(report.exit_code),
             Err(error) => fail(Format::Human, &CliError::Print(error)),
         },
         Err(failure) => fail(format, &failure),
-    })
+    };
+    if let cli::Verb::Log(log) = &cli.verb
+        && let Some(archive) = &log.archive
+    {
+        return finish(log.print_archive(read_archive, archive, format));
+    }
+    run::run(cli, finish)
 }
 
 /// Returns the definition of all arguments.

@@ -5,13 +5,10 @@
 //! name of its field ends in `_hex` and the value is in hexadecimal. A command in the log is
 //! `{"base64": "…"}` instead, as in the machine protocol.
 
-use std::collections::BTreeMap;
-use std::fmt::Write;
-use std::time::{Duration, UNIX_EPOCH};
-
-use crate::{CommandId, CommittedEntry, Error, KeyValue, List, MemberStatus, Receipt};
+use crate::{CommandId, Error, KeyValue, List, MemberStatus, Receipt};
 use clap::ValueEnum;
-use humantime::format_rfc3339_millis;
+use protocol::client::log::Line;
+pub(super) use protocol::client::log::utc;
 use protocol::hex::to_hex;
 use protocol::kv::json::with_bytes;
 use serde_json::{Value, json};
@@ -70,12 +67,8 @@ impl Report {
         Self::new(lines_of_list(list, key_hex), json)
     }
 
-    pub(crate) fn of_entry(entry: &CommittedEntry, words: &BTreeMap<u64, String>) -> Self {
-        let (words, mut json) = (words.get(&entry.index), entry.to_json());
-        if let Some(words) = words {
-            json["text"] = json!(words);
-        }
-        Self::new(line_of_entry(entry, words.map(String::as_str)), json)
+    pub(crate) fn of_entry(line: &Line) -> Self {
+        Self::new(line_of_entry(line), line.to_json())
     }
 
     pub(crate) fn of_members(members: &[MemberStatus]) -> Self {
@@ -150,26 +143,19 @@ fn add_command_id(object: &mut Value, command_id: CommandId) {
 
 /// Returns index, term, time, session and command. `-` stands for a part that the entry does not
 /// have.
-fn line_of_entry(entry: &CommittedEntry, words: Option<&str>) -> String {
+fn line_of_entry(Line { entry, caller, text: words, .. }: &Line) -> String {
     let session =
         if entry.session == 0 { "-".to_owned() } else { format!("{:016x}", entry.session) };
-    let content = match words.map(|words| protocol::kv::purpose::text(words.as_bytes())) {
+    let content = match words.as_ref().map(|words| protocol::kv::purpose::text(words.as_bytes())) {
         Some(words) if entry.is_command() => format!("(binary) {words}"),
         Some(words) => format!("({}) {words}", entry.kind.name()),
         None if entry.is_command() => quoting::value(&entry.command),
         None => format!("({})", entry.kind.name()),
     };
     let (index, term, time) = (entry.index, entry.term, utc(entry.time_ms));
-    format!("{index}  {term}  {time:<24}  {session:<16}  {content}")
-}
-
-/// Returns a time as text, such as `2026-01-02T03:04:05.678Z`.
-pub(super) fn utc(time_ms: u64) -> String {
-    let mut text = String::new();
-    // Fails for years after 9999, which only a broken clock shows.
-    let written =
-        write!(text, "{}", format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time_ms)));
-    if time_ms == 0 || written.is_err() { "-".to_owned() } else { text }
+    let by =
+        caller.as_ref().map(|it| format!("by {}  ", protocol::kv::purpose::text(it.as_bytes())));
+    format!("{index}  {term}  {time:<24}  {session:<16}  {}{content}", by.unwrap_or_default())
 }
 
 /// Prints one pair per line.
@@ -230,7 +216,10 @@ pub(super) fn table(rows: &[Vec<String>]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use bytes::Bytes;
+    use protocol::client::CommittedEntry;
 
     use crate::{EntryKind, Refusal, Tried};
 
@@ -314,13 +303,14 @@ mod tests {
             command: Bytes::from_static(b"PUT a\nb"),
         };
         let expected = "15  3  2026-01-02T03:04:05.678Z  000000000000002a  $'PUT a\\nb'\n";
-        assert_eq!(human(&Report::of_entry(&command, &BTreeMap::new())), expected);
+        let line = |entry: &CommittedEntry| Line::new(entry.clone(), None, None, false);
+        assert_eq!(human(&Report::of_entry(&line(&command))), expected);
         for time_ms in [0, u64::MAX] {
             let kind = EntryKind::Noop;
             let noop = CommittedEntry { kind, time_ms, session: 0, ..command.clone() };
             let words = ["15", "3", "-", "-", "(no-op)"];
             assert!(
-                human(&Report::of_entry(&noop, &BTreeMap::new())).split_whitespace().eq(words),
+                human(&Report::of_entry(&line(&noop))).split_whitespace().eq(words),
                 "{time_ms}"
             );
         }

@@ -7,12 +7,15 @@
 use std::time::Duration;
 
 use super::error::{CliError, RotationError};
-use super::naming;
+use super::output::Report;
+use super::{naming, nodes};
 use crate::link::within;
 use crate::{Client, MemberStatus, Options};
 use protocol::client::connect;
+use protocol::client::health::MonitorServiceClient;
 use protocol::compat::Seat;
 use protocol::keys::{ClusterKeys, KeyFile};
+use protocol::level;
 use protocol::wire::{Credentials, Endpoint};
 
 /// Between two steps, the gossip daemons read the changed key file. They look at it once a second.
@@ -36,20 +39,34 @@ async fn members_without(client: &Client, names: &[String]) -> Result<Vec<Member
     Ok(members)
 }
 
-/// Replaces the keys on the nodes, and in `file`. Returns the number of nodes.
+/// Replaces the keys on the nodes, and in `file`.
 pub(super) async fn rotate(
     client: &Client,
     file: &KeyFile,
     old: ClusterKeys,
     without: &[String],
-) -> Result<usize, CliError> {
+    grace: Option<Duration>,
+) -> Result<Report, CliError> {
     let members = members_without(client, without).await?;
+    if grace.is_some() {
+        // A node of an earlier release would forget the old key.
+        let leader = nodes::leader(client).await?;
+        let ask = async |node: &MonitorServiceClient| {
+            node.level(within(STEP_PAUSE)).await.map(Ok::<_, String>)
+        };
+        let level = nodes::call(client.options(), &leader, ask).await.map_or(0, |it| it.cluster);
+        if level < level::CALLERS {
+            return Err(RotationError::Level(level).into());
+        }
+    }
     let addresses = members.into_iter().map(|member| member.raft_address);
     let addresses: Vec<String> = addresses.filter(|address| !address.is_empty()).collect();
     let new = ClusterKeys::random();
     let mut current = old.clone();
     // The first step changes nothing: it finds out whether all nodes answer.
-    for keys in [old.clone(), old.followed_by(&new), new.followed_by(&old), new] {
+    let steps = [old.clone(), old.followed_by(&new), new.followed_by(&old)];
+    let last = || grace.map_or_else(|| new.clone(), |grace| new.retiring(&old, grace));
+    for keys in steps.into_iter().chain(std::iter::once_with(last)) {
         for address in &addresses {
             let failed = |reason| RotationError::Node { address: address.clone(), reason };
             set_keys(client.options(), address, &current, &keys).await.map_err(failed)?;
@@ -61,7 +78,18 @@ pub(super) async fn rotate(
         current = keys;
         tokio::time::sleep(STEP_PAUSE).await;
     }
-    Ok(addresses.len())
+    let (nodes, tokens) = (addresses.len(), "Old tokens are invalid");
+    let rest = grace.map(|grace| {
+        format!(
+            ", except those for reading and writing: they end in {}",
+            humantime::format_duration(grace)
+        )
+    });
+    let text = format!(
+        "Success! {nodes} nodes use a new cluster key. {tokens}{}",
+        rest.unwrap_or_default()
+    );
+    Ok(Report::new(text, serde_json::json!({ "nodes": nodes })))
 }
 
 async fn set_keys(

@@ -5,26 +5,23 @@ use std::time::Duration;
 use super::read::read;
 use crate::endpoints::{Sources, parse_one};
 use crate::{Answer, Client, DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, Endpoint, LogFilter, Options};
-use protocol::compat::Seat;
 use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::kv::json::with_bytes;
-use protocol::token::{Role, Token};
+use protocol::token::Token;
 use protocol::wire::Credentials;
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::cli::{Cli, Verb};
 use super::common::Common;
 use super::error::CliError;
 use super::input::text_of;
 use super::output::{Format, Report, result_text};
-use super::{health, log, measure, naming, operations, program, rotation, status};
+use super::{access, health, measure, naming, operations, program, rotation, status};
 
 /// Default key file. `scripts/cluster.sh` and a node with default settings use it, too.
 const DEFAULT_KEY_FILE: &str = "data/cluster.key";
-/// Time between two questions for the members of a new cluster.
-const MEMBERS_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum time to close a session. It expires by itself otherwise.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -115,31 +112,6 @@ fn key_file(common: &Common) -> KeyFile {
     KeyFile::new(common.key_file.clone().unwrap_or_else(|| DEFAULT_KEY_FILE.into()))
 }
 
-/// Creates a token. A token to join also contains the addresses of the nodes.
-async fn new_token(
-    client: &Client,
-    common: &Common,
-    role: Role,
-    ttl_s: u64,
-) -> Result<Token, CliError> {
-    let keys = existing_keys(&key_file(common))?;
-    let mut addresses = Vec::new();
-    let deadline = Instant::now() + common.timeout_or(DEFAULT_TIMEOUT);
-    while role == Role::Join && addresses.is_empty() {
-        let members = client.members().await?.into_iter();
-        let members = members.filter(|member| member.seat() != Seat::None);
-        addresses.extend(members.map(|member| member.raft_address));
-        if addresses.is_empty() {
-            // A new cluster has no members for a few seconds.
-            if Instant::now() > deadline {
-                return Err(CliError::usage("the node belongs to no cluster yet"));
-            }
-            sleep(MEMBERS_INTERVAL).await;
-        }
-    }
-    Ok(Token::new(&keys, role, Duration::from_secs(ttl_s), &addresses))
-}
-
 async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, CliError> {
     match verb {
         Verb::Kv(command) => command.run(client, common).await,
@@ -165,24 +137,19 @@ async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, Cli
             let json = with_bytes(json, "result", Some(&result));
             Ok(Report::new(&result[..], json))
         }
-        Verb::Log { from, follow } => log::print(client, common.output, from, follow).await,
+        Verb::Log(log) => log.print(client, common.output).await,
         Verb::Status { all: false, check: false } => status::of_one(client).await,
         Verb::Status { check, .. } => status::of_all(client, check).await,
         Verb::Top { once } => Box::pin(super::top::run(client, common.output, once)).await,
         Verb::Explain(explain) => Box::pin(explain.run(client)).await,
         Verb::Members => Ok(Report::of_members(&client.members().await?)),
         Verb::Bench(bench) => measure::run(client.options().clone(), bench).await,
-        Verb::Token { role, ttl_s } => {
-            let token = new_token(client, common, role, ttl_s).await?.to_string();
-            let json = json!({ "token": token });
-            Ok(Report::new(token, json))
-        }
-        Verb::RotateKey { without } => {
+        Verb::Token(token) => token.run(client, &existing_keys(&key_file(common))?).await,
+        Verb::Revoke { who } => access::revoke(client, &who).await,
+        Verb::Access { action } => access::run(client, action).await,
+        Verb::RotateKey { without, grace } => {
             let file = key_file(common);
-            let nodes = rotation::rotate(client, &file, existing_keys(&file)?, &without).await?;
-            let text =
-                format!("Success! {nodes} nodes use a new cluster key. Old tokens are invalid");
-            Ok(Report::new(text, json!({ "nodes": nodes })))
+            rotation::rotate(client, &file, existing_keys(&file)?, &without, grace).await
         }
         Verb::Health { local, .. } => {
             health::probe(client, local).await.map_err(CliError::Unhealthy)?;

@@ -141,6 +141,9 @@ fn lines_of(told: &Details, members: &[MemberStatus]) -> String {
             lines.push(backups.summary().line(wall_clock_ms()));
         }
         rows.extend(lines.iter().map(|line| row(["backup", line])));
+        rows.extend(
+            backups.archive_lines(wall_clock_ms()).iter().map(|line| row(["archive", line])),
+        );
     }
     rows.push(row(["member", &status.member]));
     rows.push(row(["fsync", fsync]));
@@ -207,6 +210,9 @@ fn table_of_statuses(statuses: &[Attempted<Details>], members: &[MemberStatus]) 
     if backups.summary().good.is_some() {
         let lines = backups.lines(wall_clock_ms()).join("\nLast good backup: ");
         let _ = write!(text, "\n\nLast good backup: {lines}");
+    }
+    for line in backups.archive_lines(wall_clock_ms()) {
+        let _ = write!(text, "\n\nArchive {line}");
     }
     text + "\n\n" + &summary
 }

@@ -30,6 +30,7 @@ type Entry struct {
 	Index   uint64 // Position in the log.
 	TimeMs  int64  `json:"time_ms"` // Unix time in milliseconds.
 	Session string // Empty if the client has none.
+	Caller  string // The name in its token or certificate, or empty.
 
 	cluster string
 	random  *rand.Rand

@@ -83,6 +83,7 @@ type logEntry struct {
 	Index   uint64
 	TimeMs  int64 `json:"time_ms"`
 	Session string
+	Caller  string
 	Command text
 	Event   *event
 }

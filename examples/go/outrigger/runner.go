@@ -70,6 +70,7 @@ func (r *runner) applyCommand(logged *logEntry) (result []byte, err error) {
 	}
 	entry, changes := r.newEntry(step)
 	entry.Session, r.applying = logged.Session, logged.Index
+	entry.Caller = logged.Caller
 	value, err := r.machine.Apply(logged.Command, entry)
 	if err == nil {
 		result, err = toBytes(value)

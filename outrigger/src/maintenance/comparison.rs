@@ -163,8 +163,10 @@ async fn apply_with_both(
     [old, new]: &[Trial; 2],
     first: u64,
     entries: &[Entry],
+    callers: &state_machine::machine::Callers,
 ) -> [Result<Vec<CommandResult>>; 2] {
-    let answers = tokio::join!(old.apply(first, entries), new.apply(first, entries));
+    let answers =
+        tokio::join!(old.apply(first, entries, callers), new.apply(first, entries, callers));
     if answers.1.is_ok()
         && let Some(warning) = new.warning_of(entries).await
         && old.warning_of(entries).await.is_none()
@@ -213,7 +215,7 @@ impl Comparison {
         let (mut next, mut rest, mut most) = (self.first, &history.entries[..], 1);
         while !rest.is_empty() && Instant::now() < self.deadline {
             let (batch, begun) = (next_batch(rest, most), Instant::now());
-            match apply_with_both(trials, next, batch).await {
+            match apply_with_both(trials, next, batch, &history.callers).await {
                 [Ok(old), Ok(new)] => {
                     for ((index, entry), (old, new)) in
                         (next..).zip(batch).zip(old.into_iter().zip(new))

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Result;
+use protocol::client::log::name_of;
 use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
@@ -14,6 +15,7 @@ use raft::session::{SessionTable, Sessions, public_session_id};
 use raft::snapshots::storage::{SnapshotReader, Store, StoredSnapshot};
 use raft::wal::{self, Disk, DiskFile, Item, RealDisk};
 use raft_client::NodeStatus;
+use state_machine::machine::Callers;
 
 /// Most bytes of entries that are read into memory. By default, a snapshot is due at 80 MiB.
 const MAX_ENTRY_BYTES: usize = 128 << 20;
@@ -34,6 +36,7 @@ pub(super) struct History {
     pub(super) origin: u128,
     /// As a state machine with an agenda gets them.
     pub(super) entries: Vec<Entry>,
+    pub(super) callers: Callers,
     /// Where `entries` ends, if it [is complete](Self::is_complete).
     pub(super) end: Index,
     /// The cluster's time after them.
@@ -74,13 +77,13 @@ impl History {
         let cluster = status.cluster.as_ref().and_then(|id| u128::from_str_radix(id, 16).ok());
         let origin = store.origin().or(cluster).unwrap_or_default();
         let before_ms = sessions.session_table().time_ms();
-        let first = log.start.next();
+        let (first, callers) = (log.start.next(), log.callers());
         let entries = log.prepare(&mut sessions);
         let has_switch = sessions.version_at(first) != sessions.version_at(end.next());
         let time_ms =
             entries.iter().map(|entry| entry.header.time_ms).rfind(|time_ms| *time_ms > 0);
         let time_ms = time_ms.unwrap_or(before_ms);
-        Ok(Self { source, snapshot, origin, entries, end, time_ms, has_switch })
+        Ok(Self { source, snapshot, origin, entries, callers, end, time_ms, has_switch })
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -181,6 +184,14 @@ impl Log {
         while let Some(entry) = self.entries.pop_if(|entry| entry.id.index >= from) {
             self.bytes -= entry.weight_bytes();
         }
+    }
+
+    fn callers(&self) -> Callers {
+        let named = self.entries.iter().filter_map(|entry| {
+            let Payload::Command(payload) = &entry.payload else { return None };
+            Some((entry.id.index.0, name_of(Command::caller_of(payload)?)?))
+        });
+        named.collect()
     }
 
     /// Skips what `raft` skips: duplicates, and refused and quarantined commands.

@@ -23,6 +23,7 @@ use protocol::machine::{
 use protocol::wire::{Connection, Endpoint, MAX_DEADLINE};
 use raft::consensus::LogId;
 use raft::snapshots::storage::SnapshotReader;
+use state_machine::machine::Callers;
 use tarpc::client::RpcError;
 
 use super::nodes::{self, ANSWER_LIMIT, Node, within};
@@ -169,9 +170,14 @@ impl Trial {
         &self,
         first_index: u64,
         entries: &[Entry],
+        callers: &Callers,
     ) -> Result<Vec<CommandResult>> {
         let mut batch = EntryBlobBuilder::new();
-        for entry in entries.iter().map(|entry| entry.for_machine(self.can.has_agenda)) {
+        for (index, entry) in (first_index..).zip(entries) {
+            let entry = entry.for_machine(self.can.has_agenda);
+            if let Some(name) = callers.of(index).filter(|_| self.can.takes_callers) {
+                batch.name_caller(name);
+            }
             batch.push(&entry.header, &entry.command);
         }
         let request = Apply { boot: BOOT, first_index, entries: batch.finish() };

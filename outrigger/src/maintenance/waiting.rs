@@ -15,6 +15,7 @@ use protocol::machine::agenda::{Agenda, Event, MAX_LISTED_EFFECTS, MAX_WAITING_E
 use protocol::machine::entries::Entry;
 use protocol::machine::timers::{MAX_LISTED, Selection};
 use raft::consensus::LogId;
+use state_machine::machine::Callers;
 
 use super::differences::{Answer, are_equal, kind_of, one_line, side_by_side};
 use super::history::History;
@@ -124,9 +125,9 @@ impl Preview<'_> {
 
     async fn migrate(&mut self) -> Result<()> {
         let (index, entry) = self.next_entry(&Event::default(), 0);
-        self.old.apply(index, &entry).await?;
+        self.old.apply(index, &entry, &Callers::default()).await?;
         let begun = Instant::now();
-        self.new.apply(index, &entry).await?;
+        self.new.apply(index, &entry, &Callers::default()).await?;
         let seconds = begun.elapsed().as_secs_f64().max(0.1);
         self.say(&format!("The migrations work on the present data. They will hold up writes for about {seconds:.1} s.\n\
              They stay if you go back, so the old version must work with them."));
@@ -327,7 +328,7 @@ impl Preview<'_> {
 
 /// Returns what a version does with the work `id` at an entry. The outer error: its program has ended.
 async fn outcome(trial: &Trial, index: u64, entry: &[Entry], id: Option<&str>) -> Result<Answer> {
-    trial.apply(index, entry).await?;
+    trial.apply(index, entry, &Callers::default()).await?;
     if let Some(warning) = trial.warning_of(entry).await {
         return Ok(Err(anyhow!(warning)));
     }

@@ -1,9 +1,10 @@
 //! `outrigger save`: writes the state of a running cluster to a file, a pipe or a command, once or on
-//! a schedule.
+//! a schedule; or all its states to an archive.
 //!
 //! The schedule is a process of its own and no part of a node, so it can run on the machine that keeps
 //! the backups. It tells the nodes how each backup has ended, and they warn if that news stays away.
 
+mod archive;
 mod interruption;
 mod output;
 mod schedule;
@@ -12,8 +13,8 @@ mod trial;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -23,15 +24,16 @@ use protocol::client::overview::size_text;
 use protocol::client::schedules::UNNAMED;
 
 use self::output::{Output, Pipe};
-use self::source::{Source, SourceArgs};
-use crate::commands::{eprint_line, invoked_as, print_line};
+use self::source::Source;
+pub(crate) use self::source::SourceArgs;
+use crate::commands::{eprint_line, invoked_as, print_line, usage};
 
 /// Arguments of `outrigger save`.
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("tried").args(["trial", "every"]).multiple(true))]
+#[command(group = ArgGroup::new("tried").args(["trial", "every", "archive"]).multiple(true))]
 pub(crate) struct Save {
-    /// File to write. It must not exist. A single - writes to standard output. With --every: a
-    /// directory
+    /// File to write. It must not exist. A single - writes to standard output. With --every or
+    /// --archive: a directory
     #[arg(required_unless_present_any = ["pipe", "forget"])]
     file: Option<PathBuf>,
     /// Give the backup to this shell command as its standard input, in place of a file. It finds a
@@ -39,7 +41,7 @@ pub(crate) struct Save {
     #[arg(long, value_name = "COMMAND", conflicts_with = "file")]
     pipe: Option<String>,
     /// Stop the command of --pipe if it neither reads nor ends for this time [default: 1h; with
-    /// --every: the interval, and at least 1m]
+    /// --every: the interval, and at least 1m; with --archive: 1m]
     #[arg(long, value_name = "TIME", value_parser = timeout, requires = "pipe", conflicts_with = "file")]
     pipe_timeout: Option<Duration>,
     /// First load the backup into a new copy of the state machine, and tell the nodes the outcome.
@@ -50,10 +52,18 @@ pub(crate) struct Save {
     /// it stays away; 0 makes a last one, and tells them to expect no more
     #[arg(long, value_name = "TIME", value_parser = interval)]
     every: Option<Duration>,
+    /// Keep running, and save every entry, with a backup at each --every [default: 1h]. Then --load can
+    /// begin at any moment, and `as-of` and `bring-back` can look there
+    #[arg(long, conflicts_with_all = ["keep", "trial", "stale", "forget"])]
+    archive: bool,
+    /// With --archive: how far back it must reach. Older files are deleted. With --pipe: after what
+    /// time you delete them
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, default_value = "7d", requires = "archive")]
+    keep_for: Duration,
     /// With --every: number of backups to keep in the directory
     #[arg(long, value_name = "N", default_value_t = 24, requires = "every", conflicts_with = "pipe", value_parser = clap::value_parser!(u32).range(1..))]
     keep: u32,
-    /// With --every or --trial: what status and metrics call this schedule [default with --every:
+    /// With --every, --archive or --trial: what status and metrics call this schedule [default with --every:
     /// this host, and the directory or a checksum of the command]
     #[arg(long, value_name = "NAME", requires = "tried")]
     name: Option<String>,
@@ -82,6 +92,9 @@ pub(crate) struct Save {
     is_at_work: AtomicBool,
 }
 
+/// The executable and the program. The key-value store has neither.
+type Machine<'a> = (Option<&'a Path>, &'a [String]);
+
 /// A backup that is complete.
 struct Saved {
     index: u64,
@@ -98,7 +111,17 @@ fn timeout(text: &str) -> Result<Duration> {
     Some(interval(text)?).filter(|time| !time.is_zero()).context("write 1s or more")
 }
 
-pub(crate) fn run(save: &Save) -> Result<ExitCode> {
+pub(crate) fn run(mut save: Save) -> Result<ExitCode> {
+    if save.archive {
+        if save.every.get_or_insert(archive::DEFAULT_EVERY).is_zero() {
+            bail!(usage(
+                "an archive needs --every 1s or more. To end it: outrigger save --forget NAME"
+            ));
+        }
+        let save = Arc::new(save);
+        return interruption::reported(&save, || archive::run(&save));
+    }
+    let save = &save;
     if let Some(name) = &save.forget {
         save.source.find()?.forget(name)?;
         return print_line("The nodes have forgotten this schedule.");
@@ -190,6 +213,8 @@ impl Save {
     fn pipe_timeout(&self) -> Duration {
         let every = self.every.filter(|every| !every.is_zero());
         let default = every.map_or(Duration::from_hours(1), |it| it.max(Duration::from_mins(1)));
+        // The entries of an archive wait meanwhile.
+        let default = if self.archive { Duration::from_mins(1) } else { default };
         self.pipe_timeout.unwrap_or(default)
     }
 
@@ -209,6 +234,15 @@ impl Save {
     }
 
     fn try_out(&self, source: &Source, backup: &Path) -> Result<()> {
+        let (machine, place) = self.machine_for_trial(source)?;
+        trial::load(backup, machine, self.state_machine_flags.as_deref().unwrap_or_default(), place)
+    }
+
+    /// Also returns the directory in which it runs.
+    fn machine_for_trial<'a>(
+        &'a self,
+        source: &'a Source,
+    ) -> Result<(Machine<'a>, Option<&'a Path>)> {
         let machine = self.machine(source);
         let is_of_node = machine != (self.executable.as_deref(), &self.program[..]);
         ensure!(
@@ -219,12 +253,10 @@ impl Save {
         let node = source.local_node().filter(|_| is_of_node);
         let place = node.and_then(|node| node.working_directory.as_deref());
         // A node can have inherited a directory that its user cannot enter.
-        let place = place.filter(|place| place.join(".").is_dir());
-        trial::load(backup, machine, self.state_machine_flags.as_deref().unwrap_or_default(), place)
+        Ok((machine, place.filter(|place| place.join(".").is_dir())))
     }
 
-    /// Returns the executable and the program. The key-value store has neither.
-    fn machine<'a>(&'a self, source: &'a Source) -> (Option<&'a Path>, &'a [String]) {
+    fn machine<'a>(&'a self, source: &'a Source) -> Machine<'a> {
         match source.local_node().filter(|_| self.executable.is_none() && self.program.is_empty()) {
             Some(node) => (node.executable.as_deref(), &node.program),
             None => (self.executable.as_deref(), &self.program),

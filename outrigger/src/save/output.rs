@@ -95,7 +95,7 @@ impl Output {
 }
 
 impl Pipe {
-    fn send(&self, backup: File) -> io::Result<()> {
+    pub(super) fn send(&self, backup: File) -> io::Result<()> {
         let paths = env::var_os("PATH").unwrap_or_default();
         let has_bash = env::split_paths(&paths).any(|path| path.join("bash").is_file());
         // Plain `sh` hides a failure before the last `|`.

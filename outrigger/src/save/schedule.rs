@@ -33,7 +33,7 @@ pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode> {
         return Err(usage("--every needs --data DIR or --endpoints LIST"));
     }
     let directory = save.file.as_deref();
-    let _locked = directory.map(prepare).transpose()?;
+    let _locked = directory.map(|it| prepare(it, "--every")).transpose()?;
     // A service that restarts again and again must not replace all old backups.
     let newest = directory.and_then(|it| backups_in(it).pop()?.metadata().ok()?.modified().ok());
     if let Some(age) = newest.and_then(|time| time.elapsed().ok()).filter(|age| *age < every) {
@@ -87,10 +87,10 @@ fn may_have_told_nodes(error: &anyhow::Error) -> bool {
 }
 
 /// Creates and locks the directory, and removes what a killed run has left.
-fn prepare(directory: &Path) -> Result<File> {
+pub(super) fn prepare(directory: &Path, flag: &str) -> Result<File> {
     let place = directory.display();
     let unusable =
-        |reason| usage(format!("--every needs a directory; cannot use {place}: {reason}"));
+        |reason| usage(format!("{flag} needs a directory; cannot use {place}: {reason}"));
     if is_standard_output(directory) {
         bail!(unusable("use --pipe for a stream".to_owned()));
     }
@@ -98,7 +98,7 @@ fn prepare(directory: &Path) -> Result<File> {
     let lock = opened.map_err(|error| unusable(error.to_string()))?;
     // Some file systems have no locks for directories.
     if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
-        bail!(unusable("another `outrigger save --every` uses it".to_owned()));
+        bail!(unusable(format!("another `outrigger save {flag}` uses it")));
     }
     for partial in files_in(directory, |name| name.starts_with(PARTIAL)) {
         drop(fs::remove_file(partial));

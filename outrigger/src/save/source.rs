@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
+use protocol::client::archive::ArchiveNote;
 use protocol::client::backups::BackupNote;
 use protocol::client::health::{MonitorServiceClient, connect_monitor};
 use protocol::client::operator::{CallError, Operator, Request};
@@ -34,7 +35,7 @@ const NO_ANSWER: &str = "no node answers. Check that the nodes run, and that the
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 #[derive(Args, Debug)]
-pub(super) struct SourceArgs {
+pub(crate) struct SourceArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
     /// Nodes on other machines, separated by commas: HOST:6004 [default: the node on this
@@ -50,7 +51,7 @@ pub(super) struct SourceArgs {
     key_file: Option<PathBuf>,
 }
 
-pub(super) struct Source {
+pub(crate) struct Source {
     options: Options,
     local: Option<Description>,
 }
@@ -66,7 +67,7 @@ impl SourceArgs {
         self.endpoints.is_some() || !self.cluster.as_flag().is_empty()
     }
 
-    pub(super) fn find(&self) -> Result<Source> {
+    pub(crate) fn find(&self) -> Result<Source> {
         let variable = |name| environment::value(name).map(|it| it.to_string_lossy().into_owned());
         let Some(list) = &self.endpoints else {
             if self.token.is_some() || self.key_file.is_some() {
@@ -99,6 +100,54 @@ impl SourceArgs {
 }
 
 impl Source {
+    pub(crate) fn client(&self) -> Client {
+        Client::new(self.options.clone())
+    }
+
+    pub(super) fn credentials(&self) -> Option<&Credentials> {
+        self.options.credentials.as_ref()
+    }
+
+    /// Returns the nodes that answer: first the leader, then those that have committed most.
+    pub(super) fn by_progress(&self) -> Result<Vec<Endpoint>> {
+        let (mut nodes, mut reasons) = (Vec::new(), Vec::new());
+        for (endpoint, status) in runtime()?.block_on(async { self.client().status_of_all().await })
+        {
+            match status {
+                Ok(it) => nodes.push(((it.is_leader(), it.term, it.commit_index), endpoint)),
+                Err(reason) => reasons.push(format!("{endpoint}: {reason}")),
+            }
+        }
+        nodes.sort_by_key(|(progress, _)| *progress);
+        if nodes.is_empty() {
+            return Err(advise(NO_ANSWER, &reasons));
+        }
+        Ok(nodes.into_iter().rev().map(|(_, endpoint)| endpoint).collect())
+    }
+
+    /// Tells every node that answers. Returns the newest note that one had.
+    pub(super) fn note_archive(
+        &self,
+        schedule: &str,
+        note: Option<ArchiveNote>,
+    ) -> Option<ArchiveNote> {
+        let (request, nodes) = (
+            Request::NoteArchive { schedule: schedule.to_owned(), note },
+            self.by_progress().ok()?,
+        );
+        let tell = async |endpoint| {
+            self.operator(endpoint)
+                .await?
+                .call::<Option<ArchiveNote>>(&request, CONNECT_LIMIT)
+                .await
+        };
+        let runtime = runtime().ok()?;
+        nodes
+            .iter()
+            .filter_map(|it| runtime.block_on(tell(it)).ok().flatten())
+            .max_by_key(|it| it.noted_ms)
+    }
+
     pub(super) fn local_node(&self) -> Option<&NodeDescription> {
         self.local.as_ref()?.nodes.first()
     }

@@ -47,8 +47,7 @@ pub(super) fn load(
     };
     command.extend(flags.split_whitespace().map(OsString::from));
     command.extend((!program.is_empty()).then(|| "--versions=false".into()));
-    let directory = tempfile::Builder::new().prefix("outrigger-trial-").tempdir()?;
-    sweeper::remove_at_exit(directory.path());
+    let directory = sweeper::private_directory("trial")?;
     let mut process = Process::start(&command, directory.path(), program, working_directory)?;
 
     let (socket, since) = (directory.path().join("machine.sock"), Instant::now());

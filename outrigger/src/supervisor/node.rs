@@ -191,7 +191,7 @@ pub(crate) struct NodeSettings {
 
 impl NodeSettings {
     /// File to which a process writes its addresses when it is ready.
-    pub(super) fn ready_file(&self, program: Program) -> PathBuf {
+    pub(crate) fn ready_file(&self, program: Program) -> PathBuf {
         self.dir.join("run").join(format!("{program}.json"))
     }
 
@@ -220,7 +220,7 @@ impl NodeSettings {
     }
 
     /// Returns the command that starts a process. Creates the directories for its files.
-    pub(super) fn command(&self, program: Program) -> io::Result<Command> {
+    pub(crate) fn command(&self, program: Program) -> io::Result<Command> {
         create_directory(&self.dir)?;
         for directory in ["run", "log"] {
             fs::create_dir_all(self.dir.join(directory))?;

@@ -5,7 +5,8 @@ use crate::harness::command::{expect_outputs, is_installed};
 use crate::harness::ports::ETCD;
 use crate::harness::wait::wait_until;
 
-const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../raft/src/api/http/test-data");
+pub(super) const CERTIFICATES: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../raft/src/api/http/test-data");
 
 /// Runs lines of bash, in which `e` is etcdctl with these flags.
 fn expect(cluster: &Cluster, flags: &str, cases: &[(&str, &str)]) {

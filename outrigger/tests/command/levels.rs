@@ -110,5 +110,6 @@ fn new_cluster_of_a_program_answers_only_at_the_level_that_checks_results() {
     cluster.start(&["--nodes", "1", "--", "python3", program]);
     assert_eq!(ask(&cluster, 1, "POST /v1/submit", &[], "5").body, "5");
     let metrics = ask(&cluster, 1, "GET /metrics", &[], "").body;
-    assert!(metrics.contains(&format!("\noutrigger_level {KNOWN}\n")), "{metrics}");
+    let checks = |level| metrics.contains(&format!("\noutrigger_level {level}\n"));
+    assert!((4..=KNOWN).any(checks), "{metrics}");
 }

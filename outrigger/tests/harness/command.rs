@@ -149,7 +149,7 @@ pub(crate) fn is_installed(program: &str) -> bool {
     let runs = |flag| Command::new(program).arg(flag).output().is_ok_and(|it| it.status.success());
     let is_installed = match program {
         "python3" => find_python(),
-        "etcdctl" => runs("version"),
+        "etcdctl" | "openssl" => runs("version"),
         _ => runs("--version"),
     };
     if !is_installed {

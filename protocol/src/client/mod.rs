@@ -6,7 +6,10 @@
 //! [`SubmitError`], [`QueryError`] and [`OperationError`] share variants but stay three types,
 //! because released clients match on them and decode each variant by its position.
 
+#[doc(hidden)]
+pub mod access;
 #[cfg_attr(not(clippy), doc(hidden))]
+pub mod archive;
 pub mod backups;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod batch;
@@ -18,6 +21,8 @@ pub mod effects;
 pub mod health;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod introduction;
+#[doc(hidden)]
+pub mod log;
 pub mod operation;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod operator;
@@ -402,7 +407,8 @@ pub struct CommittedEntry {
 pub enum EntryKind {
     /// A command for the state machine.
     Command,
-    /// The first entry of a leader. With a time: it sets the cluster's time back.
+    /// The first entry of a leader, or another one without a command, such as that which sets the
+    /// cluster's time back.
     Noop,
     /// A configuration: voters and learners.
     Membership,

@@ -4,14 +4,18 @@
 //! is a new variant of [`Request`], and a new field has a default. A node refuses a call that it does
 //! not know, and keeps the connection.
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::access::Change;
+use super::archive::ArchiveNote;
 use super::backups::BackupNote;
 use crate::compat::Worded;
 use crate::machine::timers::{Listing, Selection};
+use crate::machine::versions::Version;
 use crate::wire::{
     self, ConnectError, Credentials, Endpoint, Hello, HelloError, HelloRefusal, Service,
 };
@@ -56,6 +60,19 @@ pub enum Request {
     DropWork { ids: Vec<String> },
     /// Lets all copies of a program's tables run this statement. Returns its `rows`, `columns` and `changes`.
     WriteSql { statement: String },
+    /// Returns the [`Access`](super::access::Access) that this node enforces.
+    Access,
+    /// Writes this change into the log. Returns its index.
+    ChangeAccess { change: Change },
+    /// Returns a [`Stretch`](super::archive::Stretch) of the log, without waiting. 0 asks for its end.
+    Entries { from: u64 },
+    /// Returns each [`VersionFile`](super::archive::VersionFile) of this version.
+    VersionFiles { version: Version },
+    /// Returns a piece of such a file, as [`Base64`](super::archive::Base64).
+    ReadVersion { version: Version, path: PathBuf, offset: u64 },
+    /// Tells what the archive of this schedule can restore. Without a note, it only asks. Returns the
+    /// note before, if there is one.
+    NoteArchive { schedule: String, note: Option<ArchiveNote> },
 }
 
 /// What a node whose results differ asks of the leader. It repeats that as long as it is due.
@@ -99,6 +116,9 @@ pub struct Described {
     pub entries: Vec<(u64, String)>,
     /// The first entry that the node has not looked at.
     pub next: u64,
+    /// Index and caller of each entry that has one.
+    #[serde(default)]
+    pub callers: Vec<(u64, String)>,
 }
 
 /// Why a call has no answer.

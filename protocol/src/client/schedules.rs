@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::archive::ArchiveNote;
 use super::backups::{BackupNote, Backups};
 use crate::compat::Worded;
 use crate::kv::purpose;
@@ -16,10 +17,10 @@ const MAX_NAME_BYTES: usize = 200;
 /// A warning has this much of a reason. `status` and the page show all of it in another place.
 const WARNING_BYTES: usize = 200;
 
-/// What a node knows about backups, by the name of the schedule.
+/// What a node knows about backups and archives, by the name of the schedule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Stored", into = "Stored")]
-pub struct Schedules(BTreeMap<String, Backups>);
+pub struct Schedules(BTreeMap<String, Backups>, BTreeMap<String, ArchiveNote>);
 
 /// Earlier releases read and write only `all`.
 #[derive(Serialize, Deserialize)]
@@ -27,18 +28,20 @@ struct Stored {
     #[serde(flatten)]
     all: Backups,
     schedules: Option<BTreeMap<String, Backups>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    archives: BTreeMap<String, ArchiveNote>,
 }
 
 impl From<Stored> for Schedules {
-    fn from(Stored { all, schedules }: Stored) -> Self {
+    fn from(Stored { all, schedules, archives }: Stored) -> Self {
         let unnamed = (all != Backups::default()).then(|| (UNNAMED.to_owned(), all));
-        Self(schedules.unwrap_or_else(|| unnamed.into_iter().collect()))
+        Self(schedules.unwrap_or_else(|| unnamed.into_iter().collect()), archives)
     }
 }
 
 impl From<Schedules> for Stored {
     fn from(schedules: Schedules) -> Self {
-        Self { all: schedules.summary(), schedules: Some(schedules.0) }
+        Self { all: schedules.summary(), schedules: Some(schedules.0), archives: schedules.1 }
     }
 }
 
@@ -57,9 +60,7 @@ impl Schedules {
         let name = safe_name(name);
         if !self.0.contains_key(&name) {
             if self.0.len() >= MAX_SCHEDULES {
-                return Err(format!(
-                    "it knows {MAX_SCHEDULES} schedules already. End one with `outrigger save --forget NAME`"
-                ));
+                return Err(too_many());
             }
             // It is the schedule of an earlier release, which has got a name by its upgrade. In doubt,
             // a warning stays.
@@ -76,15 +77,43 @@ impl Schedules {
         Ok(())
     }
 
+    /// Replaces what is known about the archive of a schedule.
+    ///
+    /// # Errors
+    /// There are too many schedules.
+    pub fn note_archive(&mut self, name: &str, note: ArchiveNote) -> Worded<()> {
+        let name = safe_name(name);
+        if !self.1.contains_key(&name) && self.1.len() >= MAX_SCHEDULES {
+            return Err(too_many());
+        }
+        self.1.insert(name, note);
+        Ok(())
+    }
+
+    /// Returns each name that has an archive, with that.
+    pub fn archives(&self) -> impl Iterator<Item = (&str, &ArchiveNote)> {
+        self.1.iter().map(|(name, note)| (&**name, note))
+    }
+
+    /// Returns a sentence about each archive.
+    pub fn archive_lines(&self, now_ms: u64) -> Vec<String> {
+        self.archives().map(|(name, note)| prefix(name) + &note.line(now_ms)).collect()
+    }
+
     /// Returns whether the schedule was known.
     pub fn forget(&mut self, name: &str) -> bool {
-        self.0.remove(&safe_name(name)).is_some()
+        self.0.remove(&safe_name(name)).is_some() | self.1.remove(&safe_name(name)).is_some()
     }
 
     /// Takes what another node knows, if that is newer.
     pub fn merge(&mut self, other: Self) {
         for (name, backups) in other.0 {
             self.0.entry(name).or_default().merge(backups);
+        }
+        for (name, note) in other.1 {
+            if self.1.get(&name).is_none_or(|own| own.noted_ms < note.noted_ms) {
+                self.1.insert(name, note);
+            }
         }
     }
 
@@ -115,20 +144,25 @@ impl Schedules {
 
     /// Returns a sentence for each schedule that fails, or is long overdue.
     pub fn warnings(&self, now_ms: u64) -> impl Iterator<Item = String> {
-        self.each().filter_map(move |(name, backups)| {
-            let mut warning = purpose::text(backups.warning(now_ms)?.as_bytes());
+        let backups =
+            self.each().map(move |(name, it)| (name, it.warning(now_ms), it.every_s.is_some()));
+        let archives = self.archives().map(move |(name, it)| (name, it.warning(now_ms), true));
+        backups.chain(archives).filter_map(|(name, warning, is_repeated)| {
+            let mut warning = purpose::text(warning?.as_bytes());
             if warning.len() > WARNING_BYTES {
                 warning.truncate(warning.floor_char_boundary(WARNING_BYTES));
                 warning.push('…');
             }
             let end = format!(". If it has ended: outrigger save --forget '{name}'");
-            Some(
-                prefix(name)
-                    + &warning
-                    + if backups.every_s.is_some() || name != UNNAMED { &end } else { "" },
-            )
+            Some(prefix(name) + &warning + if is_repeated || name != UNNAMED { &end } else { "" })
         })
     }
+}
+
+fn too_many() -> String {
+    format!(
+        "it knows {MAX_SCHEDULES} schedules already. End one with `outrigger save --forget NAME`"
+    )
 }
 
 fn prefix(name: &str) -> String {

@@ -16,6 +16,7 @@ const DESCRIBE_CALL: &str = "call.describe";
 const TIMERS_CALL: &str = "call.timers";
 const TIMERS: &str = "timers";
 const TABLES: &str = "tables";
+const CALLERS: &str = "callers";
 
 /// Ask this, and never compare the type of a state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,6 +41,8 @@ pub struct Capabilities {
     pub keeps_failed_work: bool,
     /// Its node keeps [tables](crate::machine::tables) for it. Its queries run beside the commands.
     pub has_tables: bool,
+    /// It takes the [callers](crate::machine::entries::EntryBlob::callers) of entries.
+    pub takes_callers: bool,
     kind: Kind,
 }
 
@@ -70,6 +73,7 @@ impl Capabilities {
             takes_timers_call: has(TIMERS_CALL),
             keeps_failed_work: has(TIMERS),
             has_tables: has(TABLES),
+            takes_callers: has(CALLERS),
             kind,
         }
     }
@@ -115,6 +119,11 @@ impl Capabilities {
     /// Adds the mark of a program with tables.
     pub fn announce_tables(version: &mut String) {
         add(version, &format!("+{TABLES}"));
+    }
+
+    /// Adds the mark of a state machine that wants to know who has called.
+    pub fn announce_callers(version: &mut String) {
+        add(version, &format!("+{CALLERS}"));
     }
 
     /// Whether work that fails at an entry of this level is kept.

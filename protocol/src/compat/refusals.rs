@@ -1,6 +1,9 @@
 //! Refusals that are no variants of [`SubmitError`], because released clients could not decode them.
 
-use crate::client::{NO_ROOM, SubmitError};
+use crate::client::{NO_ROOM, QueryError, SubmitError, WatchError};
+
+/// Begins the reason of a request that the token or certificate does not allow.
+pub const NOT_ALLOWED: &str = "not allowed for this client: ";
 
 const SEQUENCE_REUSED: &str = "was used for another command. This is a bug of the client: use a new \
     number for each command, and a new session in each process, also after a fork. If this was \
@@ -27,3 +30,17 @@ impl SubmitError {
         matches!(self, Self::Refused { reason } if reason.ends_with(SEQUENCE_REUSED))
     }
 }
+
+macro_rules! not_allowed {
+    ($($error:ident::$variant:ident),*) => {$(
+        impl $error {
+            /// Whether the client is revoked, or the request is beyond its limits.
+            #[doc(hidden)]
+            pub fn is_not_allowed(&self) -> bool {
+                matches!(self, Self::$variant { reason } if reason.starts_with(NOT_ALLOWED))
+            }
+        }
+    )*};
+}
+
+not_allowed!(SubmitError::Refused, QueryError::Refused, WatchError::Unavailable);

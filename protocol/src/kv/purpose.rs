@@ -1,4 +1,4 @@
-//! What a command is for: in words for people, and for a store that has no room.
+//! What a command is for: in words for people, for a store that has no room, and for limits of keys.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::command::Command;
 use crate::etcd::messages::{RequestOp, TxnRequest};
-use crate::etcd::{Operation, Request};
+use crate::etcd::{KeyRange, Operation, Request};
 
 impl Command {
     /// Returns whether it can add a key or a lease, or make a value longer.
@@ -24,6 +24,49 @@ impl Command {
                 matches!(**request, Request::Put(_) | Request::Grant(_))
                     || matches!(&**request, Request::Txn(txn) if can_put(txn))
             }
+        }
+    }
+
+    /// Returns whether all keys and ranges that it names pass the test. Leases name none.
+    #[doc(hidden)]
+    pub fn all_ranges(&self, passes: &mut dyn FnMut(KeyRange) -> bool) -> bool {
+        match self {
+            Self::Put { key, .. }
+            | Self::Get { key }
+            | Self::Del { key }
+            | Self::Incr { key, .. }
+            | Self::Cas { key, .. }
+            | Self::Append { key, .. }
+            | Self::Gets { key }
+            | Self::Check { key, .. }
+            | Self::Expire { key, .. } => passes(KeyRange::of_key(key.clone())),
+            Self::List(range) => passes(KeyRange::of_prefix(range.prefix.clone())),
+            Self::Transaction(operations) => operations.iter().all(|it| it.all_ranges(passes)),
+            Self::Etcd(request) => match &**request {
+                Request::Range(it) => all_ranges(Operation::Range(it), passes),
+                Request::Put(it) => all_ranges(Operation::Put(it), passes),
+                Request::DeleteRange(it) => all_ranges(Operation::DeleteRange(it), passes),
+                Request::Txn(it) => all_ranges(Operation::Txn(it), passes),
+                Request::History(it) => passes(KeyRange::new(&it.key, &it.range_end)),
+                Request::Compact(_)
+                | Request::Grant(_)
+                | Request::Revoke(_)
+                | Request::KeepAlive(_)
+                | Request::TimeToLive(_)
+                | Request::Leases(_) => true,
+            },
+        }
+    }
+}
+
+fn all_ranges(operation: Operation<'_>, passes: &mut dyn FnMut(KeyRange) -> bool) -> bool {
+    match operation {
+        Operation::Put(it) => passes(KeyRange::of_key(it.key.clone())),
+        Operation::Range(it) => passes(KeyRange::new(&it.key, &it.range_end)),
+        Operation::DeleteRange(it) => passes(KeyRange::new(&it.key, &it.range_end)),
+        Operation::Txn(txn) => {
+            txn.compare.iter().all(|it| passes(KeyRange::new(&it.key, &it.range_end)))
+                && operations(txn).all(|it| all_ranges(it, passes))
         }
     }
 }

@@ -6,14 +6,14 @@
 //! | offset | bytes | field | meaning |
 //! |---|---|---|---|
 //! | 0 | 4 | `len` | length of `command` |
-//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command, 2 = [event](Entry::event); 128 more with a [mark](EntryBlobBuilder::mark_keeping); for the key-value store, 4 more for each [level](EntryBlob::level) above 4 |
+//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command, 2 = [event](Entry::event), 3 = no entry, but the [caller](EntryBlob::callers) of the next one; 128 more with a [mark](EntryBlobBuilder::mark_keeping); for the key-value store, 4 more for each [level](EntryBlob::level) above 4 |
 //! | 5 | 8 | `term` | term in which the entry was appended |
 //! | 13 | 8 | `time_ms` | the leader's clock in ms since 1970; never decreases along the log |
 //! | 21 | 8 | `session` | session id of the client, 0 = none |
 //! | 29 | 8 | `sequence` | sequence number within the session; of a skip: see [`EntryHeader::index_floor`] |
 //! | 37 | `len` | `command` | bytes for the state machine |
 //!
-//! The index is not stored: record n of a batch is entry `first_index + n`. This is version 1 of
+//! The index is not stored: entry n of a batch is entry `first_index + n`. This is version 1 of
 //! the format. It is part of [`CONTRACT_VERSION`](super::CONTRACT_VERSION).
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -32,6 +32,8 @@ pub const MAX_BATCH_BYTES: usize = (1 << 20) + ENTRY_HEADER_BYTES + MAX_REQUEST_
 
 /// Decoded as a skip with bytes, because released programs match on all of [`EntryKind`].
 const EVENT: u8 = 2;
+/// The record names the caller of the next entry.
+const CALLER: u8 = 3;
 /// A bit of the kind: see [`EntryBlobBuilder::mark_keeping`].
 const KEEPING: u8 = 128;
 /// Bits of the kind: see [`EntryBlob::level`].
@@ -211,14 +213,32 @@ impl EntryBlob {
     /// Returns the number of entries before the first one with a
     /// [mark](EntryBlobBuilder::mark_keeping).
     pub fn unmarked(&self) -> usize {
-        let (mut rest, mut count) = (&self.0[..], 0);
-        while rest.get(KIND_AT).is_some_and(|kind| kind & KEEPING == 0) {
-            let command_bytes = rest.get_u32_le() as usize;
-            let left = command_bytes.saturating_add(ENTRY_HEADER_BYTES - KIND_AT);
-            (rest, count) = (rest.get(left..).unwrap_or_default(), count + 1);
-        }
-        count
+        let unmarked = self.records().take_while(|(kind, _)| kind & KEEPING == 0);
+        unmarked.filter(|(kind, _)| !is_caller(*kind)).count()
     }
+
+    /// Returns the name of each caller, with the place of its entry in the batch.
+    #[doc(hidden)]
+    pub fn callers(&self) -> impl Iterator<Item = (usize, &str)> {
+        let names = self.records().enumerate().filter(|(_, (kind, _))| is_caller(*kind));
+        let named = names.enumerate().map(|(names, (records, (_, name)))| (records - names, name));
+        named.filter_map(|(place, name)| Some((place, str::from_utf8(name).ok()?)))
+    }
+
+    /// Returns kind and bytes of each complete record.
+    fn records(&self) -> impl Iterator<Item = (u8, &[u8])> {
+        let mut rest = &self.0[..];
+        std::iter::from_fn(move || {
+            let (mut head, tail) = rest.split_at_checked(ENTRY_HEADER_BYTES)?;
+            let (bytes, tail) = tail.split_at_checked(head.get_u32_le() as usize)?;
+            rest = tail;
+            Some((head.get_u8(), bytes))
+        })
+    }
+}
+
+fn is_caller(kind: u8) -> bool {
+    kind & !(KEEPING | LEVEL) == CALLER
 }
 
 /// Iterator over the entries of a batch.
@@ -230,6 +250,13 @@ pub struct Entries {
 
 impl Entries {
     fn next_entry(&mut self) -> Result<Entry, BlobError> {
+        if self.rest.get(KIND_AT).is_some_and(|kind| is_caller(*kind)) {
+            self.next_record(true)?;
+        }
+        self.next_record(false)
+    }
+
+    fn next_record(&mut self, may_be_caller: bool) -> Result<Entry, BlobError> {
         let offset = self.offset as u64;
         let incomplete = |needed: usize, left: usize| BlobError::Truncated {
             offset,
@@ -248,6 +275,7 @@ impl Entries {
             0 if command_bytes == 0 => EntryKind::Skip,
             1 => EntryKind::Command,
             EVENT if command_bytes > 0 => EntryKind::Skip,
+            CALLER if may_be_caller => EntryKind::Skip,
             _ => return Err(BlobError::BadKind { offset, kind }),
         };
         let header = EntryHeader {
@@ -313,6 +341,15 @@ impl EntryBlobBuilder {
     pub fn name_level(&mut self, level: Level) {
         let bits = u8::try_from(level.saturating_sub(UNNAMED_LEVEL) << 2).ok();
         self.mark |= bits.filter(|bits| bits & !LEVEL == 0).expect("the level is below 36");
+    }
+
+    /// Names the caller of the next entry. Only a state machine that announces this can read it.
+    #[doc(hidden)]
+    pub fn name_caller(&mut self, name: &str) {
+        self.records.put_u32_le(u32::try_from(name.len()).expect("names are short"));
+        self.records.put_u8(self.mark | CALLER);
+        self.records.put_bytes(0, ENTRY_HEADER_BYTES - KIND_AT - 1);
+        self.records.put_slice(name.as_bytes());
     }
 
     /// Adds one entry. A skip with bytes is an [event](Entry::event).

@@ -65,6 +65,14 @@ pub fn is_name(name: &str) -> bool {
         && name.bytes().all(|it| it == b'_' || it.is_ascii_alphanumeric())
 }
 
+/// Returns the first word of a command or query, and the rest.
+#[doc(hidden)]
+pub fn split_name(text: &str) -> (&str, &str) {
+    let text = text.trim_start_matches('\u{feff}').trim_ascii();
+    let end = text.find(|it: char| it == '{' || it.is_ascii_whitespace());
+    text.split_at(end.unwrap_or(text.len()))
+}
+
 /// Returns arguments as one line, if every reader of JSON can take them.
 ///
 /// # Errors
@@ -92,9 +100,7 @@ impl<'a> Invocation<'a> {
             Refusal::new("InvalidArguments", format!("{}. {example}", one_line(&what.to_string())))
         };
         let text = str::from_utf8(bytes).map_err(|_invalid| invalid(&"not UTF-8 text"))?;
-        let text = text.trim_start_matches('\u{feff}').trim_ascii();
-        let end = text.find(|it: char| it == '{' || it.is_ascii_whitespace());
-        let (name, rest) = text.split_at(end.unwrap_or(text.len()));
+        let (name, rest) = split_name(text);
         // The text of an error of the library could change, and with it a result.
         let values = serde_json::Deserializer::from_str(rest).into_iter::<&RawValue>();
         let values: Result<Vec<_>, _> = values.take(3).collect();

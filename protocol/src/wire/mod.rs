@@ -33,6 +33,8 @@ mod hello;
 mod hosts;
 mod io;
 pub mod net;
+#[doc(hidden)]
+pub mod pem;
 mod tls;
 
 pub use codec::{

@@ -5,7 +5,7 @@
 //! names matter.
 //!
 //! A client without the cluster key sends a [`Token`] before its hello: two bytes with its length,
-//! and its text.
+//! and its text. It knows only the key that has made the token, and names that as its server.
 
 use std::fmt;
 use std::io;
@@ -20,8 +20,8 @@ use rustls::crypto::{
 use rustls::pki_types::{
     CertificateDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime,
 };
-use rustls::server::AlwaysResolvesServerRawPublicKeys;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{
     CertificateError, CipherSuite, ClientConfig, DigitallySignedStruct, DistinguishedName,
@@ -54,6 +54,10 @@ impl PublicKey {
 
     fn of_pair(pair: &CertifiedKey) -> Self {
         Self(pair.cert[0].to_vec())
+    }
+
+    fn server_name(&self) -> String {
+        format!("k{:08x}.outrigger", crc32c::crc32c(&self.0))
     }
 }
 
@@ -90,7 +94,8 @@ impl Credentials {
     }
 
     pub(super) async fn connect(&self, stream: TcpStream) -> io::Result<Io> {
-        let name = ServerName::try_from("outrigger").expect("a valid name");
+        let name = self.token.as_ref().map(|token| token.cluster().server_name());
+        let name = ServerName::try_from(name.unwrap_or("outrigger".into())).expect("a valid name");
         let mut stream =
             self.connector.connect(name, stream).await.map_err(describe_key_mismatch)?;
         if let Some(token) = &self.token {
@@ -129,13 +134,16 @@ impl Authenticator {
     /// Creates the authenticator of a node.
     pub fn new(keys: &ClusterKeys) -> Self {
         let provider = Arc::new(provider());
-        let own = Arc::new(key_pair(keys.first(), &provider));
-        let known = KnownKeys::of(keys, &provider);
+        let pairs = keys.iter().chain(keys.retired().map(|(key, _)| key)).map(|key| {
+            let pair = key_pair(key, &provider);
+            (PublicKey::of_pair(&pair).server_name(), Arc::new(pair))
+        });
+        let (own, known) = (OwnKeys(pairs.collect()), KnownKeys::of(keys, &provider));
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&version::TLS13])
             .expect("the provider supports TLS 1.3")
             .with_client_cert_verifier(known)
-            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(own)));
+            .with_cert_resolver(Arc::new(own));
         // Connections are rare and long. Resuming them would save nothing.
         config.send_tls13_tickets = 0;
         Self { acceptor: TlsAcceptor::from(Arc::new(config)), keys: keys.clone() }
@@ -146,30 +154,41 @@ impl Authenticator {
     ///
     /// # Errors
     /// The client has another cluster key, or the connection failed.
-    pub async fn accept(&self, mut io: Io) -> io::Result<(Io, Option<Grant>)> {
-        if !io.begins_with_tls().await? {
-            return Ok((io, None));
-        }
-        let Io::Tcp(stream) = io else { return Ok((io, None)) };
-        let mut stream = self.acceptor.accept(stream).await.map_err(describe_key_mismatch)?;
-        let has_key = stream.get_ref().1.peer_certificates().is_some_and(|keys| !keys.is_empty());
-        let grant = if has_key {
-            Some(Grant { role: Role::Join, time_left: Duration::MAX })
-        } else {
-            self.read_token(&mut stream).await?
-        };
-        Ok((Io::Tls(Box::new(stream.into())), grant))
+    pub async fn accept(&self, io: Io) -> io::Result<(Io, Option<Grant>)> {
+        let (io, grant, token) = self.accept_with_token(io).await?;
+        Ok((io, grant.filter(|_| token.is_none_or(|token| token.limits().is_none()))))
     }
 
-    async fn read_token(&self, stream: &mut TlsStream<TcpStream>) -> io::Result<Option<Grant>> {
-        let length = usize::from(stream.read_u16().await?);
-        let mut text = vec![0; length.min(MAX_TOKEN_BYTES)];
-        stream.read_exact(&mut text).await?;
-        let token = str::from_utf8(&text).ok().and_then(|text| text.parse::<Token>().ok());
-        Ok(token.and_then(|token| {
-            Some(Grant { role: token.check(&self.keys)?, time_left: token.time_left() })
-        }))
+    /// Like [`Self::accept`], for a caller that enforces the limits of the token.
+    ///
+    /// # Errors
+    /// The same.
+    #[doc(hidden)]
+    pub async fn accept_with_token(
+        &self,
+        mut io: Io,
+    ) -> io::Result<(Io, Option<Grant>, Option<Token>)> {
+        if !io.begins_with_tls().await? {
+            return Ok((io, None, None));
+        }
+        let Io::Tcp(stream) = io else { return Ok((io, None, None)) };
+        let mut stream = self.acceptor.accept(stream).await.map_err(describe_key_mismatch)?;
+        let has_key = stream.get_ref().1.peer_certificates().is_some_and(|keys| !keys.is_empty());
+        let (grant, token) = if has_key {
+            (Some(Grant { role: Role::Join, time_left: Duration::MAX }), None)
+        } else {
+            let token = read_token(&mut stream).await?;
+            (token.as_ref().and_then(|token| token.grant(&self.keys)), token)
+        };
+        Ok((Io::Tls(Box::new(stream.into())), grant, token))
     }
+}
+
+async fn read_token(stream: &mut TlsStream<TcpStream>) -> io::Result<Option<Token>> {
+    let length = usize::from(stream.read_u16().await?);
+    let mut text = vec![0; length.min(MAX_TOKEN_BYTES)];
+    stream.read_exact(&mut text).await?;
+    Ok(str::from_utf8(&text).ok().and_then(|text| text.parse().ok()))
 }
 
 /// Returns the cryptography of all encrypted connections.
@@ -196,13 +215,14 @@ fn connector(
     known: &Arc<KnownKeys>,
     own: Option<Arc<CertifiedKey>>,
 ) -> TlsConnector {
+    let names_server = own.is_none();
     let mut config = ClientConfig::builder_with_provider(Arc::clone(provider))
         .with_protocol_versions(&[&version::TLS13])
         .expect("the provider supports TLS 1.3")
         .dangerous() // rustls requires this call for every custom verifier.
         .with_custom_certificate_verifier(Arc::clone(known) as Arc<dyn ServerCertVerifier>)
         .with_client_cert_resolver(Arc::new(OwnKey(own)));
-    config.enable_sni = false;
+    config.enable_sni = names_server;
     config.resumption = rustls::client::Resumption::disabled();
     TlsConnector::from(Arc::new(config))
 }
@@ -227,6 +247,21 @@ fn describe_key_mismatch(error: io::Error) -> io::Error {
         return io::Error::new(io::ErrorKind::PermissionDenied, text);
     }
     error
+}
+
+/// The key pairs of a node, by their server names. The first one is for a client that names none.
+#[derive(Debug)]
+struct OwnKeys(Vec<(String, Arc<CertifiedKey>)>);
+
+impl ResolvesServerCert for OwnKeys {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let named = self.0.iter().find(|(name, _)| hello.server_name() == Some(name));
+        named.or(self.0.first()).map(|(_, pair)| Arc::clone(pair))
+    }
+
+    fn only_raw_public_keys(&self) -> bool {
+        true
+    }
 }
 
 /// The key pair of a client. rustls has a type for this, but it cannot be empty.
@@ -421,10 +456,12 @@ mod tests {
             let (_, found) = meet(Some(Credentials::from_token(token)), server).await;
             assert_eq!(found.unwrap(), role);
         }
-        // The nodes use the new key already. Tokens of the old one no longer work.
-        for server in [&new, &both] {
-            assert!(meet(Some(Credentials::from_token(&token)), server).await.0.is_err());
-        }
+        // A token lasts until the nodes forget its key.
+        assert!(meet(Some(Credentials::from_token(&token)), &new).await.0.is_err());
+        assert_eq!(
+            meet(Some(Credentials::from_token(&token)), &both).await.1.unwrap(),
+            Some(Role::Write)
+        );
     }
 
     #[tokio::test]

@@ -4,5 +4,7 @@ pub mod client_access;
 pub mod connection_limits;
 pub(crate) mod etcd;
 pub mod http;
+mod identity;
 pub mod inbound;
+mod limits;
 pub mod server;

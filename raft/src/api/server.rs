@@ -1,11 +1,14 @@
 //! The raft port. It accepts connections of peers and clients. The handlers only translate requests
 //! and queue them.
 
+mod access;
+mod archive;
 mod audit;
 mod backups;
 mod batches;
 mod client_service;
 mod error;
+mod guard;
 mod key_count;
 mod operations;
 mod operator;
@@ -36,12 +39,15 @@ use tokio::time::{sleep, timeout};
 use crate::api::connection_limits::{
     ConnectionLimits, SilentConnections, WRITE_TIMEOUT_MS, close_if_unread, for_health_checks,
 };
+use crate::api::identity::Identity;
 use crate::api::inbound::{Admitted, GRACE, Inbound};
 use crate::consensus::NodeId;
 use crate::peer::peer_contract as contract;
+use crate::pipeline::backlog::Backlog;
 use crate::pipeline::digest_entries::EntriesEvent;
 pub(crate) use backups::stored_backups;
 pub(crate) use client_service::ClientServer;
+pub(crate) use error::CallError;
 pub use overview::LastOverview;
 use peer_service::PeerServer;
 pub(crate) use readiness::Readiness;
@@ -94,15 +100,21 @@ impl Server {
         let mut key_removals = self.shared.node.key_removals();
         let authenticator = self.shared.node.authenticator();
         let accepted = tokio::select! {
-            accepted = timeout(HELLO_TIMEOUT, authenticator.accept(io)) => accepted,
+            accepted = timeout(HELLO_TIMEOUT, authenticator.accept_with_token(io)) => accepted,
             _ = &mut evicted => return,
         };
-        let (mut io, grant) = match accepted {
+        let (mut io, grant, token) = match accepted {
             Ok(Ok(accepted)) => accepted,
             Ok(Err(error)) => return self.refusals.report_encryption(&error),
             Err(_elapsed) => return,
         };
-        let role = grant.map(|grant| grant.role);
+        let (node, has_token) = (&self.shared.node, token.is_some());
+        if has_token {
+            node.gate.settled().await;
+        }
+        let identity = token.and_then(|token| Identity::of_token(node, token));
+        let identity = identity.filter(|it| it.check(node).is_ok());
+        let role = grant.map(|grant| grant.role).filter(|_| !has_token || identity.is_some());
         let role = role.or_else(|| self.shared.role_without_credentials(&io));
         let mut admitted = None;
         let mut slot = None;
@@ -110,7 +122,10 @@ impl Server {
         ours.versions.1 = ours.versions.1.max(batch::RECENT_VERSION);
         let check = |theirs: &Hello| {
             let needed = if theirs.service == Service::Peer { Role::Join } else { Role::Read };
-            if role.is_none_or(|role| role < needed) {
+            // No revocation would end the connection of a peer. Nodes have the key.
+            let is_named = identity.as_ref().is_some_and(|it| it.name().is_some());
+            if role.is_none_or(|role| role < needed) || is_named && theirs.service == Service::Peer
+            {
                 return Err(HelloRefusal::Unauthenticated);
             }
             if theirs.service == Service::Peer {
@@ -145,17 +160,29 @@ impl Server {
             // Time to answer the request that removed the key.
             sleep(KEY_REMOVAL_GRACE).await;
         };
+        let address = tcp_address(&io).unwrap_or_else(|| "this machine".to_owned());
+        let client = ClientServer::of_connection(self.shared.clone()).with_identity(identity);
+        let client = client.for_client(role.unwrap_or(Role::Read), address);
         tokio::select! {
-            () = self.serve_accepted(io, &theirs, admitted, role.unwrap_or(Role::Read)) => {}
+            () = self.serve_accepted(io, &theirs, admitted, client.clone()) => {}
             () = key_removed => tracing::info!("connection closed: a cluster key was removed"),
             () = sleep(grant.map_or(Duration::MAX, |grant| grant.time_left)) => {
                 tracing::info!("connection closed: the token of the client has expired");
+            }
+            () = client.until_revoked() => {
+                tracing::info!(client = client.who(), "connection closed: the token is revoked");
             }
         }
         drop(slot);
     }
 
-    async fn serve_accepted(&self, io: Io, theirs: &Hello, admitted: Option<Admitted>, role: Role) {
+    async fn serve_accepted(
+        &self,
+        io: Io,
+        theirs: &Hello,
+        admitted: Option<Admitted>,
+        client: ClientServer,
+    ) {
         match admitted {
             Some(admitted) => {
                 let server = PeerServer::new(self.shared.clone(), NodeId(theirs.node));
@@ -173,25 +200,22 @@ impl Server {
             }
             None if theirs.service == Service::Health => {
                 close_if_unread(&io, WRITE_TIMEOUT_MS);
-                let client = tcp_address(&io).unwrap_or_else(|| "this machine".to_owned());
-                let mut server = ClientServer::new(self.shared.clone()).for_client(role, client);
-                server.download = Some(Arc::default());
+                let (backlog, download) = (Backlog::default(), Some(Arc::default()));
+                let server = ClientServer { backlog, download, ..client };
                 drop(if theirs.versions.0 >= operator_contract::VERSION {
                     wire::serve_connection(io, OperatorService::serve(server)).await
                 } else {
                     wire::serve_connection(io, health::MonitorService::serve(server)).await
                 });
             }
-            None => self.serve_client(io, theirs, role, WRITE_TIMEOUT_MS).await,
+            None => Self::serve_client(io, theirs, client, WRITE_TIMEOUT_MS).await,
         }
     }
 
     /// Serves a client until it closes the connection, or reads nothing for `write_timeout_ms`.
-    async fn serve_client(&self, io: Io, theirs: &Hello, role: Role, write_timeout_ms: u32) {
+    async fn serve_client(io: Io, theirs: &Hello, server: ClientServer, write_timeout_ms: u32) {
         close_if_unread(&io, write_timeout_ms);
         let address = tcp_address(&io);
-        let client = address.clone().unwrap_or_else(|| "this machine".to_owned());
-        let server = ClientServer::of_connection(self.shared.clone()).for_client(role, client);
         let end = if theirs.versions.0 >= batch::VERSION {
             batches::serve(io, server).await
         } else {
@@ -285,8 +309,9 @@ impl RefusalLog {
     }
 
     fn report_token(&self, client: &str) {
-        let error =
-            format!("the token of {client} has expired by this node's clock, or is invalid");
+        let error = format!(
+            "the token of {client} has expired by this node's clock, or is invalid or revoked"
+        );
         self.warn((0, HelloRefusal::Unauthenticated as u8), &error);
     }
 

@@ -1,17 +1,18 @@
 //! The entries of kind 12, which name themselves. [`Kind`](super::Kind) is released and cannot grow,
 //! so each further entry is a variant here.
 //!
-//! To the state machine and to released clients, it is an entry without a command or a time. A node
+//! To the state machine and to released clients, it is an entry without a command. A node
 //! that does not know it stops there, as at any entry that it cannot read.
 
 use std::fmt;
 
-use bytes::Bytes;
-use protocol::level::Level;
+use bytes::{BufMut, Bytes, BytesMut};
+use protocol::client::access::Change;
+use protocol::level::{self, Level};
 use protocol::machine::versions::Version;
 use serde::{Deserialize, Serialize};
 
-use super::{HEADER_BYTES, ResultMark};
+use super::{ResultMark, parts, put_head};
 use crate::consensus::NodeId;
 
 const KIND: u8 = 12;
@@ -33,6 +34,9 @@ pub(crate) enum Tagged {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<NodeId>,
     },
+    Access(Change),
+    /// What the caller of this entry has asked for, in words. It changes nothing.
+    Operation(String),
 }
 
 impl Tagged {
@@ -40,18 +44,26 @@ impl Tagged {
     pub(crate) fn level(&self) -> Level {
         match self {
             Self::Results(_) | Self::Unproven { .. } | Self::Void { .. } => MARKS_LEVEL,
+            Self::Access(_) | Self::Operation(_) => level::CALLERS,
         }
     }
 
-    /// Encodes the payload. Of the header, only the kind is used.
+    /// Encodes the payload without a time and a caller.
     pub(crate) fn encode(&self) -> Bytes {
-        let body = serde_json::to_vec(self).expect("strings and numbers can be encoded");
-        [&[KIND][..], &[0; HEADER_BYTES - 1], &body].concat().into()
+        self.encode_with(0, None)
+    }
+
+    pub(crate) fn encode_with(&self, time_ms: u64, caller: Option<&str>) -> Bytes {
+        let mut payload = BytesMut::new();
+        put_head(&mut payload, KIND, [time_ms, 0, 0, 0], caller);
+        serde_json::to_writer((&mut payload).writer(), self)
+            .expect("strings and numbers can be encoded");
+        payload.freeze()
     }
 
     /// Returns `None` for another kind, or a name that this release does not know.
     pub(crate) fn decode(payload: &[u8]) -> Option<Self> {
-        let body = payload.get(HEADER_BYTES..).filter(|_| payload[0] == KIND)?;
+        let (_, _, body) = parts(payload).filter(|(kind, ..)| *kind == KIND)?;
         serde_json::from_slice(body).ok()
     }
 }
@@ -67,6 +79,8 @@ impl fmt::Display for Tagged {
             }
             Self::Unproven { .. } => f.write_str("the results of this version are not checked"),
             Self::Void { .. } => f.write_str("the checksums of earlier results are void"),
+            Self::Access(change) => change.fmt(f),
+            Self::Operation(what) => write!(f, "asks for: {what}"),
         }
     }
 }

@@ -50,7 +50,7 @@ impl View<'_> {
     }
 
     /// Whether this node leads, and has seen all entries of earlier terms.
-    pub(super) fn is_in_charge(&self) -> bool {
+    pub(crate) fn is_in_charge(&self) -> bool {
         self.leads() && self.term_seen() == Some(self.status.term) && !self.is_refused()
     }
 

@@ -328,6 +328,14 @@ pub fn exists(directory: &Path) -> bool {
     directory.join("identity").exists()
 }
 
+/// Whether the node in this directory has finished a start. Until then, `--load` begins again.
+#[doc(hidden)]
+pub fn has_started(directory: &Path) -> bool {
+    let file = directory.join("identity");
+    let bytes = read(&RealDisk, &file, MAX_FILE_BYTES);
+    bytes.is_ok_and(|bytes| !parse(&file, &bytes).is_ok_and(|identity| identity.boot == 0))
+}
+
 /// Whether the node in this directory has started before, but belongs to no cluster.
 pub(crate) fn waits_for_cluster(directory: &Path) -> bool {
     let file = directory.join("identity");

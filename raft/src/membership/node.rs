@@ -10,6 +10,7 @@ use protocol::wire::{Authenticator, Credentials, Hello, Hosts, Service};
 use tokio::sync::watch;
 
 use crate::consensus::NodeId;
+use crate::membership::gate::Gate;
 use crate::membership::identity::{DataDir, IdentityError};
 use crate::membership::names::Names;
 
@@ -30,6 +31,7 @@ pub struct Node {
     pub(crate) is_refused: AtomicBool,
     /// The directory `raft` in the data directory.
     pub(crate) directory: PathBuf,
+    pub(crate) gate: Gate,
     names: Mutex<Names>,
     security: Mutex<Security>,
     /// Changes when an accepted cluster key is removed.
@@ -61,6 +63,7 @@ impl Node {
             http_address,
             is_refused: AtomicBool::new(false),
             directory: data_dir.path().to_owned(),
+            gate: Gate::default(),
             names: Mutex::default(),
             security: Mutex::new(Security::new(keys)),
             key_removals: watch::Sender::new(()),
@@ -111,7 +114,9 @@ impl Node {
     pub fn set_keys(&self, keys: &ClusterKeys) {
         let new = Security::new(keys);
         let old = std::mem::replace(&mut *self.security(), new);
-        if old.keys.iter().any(|old| !keys.iter().any(|key| key == old)) {
+        if old.keys.iter().any(|old| !keys.iter().any(|key| key == old))
+            || old.keys.retired().any(|old| !keys.retired().any(|key| key == old))
+        {
             self.key_removals.send_replace(());
         }
     }

@@ -78,7 +78,13 @@ fn print_entry<W: Write>(entry: &Entry, report: &mut Report<W>) -> io::Result<()
             }
         }
     };
-    let id = entry.id;
+    let (id, mut text, mut json) = (entry.id, text, json);
+    if let Payload::Command(payload) = &entry.payload
+        && let Some(caller) = Command::caller_of(payload)
+    {
+        (text, json["caller"]) =
+            (format!("by {}: {text}", printable(caller.as_bytes())), json!(caller));
+    }
     report.line(
         || row(&id.to_string(), kind, &text),
         || {

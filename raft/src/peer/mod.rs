@@ -3,6 +3,7 @@
 pub mod forward;
 pub mod gossip_link;
 pub(crate) mod greeter;
+pub(crate) mod later;
 pub mod leaving;
 pub mod peer_contract;
 pub mod peer_search;

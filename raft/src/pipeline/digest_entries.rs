@@ -5,6 +5,7 @@
 //! the log and the peers, then the rest. It never waits for a full queue. When a limit is reached,
 //! callers get `Busy`, and the timers continue.
 
+mod admission;
 mod committed;
 mod controllers;
 mod events;
@@ -20,9 +21,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::BytesMut;
 use protocol::client::operator::Plea;
 use protocol::client::{QueryError, SubmitError};
-use protocol::compat::Capabilities;
 use tokio::sync::oneshot;
 
+pub(crate) use self::events::Content;
+#[doc(hidden)]
+pub use self::events::Signed;
 pub use self::events::{EntriesActions, EntriesEvent, ExtraEvent, FetchFor, Submission};
 pub use self::freshness::{AgedMark, CopyAge, Mark};
 pub use self::greetings::{Greeted, Greeting, Heard, Turn};
@@ -38,7 +41,6 @@ use super::leadership_transfer::Transfers;
 use super::outbox::Outbox;
 use super::pending::{Pending, Waiting};
 use super::{HOUSEKEEPING_TICKS, StageError, Tickets};
-use crate::command::{Command, Kind};
 use crate::consensus::{
     Entry, Envelope, Event, Index, Input, LogId, MachineState, NodeId, Output, Proposal,
     ProposalError, ProposalId, Raft, RoleName, SnapshotMeta, Status, Token,
@@ -46,7 +48,7 @@ use crate::consensus::{
 use crate::control::{self, Clock, Controllers, Reports};
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
-use crate::session::{CommandId, SessionTable, checksum};
+use crate::session::SessionTable;
 
 /// Maximum number of waiting commands, and of waiting reads. More callers get `Busy`.
 pub const MAX_WAITING_CALLERS: usize = 16 * 1024;
@@ -67,6 +69,8 @@ pub struct DigestEntries {
     next_id: u64,
     /// Proposals of the current step, by rising id, until the core has given them an index.
     proposed: VecDeque<(ProposalId, Waiting)>,
+    /// Until the next turn.
+    signed: Vec<Signed>,
     pending: Pending,
     commands_waiting: Tickets,
     peers_waiting: BTreeMap<Token, (oneshot::Sender<Envelope>, u64)>,
@@ -113,6 +117,7 @@ impl DigestEntries {
             now: 0,
             next_id: 1,
             proposed: VecDeque::new(),
+            signed: Vec::new(),
             pending: Pending::default(),
             commands_waiting: Tickets::default(),
             peers_waiting: BTreeMap::new(),
@@ -172,6 +177,9 @@ impl DigestEntries {
             .note_missed_ticks((steady_ms / self.tick_ms.max(1)).saturating_sub(self.now + 1));
         let mut actions = EntriesActions::default();
         let (mut proposals, tick_before) = (Vec::new(), self.now);
+        for entry in std::mem::take(&mut self.signed) {
+            self.admit_signed(entry, &mut proposals);
+        }
         for event in events.drain(..) {
             self.handle_event(event, &mut proposals, &mut actions);
         }
@@ -271,7 +279,7 @@ impl DigestEntries {
                 let status = self.raft().status();
                 self.reports.note(status.id, &status).lack_of_room = lack;
             }
-            EntriesEvent::Submit(submission) => self.admit(submission, proposals),
+            EntriesEvent::Submit(submission) => self.admit(submission, None, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
                 let expires = self.commits.deadline(timeout_ticks);
                 self.read(Read::new(query, expires, backlog, reply));
@@ -389,46 +397,6 @@ impl DigestEntries {
             id.index <= raft.commit_index() && raft.term_at(id.index) == Some(id.term)
         });
         self.peers_waiting.retain(|_, (reply, expires)| *expires > now && !reply.is_closed());
-    }
-
-    fn admit(&mut self, submission: Submission, proposals: &mut Vec<Proposal>) {
-        let Submission { kind, session, sequence, acked_below, body, timeout_ticks, reply } =
-            submission;
-        let expires = self.commits.deadline(timeout_ticks);
-        let command_id = CommandId::new(session, sequence).filter(|_| kind == Kind::Apply);
-        let ticket = self.commands_waiting.issue();
-        let waiting = Waiting { reply, expires, ticket, command_id, checksum: checksum(&body) };
-        if self.handover.is_draining || self.is_refused() {
-            return waiting.answer(Err(StageError::NotLeader { leader: self.other_leader() }));
-        }
-        if self.handover.next.is_some() {
-            return waiting.answer(Err(StageError::NotReady));
-        }
-        // Also on a candidate: it may lead when the core gets the command.
-        if kind == Kind::Apply && self.controllers.level.delays_commands {
-            let leader = self.status_as_leader().err();
-            return waiting.answer(Err(
-                leader.map_or(StageError::NotReady, |leader| StageError::NotLeader { leader })
-            ));
-        }
-        if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS {
-            return waiting.answer(Err(SubmitError::Busy.into()));
-        }
-        let time_ms = self.clock.next_stamp_ms();
-        if self.raft().role() == RoleName::Leader {
-            if let Some(reason) = &self.controllers.quota.refusal
-                && kind == Kind::Apply
-                && Capabilities::of_type(self.commits.sessions().machine()).needs_room(&body)
-            {
-                return waiting.answer(Err(SubmitError::no_room(reason).into()));
-            }
-            // Not only at the append: a greeting in the same batch can move the clock back a little.
-            self.clock.note_stamp(time_ms);
-        }
-        let command = Command { kind, time_ms, session, sequence, acked_below, body };
-        let id = ProposalId(self.fresh_id());
-        proposals.push(Proposal { id, command: command.encode_in(&mut self.payloads) });
-        self.proposed.push_back((id, waiting));
     }
 
     /// Returns the status if this node leads. Otherwise the error contains the leader, if known.

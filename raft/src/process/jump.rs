@@ -25,6 +25,7 @@ use protocol::machine::versions::LOADED_LINK;
 
 use super::tasks::FatalError;
 use super::{RunError, StorageOptions, Stored};
+use crate::archive;
 use crate::consensus::{Index, LogId, SnapshotMeta};
 use crate::membership::identity::{DataDir, IdentityError};
 use crate::session::Sessions;
@@ -118,7 +119,11 @@ pub(super) fn attempt(
     store.copy_state(state, &meta, cluster, &sessions.session_table().encode())?;
     wal.compact(&meta).map_err(FatalError::from)?;
     // A loaded file has none.
-    drop(fs::remove_file(data_dir.path().join(LOADED_LINK)));
+    let link = data_dir.path().join(LOADED_LINK);
+    if let Ok(source) = fs::read_link(&link) {
+        archive::remove_restored(&source);
+    }
+    drop(fs::remove_file(link));
     let path = data_dir.path().join(FILE);
     let removed = disk.remove(&path).and_then(|()| disk.sync_dir(data_dir.path()));
     removed.map_err(|source| IdentityError::Io { path, source })?;

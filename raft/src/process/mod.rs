@@ -39,6 +39,8 @@ pub use self::main::main;
 pub use self::stored::{StorageOptions, Stored};
 #[doc(hidden)]
 pub use crate::counters;
+#[doc(hidden)]
+pub use replay::SCRATCH_VARIABLE;
 
 use self::start::Opened;
 use crate::api::http;

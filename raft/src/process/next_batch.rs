@@ -3,7 +3,7 @@
 //! They must wait for the next write anyway, and no caller is answered before that. Together, they
 //! cost one message to each peer, one sync there, and one call of the state machine.
 
-use crate::pipeline::digest_entries::EntriesEvent;
+use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
 
 /// Commands do not wait if there are this many, or if they have this many bytes: a larger batch
 /// saves nothing, and the peers can begin.
@@ -14,13 +14,19 @@ const FULL_BYTES: usize = 256 * 1024;
 #[derive(Debug, Default)]
 pub(super) struct NextBatch {
     commands: Vec<EntriesEvent>,
+    signed: Vec<ExtraEvent>,
     bytes: usize,
 }
 
 impl NextBatch {
-    /// Takes the commands out of `events` while the log `is_writing`. Returns them, in their order,
+    /// Takes the commands out of `events` and `extras` while the log `is_writing`. Returns them, in their order,
     /// with the end of the write or the next tick. So a disk that hangs delays no timeout.
-    pub(super) fn gather(&mut self, events: &mut Vec<EntriesEvent>, is_writing: bool) {
+    pub(super) fn gather(
+        &mut self,
+        events: &mut Vec<EntriesEvent>,
+        extras: &mut Vec<ExtraEvent>,
+        is_writing: bool,
+    ) {
         let ends_wait = |event: &EntriesEvent| {
             matches!(event, EntriesEvent::Synced { .. } | EntriesEvent::Tick | EntriesEvent::Drain)
         };
@@ -30,16 +36,22 @@ impl NextBatch {
                 self.bytes += submission.body.len();
                 true
             }));
-            if self.commands.len() < FULL_COMMANDS && self.bytes < FULL_BYTES {
+            self.signed.extend(extras.extract_if(.., |event| {
+                let ExtraEvent::Signed(entry) = event else { return false };
+                self.bytes += entry.bytes();
+                true
+            }));
+            if self.commands.len() + self.signed.len() < FULL_COMMANDS && self.bytes < FULL_BYTES {
                 return;
             }
         }
         self.bytes = 0;
         events.splice(..0, self.commands.drain(..));
+        extras.splice(..0, self.signed.drain(..));
     }
 
-    pub(super) fn into_events(self) -> Vec<EntriesEvent> {
-        self.commands
+    pub(super) fn into_events(self) -> (Vec<EntriesEvent>, Vec<ExtraEvent>) {
+        (self.commands, self.signed)
     }
 }
 
@@ -66,7 +78,7 @@ mod tests {
 
     /// Returns what the stage gets: the numbers of commands, and 0 for other events.
     fn gather(batch: &mut NextBatch, mut events: Vec<EntriesEvent>, is_writing: bool) -> Vec<u64> {
-        batch.gather(&mut events, is_writing);
+        batch.gather(&mut events, &mut Vec::new(), is_writing);
         let number = |event| if let EntriesEvent::Submit(it) = event { it.sequence } else { 0 };
         events.into_iter().map(number).collect()
     }

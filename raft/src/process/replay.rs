@@ -6,6 +6,8 @@
 //!
 //! The commands also need their old versions of the program. If the files have changed, the node
 //! switches to them while it is alone, because nodes that join never had the old version.
+//!
+//! A *scratch* node stays in this state, and answers queries about it. It never switches.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +29,14 @@ use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::snapshot_capture::SnapshotRequest;
 use crate::settings::Config;
+
+/// Makes the node a scratch node. Its queries have this time, in milliseconds since 1970.
+#[doc(hidden)]
+pub const SCRATCH_VARIABLE: &str = "STARTED_AS_OUTRIGGER_SCRATCH";
+
+pub(super) fn scratch_time_ms() -> Option<u64> {
+    std::env::var(SCRATCH_VARIABLE).ok()?.parse().ok()
+}
 
 const RESTORING: &str = "restoring the state of the old cluster";
 const SWITCH_INTERVAL: Duration = Duration::from_millis(20);
@@ -76,7 +86,16 @@ impl Replay {
     ) {
         tracing::info!(last = self.last.0, "{RESTORING}; clients and other nodes must wait");
         let (stage, filtered) = mpsc::channel(inbox.max_capacity());
-        tasks.spawn(keep_others_out(std::mem::replace(inbox, filtered), stage, self.last));
+        let is_scratch = scratch_time_ms().is_some();
+        tasks.spawn(keep_others_out(
+            std::mem::replace(inbox, filtered),
+            stage,
+            self.last,
+            is_scratch,
+        ));
+        if is_scratch {
+            return;
+        }
         let (shown, filtered) = watch::channel(status.borrow().clone());
         let real = std::mem::replace(status, filtered);
         let (reason, reasons) =
@@ -141,6 +160,7 @@ async fn keep_others_out(
     mut all: mpsc::Receiver<EntriesEvent>,
     stage: mpsc::Sender<EntriesEvent>,
     last: Index,
+    is_scratch: bool,
 ) {
     while let Some(event) = all.recv().await {
         #[allow(clippy::wildcard_enum_match_arm, reason = "the node needs all other events")]
@@ -148,7 +168,8 @@ async fn keep_others_out(
             EntriesEvent::Submit(command) if command.kind != Kind::Quarantine => {
                 drop(command.reply.send(Err(SubmitError::Busy.into())));
             }
-            EntriesEvent::Query { reply, .. } => {
+            EntriesEvent::OwnFiles(_) if is_scratch => {}
+            EntriesEvent::Query { reply, .. } if !is_scratch => {
                 let reason = format!("this node is {RESTORING}");
                 drop(reply.send(Err(QueryError::Unavailable { reason }.into())));
             }

@@ -15,7 +15,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use super::jump::{self, Jump};
 use super::last_snapshot::{Ending, LastSnapshot};
 use super::own_files::OwnFiles;
-use super::replay::Replay;
+use super::replay::{Replay, scratch_time_ms};
 use super::{
     RunError, RunMode, Spawner, StorageOptions, Stored, Tasks, alarms, bootstrap, level_hold, load,
     passed, quota, results, wait_for_stop,
@@ -166,9 +166,6 @@ impl Opened {
             tracing::warn!(%error, "the history for `outrigger explain` will end with this process");
         }
         metrics.decide(What::Started);
-        if let Some(at_s) = config.access.https.as_deref().and_then(http::certificate::expiry_s) {
-            metrics.certificate_expiry_s.get_or_init(|| at_s);
-        }
         let (inbox, mut inbox_events) = mpsc::channel(QUEUE_EVENTS);
         let (commits, commits_events) = mpsc::channel(QUEUE_EVENTS);
         let (calls, calls_queue) = mpsc::channel(QUEUE_CALLS);
@@ -202,7 +199,7 @@ impl Opened {
         let second_stage = DigestCommits::new(first, session_table)
             .with_doubt(is_doubted)
             .with_passed(passed)
-            .with_loading(self.jump.is_some())
+            .with_loading(self.jump.is_some(), scratch_time_ms())
             .with_machine_timeout(in_ticks(digest_commits::MACHINE_TIMEOUT, config.tick))
             .with_compare_interval(config.compare_interval.map(|time| in_ticks(time, config.tick)));
         let (holds_level, watch_hold) = level_hold::watch(config.data_dir.clone());
@@ -351,6 +348,11 @@ impl Opened {
         tasks.spawn(alarms::run(observer(), failed.clone()));
         tasks.spawn(alarms::ask_for_other_cluster(config.clone(), observer(), failed.clone()));
         tasks.spawn(observer().count_keys());
+        node.gate.begin();
+        tasks.spawn(observer().follow_access());
+        if let Some(https) = config.access.https.clone() {
+            tasks.spawn(http::certificate::follow_expiry(https, Arc::clone(&metrics)));
+        }
         tasks.spawn(results::carry_pleas(shared.clone(), pleas_queue));
         tasks.spawn(results::follow_news(shared.clone(), is_doubted));
         tasks.spawn(results::save_after_voids(shared.clone()));

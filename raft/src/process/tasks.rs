@@ -34,7 +34,6 @@ use crate::wal::Writer;
 pub const QUEUE_EVENTS: usize = 4096;
 /// Maximum number of events that a stage handles at once.
 const BATCH_EVENTS: usize = 1024;
-const QUEUE_EXTRA_EVENTS: usize = 64;
 
 /// Runs both stages.
 pub struct PipelineTask {
@@ -81,7 +80,7 @@ impl Extras {
         machine: watch::Receiver<KnownMachine>,
         pleas: mpsc::Sender<(NodeId, Plea)>,
     ) -> (mpsc::Sender<ExtraEvent>, Self) {
-        let (sender, queue) = mpsc::channel(QUEUE_EXTRA_EVENTS);
+        let (sender, queue) = mpsc::channel(QUEUE_EVENTS);
         (sender, Self { queue, machine, pleas })
     }
 
@@ -98,11 +97,14 @@ impl Extras {
         (!entries.is_empty()).then_some(ExtraEvent::Traces(entries))
     }
 
-    fn take(&mut self, leads: bool) -> impl Iterator<Item = ExtraEvent> {
+    fn agenda(&self, leads: bool) -> Option<ExtraEvent> {
         self.machine.borrow().is_agenda_wanted.store(leads, Ordering::Relaxed);
         let agenda = self.machine.borrow().agenda.clone();
-        let agenda = agenda.map(|(index, agenda)| ExtraEvent::Agenda(index, agenda));
-        std::iter::from_fn(|| self.queue.try_recv().ok()).chain(agenda)
+        agenda.map(|(index, agenda)| ExtraEvent::Agenda(index, agenda))
+    }
+
+    fn waiting(&mut self) -> impl Iterator<Item = ExtraEvent> {
+        std::iter::from_fn(|| self.queue.try_recv().ok())
     }
 }
 
@@ -124,7 +126,7 @@ impl PipelineTask {
         let mut ticks = interval(self.tick);
         // After a stall, many ticks at once would look like a silent leader.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        let mut events = Vec::with_capacity(BATCH_EVENTS);
+        let (mut events, mut extra_events) = (Vec::with_capacity(BATCH_EVENTS), Vec::new());
         let (mut commits_events, mut next_batch) = (Vec::new(), NextBatch::default());
         // A state machine that has not attached yet is no news.
         let mut is_broken = true;
@@ -148,7 +150,7 @@ impl PipelineTask {
                 _ = ticks.tick() => {
                     events.push(EntriesEvent::Tick);
                     let leads = self.stage.raft().role() == RoleName::Leader;
-                    extras.take(leads).for_each(|event| self.stage.handle_extra(event));
+                    extras.agenda(leads).into_iter().for_each(|event| self.stage.handle_extra(event));
                     self.publish_results(&extras);
                     self.peers.close_removed();
                     self.announce_committed();
@@ -156,9 +158,12 @@ impl PipelineTask {
                 Ok(()) = self.synced.changed() => synced = true,
                 Some(event) = self.commits.recv() => commits_events.push(event),
                 _ = self.inbox.recv_many(&mut events, BATCH_EVENTS) => {}
+                1.. = extras.queue.recv_many(&mut extra_events, BATCH_EVENTS) => {}
             }
             self.add_waiting(&mut events, synced);
-            next_batch.gather(&mut events, self.stage.is_writing());
+            extra_events.extend(extras.waiting().take(BATCH_EVENTS - extra_events.len()));
+            next_batch.gather(&mut events, &mut extra_events, self.stage.is_writing());
+            extra_events.drain(..).for_each(|event| self.stage.handle_extra(event));
             self.note_gossip(&events);
             let steady_ms = in_ms(began.elapsed());
             reporter.observe(&events, steady_ms);
@@ -188,8 +193,11 @@ impl PipelineTask {
             }
         }
         self.inbox.close();
+        extras.queue.close();
+        let (gathered, signed) = next_batch.into_events();
+        signed.into_iter().chain(extras.waiting()).for_each(|event| self.stage.handle_extra(event));
         let queued = std::iter::from_fn(|| self.inbox.try_recv().ok());
-        self.stage.refuse_remaining(next_batch.into_events().into_iter().chain(queued));
+        self.stage.refuse_remaining(gathered.into_iter().chain(queued));
         let closed = spawn_blocking(move || self.log.close()).await;
         if let Err(panic) = closed {
             tracing::error!(%panic, "the log thread panicked");

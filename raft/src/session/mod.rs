@@ -31,6 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use protocol::client::CommandId;
+use protocol::client::access::Access;
 use protocol::client::{Outcome, SubmitError};
 use protocol::compat::Capabilities;
 use protocol::level::Level;
@@ -213,6 +214,13 @@ impl Sessions {
     /// Processes a committed entry that names itself. Call it once for each, in log order.
     pub(crate) fn fold_tagged(&mut self, index: Index, entry: &Tagged) {
         self.table.proofs.fold(index, entry);
+        if let Tagged::Access(change) = entry {
+            Arc::make_mut(&mut self.table.access).fold(index.0, change);
+        }
+    }
+
+    pub(crate) fn access(&self) -> &Arc<Access> {
+        &self.table.access
     }
 
     /// The entry `at` lets a program compute the results from entry `from` on again.

@@ -2,7 +2,7 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 2 | version: 7 with proofs, else 6 while effects are held, else 5 with versions of a program, else 3 at level 0, else 4 |
+//! | 0 | 2 | version: 8 once access has changed, else 7 with proofs, else 6 while effects are held, else 5 with versions of a program, else 3 at level 0, else 4 |
 //! | 2 | 8 | last entry in the table |
 //! | 10 | 8 | log time, milliseconds since 1970 |
 //! | 18 | 4 | number of sessions |
@@ -19,6 +19,8 @@
 //! | … | 1 | whether effects are held; from version 7 on |
 //! | … | 4 | length of the [proofs](super::proofs); from version 7 on |
 //! | … | … | the proofs, as JSON |
+//! | … | 4 | length of the [`Access`]; from version 8 on |
+//! | … | … | the access, as JSON |
 //!
 //! A session:
 //!
@@ -50,6 +52,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
+use protocol::client::access::Access;
 use protocol::client::{CommandId, Outcome, SESSION_WINDOW};
 use protocol::level::Level;
 use protocol::machine::versions::Version;
@@ -61,7 +64,8 @@ use super::{MAX_REMEMBERED_COMMANDS, MAX_SESSIONS, MAX_TTL_MS};
 use crate::consensus::{Index, SnapshotMeta};
 use crate::sorted_queue::SortedQueue;
 
-const VERSION: u16 = 7;
+const VERSION: u16 = 8;
+const WITHOUT_ACCESS: u16 = 7;
 const WITHOUT_PROOFS: u16 = 6;
 const WITHOUT_HOLD: u16 = 5;
 const WITHOUT_SWITCHES: u16 = 4;
@@ -93,6 +97,8 @@ pub struct SessionTable {
     /// From `--load` until an operator resumes the effects.
     pub(super) holds_effects: bool,
     pub(super) proofs: Proofs,
+    /// It never goes back, also not with a restore.
+    pub(crate) access: Arc<Access>,
 }
 
 /// Summary of a session table, from its first bytes.
@@ -169,10 +175,10 @@ impl SessionTable {
         })
     }
 
-    /// Returns a table up to this entry. Only log time, level and state machine stay.
+    /// Returns a table up to this entry. Only log time, level, state machine and access stay.
     pub(crate) fn without_sessions(self, last_index: Index) -> Self {
-        let Self { time_ms, machine, raises, .. } = self.up_to(last_index);
-        Self { last_index, time_ms, machine, raises, ..Self::default() }
+        let Self { time_ms, machine, raises, access, .. } = self.up_to(last_index);
+        Self { last_index, time_ms, machine, raises, access, ..Self::default() }
     }
 
     /// Returns the table for a log that ends at `last`. If the table is newer, drops the sessions,
@@ -215,7 +221,8 @@ impl SessionTable {
         let mut buffer = Vec::new();
         // The level decides, not this program: every member must be able to install the snapshot.
         let version = match (self.level(), self.switches.newest()) {
-            _ if self.proofs != Proofs::default() => VERSION,
+            _ if self.access.changed_at > 0 => VERSION,
+            _ if self.proofs != Proofs::default() => WITHOUT_ACCESS,
             // A loaded cluster begins with this node alone.
             _ if self.holds_effects => WITHOUT_PROOFS,
             (0, None) => WITHOUT_LEVEL,
@@ -246,11 +253,11 @@ impl SessionTable {
             }
         }
         if version > WITHOUT_PROOFS {
-            let proofs =
-                serde_json::to_vec(&self.proofs).expect("strings and numbers can be encoded");
             buffer.put_u8(self.holds_effects.into());
-            put_count(&mut buffer, proofs.len());
-            buffer.put_slice(&proofs);
+            put_json(&mut buffer, &self.proofs);
+        }
+        if version > WITHOUT_ACCESS {
+            put_json(&mut buffer, &self.access);
         }
         buffer
     }
@@ -299,6 +306,12 @@ impl SessionTable {
 
 fn put_count(buffer: &mut Vec<u8>, count: usize) {
     buffer.put_u32_le(u32::try_from(count).expect("the table is bounded"));
+}
+
+fn put_json(buffer: &mut Vec<u8>, value: &impl serde::Serialize) {
+    let json = serde_json::to_vec(value).expect("strings and numbers can be encoded");
+    put_count(buffer, json.len());
+    buffer.put_slice(&json);
 }
 
 fn put_session(buffer: &mut Vec<u8>, number: u64, session: &Session) {
@@ -415,6 +428,12 @@ impl Decoder<'_> {
         if self.version > WITHOUT_PROOFS {
             self.read_proofs()?;
         }
+        if self.version > WITHOUT_ACCESS {
+            let length = self.reader.count()?;
+            let access = serde_json::from_slice(self.reader.take(length)?).ok();
+            let access = access.filter(|it: &Arc<Access>| it.changed_at > 0);
+            self.table.access = access.ok_or(self.reader.malformed("not the access"))?;
+        }
         let at_end = self.reader.offset == self.reader.bytes.len();
         self.reader.require(at_end, "there is data after the end")?;
         Ok(self.table)
@@ -446,7 +465,7 @@ impl Decoder<'_> {
         let (holds_effects, length) = (self.reader.u8()?, self.reader.count()?);
         self.reader.require(holds_effects <= 1, "neither held nor free")?;
         let proofs = serde_json::from_slice(self.reader.take(length)?).ok();
-        let proofs = proofs.filter(|proofs| *proofs != Proofs::default());
+        let proofs = proofs.filter(|it| *it != Proofs::default() || self.version > WITHOUT_ACCESS);
         self.table.proofs = proofs.ok_or(self.reader.malformed("not the proofs"))?;
         self.table.holds_effects = holds_effects == 1;
         Ok(())

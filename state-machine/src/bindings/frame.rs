@@ -18,6 +18,7 @@
 //! | 1 | 0: done, 1: refused |
 //! | | the result, or the reason |
 
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 use bytes::{Buf, Bytes};
@@ -32,6 +33,9 @@ use super::message::{Answer, Malformed, Message};
 const MAX_HEADER_BYTES: usize = 64 << 10;
 /// Longest body (16 MiB).
 pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
+
+/// So many callers fit into a header.
+const MAX_CALLERS: usize = 500;
 
 const DONE: u8 = 0;
 const REFUSED: u8 = 1;
@@ -49,27 +53,39 @@ pub(super) struct ApplyFrame {
     first_index: u64,
     max_bytes: usize,
     entries: EntryBlobBuilder,
+    callers: BTreeMap<u64, String>,
 }
 
 impl ApplyFrame {
     pub(super) fn new(id: u64, first_index: u64, max_bytes: usize) -> ApplyFrame {
-        ApplyFrame { id, first_index, max_bytes, entries: EntryBlobBuilder::new() }
+        ApplyFrame {
+            id,
+            first_index,
+            max_bytes,
+            entries: EntryBlobBuilder::new(),
+            callers: BTreeMap::new(),
+        }
     }
 
-    pub(super) fn push(&mut self, entry: &Entry) -> bool {
+    pub(super) fn push(&mut self, index: u64, entry: &Entry, caller: Option<&str>) -> bool {
         let bytes = ENTRY_HEADER_BYTES + entry.command.len();
         let fits = self.entries.is_empty() || self.entries.len_bytes() + bytes <= self.max_bytes;
+        let fits = fits && self.callers.len() < MAX_CALLERS;
         if fits {
             self.entries.push(&entry.header, &entry.command);
+            self.callers.extend(caller.map(|name| (index, name.to_owned())));
         }
         fits
     }
 
     pub(super) fn finish(self, upto: LogId) -> Message {
-        let ApplyFrame { id, first_index, entries, .. } = self;
+        let ApplyFrame { id, first_index, entries, callers, .. } = self;
+        let callers =
+            (!callers.is_empty()).then(|| format!(r#","callers":{}"#, serde_json::json!(callers)));
+        let callers = callers.unwrap_or_default();
         let LogId { index, term } = upto;
         let header = format!(
-            r#"{{"id":{id},"op":"apply","first_index":{first_index},"upto":{{"index":{index},"term":{term}}}}}"#
+            r#"{{"id":{id},"op":"apply","first_index":{first_index}{callers},"upto":{{"index":{index},"term":{term}}}}}"#
         );
         let body = entries.finish().as_bytes().clone();
         Message { head: head(header.as_bytes(), body.len()), body }

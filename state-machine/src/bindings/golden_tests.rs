@@ -71,7 +71,7 @@ fn apply(encoding: Encoding) -> Message {
     for (index, (kind, command, session)) in (7..).zip(commands) {
         let sequence = if session == 0 { 0 } else { index };
         let header = EntryHeader { kind, term: 2, time_ms: 1_735_689_600_000, session, sequence };
-        assert!(request.push(index, &Entry { header, command: Bytes::from_static(command) }));
+        assert!(request.push(index, &Entry { header, command: Bytes::from_static(command) }, None));
     }
     request.finish(LogId { term: 2, index: 10 })
 }

@@ -237,10 +237,10 @@ impl ApplyRequest {
 
     /// Adds the next entry. Returns false, and does not change the request, if there is no room for
     /// it. There is always room for the first one.
-    pub(super) fn push(&mut self, index: u64, entry: &Entry) -> bool {
+    pub(super) fn push(&mut self, index: u64, entry: &Entry, caller: Option<&str>) -> bool {
         match self {
-            ApplyRequest::Line(line) => !is_work(entry) || line.push(index, entry),
-            ApplyRequest::Frame(frame) => frame.push(entry),
+            ApplyRequest::Line(line) => !is_work(entry) || line.push(index, entry, caller),
+            ApplyRequest::Frame(frame) => frame.push(index, entry, caller),
         }
     }
 
@@ -270,13 +270,15 @@ impl ApplyLine {
         ApplyLine { line, max_bytes }
     }
 
-    fn push(&mut self, index: u64, entry: &Entry) -> bool {
+    fn push(&mut self, index: u64, entry: &Entry, caller: Option<&str>) -> bool {
         #[derive(Serialize)]
         struct Line<'a> {
             index: u64,
             time_ms: u64,
             #[serde(skip_serializing_if = "Option::is_none")]
             session: Option<String>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            caller: Option<&'a str>,
             #[serde(skip_serializing_if = "Option::is_none")]
             command: Option<Text<'a>>,
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -291,7 +293,7 @@ impl ApplyLine {
         let session = (session != 0).then(|| format!("{session:016x}"));
         let (time_ms, event) = (entry.header.time_ms, entry.event());
         let command = event.is_none().then_some(Text(&entry.command));
-        let entry = Line { index, time_ms, session, command, event };
+        let entry = Line { index, time_ms, session, caller, command, event };
         serde_json::to_writer(&mut self.line, &entry)
             .expect("strings and numbers can be encoded, and memory can be written");
         // The first entry is always sent, even if the line is too long for the program: a committed
@@ -557,10 +559,10 @@ mod tests {
     fn apply_line_holds_as_many_entries_as_fit() {
         let upto = LogId { term: 2, index: 9 };
         let mut line = ApplyLine::new(3, 260);
-        assert!(line.push(7, &entry(0, b"+1")));
-        assert!(line.push(8, &entry(12, b"\xff")));
-        assert!(!line.push(9, &entry(0, b"+3")), "there is no room for a third");
-        assert!(ApplyLine::new(3, 50).push(7, &entry(0, b"the first one always fits")));
+        assert!(line.push(7, &entry(0, b"+1"), None));
+        assert!(line.push(8, &entry(12, b"\xff"), None));
+        assert!(!line.push(9, &entry(0, b"+3"), None), "there is no room for a third");
+        assert!(ApplyLine::new(3, 50).push(7, &entry(0, b"the first one always fits"), None));
         let expected = concat!(
             r#"{"id":3,"op":"apply","entries":[{"index":7,"time_ms":99,"command":"+1"},"#,
             r#"{"index":8,"time_ms":99,"session":"000000000000000c","command":{"base64":"/w=="}}],"#,

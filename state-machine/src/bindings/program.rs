@@ -33,7 +33,8 @@ use super::timing::{CHECK_INTERVAL, EFFECT_FACTOR, Timing};
 use crate::attachment::Attachment;
 use crate::files::create_directory;
 use crate::machine::{
-    Comparable, Equality, Listed, MAX_TRACES, Machine, MachineError, RestoreFailure, failed_attempt,
+    Callers, Comparable, Equality, Listed, MAX_TRACES, Machine, MachineError, RestoreFailure,
+    failed_attempt,
 };
 use crate::mishaps::Mishaps;
 use crate::tables::Declaration;
@@ -110,6 +111,7 @@ pub struct Program<L: Launcher> {
     warning: Option<(String, u64)>,
     /// Whether work that fails at the next entries is kept.
     keeps: bool,
+    callers: Callers,
     mishaps: Mishaps,
     traces: Cell<Vec<Trace>>,
     /// Checksum of the surroundings at the last start.
@@ -149,6 +151,7 @@ impl<L: Launcher> Program<L> {
             last_needed: None,
             warning: None,
             keeps: false,
+            callers: Callers::default(),
             mishaps: Mishaps::default(),
             traces: Cell::default(),
             last_surroundings: 0,
@@ -405,7 +408,7 @@ impl<L: Launcher> Program<L> {
                 |before: &RangeInclusive<u64>| self.failures.separates(*before.end(), index);
             if is_work(entry)
                 && (work >= most_commands || commands.as_ref().is_some_and(is_separate))
-                || !request.push(index, entry)
+                || !request.push(index, entry, self.callers.of(index))
             {
                 break;
             }
@@ -612,6 +615,10 @@ impl<L: Launcher> Machine for Program<L> {
 
     fn has_timers(&self) -> bool {
         self.running.as_ref().is_some_and(|running| running.keeping.is_some())
+    }
+
+    fn follow_callers(&mut self, callers: &Callers) {
+        self.callers.clone_from(callers);
     }
 
     fn keep_failed_work(&mut self, keeps: bool) {

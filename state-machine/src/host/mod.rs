@@ -187,6 +187,9 @@ impl<M: Machine, T> Host<M, T> {
         if self.machine.has_tables() {
             Capabilities::announce_tables(&mut version);
         }
+        if Capabilities::of_type(name).has_user_code() {
+            Capabilities::announce_callers(&mut version);
+        }
         Info {
             name: name.to_owned(),
             version,
@@ -227,7 +230,10 @@ impl<M: Machine, T> Host<M, T> {
         let unmarked =
             if self.machine.has_timers() { request.entries.unmarked() } else { entries.len() };
         let level = request.entries.level();
-        let batch = Batch { first_index: request.first_index, entries, unmarked, level, ticket };
+        let first_index = request.first_index;
+        let callers =
+            request.entries.callers().map(|(at, name)| (first_index + at as u64, name)).collect();
+        let batch = Batch { first_index, entries, unmarked, level, callers, ticket };
         let expected = self.machine.applied().index + 1;
         if batch.first_index > expected {
             if !self.machine.is_running() {
@@ -262,7 +268,7 @@ impl<M: Machine, T> Host<M, T> {
         now: Instant,
         batch: Batch<T>,
     ) -> Result<(T, Result<Applied, ApplyError>), MachineError> {
-        let Batch { first_index, entries, unmarked, level, ticket } = batch;
+        let Batch { first_index, entries, unmarked, level, callers, ticket } = batch;
         let known = usize::try_from(self.machine.applied().index + 1 - first_index)
             .unwrap_or(usize::MAX)
             .min(entries.len());
@@ -271,6 +277,7 @@ impl<M: Machine, T> Host<M, T> {
         let new = &entries[known..];
         if let Some(last) = new.last() {
             self.machine.follow_level(level);
+            self.machine.follow_callers(&callers);
             let (dropping, keeping) = new.split_at(unmarked.saturating_sub(known));
             for (part, keeps) in [(dropping, false), (keeping, true)] {
                 if !part.is_empty() {

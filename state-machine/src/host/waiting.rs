@@ -17,6 +17,7 @@ pub(super) struct Batch<T> {
     /// Number of the first entries, at which failed work is not kept yet.
     pub(super) unmarked: usize,
     pub(super) level: protocol::level::Level,
+    pub(super) callers: crate::machine::Callers,
     pub(super) ticket: T,
 }
 

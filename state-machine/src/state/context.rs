@@ -21,6 +21,8 @@ pub struct Context {
     pub time_ms: u64,
     /// Session id of the client; 0 if there is none.
     pub session: u64,
+    /// The name in the client's token or certificate. `None` if it has none, and for a timer.
+    pub caller: Option<String>,
     /// Id of the timer that gives this command. `None` for the command of a client.
     pub timer: Option<String>,
     cluster: u128,

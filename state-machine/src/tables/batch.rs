@@ -122,7 +122,7 @@ impl Tables {
         };
         {
             let mut guard = self.sql.guard();
-            (guard.index, guard.time_ms) = (entry, time_ms);
+            (guard.index, guard.time_ms, guard.caller) = (entry, time_ms, None);
             guard.seed = seed(self.cluster, entry, time_ms, u64::MAX);
         }
         let pending = migrations::pending(&self.sql, &self.declaration);
@@ -156,14 +156,16 @@ impl Tables {
                 batch.wake_at_ms = work::next_due(&self.sql)?;
             }
             self.fire_timers(&mut step, batch)?;
+            let caller = self.callers.of(index).map(str::to_owned);
+            let caller = caller.as_deref();
             let result = match &event {
                 Some(Event { sql: Some(statement), .. }) => {
-                    self.repair(statement, &mut step, batch)
+                    self.repair(statement, caller, &mut step, batch)
                 }
                 Some(event) => {
                     self.apply_event(event, &mut step, batch).map(|()| CommandResult::Skipped)
                 }
-                None => self.command(&entry.command, &mut step, batch),
+                None => self.command(&entry.command, caller, &mut step, batch),
             };
             batch.results.push(result?);
             let [a, b, c, d, ..] = step.writes.digest().to_le_bytes();
@@ -191,6 +193,7 @@ impl Tables {
     fn command(
         &mut self,
         command: &[u8],
+        caller: Option<&str>,
         step: &mut Step<'_>,
         batch: &mut Progress,
     ) -> Result<CommandResult, Stop> {
@@ -198,7 +201,7 @@ impl Tables {
             Ok(command) => command,
             Err(refusal) => return Ok(refusal.into_result()),
         };
-        if let Some(result) = keys::earlier(&self.sql, &command, step.time_ms)? {
+        if let Some(result) = keys::earlier(&self.sql, &command, caller, step.time_ms)? {
             return Ok(result);
         }
         let (name, index, time_ms) = (command.name, step.index, step.time_ms);
@@ -211,6 +214,7 @@ impl Tables {
             args: &command.args,
             index,
             time_ms,
+            caller,
             work: None,
             outcome: None,
         };
@@ -221,7 +225,7 @@ impl Tables {
                 return Err(Stop::Fault(Fault::Command { entry: index, text, is_broken: false }));
             }
         };
-        keys::store(&self.sql, &command, time_ms, &result)?;
+        keys::store(&self.sql, &command, caller, time_ms, &result)?;
         Ok(result)
     }
 
@@ -229,6 +233,7 @@ impl Tables {
     fn repair(
         &mut self,
         statement: &str,
+        caller: Option<&str>,
         step: &mut Step<'_>,
         batch: &mut Progress,
     ) -> Result<CommandResult, Stop> {
@@ -240,6 +245,7 @@ impl Tables {
             args: &args,
             index,
             time_ms,
+            caller,
             work: None,
             outcome: None,
         };
@@ -319,6 +325,7 @@ impl Tables {
             args: &task.args,
             index,
             time_ms,
+            caller: None,
             work: Some(&id),
             outcome,
         };

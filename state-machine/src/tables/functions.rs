@@ -1,4 +1,4 @@
-//! Gives SQL the time and the random numbers of the entry.
+//! Gives SQL the time, the caller and the random numbers of the entry.
 
 use std::sync::{Arc, Mutex};
 
@@ -36,9 +36,12 @@ pub(super) fn replace(db: &Connection, guard: &Arc<Mutex<Guard>>) -> Result<()> 
             of_time(&locked(&originals), original, times, locked(&guard).time_ms, call)
         })?;
     }
-    let [first, second, third] = [(); 3].map(|()| Arc::clone(guard));
+    let [first, second, third, fourth] = [(); 4].map(|()| Arc::clone(guard));
     db.create_scalar_function("entry_index", 0, flags, move |_| {
         Ok(locked(&first).index.cast_signed())
+    })?;
+    db.create_scalar_function("entry_caller", 0, flags, move |_| {
+        Ok(locked(&fourth).caller.clone())
     })?;
     // As in SQLite, abs() must not overflow.
     db.create_scalar_function("random", 0, flags, move |_| {

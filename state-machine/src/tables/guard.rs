@@ -33,6 +33,7 @@ pub(super) struct Guard {
     pub(super) deadline: Option<Instant>,
     pub(super) index: u64,
     pub(super) time_ms: u64,
+    pub(super) caller: Option<String>,
     /// From it, the next random number follows.
     pub(super) seed: u64,
     /// Why the statement was not allowed.

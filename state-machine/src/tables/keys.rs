@@ -1,4 +1,5 @@
 //! Idempotency keys: a command that comes again gets its first result, also if that was a refusal.
+//! Each name of a caller has its own keys.
 
 use protocol::machine::tables::{Invocation, Refusal};
 use rusqlite::{OptionalExtension, Result, params};
@@ -13,13 +14,16 @@ const LIFE_MS: u64 = 24 * 60 * 60 * 1000;
 pub(super) fn earlier(
     sql: &Sql,
     command: &Invocation<'_>,
+    caller: Option<&str>,
     time_ms: u64,
 ) -> Result<Option<CommandResult>> {
     let Some(key) = &command.key else { return Ok(None) };
-    let select = "SELECT name, args, is_refused, result FROM outrigger_keys WHERE caller = '' AND key = ? AND end_ms > ?";
-    let found = sql.own(select)?.query_one(params![key, time_ms.cast_signed()], |row| {
-        <(String, String, bool, Vec<u8>)>::try_from(row)
-    });
+    let select = "SELECT name, args, is_refused, result FROM outrigger_keys WHERE caller = ? AND key = ? AND end_ms > ?";
+    let found = sql
+        .own(select)?
+        .query_one(params![caller.unwrap_or_default(), key, time_ms.cast_signed()], |row| {
+            <(String, String, bool, Vec<u8>)>::try_from(row)
+        });
     let Some((name, args, is_refused, result)) = found.optional()? else { return Ok(None) };
     // A client may write the same arguments in another order.
     let read = |json| serde_json::from_str::<Value>(json).ok();
@@ -42,6 +46,7 @@ pub(super) fn earlier(
 pub(super) fn store(
     sql: &Sql,
     command: &Invocation<'_>,
+    caller: Option<&str>,
     time_ms: u64,
     result: &CommandResult,
 ) -> Result<()> {
@@ -56,6 +61,7 @@ pub(super) fn store(
     let (is_refused, end_ms) =
         (matches!(result, CommandResult::Refused(_)), time_ms.saturating_add(LIFE_MS));
     let values = params![
+        caller.unwrap_or_default(),
         key,
         command.name,
         command.args.get(),
@@ -63,5 +69,5 @@ pub(super) fn store(
         &bytes[..],
         end_ms.cast_signed()
     ];
-    sql.own("REPLACE INTO outrigger_keys VALUES ('', ?, ?, ?, ?, ?, ?)")?.execute(values).map(drop)
+    sql.own("REPLACE INTO outrigger_keys VALUES (?, ?, ?, ?, ?, ?, ?)")?.execute(values).map(drop)
 }

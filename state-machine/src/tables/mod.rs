@@ -130,6 +130,8 @@ pub(crate) struct Tables {
     agenda: Agenda,
     /// Whether failed work causes a warning in the agenda, as a trial expects.
     pub(crate) warns: bool,
+    /// Of the next entries.
+    pub(crate) callers: crate::machine::Callers,
     /// Whether these are the tables of a trial, which need not outlive their process.
     pub(crate) is_scratch: bool,
     mishaps: Mishaps,
@@ -165,6 +167,7 @@ impl Tables {
             is_behind: false,
             agenda: Agenda::default(),
             warns: false,
+            callers: crate::machine::Callers::default(),
             is_scratch: false,
             mishaps: Mishaps::default(),
             stuck: BTreeMap::new(),

@@ -80,8 +80,16 @@ impl Reader {
             } else if *name == SIZE_QUERY {
                 return Ok(Ran::Ended(End::Value(used_bytes(sql)?.to_string().into())));
             }
-            let run =
-                Run { kind: Kind::Query, name, args, index, time_ms, work: None, outcome: None };
+            let run = Run {
+                kind: Kind::Query,
+                name,
+                args,
+                index,
+                time_ms,
+                caller: None,
+                work: None,
+                outcome: None,
+            };
             Answers::new(sql, &run, cluster, QUERY_LIMIT).run(rules, 0)
         });
         Ok(match ran {

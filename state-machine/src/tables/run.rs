@@ -52,6 +52,8 @@ pub(crate) struct Run<'a> {
     pub(super) args: &'a RawValue,
     pub(super) index: u64,
     pub(super) time_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) caller: Option<&'a str>,
     /// Of the timer or the effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) work: Option<&'a str>,
@@ -198,6 +200,7 @@ impl<'a> Answers<'a> {
         {
             let mut guard = self.sql.guard();
             (guard.deadline, guard.index, guard.time_ms) = (Some(deadline), index, time_ms);
+            guard.caller = self.run.caller.map(str::to_owned);
             (guard.seed, guard.has_last_rowid) = (seed(self.cluster, index, time_ms, place), false);
         }
         let end = rules.run(self.run, deadline + GRACE, &mut |ask| self.reply(ask));

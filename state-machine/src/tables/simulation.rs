@@ -29,6 +29,8 @@ enum Order {
     /// With the field of `hello`, and the first time.
     Start(Value, u64),
     Submit(String),
+    /// A command, and its caller.
+    Signed(String, String),
     Query(String),
     /// Lets this many milliseconds pass.
     Advance(u64),
@@ -85,6 +87,13 @@ impl Simulation<'_> {
                 self.apply(Entry::with_event(&Event::default(), 0))
             }
             Order::Submit(command) => self.apply(Entry::with_command(command)),
+            Order::Signed(command, caller) => {
+                self.tables.callers =
+                    [(self.tables.applied().index + 1, &*caller)].into_iter().collect();
+                let result = self.apply(Entry::with_command(command));
+                self.tables.callers = crate::machine::Callers::default();
+                result
+            }
             Order::Query(query) => {
                 let mut reader = Reader::new(Arc::clone(self.tables.database()), 0);
                 let program = (self.rules, &*self.tables.declaration);

@@ -17,4 +17,5 @@ pub(crate) mod service;
 mod store;
 
 pub(crate) use package::Package;
+pub use store::needed_command;
 pub(crate) use store::{DIRECTORY, Introduction};

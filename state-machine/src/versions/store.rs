@@ -426,6 +426,12 @@ impl VersionStore {
     }
 }
 
+/// Returns the command that has started the version which the node in this directory needs.
+pub fn needed_command(data_dir: &Path) -> Option<Vec<OsString>> {
+    let store = VersionStore::of_node(data_dir);
+    Some(store.manifest(store.needed()?)?.command)
+}
+
 fn copy_roots(manifest: &Manifest, copy: &Path) -> Vec<PathBuf> {
     let tails = manifest.tails.iter().enumerate();
     tails.map(|(number, tail)| copy.join(number.to_string()).join(tail)).collect()

@@ -110,7 +110,8 @@ async fn program_with_versions_introduces_itself_and_refuses_another_one_as_reco
     let old = start("old.sh").await;
     let (_, info) = Raft::attach(&old.unix(), 1).await;
     assert_eq!(info.name, sentence("type/program"));
-    assert_eq!(marks(&info.version), marks(sentence("version/program")));
+    let released = info.version.replace("+callers", "");
+    assert_eq!(marks(&released), marks(sentence("version/program")));
     follow(&old, Version::named_in(&info.version)).await;
     assert!(old.terminate().await.success());
 

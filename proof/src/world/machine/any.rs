@@ -56,6 +56,10 @@ impl AnyMachine {
 }
 
 impl Machine for AnyMachine {
+    fn follow_callers(&mut self, callers: &state_machine::machine::Callers) {
+        self.0.follow_callers(callers);
+    }
+
     fn follow_level(&mut self, level: u16) {
         self.0.follow_level(level);
     }

@@ -6,14 +6,16 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use axum::http::header::AUTHORIZATION;
+use axum::http::header::{AUTHORIZATION, ORIGIN};
 use axum::http::{HeaderMap, HeaderName};
 use protocol::etcd::messages::{AuthenticateRequest, AuthenticateResponse};
 use protocol::token::{Role, Token};
 use tonic::Status;
 
-use super::caller::{Caller, Encoding, Peer, invalid_token};
+use super::caller::{Caller, Encoding, Peer, invalid_token, permission_denied};
+use crate::api::http::client_certificate::Unusable;
 use crate::api::http::may_be_of_another_site;
+use crate::api::identity::Identity;
 
 const LEADER_HEADERS: [&str; 2] = ["hasleader", "grpc-metadata-hasleader"];
 static TOKEN: HeaderName = HeaderName::from_static("token");
@@ -26,7 +28,7 @@ pub(super) fn admit(
     needed: Option<Role>,
 ) -> Result<Caller, Status> {
     let needs_leader = headers.keys().any(|name| LEADER_HEADERS.contains(&name.as_str()));
-    let mut caller = Caller { role: peer.role, peer, encoding, token: None, needs_leader };
+    let mut caller = Caller { role: peer.role, peer, encoding, known: None, needs_leader };
     let access = &caller.shared().access;
     if caller.role.is_some() && may_be_of_another_site(access, headers) {
         return Err(Status::permission_denied(
@@ -36,26 +38,44 @@ pub(super) fn admit(
     }
     let Some(needed) = needed else { return Ok(caller) };
     require_encryption(&caller)?;
-    match headers.get(&TOKEN).or_else(|| headers.get(AUTHORIZATION)) {
-        // A token also limits a client that needs none.
+    let (peer, node) = (&caller.peer, &caller.shared().node);
+    // A token or a certificate also limits a client that needs none.
+    let identity = match headers.get(&TOKEN).or_else(|| headers.get(AUTHORIZATION)) {
         Some(text) => {
             let token = text.to_str().ok().and_then(|text| text.rsplit(' ').next()?.parse().ok());
-            let token: Token = token.ok_or_else(invalid_token)?;
-            caller.role =
-                Some(token.check(&caller.shared().node.keys()).ok_or_else(invalid_token)?);
-            caller.token = Some(Arc::new(token));
+            Some(
+                token
+                    .and_then(|token| Identity::of_token(node, token))
+                    .ok_or_else(invalid_token)?,
+            )
         }
-        None if caller.role.is_none() => {
-            return Err(Status::invalid_argument("etcdserver: user name is empty"));
-        }
-        None => {}
+        None => certified(peer, headers)?,
+    };
+    if let Some(identity) = identity {
+        identity.check(node)?;
+        let known = peer.server.clone().with_identity(Some(Arc::clone(&identity)));
+        (caller.role, caller.known) = (Some(identity.role), Some(known.into()));
+    } else if caller.role.is_none() {
+        return Err(Status::invalid_argument("etcdserver: user name is empty"));
     }
     caller.peer.has_had_a_role.store(true, Ordering::Relaxed);
     caller.require(needed).map(|()| caller)
 }
 
+fn certified(peer: &Peer, headers: &HeaderMap) -> Result<Option<Arc<Identity>>, Status> {
+    let node = &peer.server.shared.node;
+    match peer.presented.as_ref().and_then(|it| it.identity(node, peer.role.is_none())).transpose()
+    {
+        // A browser shows its certificate whichever page sends the request.
+        Ok(Some(_)) if headers.contains_key(ORIGIN) => Err(permission_denied()),
+        Ok(identity) => Ok(identity),
+        Err(error @ Unusable::NotAsked) => Err(Status::unavailable(error.to_string())),
+        Err(error) => Err(Status::permission_denied(error.to_string())),
+    }
+}
+
 fn require_encryption(caller: &Caller) -> Result<(), Status> {
-    if caller.peer.role.is_some() || caller.peer.is_encrypted {
+    if caller.peer.role.is_some() || caller.peer.presented.is_some() {
         return Ok(());
     }
     Err(Status::permission_denied(if caller.shared().access.https.is_some() {
@@ -72,8 +92,12 @@ pub(super) async fn authenticate(
     AuthenticateRequest { password }: AuthenticateRequest,
 ) -> Result<AuthenticateResponse, Status> {
     require_encryption(caller)?;
+    let node = &caller.shared().node;
+    let is_valid = |token: &Token| {
+        Identity::of_token(node, token.clone()).is_some_and(|it| it.check(node).is_ok())
+    };
     match password.parse::<Token>() {
-        Ok(token) if token.check(&caller.shared().node.keys()).is_some() => {
+        Ok(token) if is_valid(&token) => {
             Ok(AuthenticateResponse { header: caller.header(0), token: token.to_string() })
         }
         // The client continues without a token.

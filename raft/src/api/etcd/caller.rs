@@ -10,15 +10,17 @@ use futures_util::stream::BoxStream;
 use prost::Message;
 use protocol::etcd::messages::{Done, ResponseHeader};
 use protocol::etcd::{Call, HistoryRequest, Json};
-use protocol::token::{Role, Token};
+use protocol::token::Role;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 use tonic::Status;
 
+use crate::api::http::client_certificate::Presented;
 use crate::api::http::parse_json;
+use crate::api::identity::Barred;
 use crate::api::server::{ClientServer, Shared, Source, StoreError};
 
-/// Time between two looks at the token and the leader of a stream.
+/// Time between two looks at the leader of a stream.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Most bytes of a request. JSON needs a third more than a command.
 const MAX_REQUEST_BYTES: usize = protocol::kv::command::MAX_REQUEST_BYTES * 3 / 2;
@@ -47,7 +49,8 @@ pub(super) struct Peer {
     pub(super) role: Option<Role>,
     /// Whether it has made a call that needs a role. Otherwise its connection is closed soon.
     pub(super) has_had_a_role: AtomicBool,
-    pub(super) is_encrypted: bool,
+    /// If the connection is encrypted.
+    pub(super) presented: Option<Arc<Presented>>,
     /// The turns of the whole port, see [`MAX_LONG_RANGES`](super::kv::MAX_LONG_RANGES).
     pub(super) long_ranges: Arc<Semaphore>,
     pub(super) stopping: watch::Receiver<bool>,
@@ -86,14 +89,15 @@ pub(super) struct Caller {
     pub(super) encoding: Encoding,
     /// `None` in the calls that anybody may make.
     pub(super) role: Option<Role>,
-    pub(super) token: Option<Arc<Token>>,
+    /// The server for the holder of a token or a certificate.
+    pub(super) known: Option<Arc<ClientServer>>,
     /// Whether a stream must end while no leader is known.
     pub(super) needs_leader: bool,
 }
 
 impl Caller {
     pub(super) fn server(&self) -> &ClientServer {
-        &self.peer.server
+        self.known.as_deref().unwrap_or(&self.peer.server)
     }
 
     pub(super) fn shared(&self) -> &Shared {
@@ -111,9 +115,7 @@ impl Caller {
 
     pub(super) fn require(&self, needed: Role) -> Result<(), Status> {
         let is_allowed = self.role >= Some(needed);
-        is_allowed
-            .then_some(())
-            .ok_or_else(|| Status::permission_denied("etcdserver: permission denied"))
+        is_allowed.then_some(()).ok_or_else(permission_denied)
     }
 
     /// Clients would repeat the call after the text of etcd.
@@ -165,8 +167,10 @@ impl Caller {
     /// Waits until a call that has no end of its own must end. Its client tries another node.
     pub(super) async fn interruption(self) -> Status {
         let (mut stopping, mut had_leader) = (self.peer.stopping.clone(), true);
+        let mut barred = Box::pin(self.server().until_barred());
         loop {
             tokio::select! {
+                barred = &mut barred => return barred.into(),
                 _ = stopping.wait_for(|stop| *stop) => return Status::unavailable("etcdserver: server stopped"),
                 () = sleep(CHECK_INTERVAL) => {}
             }
@@ -176,13 +180,6 @@ impl Caller {
                 && self.needs_leader
             {
                 return StoreError::NoLeader.into();
-            }
-            if self
-                .token
-                .as_ref()
-                .is_some_and(|token| token.check(&self.shared().node.keys()).is_none())
-            {
-                return invalid_token();
             }
         }
     }
@@ -197,6 +194,10 @@ impl From<StoreError> for Status {
             StoreError::OverQuota(_) => {
                 Self::resource_exhausted("etcdserver: mvcc: database space exceeded")
             }
+            StoreError::NotAllowed(reason) => {
+                tracing::debug!(reason, "a request of the etcd port is not allowed");
+                permission_denied()
+            }
             StoreError::NoLeader => Self::unavailable("etcdserver: no leader"),
             StoreError::Busy => Self::resource_exhausted("etcdserver: too many requests"),
             StoreError::NoAnswer(reason) => {
@@ -205,6 +206,22 @@ impl From<StoreError> for Status {
             }
         }
     }
+}
+
+impl From<Barred> for Status {
+    fn from(barred: Barred) -> Self {
+        match barred {
+            Barred::Revoked | Barred::Ended => invalid_token(),
+            Barred::Beyond(..) => permission_denied(),
+            Barred::Level(_) => Self::failed_precondition(barred.to_string()),
+            // The client connects again, and learns there what it may do.
+            Barred::Unconfirmed | Barred::Changed => Self::unavailable(barred.to_string()),
+        }
+    }
+}
+
+pub(super) fn permission_denied() -> Status {
+    Status::permission_denied("etcdserver: permission denied")
 }
 
 pub(super) fn invalid_token() -> Status {

@@ -111,11 +111,12 @@ impl Port {
         let address = address.map(|address| address.to_string()).unwrap_or_default();
         let mut stopping = self.stopping.clone();
         let accepting = async {
-            let (mut io, mut first) =
-                (https::accept(self.tls.clone(), io).await?, [0; PREFACE.len()]);
-            io.read_exact(&mut first).await.map(|_| (io, first))
+            let (mut io, presented) =
+                https::accept(self.tls.clone(), io, &self.shared.node).await?;
+            let mut first = [0; PREFACE.len()];
+            io.read_exact(&mut first).await.map(|_| (io, presented, first))
         };
-        let (io, first) = tokio::select! {
+        let (io, presented, first) = tokio::select! {
             biased;
             accepted = timeout(self.idle_timeout, accepting) => accepted??,
             _ = evicted => return Ok(()),
@@ -128,7 +129,7 @@ impl Port {
             address,
             role,
             has_had_a_role: role.is_some().into(),
-            is_encrypted: matches!(io, Io::Tls(_)),
+            presented: presented.clone(),
             long_ranges: Arc::clone(&self.long_ranges),
             stopping: stopping.clone(),
         });
@@ -137,7 +138,15 @@ impl Port {
             let answering = routes::serve(Arc::clone(&peer), request);
             answering.map(|answer| answer.map(|body| Held { body, backlog }))
         };
-        let stop = async move { drop(stopping.wait_for(|stop| *stop).await) };
+        let is_outdated = async {
+            presented.as_ref()?.is_outdated.subscribe().wait_for(|it| *it).await.ok().map(drop)
+        };
+        let stop = async move {
+            tokio::select! {
+                _ = stopping.wait_for(|stop| *stop) => {}
+                Some(()) = is_outdated => {}
+            }
+        };
         let (reader, writer) = split(io);
         let ClientServer { lane, backlog, .. } = peer.server.clone();
         let reader = Paced::new(first.chain(reader), lane, backlog);

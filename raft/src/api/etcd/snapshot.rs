@@ -37,7 +37,7 @@ pub(super) fn snapshot(
 
 /// The snapshot has every write that was acknowledged before the call.
 async fn take(caller: Caller) -> Result<Sending, Status> {
-    if caller.token.is_some() {
+    if caller.known.is_some() {
         caller.require_admin()?;
     }
     let revision = caller.revision(Source::Leader).await?.cast_unsigned();

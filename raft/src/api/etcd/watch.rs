@@ -140,6 +140,8 @@ impl Watches {
         let (watcher, revision) = match caller.server().watch_keys(caller.deadline(), history).await
         {
             Err(StoreError::Refused(refusal)) => return refuse(refusal.text()),
+            // As in etcd, the other watches of the stream go on.
+            Err(StoreError::NotAllowed(_)) => return refuse("etcdserver: permission denied"),
             watching => watching?,
         };
         let id = if request.watch_id == 0 {

@@ -2,10 +2,10 @@
 //!
 //! Clients on this machine can read and write without a token. But a web page of another site can
 //! make a browser on this machine send requests. Requests that may come from such a page are
-//! refused. Clients on other machines need HTTPS and a token.
+//! refused. Clients on other machines need HTTPS, and a token or a certificate.
 
 use std::net::IpAddr;
-use std::sync::Once;
+use std::sync::{Arc, Once};
 
 use axum::extract::{Request, State};
 use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, HOST, ORIGIN};
@@ -15,9 +15,11 @@ use axum::response::{IntoResponse, Response};
 use protocol::token::{Role, Token};
 
 use super::api::Api;
+use super::client_certificate::{Presented, Unusable};
 use super::problem::{Kind, Problem};
 use super::{cors, page};
 use crate::api::client_access::{ClientAccess, ClientAuth};
+use crate::api::identity::Identity;
 
 /// Routes that never need a token, for load balancers and supervisors. Their responses contain no
 /// data.
@@ -29,7 +31,7 @@ const PROXY_SCHEMES: [&str; 4] = ["Basic", "Digest", "Negotiate", "NTLM"];
 /// For clients that need no token. Refuses requests that a web page of another site may have sent.
 pub(super) async fn refuse_other_sites(
     State(api): State<Api>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
     let (access, headers) = (&api.shared().access, request.headers());
@@ -53,10 +55,8 @@ pub(super) async fn refuse_other_sites(
         return Err(cors::refusal(headers));
     }
     // A token is optional here, but limits what the client may do.
-    if headers.get_all(AUTHORIZATION).iter().any(|value| !is_for_a_proxy(value.as_bytes())) {
-        check_token(&api, &request)?;
-    } else if access.auth == ClientAuth::Remote {
-        warn_of_a_proxy(headers);
+    if !admit(&api, &mut request, false).await? && access.auth == ClientAuth::Remote {
+        warn_of_a_proxy(request.headers());
     }
     Ok(next.run(request).await)
 }
@@ -134,7 +134,7 @@ fn host_name(host: &str) -> &str {
 /// For clients that need a token.
 pub(super) async fn require_token(
     State(api): State<Api>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
     let path = request.uri().path();
@@ -151,20 +151,53 @@ pub(super) async fn require_token(
         };
         return Err(Problem::new(Kind::Denied, detail));
     }
-    check_token(&api, &request)?;
+    admit(&api, &mut request, true).await?;
     Ok(next.run(request).await)
 }
 
-/// Checks that the token in the request allows the request.
-fn check_token(api: &Api, request: &Request) -> Result<(), Problem> {
+/// Checks that the token or the certificate allows the request, and notes its holder there. Returns
+/// whether the client has shown one.
+async fn admit(api: &Api, request: &mut Request, needs_one: bool) -> Result<bool, Problem> {
     let needed = match *request.method() {
         Method::GET | Method::HEAD => Role::Read,
         _ if request.uri().path() == "/v1/query" => Role::Read,
         _ if request.uri().path().starts_with("/v1/query/") => Role::Read,
         _ => Role::Write,
     };
-    let (token, keys) = (bearer_token(request.headers()), api.shared().node.keys());
-    let Some(role) = token.as_ref().and_then(|token| token.check(&keys)) else {
+    let (node, headers) = (&api.shared().node, request.headers());
+    let has_token = headers.get_all(AUTHORIZATION).iter().any(|it| !is_for_a_proxy(it.as_bytes()));
+    let presented = request.extensions().get::<Arc<Presented>>().filter(|_| !has_token);
+    let identity = match presented.and_then(|it| it.identity(node, needs_one)) {
+        Some(Ok(identity)) => {
+            // A browser shows its certificate whichever page sends the request.
+            let is_foreign =
+                is_of_another_site(headers) && cors::allowed_origin(api, headers).is_none();
+            if is_foreign && !request.method().is_safe() {
+                return Err(cors::refusal(headers));
+            }
+            identity
+        }
+        Some(Err(error @ Unusable::NotAsked)) => {
+            return Err(Problem::new(Kind::NotResponding, error.to_string()));
+        }
+        Some(Err(error)) => return Err(Problem::new(Kind::Denied, error.to_string())),
+        None if has_token || needs_one => check_token(api, headers, needed)?,
+        None => return Ok(false),
+    };
+    node.gate.settled().await;
+    identity.check(node)?;
+    identity
+        .role
+        .require(needed)
+        .map_err(|denied| Problem::new(Kind::RoleTooLow, denied.to_string()))?;
+    request.extensions_mut().insert(identity);
+    Ok(true)
+}
+
+fn check_token(api: &Api, headers: &HeaderMap, needed: Role) -> Result<Arc<Identity>, Problem> {
+    let node = &api.shared().node;
+    bearer_token(headers).and_then(|token| Identity::of_token(node, token)).ok_or_else(|| {
+        let (token, keys) = (bearer_token(headers), node.keys());
         let reason = match token {
             Some(token) if token.is_of(&keys) => format!(
                 "the token expired {} s ago, by the clock of this node. If the token is new, \
@@ -178,13 +211,12 @@ fn check_token(api: &Api, request: &Request) -> Result<(), Problem> {
             "{reason}. Send `Authorization: Bearer TOKEN`, with a token from \
              `outrigger token {needed}`"
         );
-        return Err(Problem::new(Kind::Denied, detail));
-    };
-    role.require(needed).map_err(|denied| Problem::new(Kind::RoleTooLow, denied.to_string()))
+        Problem::new(Kind::Denied, detail)
+    })
 }
 
 /// Returns the token in the header `Authorization`.
-pub(super) fn bearer_token(headers: &HeaderMap) -> Option<Token> {
+fn bearer_token(headers: &HeaderMap) -> Option<Token> {
     let (scheme, token) = header(headers, AUTHORIZATION)?.split_once(' ')?;
     token.parse().ok().filter(|_| scheme.eq_ignore_ascii_case("Bearer"))
 }

@@ -1,10 +1,11 @@
 //! Translates HTTP requests of clients into RPC requests, and their results back.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::Query as Parameters;
+use axum::extract::{FromRequestParts, Query as Parameters};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use tarpc::context::Context;
 use super::body;
 use super::headers::{self, SessionHeaders};
 use super::problem::{Problem, query_problem, refused_by_machine, submit_problem};
+use crate::api::identity::Identity;
 use crate::api::server::{ClientServer, Shared};
 use crate::deadline;
 use crate::session::MAX_TTL_MS;
@@ -29,6 +31,16 @@ pub(super) struct Api {
     pub(super) server: ClientServer,
     /// Whether the clients use HTTPS.
     pub(super) is_encrypted: bool,
+}
+
+/// A handler of data takes it in this way, so that it acts for the client of the request.
+impl FromRequestParts<Self> for Api {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(head: &mut Parts, api: &Self) -> Result<Self, Infallible> {
+        let identity = head.extensions.remove::<Arc<Identity>>();
+        Ok(Self { server: api.server.clone().with_identity(identity), ..*api })
+    }
 }
 
 /// Options that all requests of clients have in common.
@@ -149,7 +161,8 @@ impl Api {
 
     /// Returns a server with its own backlog. A connection carries one request at a time.
     fn one_request(&self) -> ClientServer {
-        ClientServer::of_connection(Arc::clone(&self.server.shared))
+        let server = ClientServer::of_connection(Arc::clone(&self.server.shared));
+        server.with_identity(self.server.identity.clone())
     }
 
     /// Reads the common headers and parameters.

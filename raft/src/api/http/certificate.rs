@@ -1,18 +1,31 @@
-//! When the certificate of the HTTP port and the etcd port expires.
+//! Reads certificates: when they expire, and whom they name.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use protocol::wire::provider;
 use rustls::pki_types::ServerName;
 use rustls::server::Acceptor;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig};
 
+use crate::counters::Metrics;
+
 const SEQUENCE: u8 = 0x30;
 const UTC_TIME: u8 = 0x17;
+const COMMON_NAME: &[u8] = &[0x55, 4, 3];
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Runs forever. The certificate of this node can be renewed.
+pub(crate) async fn follow_expiry(config: Arc<ServerConfig>, metrics: Arc<Metrics>) {
+    loop {
+        metrics.certificate_expiry_s.send_replace(expiry_s(&config));
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
 
 /// Returns the earliest end of a certificate in the chain, in seconds since 1970. `None` if none can
 /// be read.
-pub(crate) fn expiry_s(config: &ServerConfig) -> Option<u64> {
+fn expiry_s(config: &ServerConfig) -> Option<u64> {
     // A configuration shows its chain only to the hello of a client.
     let client = ClientConfig::builder_with_provider(Arc::new(provider()));
     let client = client.with_safe_default_protocol_versions().ok()?;
@@ -25,11 +38,24 @@ pub(crate) fn expiry_s(config: &ServerConfig) -> Option<u64> {
     key.cert.iter().filter_map(|certificate| not_after_s(certificate)).min()
 }
 
-/// RFC 5280, §4.1: the validity is the third sequence in the signed part.
-fn not_after_s(certificate: &[u8]) -> Option<u64> {
+/// RFC 5280, §4.1: the sequences in the signed part are algorithm, issuer, validity and subject.
+fn sequence(certificate: &[u8], place: usize) -> Option<&[u8]> {
     let (_, signed) = values(values(certificate).next()?.1).next()?;
-    let (_, validity) = values(signed).filter(|(tag, _)| *tag == SEQUENCE).nth(2)?;
-    let (tag, time) = values(validity).nth(1)?;
+    Some(values(signed).filter(|(tag, _)| *tag == SEQUENCE).nth(place)?.1)
+}
+
+/// `None` unless the subject has exactly one.
+pub(super) fn common_name(certificate: &[u8]) -> Option<&str> {
+    let pairs = values(sequence(certificate, 3)?).flat_map(|(_, set)| values(set));
+    let mut names = pairs.filter_map(|(_, pair)| {
+        let mut parts = values(pair);
+        (parts.next()?.1 == COMMON_NAME).then(|| parts.next())?
+    });
+    str::from_utf8(names.next().filter(|_| names.next().is_none())?.1).ok()
+}
+
+pub(super) fn not_after_s(certificate: &[u8]) -> Option<u64> {
+    let (tag, time) = values(sequence(certificate, 2)?).nth(1)?;
     let time = str::from_utf8(time).ok()?;
     let century = match tag {
         UTC_TIME if time < "50" => "20",

@@ -21,6 +21,7 @@ use tokio_util::task::TaskTracker;
 use protocol::wire::Io;
 use protocol::wire::net::write_at_once;
 
+use super::client_certificate::Presented;
 use super::headers::SESSION;
 use super::problem::{Kind, Problem};
 use super::routes::Routers;
@@ -128,9 +129,11 @@ impl Connections {
             };
             drop(evicted);
             match accepted {
-                Ok(Ok((mut io, router))) => {
+                Ok(Ok((mut io, router, presented))) => {
                     let unread = Unread::default();
-                    let end = serve(&mut io, slot, router, &unread, stopping, head_timeout).await;
+                    let end =
+                        serve(&mut io, slot, (router, presented), &unread, stopping, head_timeout)
+                            .await;
                     let end =
                         end.inspect_err(|error| tracing::debug!(%error, "HTTP connection dropped"));
                     if unread.is_left() || end.is_err_and(|error| error.is_parse_too_large()) {
@@ -149,20 +152,24 @@ impl Connections {
 async fn serve(
     io: &mut Io,
     slot: Slot,
-    router: Router,
+    (router, presented): (Router, Option<Arc<Presented>>),
     unread: &Unread,
     stopping: watch::Receiver<bool>,
     head_timeout: Duration,
 ) -> Result<(), hyper::Error> {
     let routes = TowerToHyperService::new(router);
-    let (routes, stopping) = (&routes, &stopping);
+    let (routes, stopping, presented) = (&routes, &stopping, &presented);
     let service = service_fn(|request: Request<Incoming>| async move {
-        let request = request.map(|body| unread.track(body));
+        let mut request = request.map(|body| unread.track(body));
+        if let Some(presented) = presented {
+            request.extensions_mut().insert(Arc::clone(presented));
+        }
         let is_served = slot == Slot::Regular || MONITORING_ROUTES.contains(&request.uri().path());
         let mut response =
             if is_served { routes.call(request).await? } else { busy(&request).into_response() };
         // Without this header, the client would send its next command into a closed connection.
-        if *stopping.borrow() || unread.is_left() || slot == Slot::Spare {
+        let is_outdated = presented.as_ref().is_some_and(|it| *it.is_outdated.borrow());
+        if *stopping.borrow() || unread.is_left() || slot == Slot::Spare || is_outdated {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         Ok::<_, Infallible>(response)

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::response::Response;
 use serde::Deserialize;
@@ -24,7 +24,7 @@ struct Position {
 }
 
 /// Submits a command. Clients of `httpraft` read the result from `success`.
-pub(super) async fn submit(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn submit(api: Api, request: Request) -> Result<Response, Problem> {
     let submitted = submit_entry(&api, request).await;
     let Applied { index, .. } = submitted.map_err(|problem| problem.with("success", false))?;
     let leader = *api.shared().leader.borrow();
@@ -45,9 +45,9 @@ async fn submit_entry(api: &Api, request: Request) -> Result<Applied, Problem> {
 }
 
 /// Returns one entry of the log.
-pub(super) async fn entry(State(api): State<Api>, head: Parts) -> Result<Response, Problem> {
+pub(super) async fn entry(api: Api, head: Parts) -> Result<Response, Problem> {
     let Position { index } = parameters(&head)?;
-    let page = log::read(&api, Some(index)).await?;
-    let entry = page.entries.first().ok_or_else(|| log::no_such_entry(&api))?;
-    Ok(body::json(entry.index, &entry.to_json()))
+    let (lines, _) = log::read(&api, Some(index)).await?;
+    let line = lines.first().ok_or_else(|| log::no_such_entry(&api))?;
+    Ok(body::json(line.entry.index, &line.to_json()))
 }

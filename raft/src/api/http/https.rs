@@ -1,18 +1,26 @@
-//! HTTPS, with a certificate of the operator. The port also accepts HTTP.
+//! HTTPS, with a certificate of the operator. Renewed files are used within a second. The port
+//! also accepts HTTP.
 
 use std::io;
-use std::path::Path;
-use std::sync::Arc;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use protocol::compat::Worded;
-use protocol::text_file;
+use protocol::wire::pem::sections;
 use protocol::wire::{Io, provider};
 use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
 use tokio_rustls::TlsAcceptor;
 
-const MAX_FILE_BYTES: u64 = 1 << 20;
+use super::client_certificate::{self, Presented};
+use crate::membership::node::Node;
+
+/// Shortest time between two looks at the files.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reads the certificate chain and the private key, both in PEM format.
 ///
@@ -28,38 +36,93 @@ pub(crate) fn load<'p>(
     certificate: &'p Path,
     key: &'p Path,
 ) -> Result<Arc<ServerConfig>, (&'p Path, io::Error)> {
+    let paths = [certificate, key].map(Path::to_owned);
+    let loaded =
+        Loaded { stamps: stamps(&paths), pair: load_pair(certificate, key)?, at: Instant::now() };
+    let builder = ServerConfig::builder_with_provider(Arc::new(provider()));
+    let builder = builder.with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| (certificate, io::Error::other(error)))?;
+    let files = Arc::new(Files { paths, loaded: loaded.into() });
+    Ok(builder.with_no_client_auth().with_cert_resolver(files).into())
+}
+
+/// The certificate and its key.
+#[derive(Debug)]
+struct Files {
+    paths: [PathBuf; 2],
+    loaded: Mutex<Loaded>,
+}
+
+#[derive(Debug)]
+struct Loaded {
+    stamps: Stamps,
+    pair: Arc<CertifiedKey>,
+    at: Instant,
+}
+
+/// They change with the files.
+type Stamps = [Option<(u64, i64, i64)>; 2];
+
+fn stamps(paths: &[PathBuf; 2]) -> Stamps {
+    paths
+        .each_ref()
+        .map(|path| path.metadata().ok().map(|it| (it.ino(), it.ctime(), it.ctime_nsec())))
+}
+
+impl ResolvesServerCert for Files {
+    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        if loaded.at.elapsed() >= CHECK_INTERVAL {
+            let before = std::mem::replace(&mut loaded.stamps, stamps(&self.paths));
+            loaded.at = Instant::now();
+            match (before != loaded.stamps).then(|| load_pair(&self.paths[0], &self.paths[1])) {
+                None => {}
+                Some(Ok(pair)) => {
+                    loaded.pair = pair;
+                    tracing::info!("the certificate for HTTPS was renewed");
+                }
+                Some(Err((_, error))) if protocol::shortage::is_cause_of(&error) => {
+                    loaded.stamps = before;
+                }
+                Some(Err((file, error))) => {
+                    tracing::warn!(file = %file.display(), %error, "cannot use the changed certificate; the previous one stays");
+                }
+            }
+        }
+        Some(Arc::clone(&loaded.pair))
+    }
+}
+
+fn load_pair<'p>(
+    certificate: &'p Path,
+    key: &'p Path,
+) -> Result<Arc<CertifiedKey>, (&'p Path, io::Error)> {
     let chain = sections::<CertificateDer<'_>>(certificate, "certificate");
     let chain = chain.map_err(|error| (certificate, error))?;
     let private = sections::<PrivateKeyDer<'_>>(key, "private key without a passphrase");
     let private = private.map_err(|error| (key, error))?.swap_remove(0);
     let usable = provider().key_provider.load_private_key(private.clone_key());
     usable.map_err(|error| (key, io::Error::other(error)))?;
-    let config = ServerConfig::builder_with_provider(Arc::new(provider()))
-        .with_safe_default_protocol_versions()
-        .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, private));
-    config.map(Arc::new).map_err(|error| (certificate, io::Error::other(error)))
-}
-
-/// Returns at least one section. The parser's errors are not shown: they can contain the key.
-fn sections<T: PemObject>(file: &Path, what: &str) -> io::Result<Vec<T>> {
-    let text = text_file::read_bytes(file, MAX_FILE_BYTES)?;
-    // The parser would skip an indented section without an error.
-    let lines: Vec<_> = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).collect();
-    let found: Result<Vec<T>, _> = T::pem_slice_iter(&lines.join(&b'\n')).collect();
-    let found = found.ok().filter(|found| !found.is_empty());
-    found.ok_or_else(|| io::Error::other(format!("it must be a complete {what}, in PEM format")))
+    let pair = CertifiedKey::from_der(chain, private, &provider());
+    pair.map(Arc::new).map_err(|error| (certificate, io::Error::other(error)))
 }
 
 /// Waits until the client sends something, and encrypts the connection if the client asks for it.
 pub(in crate::api) async fn accept(
     config: Option<Arc<ServerConfig>>,
     mut io: Io,
-) -> io::Result<Io> {
+    node: &Node,
+) -> io::Result<(Io, Option<Arc<Presented>>)> {
     let asks_for_tls = io.begins_with_tls().await?;
-    let Some(config) = config.filter(|_| asks_for_tls) else { return Ok(io) };
-    let Io::Tcp(stream) = io else { return Ok(io) };
-    let stream = TlsAcceptor::from(config).accept(stream).await?;
-    Ok(Io::Tls(Box::new(stream.into())))
+    let Some(config) = config.filter(|_| asks_for_tls) else { return Ok((io, None)) };
+    let Io::Tcp(stream) = io else { return Ok((io, None)) };
+    node.gate.settled().await;
+    let asking = client_certificate::asking(&config, node);
+    let was_asked = asking.is_some();
+    let stream = TlsAcceptor::from(asking.unwrap_or(config)).accept(stream).await?;
+    let chain =
+        was_asked.then(|| stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec());
+    Ok((Io::Tls(Box::new(stream.into())), Some(Presented::new(chain))))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The routes of single keys: `/v1/kv/KEY`.
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
@@ -18,7 +18,7 @@ use super::{body, conditions};
 /// Start of the path of every key.
 pub(super) const PREFIX: &str = "/v1/kv/";
 
-pub(super) async fn put(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn put(api: Api, request: Request) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
     let TtlLimits { timeout_ms, ttl_ms } = parameters(&head)?;
     let (options, key) = (api.options_within(&head, timeout_ms)?, key(&head.uri)?);
@@ -34,7 +34,7 @@ pub(super) async fn put(State(api): State<Api>, request: Request) -> Result<Resp
     Ok(conditions::with_etag(body::no_content(index, result.is_some()), index))
 }
 
-pub(super) async fn delete(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn delete(api: Api, request: Request) -> Result<Response, Problem> {
     let (head, _) = request.into_parts();
     let (options, key) = (api.options(&head)?, key(&head.uri)?);
     let condition = conditions::of_write(&head.headers, &key)?;
@@ -51,7 +51,7 @@ pub(super) async fn delete(State(api): State<Api>, request: Request) -> Result<R
     }
 }
 
-pub(super) async fn get(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn get(api: Api, request: Request) -> Result<Response, Problem> {
     let (head, _) = request.into_parts();
     let (options, key) = (api.read_options(&head)?, key(&head.uri)?);
     let query = encode(&Command::Gets { key })?;

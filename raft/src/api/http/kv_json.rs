@@ -1,7 +1,7 @@
 //! `GET` and `POST /v1/kv`: the key-value store in JSON. Bytes that are not UTF-8 text are in
 //! hexadecimal, in members whose names end in `_hex`.
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::response::Response;
 use bytes::Bytes;
@@ -36,7 +36,7 @@ struct Listing {
     _after: Option<IgnoredAny>,
 }
 
-pub(super) async fn list(State(api): State<Api>, head: Parts) -> Result<Response, Problem> {
+pub(super) async fn list(api: Api, head: Parts) -> Result<Response, Problem> {
     let Listing { timeout_ms, after_index, max_stale_ms, limit, keys_only, .. } =
         parameters(&head)?;
     let limit = limit.unwrap_or(DEFAULT_LIST_PAIRS);
@@ -61,7 +61,7 @@ pub(super) fn bytes_of(query: &str, name: &str) -> Bytes {
     percent_decode_str(&spaced).collect::<Vec<u8>>().into()
 }
 
-pub(super) async fn apply(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn apply(api: Api, request: Request) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
     let options = api.options(&head)?;
     conditions::refuse(&head.headers)?;

@@ -28,6 +28,7 @@ pub(super) async fn events<F: Fn(u64) -> String + Copy + Send>(
         let kind = match error {
             StoreError::Refused(_) => Kind::BadRequest,
             StoreError::Unsupported(_) => Kind::RefusedByMachine,
+            StoreError::NotAllowed(_) => Kind::NotAllowed,
             StoreError::NoLeader => Kind::NoLeader,
             StoreError::OverQuota(_) => Kind::OverQuota,
             StoreError::Busy => Kind::Busy,

@@ -16,13 +16,14 @@
 //! | `page` | the page for people, and its files |
 //! | `headers`, `conditions`, `body` | parts of requests and responses |
 //! | `api`, `problem` | translation of requests, results and errors |
-//! | `access`, `cors`, `https` | which clients may use the port |
+//! | `access`, `cors`, `https`, `certificate`, `client_certificate` | which clients may use the port |
 //! | `connection`, `unread` | limits of connections, and their end at shutdown |
 
 mod access;
 mod api;
 mod body;
 pub(crate) mod certificate;
+pub(super) mod client_certificate;
 mod conditions;
 mod connection;
 pub(crate) mod cors;

@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::headers::{INDEX, LEADER};
+use crate::api::identity::Barred;
 
 macro_rules! kinds {
     ($($kind:ident = $status:literal $outcome:ident $name:literal $title:literal;)*) => {
@@ -37,6 +38,7 @@ kinds! {
     CrossOrigin = 403 Refused "cross-origin" "The request came from a web page of another site";
     Denied = 401 Refused "denied" "The client needs a valid token";
     RoleTooLow = 403 Refused "role-too-low" "The role of the token does not allow the request";
+    NotAllowed = 403 Refused "not-allowed" "The request is beyond the limits of the client";
     NoSuchKey = 404 Refused "no-such-key" "The key does not exist";
     NoSuchEntry = 404 Refused "no-such-entry" "The log has no such entry yet";
     Compacted = 410 Refused "compacted" "This node has deleted the entry after a snapshot";
@@ -205,6 +207,17 @@ impl Problem {
     }
 }
 
+impl From<Barred> for Problem {
+    fn from(barred: Barred) -> Self {
+        let kind = match barred {
+            Barred::Revoked | Barred::Ended | Barred::Changed => Kind::Denied,
+            Barred::Beyond(..) | Barred::Level(_) => Kind::NotAllowed,
+            Barred::Unconfirmed => Kind::NoLeader,
+        };
+        Self::new(kind, barred.to_string())
+    }
+}
+
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let (status, name, title, _) = self.kind.describe();
@@ -263,6 +276,7 @@ pub(super) fn submit_problem(error: &SubmitError, forward: bool) -> Problem {
         SubmitError::Unknown { .. } => Kind::Unknown,
         SubmitError::Refused { .. } if error.is_sequence_reused() => Kind::SequenceReused,
         SubmitError::Refused { .. } if error.is_no_room() => Kind::OverQuota,
+        SubmitError::Refused { .. } if error.is_not_allowed() => Kind::NotAllowed,
         SubmitError::Refused { .. } => Kind::RefusedByMachine,
         SubmitError::Denied(_) => Kind::RoleTooLow,
     };
@@ -284,6 +298,7 @@ pub(super) fn query_problem(error: &QueryError, forward: bool) -> Problem {
         QueryError::Unavailable { .. } if error.lacks_leader() => Kind::NoLeader,
         QueryError::Unavailable { .. } => Kind::Unavailable,
         QueryError::MachineFails { .. } => Kind::MachineFails,
+        QueryError::Refused { .. } if error.is_not_allowed() => Kind::NotAllowed,
         QueryError::Refused { .. } => Kind::RefusedByMachine,
     };
     Problem { explains_copy: error.lacks_leader(), ..Problem::new(kind, error.to_string()) }

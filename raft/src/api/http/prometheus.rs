@@ -18,6 +18,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
+use protocol::client::archive::ArchiveNote;
 use protocol::client::backups::Backups;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -267,6 +268,13 @@ impl Scrape {
         let times = values(|it| Some(it.good.as_ref()?.0 / 1_000));
         page.gauges("outrigger_backup_good_timestamp_seconds", "Time of the last backup that has passed its trial", "schedule", times)?;
         page.gauges("outrigger_backup_interval_seconds", "Time between two backups", "schedule", values(|it| it.every_s))?;
+        let archives = |value: fn(&ArchiveNote) -> Option<u64>| -> Vec<_> {
+            schedules.archives().filter_map(|(name, it)| Some((name, value(it)?))).collect()
+        };
+        let (first, last) = (archives(|it| Some(it.span?.0.time_ms / 1_000)), archives(|it| Some(it.span.map_or(0, |it| it.1.time_ms / 1_000))));
+        page.gauges("outrigger_archive_first_timestamp_seconds", "The archive restores each moment from this one on", "schedule", first)?;
+        page.gauges("outrigger_archive_last_timestamp_seconds", "The last moment that the archive restores; 0 if none", "schedule", last)?;
+        page.gauges("outrigger_archive_gaps", "Gaps in the archive, before its first moment", "schedule", archives(|it| Some(it.gaps)))?;
         let (name, help) = ("outrigger_backup_failed", "1 if the last backup has failed");
         match values(|it| Some(it.failed.is_some().into())) {
             none if none.is_empty() => page.flag(name, help, false),
@@ -275,7 +283,7 @@ impl Scrape {
     }
 
     fn encode_failures(&self, page: &mut Page<'_>) -> fmt::Result {
-        let (metrics, expiry_s) = (&self.metrics, self.metrics.certificate_expiry_s.get().copied());
+        let (metrics, expiry_s) = (&self.metrics, *self.metrics.certificate_expiry_s.borrow());
         page.metric("outrigger_starts", "How often raft has started with this directory", &ConstCounter::new(self.boot))?;
         page.metric("outrigger_leader_losses", "How often this node has lost a leader that did not hand over", &metrics.leader_losses)?;
         page.metric("outrigger_machine_failures", "How often the state machine has ended, or stopped answering", &metrics.machine_failures)?;

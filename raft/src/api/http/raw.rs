@@ -1,7 +1,7 @@
 //! Routes for any state machine: commands and queries as bytes, and sessions.
 
 use axum::Json;
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, Request};
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -13,7 +13,7 @@ use super::headers::{SESSION, session_number};
 use super::problem::Problem;
 use super::{body, conditions};
 
-pub(super) async fn submit(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn submit(api: Api, request: Request) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
     let options = api.options(&head)?;
     conditions::refuse(&head.headers)?;
@@ -25,7 +25,7 @@ pub(super) async fn submit(State(api): State<Api>, request: Request) -> Result<R
     })
 }
 
-pub(super) async fn query(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn query(api: Api, request: Request) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
     let options = api.read_options(&head)?;
     let query = body::read(body, MAX_COMMAND_BYTES).await?;
@@ -33,7 +33,7 @@ pub(super) async fn query(State(api): State<Api>, request: Request) -> Result<Re
     Ok(stale.mark(body::raw(index, result)))
 }
 
-pub(super) async fn open_session(State(api): State<Api>, head: Parts) -> Result<Response, Problem> {
+pub(super) async fn open_session(api: Api, head: Parts) -> Result<Response, Problem> {
     let opened = api.open_session(&head).await?;
     let session = format!("{:016x}", opened.session);
     let document = json!({ "session": session, "ttl_ms": opened.ttl_ms });
@@ -42,7 +42,7 @@ pub(super) async fn open_session(State(api): State<Api>, head: Parts) -> Result<
 
 /// `DELETE` closes a session, and `PUT` renews it.
 pub(super) async fn change_session(
-    State(api): State<Api>,
+    api: Api,
     Path(session): Path<String>,
     head: Parts,
 ) -> Result<StatusCode, Problem> {

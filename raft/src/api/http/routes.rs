@@ -1,6 +1,7 @@
 //! The routes of the HTTP port.
 
 use std::io;
+use std::sync::Arc;
 
 use axum::Router;
 use axum::middleware;
@@ -8,6 +9,7 @@ use axum::routing::{get, post, put};
 use protocol::wire::Io;
 
 use super::api::Api;
+use super::client_certificate::Presented;
 use super::problem::{Kind, Problem};
 use super::{
     access, body, cors, health, httpraft, https, kv, kv_json, log, page, prometheus, raw, status,
@@ -24,6 +26,7 @@ fn router(api: Api) -> Router {
         .into_iter()
         .fold(Router::new(), with_file)
         .route("/v1/overview", get(page::overview))
+        .route("/v1/timers", get(page::timers))
         .route("/v1/submit", post(raw::submit))
         .route("/v1/query", post(raw::query))
         .route("/v1/call/{name}", post(tables::call))
@@ -84,20 +87,21 @@ impl Routers {
     }
 
     /// Encrypts the connection if the client asks for it, and returns the routes for the client.
-    pub(super) async fn accept(&self, io: Io) -> io::Result<(Io, Router)> {
+    pub(super) async fn accept(&self, io: Io) -> io::Result<(Io, Router, Option<Arc<Presented>>)> {
         let needs_no_token = self.shared.role_without_credentials(&io).is_some();
-        let io = https::accept(self.shared.access.https.clone(), io).await?;
+        let (io, presented) =
+            https::accept(self.shared.access.https.clone(), io, &self.shared.node).await?;
         let routes = if matches!(io, Io::Tls(_)) { &self.https } else { &self.http };
         let router = if needs_no_token { &routes.open } else { &routes.with_token };
-        Ok((io, router.clone()))
+        Ok((io, router.clone(), presented))
     }
 }
 
 async fn no_such_route() -> Problem {
     let detail = "the routes are /v1/submit, /v1/query, /v1/call/NAME, /v1/query/NAME, \
                   /v1/openapi.json, /v1/sessions, /v1/sessions/ID, /v1/kv, \
-                  /v1/kv/KEY, /v1/log, /v1/watch, /v1/status, /v1/members, /v1/overview, /request, \
-                  /log, /livez, /readyz, /metrics, and / for people";
+                  /v1/kv/KEY, /v1/log, /v1/watch, /v1/status, /v1/members, /v1/overview, /v1/timers, \
+                  /request, /log, /livez, /readyz, /metrics, and / for people";
     Problem::new(Kind::NoSuchRoute, detail)
 }
 

@@ -15,7 +15,7 @@ use crate::consensus::Status;
 /// Longest wait for the tasks of this process.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) async fn status(State(api): State<Api>) -> Result<Json<Value>, Problem> {
+pub(super) async fn status(api: Api) -> Result<Json<Value>, Problem> {
     let status = api.server.clone().status(tarpc::context::current());
     let mut status = with_timeout(status).await?.to_json();
     let Readiness { health, condition, .. } = readiness(&api).await?;

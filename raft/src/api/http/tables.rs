@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, Request};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue};
@@ -20,7 +20,7 @@ const KEY: &str = "idempotency-key";
 
 /// `POST /v1/call/NAME`.
 pub(super) async fn call(
-    State(api): State<Api>,
+    api: Api,
     Path(name): Path<String>,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -37,7 +37,7 @@ pub(super) async fn call(
 
 /// `POST /v1/query/NAME`.
 pub(super) async fn query(
-    State(api): State<Api>,
+    api: Api,
     Path(name): Path<String>,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -50,7 +50,7 @@ pub(super) async fn query(
 
 /// `GET /v1/query/NAME`. All parameters are arguments, as text.
 pub(super) async fn get(
-    State(api): State<Api>,
+    api: Api,
     Path(name): Path<String>,
     head: Parts,
 ) -> Result<Response, Problem> {
@@ -60,7 +60,7 @@ pub(super) async fn get(
     ask(&api, api.options_within(&head, None)?, Invocation::encode(&name, &args, None)).await
 }
 
-pub(super) async fn openapi(State(api): State<Api>, head: Parts) -> Result<Response, Problem> {
+pub(super) async fn openapi(api: Api, head: Parts) -> Result<Response, Problem> {
     check(&api, "openapi")?;
     ask(&api, api.options(&head)?, Bytes::from_static(OPENAPI_QUERY.as_bytes())).await
 }

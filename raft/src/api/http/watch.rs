@@ -6,19 +6,18 @@ use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
-use protocol::client::{CommittedEntry, WatchError, WatchResponse};
+use protocol::client::WatchError;
+use protocol::client::log::Line;
 use protocol::etcd::KeyRange;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::access::bearer_token;
 use super::api::{Api, parameters};
 use super::headers::single_value;
 use super::kv_json::bytes_of;
@@ -49,7 +48,7 @@ struct Start {
 
 /// Sends each command as an event. The next commands are read from the log only when the connection
 /// has taken the previous ones, so a slow client does not fill the memory.
-pub(super) async fn watch(State(api): State<Api>, head: Parts) -> Result<Response, Problem> {
+pub(super) async fn watch(api: Api, head: Parts) -> Result<Response, Problem> {
     let Start { from, eventsource, key, prefix } = parameters(&head)?;
     let from = match single_value(&head.headers, &LAST_EVENT_ID)? {
         // With this status, an `EventSource` stops connecting.
@@ -79,14 +78,13 @@ pub(super) async fn watch(State(api): State<Api>, head: Parts) -> Result<Respons
         let on_compaction = move |first| compacted(first, eventsource);
         kv_watch::events(&api, keys, from, HEARTBEAT_INTERVAL, on_compaction).await?.boxed()
     } else {
+        api.server.check_unlimited("the log")?;
         let api = api.clone();
         stream::unfold(Some(from), move |from| next_events(api.clone(), from, eventsource)).boxed()
     };
-    let token = bearer_token(&head.headers);
+    let server = api.server.clone();
+    let events = events.take_until(async move { server.until_barred().await });
     let held = move |events: String| {
-        // The token was valid at the start. It can expire, or its key can be replaced.
-        let keys = api.shared().node.keys();
-        token.as_ref().is_none_or(|token| token.check(&keys).is_some()).then_some(())?;
         Backlog::hold_in_total(&api.shared().metrics.backlog_bytes, events.into())
     };
     let events = events.scan((), move |(), events| ready(held(events).map(Ok::<_, Infallible>)));
@@ -110,14 +108,15 @@ async fn next_events(
     eventsource: bool,
 ) -> Option<(String, Option<u64>)> {
     let due = Instant::now() + HEARTBEAT_INTERVAL;
-    Some(match api.server.watch_until(due, from?).await {
+    let (from, server) = (from?, &api.server);
+    let lines = server.lines_until(due, from).await;
+    Some(match lines.and_then(|it| server.check_reached(from, it.0.len()).map(|()| it)) {
         // With this id, a client can resume even if it has received no command yet.
-        Ok(WatchResponse { entries, next }) if !entries.iter().any(CommittedEntry::is_command) => {
+        Ok((lines, next)) if !lines.iter().any(|it| it.entry.is_command()) => {
             (format!(": heartbeat\nid: {}\n\n", next - 1), Some(next))
         }
-        Ok(WatchResponse { entries, next }) => {
-            let commands = entries.iter().filter(|entry| entry.is_command());
-            (commands.map(event).collect(), Some(next))
+        Ok((lines, next)) => {
+            (lines.iter().filter(|it| it.entry.is_command()).map(event).collect(), Some(next))
         }
         Err(WatchError::Compacted { first }) => (compacted(first, eventsource), None),
         // The client can resume at another node.
@@ -134,6 +133,6 @@ fn compacted(first: u64, eventsource: bool) -> String {
     format!("event: compacted\ndata: {}\n\n", json!({ "first_index": first }))
 }
 
-fn event(command: &CommittedEntry) -> String {
-    format!("id: {}\ndata: {}\n\n", command.index, command.to_json())
+fn event(command: &Line) -> String {
+    format!("id: {}\ndata: {}\n\n", command.entry.index, command.to_json())
 }

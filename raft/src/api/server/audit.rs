@@ -3,7 +3,7 @@
 use protocol::client::decisions::What;
 use protocol::client::operation::{Operation, OperationError, OperationOutcome};
 
-use super::Shared;
+use super::ClientServer;
 use crate::consensus::NodeId;
 use crate::membership::node::Node;
 
@@ -29,11 +29,14 @@ pub(super) fn operation(
     tracing::info!(client, operation, outcome, "operation");
 }
 
-/// Notes a request that can change the leader. The election comes before its outcome.
-pub(super) fn request(shared: &Shared, client: &str, operation: Operation) {
-    if !matches!(operation, Operation::Snapshot { .. } | Operation::Quarantine { .. }) {
-        let (client, operation) = (client.to_owned(), described(&shared.node, operation));
-        shared.metrics.decide(What::Operation { client, operation });
+impl ClientServer {
+    /// Notes a request before it is executed. An election comes before its outcome.
+    pub(super) async fn announce(&self, operation: Operation) {
+        let (client, words) = (self.who(), described(&self.shared.node, operation));
+        self.note_operation(&words).await;
+        if !matches!(operation, Operation::Snapshot { .. } | Operation::Quarantine { .. }) {
+            self.shared.metrics.decide(What::Operation { client, operation: words });
+        }
     }
 }
 

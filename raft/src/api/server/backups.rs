@@ -1,5 +1,5 @@
 //! What a node does for `outrigger save`: it hands out its snapshots, and remembers in
-//! `raft/backups.json` how the last backups ended.
+//! `raft/backups.json` how the last backups ended, and what each archive can restore.
 
 use std::fs;
 use std::path::Path;
@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
+use protocol::client::archive::ArchiveNote;
 use protocol::client::backups::BackupNote;
-use protocol::client::schedules::Schedules;
+use protocol::client::schedules::{Schedules, safe_name};
 use protocol::kv::purpose;
 use protocol::{text_file, wall_clock_ms};
 use tokio::task::spawn_blocking;
@@ -35,6 +36,12 @@ impl std::fmt::Debug for Download {
 pub(crate) fn stored_backups(directory: &Path) -> Schedules {
     let bytes = fs::read(directory.join(FILE)).unwrap_or_default();
     serde_json::from_slice(&bytes).unwrap_or_default()
+}
+
+/// The text can quote a program, and is shown in terminals.
+fn make_safe(text: &mut String) {
+    *text = purpose::text(text.replace('\n', " ").as_bytes());
+    text.truncate(text.floor_char_boundary(MAX_TEXT_BYTES));
 }
 
 impl ClientServer {
@@ -80,9 +87,7 @@ impl ClientServer {
         mut note: BackupNote,
     ) -> Result<(), CallError> {
         let (Ok(text) | Err(text)) = &mut note.outcome;
-        // It can quote a program, and is shown in terminals.
-        *text = purpose::text(text.replace('\n', " ").as_bytes());
-        text.truncate(text.floor_char_boundary(MAX_TEXT_BYTES));
+        make_safe(text);
         match &note.outcome {
             Ok(backup) => tracing::info!(schedule, backup, "a backup has passed its trial"),
             Err(reason) => tracing::warn!(schedule, reason, "a backup has failed"),
@@ -91,9 +96,25 @@ impl ClientServer {
         noted.map_err(CallError::Refused)
     }
 
+    /// Returns the note before.
+    pub(super) async fn remember_archive(
+        &self,
+        schedule: &str,
+        note: Option<ArchiveNote>,
+    ) -> Result<Option<ArchiveNote>, CallError> {
+        let (name, known) = (safe_name(schedule), self.shared.metrics.backups.borrow().clone());
+        if let Some(mut note) = note {
+            note.problem.iter_mut().for_each(make_safe);
+            note.noted_ms = wall_clock_ms();
+            let noted = self.change_backups(|all| all.note_archive(schedule, note)).await?;
+            noted.map_err(CallError::Refused)?;
+        }
+        Ok(known.archives().find(|(of, _)| *of == name).map(|(_, note)| note.clone()))
+    }
+
     /// Returns whether the schedule was known.
     pub(super) async fn forget_backups(&self, schedule: &str) -> Result<bool, CallError> {
-        tracing::info!(schedule, client = &*self.client, "a schedule of backups has ended");
+        tracing::info!(schedule, client = self.who(), "a schedule of backups has ended");
         self.change_backups(|all| all.forget(schedule)).await
     }
 

@@ -29,6 +29,7 @@ use tokio::task::coop::unconstrained;
 use super::client_service::ClientServer;
 use super::requests::{is_above_level, stopping};
 use super::stopping::UntilStopping;
+use crate::api::limits::Rest;
 use crate::command::Kind;
 use crate::intake::Place;
 use crate::pipeline::backlog::SMALL_BYTES;
@@ -134,6 +135,10 @@ impl<'a> Calls<'a> {
                 Call::Client { id, request: Request::Submit { request }, .. }
                     if admission.is_some_and(|admission| admission.takes(&request))
                         && !self.server.is_busy()
+                        && matches!(
+                            self.server.check_request(&request.command),
+                            Ok(Rest::Nothing)
+                        )
                         && let Some(place) = self.server.try_enter(&request.command)
                         && let Ok(outcome) = self.server.propose(
                             due.saturating_duration_since(now),

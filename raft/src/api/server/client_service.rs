@@ -26,6 +26,7 @@ use tokio::time::timeout_at;
 use super::audit;
 use super::backups::Download;
 use super::shared::Shared;
+use crate::api::identity::Identity;
 use crate::consensus::{Index, Membership, NodeId, Status};
 use crate::intake::Lane;
 use crate::pipeline::ask;
@@ -50,6 +51,10 @@ pub(crate) struct ClientServer {
     pub(super) role: Role,
     /// Address of the client, for the log.
     pub(super) client: Arc<str>,
+    /// If it has shown a token or a certificate.
+    pub(crate) identity: Option<Arc<Identity>>,
+    /// The caller of a request that a peer has checked and forwarded.
+    pub(super) forwarded_for: Option<Arc<str>>,
     /// Only on connections that can download a snapshot.
     pub(super) download: Option<Arc<Download>>,
 }
@@ -61,7 +66,16 @@ impl ClientServer {
         let shared: Arc<Shared> = shared.into();
         let (backlog, client) = (Backlog::default(), Arc::from("HTTP"));
         let lane = Lane::new(&shared.metrics.intake);
-        Self { shared, backlog, lane, role: Role::Write, client, download: None }
+        Self {
+            shared,
+            backlog,
+            lane,
+            role: Role::Write,
+            client,
+            identity: None,
+            forwarded_for: None,
+            download: None,
+        }
     }
 
     /// Creates a server for a connection of a client or a peer, with a limited backlog.
@@ -96,12 +110,17 @@ impl ClientServer {
             self.note_activity(Duration::ZERO, &command, &denied);
             return denied;
         }
-        let submitted = self.submit_until(self.due_from(started, deadline), request).await;
+        let due = self.due_from(started, deadline);
+        let submitted = match self.check_command(due, request).await {
+            Ok(request) => self.submit_until(due, request).await,
+            Err(barred) => Err(barred),
+        };
         self.end_submit(started.elapsed(), &command, submitted)
     }
 
     fn note_activity(&self, took: Duration, command: &[u8], end: &Result<Submitted, SubmitError>) {
-        self.shared.metrics.activity.note((wall_clock_ms(), took), &self.client, command, end);
+        let who = (&self.client, self.identity.as_ref().map(|it| &it.caller));
+        self.shared.metrics.activity.note((wall_clock_ms(), took), who, command, end);
     }
 
     /// Counts a command that has ended, and its result in the backlog.
@@ -179,6 +198,7 @@ impl ClientService for ClientServer {
         request: OpenSession,
     ) -> Result<SessionOpened, SubmitError> {
         self.role.require(Role::Write)?;
+        self.check_client()?;
         let nonce = rand::random_range(1..=u64::MAX);
         let ttl_ms = granted_ttl_ms(request.ttl_ms);
         let request = OpenSession { ttl_ms, ..request };
@@ -266,14 +286,14 @@ impl ClientService for ClientServer {
         context: Context,
         request: Operate,
     ) -> Result<OperationOutcome, OperationError> {
-        let outcome = match self.role.require(Role::Admin) {
+        let outcome = match self.check_operator(Role::Admin) {
             Ok(()) => {
-                audit::request(&self.shared, &self.client, request.operation);
+                self.announce(request.operation).await;
                 Box::pin(self.operate_until(answer_deadline(context), request)).await
             }
             Err(denied) => Err(denied.into()),
         };
-        audit::operation(&self.shared.node, &self.client, request.operation, &outcome);
+        audit::operation(&self.shared.node, &self.who(), request.operation, &outcome);
         outcome
     }
 
@@ -283,6 +303,7 @@ impl ClientService for ClientServer {
         request: ChangeSession,
     ) -> Result<(), SubmitError> {
         self.role.require(Role::Write)?;
+        self.check_client()?;
         self.change_session_until(self.due(context), request).await.map(drop)
     }
 
@@ -299,18 +320,20 @@ impl ClientService for ClientServer {
 
     async fn log_filter(self, _: Context, filter: Option<String>) -> Worded<LogFilter> {
         let needed = if filter.is_some() { Role::Admin } else { Role::Read };
-        self.role.require(needed).map_err(|denied| denied.to_string())?;
+        self.check_operator(needed).map_err(|denied| denied.to_string())?;
         // The filter belongs to this node, and is not replicated.
         let node = self.shared.node.name.clone();
         let Some(wanted) = filter else { return Ok(LogFilter { node, filter: log::filter()? }) };
         let filter = log::set_filter(&wanted)?;
+        self.note_operation(format!("the log filter {filter} on {node}")).await;
         tracing::info!(filter, "log filter set by a client");
         Ok(LogFilter { node, filter })
     }
 
     async fn join(self, _: Context) -> Result<JoinResponse, Denied> {
-        self.role.require(Role::Join)?;
-        tracing::info!(client = &*self.client, "a new node got the cluster key");
+        self.check_key_holder().await?;
+        self.note_operation("the cluster key, to join").await;
+        tracing::info!(client = self.who(), "a new node got the cluster key");
         let view = self.shared.gossip_view.borrow();
         let alive = view.members.iter().filter(|member| member.is_alive());
         let seeds = alive.map(|member| member.gossip_address.clone());
@@ -319,16 +342,17 @@ impl ClientService for ClientServer {
     }
 
     async fn set_keys(self, _: Context, keys: String) -> Worded<()> {
-        self.role.require(Role::Join).map_err(|denied| denied.to_string())?;
+        self.check_key_holder().await.map_err(|denied| denied.to_string())?;
         let keys: ClusterKeys = keys.parse().map_err(|error: KeyError| error.to_string())?;
+        self.note_operation(format!("other cluster keys on {}", self.shared.node.name)).await;
         self.shared.key_file.write(&keys).map_err(|error| error.to_string())?;
-        tracing::info!(client = &*self.client, "cluster key replaced");
+        tracing::info!(client = self.who(), "cluster key replaced");
         self.shared.node.set_keys(&keys);
         Ok(())
     }
 
     async fn introduce(self, _: Context, caller: String) -> Result<Introduction, Denied> {
-        self.role.require(Role::Join)?;
+        self.check_key_holder().await?;
         let has_left = self.shared.leaving.has_left();
         Ok(self.shared.introductions.answer(&self.shared.node, has_left, caller))
     }

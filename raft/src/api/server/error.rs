@@ -3,13 +3,17 @@
 use std::io;
 
 use protocol::client::WatchError;
+use protocol::client::access::{MAX_AUTHORITIES, MAX_AUTHORITY_BYTES, MAX_GRANTS, MAX_REVOKED};
 use protocol::client::operation::OperationError;
+use protocol::level::{self, Level};
+use protocol::machine::versions::Version;
+use protocol::token::InvalidClaim;
 use tokio::task::JoinError;
 
 use crate::snapshots::storage::SnapshotError;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CallError {
+pub(crate) enum CallError {
     #[error("this node is stopping")]
     Stopping,
     #[error(
@@ -24,11 +28,21 @@ pub(super) enum CallError {
          confirmed its entries since it has started"
     )]
     NoSnapshot,
+    #[error("this node belongs to no cluster yet")]
+    NoCluster,
+    #[error("cannot read its copy of version {0} of the program: {1}")]
+    NoCopy(Version, io::Error),
     #[error("cannot write {0}: {1}")]
     Write(&'static str, io::Error),
     /// The reason came as a sentence, from a released function.
     #[error("{0}")]
     Refused(String),
+    #[error(transparent)]
+    Denied(#[from] protocol::token::Denied),
+    #[error(transparent)]
+    Barred(#[from] crate::api::identity::Barred),
+    #[error(transparent)]
+    Access(#[from] Declined),
     #[error(transparent)]
     Timers(#[from] super::timers::Declined),
     #[error(transparent)]
@@ -39,6 +53,28 @@ pub(super) enum CallError {
     Snapshot(#[from] SnapshotError),
     #[error(transparent)]
     Panic(#[from] JoinError),
+}
+
+/// Why access is not changed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Declined {
+    #[error("{}", level::lacking(level::CALLERS, *.0))]
+    Level(Level),
+    #[error(transparent)]
+    Claim(#[from] InvalidClaim),
+    #[error("a certificate cannot have the role join. Use a token")]
+    Join,
+    #[error(
+        "name at most {MAX_AUTHORITIES} certificates of authorities, each of at most {MAX_AUTHORITY_BYTES} bytes"
+    )]
+    Authorities,
+    #[error("{MAX_GRANTS} names have rights already. Revoke some")]
+    Grants,
+    #[error(
+        "{MAX_REVOKED} revocations are in force already, and this one is not made. Revoke by name, or end all \
+         tokens with `outrigger rotate-key`"
+    )]
+    Revocations,
 }
 
 impl From<CallError> for String {

@@ -15,11 +15,12 @@ use tarpc::context::Context;
 use super::audit;
 use super::client_service::{ClientServer, answer_deadline};
 use super::error::CallError;
-use crate::command::{Command, Kind, Tagged};
-use crate::consensus::{Entry, Membership, NodeId, Payload};
+use crate::command::Kind;
+use crate::consensus::{Entry, NodeId};
 use crate::pipeline::ask;
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::ExtraEvent;
+use crate::shown;
 
 const UNKNOWN: &str = "the node has an older release, which does not know this call. Upgrade it";
 
@@ -29,7 +30,7 @@ impl OperatorService for ClientServer {
             serde_json::from_str(&request).map_err(|error| format!("{UNKNOWN} ({error})"))?;
         let only_reads = matches!(request, Request::Describe { .. } | Request::Timers { .. });
         let needed = if only_reads { Role::Read } else { Role::Admin };
-        self.role.require(needed).map_err(|denied| denied.to_string())?;
+        self.check_call(needed, "the log and the timers")?;
         Ok(Box::pin(self.execute(answer_deadline(context), request)).await?.to_string())
     }
 }
@@ -40,10 +41,10 @@ impl ClientServer {
             Request::Describe { from } => json!(self.describe(due, from).await?),
             Request::Remove { node } => {
                 let operation = Operation::Leave { node };
-                audit::request(&self.shared, &self.client, operation);
+                self.announce(operation).await;
                 let outcome = self.remove_silent(due, NodeId(node), true).await;
                 let outcome = outcome.map(|()| OperationOutcome::Left { node });
-                audit::operation(&self.shared.node, &self.client, operation, &outcome);
+                audit::operation(&self.shared.node, &self.who(), operation, &outcome);
                 outcome.map(|_| Value::Null)?
             }
             Request::NoteBackup { schedule, note } => {
@@ -53,12 +54,16 @@ impl ClientServer {
             Request::StaleSnapshot => json!(self.stale_snapshot(due).await?),
             Request::Plea { node, plea } => json!(self.hear_plea(due, NodeId(node), plea).await?),
             Request::Recompute { unchecked } => {
+                self.note_operation("accepting the results of a replay").await;
                 let event =
                     if unchecked { ExtraEvent::RecomputeUnchecked } else { ExtraEvent::Recompute };
                 let orders = self.shared.leaving.orders().ok_or(CallError::Stopping)?;
                 let waited = ask(orders, event).await.ok_or(CallError::Stopping)?;
                 if waited {
-                    tracing::warn!(client = %self.client, "an operator accepts the results of the replay");
+                    tracing::warn!(
+                        client = self.who(),
+                        "an operator accepts the results of the replay"
+                    );
                 }
                 json!(waited)
             }
@@ -68,6 +73,16 @@ impl ClientServer {
             Request::RetryWork { ids } => json!(self.write_work(due, &ids, Event::retry).await?),
             Request::DropWork { ids } => json!(self.write_work(due, &ids, Event::drop).await?),
             Request::WriteSql { statement } => self.write_sql(due, statement).await?,
+            Request::Access => json!(self.newest_access().await),
+            Request::ChangeAccess { change } => json!(self.change_access(due, change).await?),
+            Request::Entries { from } => json!(self.stretch(due, from).await?),
+            Request::VersionFiles { version } => json!(self.version_files(version).await?),
+            Request::ReadVersion { version, path, offset } => {
+                json!(self.read_version(version, path, offset).await?)
+            }
+            Request::NoteArchive { schedule, note } => {
+                json!(self.remember_archive(&schedule, note).await?)
+            }
             _ => return Err(CallError::Refused(UNKNOWN.to_owned())),
         })
     }
@@ -99,7 +114,7 @@ impl ClientServer {
             return refuse("the statement has more than 1 MiB");
         }
         let (index, outcome) = self.apply_entry(due, Kind::Event, event).await?;
-        tracing::warn!(client = %self.client, index = index.0, "an operator has written with SQL");
+        tracing::warn!(client = self.who(), index = index.0, "an operator has written with SQL");
         match outcome {
             Outcome::Done(rows) if let Ok(rows) = serde_json::from_slice(&rows) => Ok(rows),
             Outcome::Refused(reason) if let Some(it) = Refusal::parse(&reason) => {
@@ -114,73 +129,12 @@ impl ClientServer {
     }
 
     async fn describe(&self, due: Instant, from: u64) -> Result<Described, CallError> {
-        let entries = self.committed_from(due, from).await?;
-        let mut described = Described::default();
-        described.next = entries.last().map_or(from, |entry| entry.id.index.next().0);
-        described.entries.extend(entries.iter().filter_map(|it| Some((it.id.index.0, words(it)?))));
+        let (entries, mut described) = (self.entries_until(due, from).await?, Described::default());
+        let all = |of: fn(&Entry) -> Option<String>| {
+            entries.0.iter().filter_map(|it| Some((it.id.index.0, of(it)?))).collect()
+        };
+        (described.entries, described.callers) = (all(shown::words), all(shown::caller));
+        described.next = entries.1;
         Ok(described)
     }
-}
-
-/// `None` for the command of a client.
-fn words(entry: &Entry) -> Option<String> {
-    let command = match &entry.payload {
-        Payload::Noop => return Some("a new leader begins".to_owned()),
-        Payload::Membership(membership) => return Some(members(membership)),
-        Payload::Command(payload) => match Command::decode(payload) {
-            Some(command) => command,
-            None => return Tagged::decode(payload).map(|it| it.to_string()),
-        },
-    };
-    Some(match command.kind {
-        Kind::Apply => return None,
-        Kind::OpenSession => "a session is opened".to_owned(),
-        Kind::RenewSession => "the session is renewed".to_owned(),
-        Kind::CloseSession => "the session is closed".to_owned(),
-        Kind::Quarantine => format!("entry {} is skipped", command.quarantined()),
-        Kind::Machine if command.is_comparison() => "the copies are compared".to_owned(),
-        Kind::Machine => format!("the state machine is {}", String::from_utf8_lossy(&command.body)),
-        Kind::SetTime => "the cluster's time is set back".to_owned(),
-        Kind::Level => format!("the level rises to {}", command.level()),
-        Kind::Switch => match command.switch() {
-            (version, None) => format!("version {version} of the program begins"),
-            (version, Some(from)) => {
-                format!("version {version} of the program begins at entry {from}")
-            }
-        },
-        Kind::Event => match serde_json::from_slice(&command.body).ok()? {
-            Event { effect: Some(id), error: Some(error), .. } => {
-                format!("the effect {id} is given up: {error}")
-            }
-            Event { effect: Some(id), result: Some(result), .. } if !result.is_empty() => {
-                format!("the effect {id} is done: {result}")
-            }
-            Event { effect: Some(id), .. } => format!("the effect {id} is done"),
-            Event { failed: Some(id), reason, .. } => {
-                format!("the work {id} has failed: {}", reason.unwrap_or_default())
-            }
-            Event { retry: Some(id), .. } => format!("the failed work {id} runs again"),
-            Event { drop: Some(id), .. } => format!("the failed work {id} is dropped"),
-            Event { sql: Some(statement), .. } => format!("an operator runs: {statement}"),
-            Event { plan: Some(plan), .. } => {
-                format!("the schedule {} gets its next time", plan.name)
-            }
-            Event { .. } => "time passes: timers, leases and sessions that are due end".to_owned(),
-        },
-        Kind::Resume => "effects are resumed".to_owned(),
-    })
-}
-
-fn members(Membership { voters, outgoing, learners, nodes }: &Membership) -> String {
-    let name = |id: &NodeId| {
-        let info = nodes.get(id).filter(|info| !info.name.is_empty());
-        info.map_or_else(|| id.to_string(), |info| info.name.clone())
-    };
-    let groups = [("voters", voters), ("voters before", outgoing), ("learners", learners)];
-    let lists = groups.into_iter().filter(|(_, ids)| !ids.is_empty()).map(|(what, ids)| {
-        let mut names: Vec<_> = ids.iter().map(name).collect();
-        names.sort();
-        format!("{what}: {}", names.join(", "))
-    });
-    lists.collect::<Vec<_>>().join("; ")
 }

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use protocol::client::decisions::What;
 use protocol::client::effects::EffectsRequest;
 use protocol::client::health::{Topic, connect_monitor};
-use protocol::client::overview::{LogLine, Machine, NodeRow, Overview};
+use protocol::client::overview::{LogLine, Machine, NodeRow, Overview, Verdict};
 use protocol::client::{ClientService, NodeStatus};
 use protocol::compat::MachineState;
 use protocol::machine::KV_TYPE;
@@ -35,6 +35,14 @@ pub struct LastOverview(Mutex<Option<(Instant, Bytes)>>);
 impl ClientServer {
     /// Returns the overview of the cluster in JSON. `None` if the first stage has ended.
     pub(crate) async fn overview_of_all(&self) -> Option<Bytes> {
+        let json = self.shared_overview().await?;
+        if self.check_unlimited("").is_ok() {
+            return Some(json);
+        }
+        serde_json::to_vec(&without_data(serde_json::from_slice(&json).ok()?)).ok().map(Into::into)
+    }
+
+    async fn shared_overview(&self) -> Option<Bytes> {
         let mut last = self.shared.last_overview.0.lock().await;
         if let Some((_, json)) = last.as_ref().filter(|(at, _)| at.elapsed() < FRESH_FOR) {
             return Some(json.clone());
@@ -146,6 +154,16 @@ impl ClientServer {
             ..Overview::default()
         })
     }
+}
+
+/// For a client that may not see all data.
+pub(super) fn without_data(mut all: Overview) -> Overview {
+    all.nodes.iter_mut().for_each(|node| node.warnings.clear());
+    if all.verdict == Verdict::Attention {
+        "Writes work, with warnings that this client may not read".clone_into(&mut all.headline);
+    }
+    let machine = Machine { last_error: None, effects: None, ..all.machine };
+    Overview { commands: Vec::new(), log: Vec::new(), machine, ..all }
 }
 
 /// Writes through a follower work without these processes.

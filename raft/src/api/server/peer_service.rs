@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::poll_immediate;
 use futures_util::stream::{self, BoxStream, FuturesUnordered, StreamExt};
 use protocol::client::operation::Operate;
-use protocol::client::{ChangeSession, OpenSession, Query, Submit};
+use protocol::client::{ChangeSession, OpenSession, Query, Submit, SubmitError, Submitted};
 use tarpc::context::Context;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
@@ -20,12 +20,13 @@ use crate::consensus::{AppendRequest, Envelope, Index, Message, NodeId, Term, To
 use crate::intake::Lane;
 use crate::peer::forward;
 use crate::peer::greeter::Greeter;
+use crate::peer::later::Later;
 use crate::peer::peer_contract::{
     Answers, AppendEntries, AppendReply, Ballot, BallotReply, Forward, ForwardResponse, Greeting,
     InstallReply, InstallSnapshot, PeerService, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
 use crate::pipeline::digest_entries::{EntriesEvent, Turn};
-use crate::pipeline::entries;
+use crate::pipeline::{StageError, entries};
 
 /// Maximum number of partly answered batches of one peer. Beyond it, a batch is answered when all
 /// its requests are done.
@@ -111,6 +112,9 @@ impl PeerServer {
                 let request = ChangeSession { forward, ..request };
                 ForwardResponse::Submit(self.local.change_session_until(due, request).await)
             }
+            Forward::Query(request) if let Some(later) = Later::of(&request) => {
+                self.answer_later(due, later).await
+            }
             Forward::Query(request) => {
                 let request = Query { forward, for_kv, ..request };
                 ForwardResponse::Query(self.local.query_until(due, request).await)
@@ -122,6 +126,28 @@ impl PeerServer {
             }
             Forward::Leave => ForwardResponse::Leave(self.local.may_leave(self.peer).await),
         }
+    }
+
+    async fn answer_later(&self, due: Instant, later: Later) -> ForwardResponse {
+        let of = |forwarded_for| ClientServer { forwarded_for, ..self.local.clone() };
+        ForwardResponse::Submit(match later {
+            Later::Access(known) => {
+                return ForwardResponse::Query(self.local.tell_access(known).await);
+            }
+            Later::Submit(caller, request) => {
+                let request = Submit { forward: false, for_kv: false, ..request };
+                let submitted = of(Some(caller)).submit_until(due, request).await;
+                submitted.map(|it| self.local.backlog.hold_result(it))
+            }
+            Later::Record(caller, json) => match serde_json::from_str(&json) {
+                Ok(entry) => match Box::pin(of(caller).record_locally(due, entry)).await {
+                    Ok((index, outcome)) => Ok(Submitted { index: index.0, outcome }),
+                    Err(StageError::Final(error)) => Err(error),
+                    Err(_not_leading) => Err(SubmitError::NotLeader { hint: None }),
+                },
+                Err(error) => Err(SubmitError::Refused { reason: error.to_string() }),
+            },
+        })
     }
 
     /// Waits for the first answer. Adds the other answers that are ready, and fit.

@@ -24,6 +24,7 @@ use protocol::wall_clock_ms;
 use tarpc::context::{self, Context};
 
 use super::client_service::{ClientServer, answer_deadline};
+use super::overview::without_data;
 use crate::pipeline::digest_entries::{Condition, Verdicts};
 
 /// Longest time for a write to the log.
@@ -92,8 +93,8 @@ impl ClientServer {
         let now_ms = wall_clock_ms();
         warnings.extend(metrics.backups.borrow().warnings(now_ms));
         warnings.extend(metrics.decisions.warnings(now_ms));
-        let expiry_s = metrics.certificate_expiry_s.get();
-        warnings.extend(expiry_s.and_then(|at_s| certificate_warning(*at_s, now_ms / 1_000)));
+        let expiry_s = *metrics.certificate_expiry_s.borrow();
+        warnings.extend(expiry_s.and_then(|at_s| certificate_warning(at_s, now_ms / 1_000)));
         if core.membership.voters.len() == 2 && !core.membership.is_joint() {
             warnings
                 .push("only two nodes vote, so writes stop if one fails. Add a node".to_owned());
@@ -110,6 +111,8 @@ impl ClientServer {
         if let seconds @ SLOW_SNAPSHOT_S.. = metrics.snapshot_running_s.load(Ordering::Relaxed) {
             warnings.push(format!("a snapshot has been running for {seconds} s"));
         }
+        // They can quote the errors of a program.
+        warnings.retain(|_| self.limited().is_none());
         let mut needed = checks.iter().filter(|check| check.is_needed);
         let health = Health {
             failure: needed.find_map(|check| check.failure.clone()),
@@ -154,25 +157,33 @@ impl MonitorService for ClientServer {
     }
 
     async fn compare(self, context: Context) -> Worded<Comparison> {
-        self.role.require(Role::Write).map_err(|denied| denied.to_string())?;
+        self.check_call(Role::Write, "a comparison of all data")?;
         Ok(self.compare_until(answer_deadline(context)).await?)
     }
 
     async fn effects_status(self, _: Context) -> Option<EffectsStatus> {
-        self.condition().await?.effects
+        self.condition().await?.effects.filter(|_| self.limited().is_none())
     }
 
     async fn effects(self, context: Context, request: EffectsRequest) -> Worded<EffectsAnswer> {
         let needed = if request == EffectsRequest::List { Role::Read } else { Role::Admin };
-        self.role.require(needed).map_err(|denied| denied.to_string())?;
+        self.check_call(needed, "the effects")?;
+        if needed == Role::Admin {
+            self.note_operation(format!("effects: {request:?}")).await;
+        }
         Ok(self.operate_effects(answer_deadline(context), request).await?)
     }
 
     async fn report(self, _: Context, topic: Topic) -> Bytes {
-        let metrics = &self.shared.metrics;
+        let (metrics, may_see_data) = (&self.shared.metrics, self.check_unlimited("").is_ok());
         let json = match topic {
             Topic::Cluster => return Box::pin(self.overview_of_all()).await.unwrap_or_default(),
-            Topic::Node => Box::pin(self.own_overview()).await.map(|it| serde_json::to_vec(&it)),
+            Topic::Node => {
+                let own = Box::pin(self.own_overview()).await;
+                own.map(|it| serde_json::to_vec(&if may_see_data { it } else { without_data(it) }))
+            }
+            // They quote the errors of programs.
+            Topic::Decisions if !may_see_data => Some(Ok(b"[]".to_vec())),
             Topic::Decisions => Some(serde_json::to_vec(&metrics.decisions.all())),
             Topic::Backups => Some(serde_json::to_vec(&*metrics.backups.borrow())),
         };
@@ -180,12 +191,16 @@ impl MonitorService for ClientServer {
     }
 
     async fn read_snapshot(self, _: Context, index: u64, offset: u64) -> Worded<Bytes> {
-        self.role.require(Role::Admin).map_err(|denied| denied.to_string())?;
-        Ok(self.read_piece(index, offset).await?)
+        self.check_call(Role::Admin, "a snapshot")?;
+        let piece = self.read_piece(index, offset).await?;
+        if offset == 0 {
+            self.note_operation(format!("the snapshot up to entry {index}, to download it")).await;
+        }
+        Ok(piece)
     }
 
     async fn note_backup(self, _: Context, note: BackupNote) -> Worded<()> {
-        self.role.require(Role::Admin).map_err(|denied| denied.to_string())?;
+        self.check_operator(Role::Admin).map_err(|denied| denied.to_string())?;
         Ok(self.remember_backup(UNNAMED, note).await?)
     }
 }
@@ -216,7 +231,7 @@ fn certificate_warning(expiry_s: u64, now_s: u64) -> Option<String> {
         Some(..CERTIFICATE_NOTICE_S) => format!("expires in {span}"),
         Some(_) => return None,
     };
-    Some(format!("the certificate for HTTPS {when}. Replace its files, and restart raft"))
+    Some(format!("the certificate for HTTPS {when}. Replace its files"))
 }
 
 fn membership_failure(status: &NodeStatus) -> Option<String> {

@@ -23,9 +23,12 @@ use crate::consensus::NodeId;
 use crate::in_ticks;
 use crate::intake::Place;
 use crate::peer::forward::{Failure, ForwardItem, Forwarded};
+use crate::peer::later::Later;
 use crate::peer::peer_contract::{Forward, ForwardResponse};
 use crate::pipeline::digest_commits::CommitsStatus;
-use crate::pipeline::digest_entries::{EntriesEvent, MAX_WAITING_CALLERS, Submission};
+use crate::pipeline::digest_entries::{
+    EntriesEvent, ExtraEvent, MAX_WAITING_CALLERS, Signed, Submission,
+};
 use crate::pipeline::machine_link::KnownMachine;
 use crate::pipeline::{QueryOutcome, Reply, StageError, SubmitOutcome, Ticket};
 
@@ -94,7 +97,10 @@ impl ClientServer {
             None if is_keep_alive(&request.command) => None,
             None => Box::pin(self.enter(due, &request)).await?,
         };
-        let forward = || Forward::Submit(request.clone());
+        let forward = || match self.signature() {
+            Some(caller) => Later::Submit(caller, request.clone()).into_forward(),
+            None => Forward::Submit(request.clone()),
+        };
         self.submit_or_forward(due, Kind::Apply, &request, forward).await
     }
 
@@ -174,6 +180,7 @@ impl ClientServer {
         self.check_size(query, MAX_COMMAND_BYTES)
             .map_err(|(bytes, limit)| QueryError::TooLarge { bytes, limit })?;
         self.check_type(for_kv, |reason| QueryError::Refused { reason })?;
+        self.check_request(query)?;
         let waits = self.shared.metrics.requests_waiting.issue();
         if self.is_busy() { Err(QueryError::Busy) } else { Ok(waits) }
     }
@@ -224,7 +231,7 @@ impl ClientServer {
         request: Submit,
     ) -> Result<oneshot::Receiver<SubmitOutcome>, StageError<SubmitError>> {
         let (reply, outcome) = oneshot::channel();
-        let event = EntriesEvent::Submit(Submission {
+        let submission = Submission {
             kind,
             session: request.session,
             sequence: request.sequence,
@@ -232,8 +239,19 @@ impl ClientServer {
             body: request.command,
             timeout_ticks: in_ticks(timeout, self.shared.tick),
             reply,
-        });
-        self.queue(event, SubmitError::Busy).map(|()| outcome)
+        };
+        match self.signature().filter(|_| matches!(kind, Kind::Apply | Kind::Event)) {
+            Some(caller) => self.queue_signed(Signed::command(caller, submission)),
+            None => self.queue(EntriesEvent::Submit(submission), SubmitError::Busy),
+        }
+        .map(|()| outcome)
+    }
+
+    pub(super) fn queue_signed(&self, entry: Signed) -> Result<(), StageError<SubmitError>> {
+        let orders = self.shared.leaving.orders().ok_or(StageError::NotLeader { leader: None })?;
+        orders
+            .try_send(ExtraEvent::Signed(entry))
+            .map_err(|error| not_queued(&error, SubmitError::Busy))
     }
 
     /// Returns the state machine of this leader, if it must check the command first.
@@ -451,10 +469,7 @@ impl ClientServer {
 
     /// Queues an event for the first stage. Fails with `busy` if the queue is full.
     pub(super) fn queue<E>(&self, event: EntriesEvent, busy: E) -> Result<(), StageError<E>> {
-        self.shared.inbox.try_send(event).map_err(|error| match error {
-            TrySendError::Full(_) => StageError::Final(busy),
-            TrySendError::Closed(_) => StageError::NotLeader { leader: None },
-        })
+        self.shared.inbox.try_send(event).map_err(|error| not_queued(&error, busy))
     }
 
     /// Queues a request for another node. Returns false if there is no connection, or its queue is
@@ -480,6 +495,13 @@ impl ClientServer {
 
     pub(super) fn timeout_ticks(&self, due: Instant) -> u64 {
         in_ticks(due.saturating_duration_since(Instant::now()), self.shared.tick)
+    }
+}
+
+fn not_queued<T, E>(error: &TrySendError<T>, busy: E) -> StageError<E> {
+    match error {
+        TrySendError::Full(_) => StageError::Final(busy),
+        TrySendError::Closed(_) => StageError::NotLeader { leader: None },
     }
 }
 

@@ -37,6 +37,8 @@ pub(crate) enum StoreError {
     Unsupported(String),
     #[error("{0}")]
     OverQuota(String),
+    #[error("{0}")]
+    NotAllowed(String),
     #[error("no leader is known")]
     NoLeader,
     #[error("too many requests are in progress")]
@@ -48,13 +50,14 @@ pub(crate) enum StoreError {
 
 impl From<SubmitError> for StoreError {
     fn from(error: SubmitError) -> Self {
-        let is_over_quota = error.is_no_room();
+        let (is_over_quota, is_barred) = (error.is_no_room(), error.is_not_allowed());
         #[allow(clippy::wildcard_enum_match_arm, reason = "the safe answer for all others")]
         match error {
             SubmitError::NotLeader { .. } => Self::NoLeader,
             SubmitError::Busy => Self::Busy,
             SubmitError::TooLarge { .. } => Self::Refused(Refusal::TooLarge),
             SubmitError::Refused { reason } if is_over_quota => Self::OverQuota(reason),
+            SubmitError::Refused { reason } if is_barred => Self::NotAllowed(reason),
             SubmitError::Refused { reason } => Self::Unsupported(reason),
             other => Self::NoAnswer(other.to_string()),
         }
@@ -63,7 +66,9 @@ impl From<SubmitError> for StoreError {
 
 impl From<QueryError> for StoreError {
     fn from(error: QueryError) -> Self {
+        let is_barred = error.is_not_allowed();
         match error {
+            QueryError::Refused { reason } if is_barred => Self::NotAllowed(reason),
             QueryError::NotLeader { .. } => Self::NoLeader,
             QueryError::Busy => Self::Busy,
             QueryError::TooLarge { .. } => Self::Refused(Refusal::TooLarge),
@@ -190,7 +195,7 @@ impl ClientServer {
     }
 }
 
-fn encode(request: Request) -> Bytes {
+pub(super) fn encode(request: Request) -> Bytes {
     Command::Etcd(request.into()).encode().expect("only the store checks such a command")
 }
 

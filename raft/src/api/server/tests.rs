@@ -131,11 +131,11 @@ async fn client_that_stops_reading_is_disconnected() {
         }
     };
     let (_not_stopping, committed) = watch::channel(Index(0));
-    let server = Server::new(Shared { committed, ..shared }, 1);
+    let server = ClientServer::of_connection(Shared { committed, ..shared });
     let hello = Hello::new(Service::Client, 0, 0, 0);
     let serving = async {
         tokio::select! {
-            () = server.serve_client(io.unwrap(), &hello, Role::Write, 1) => {}
+            () = Server::serve_client(io.unwrap(), &hello, server, 1) => {}
             () = answer => {}
         }
     };

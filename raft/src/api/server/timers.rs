@@ -25,7 +25,7 @@ const MAX_ID_BYTES: usize = 100;
 
 /// Why there is no listing, or no event.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Declined {
+pub(crate) enum Declined {
     #[error("the key-value store has no timers of a program")]
     Store,
     #[error("this state machine has no timers. A program needs a helper file: see docs/time.md")]
@@ -83,12 +83,13 @@ impl ClientServer {
     }
 
     /// Lists the state after all committed entries, and at least after the entry `after`.
-    pub(super) async fn list_timers(
+    pub(crate) async fn list_timers(
         &self,
         due: Instant,
         selection: Selection,
         after: u64,
     ) -> Result<Timers, CallError> {
+        self.check_unlimited("the timers")?;
         let committed = self.core_status().await.ok_or(CallError::Stopping)?.commit_index;
         let wanted = committed.max(Index(after));
         while let Some(left) = due.checked_duration_since(Instant::now()) {
@@ -125,7 +126,7 @@ impl ClientServer {
         let mut last = Index(0);
         for event in ids.iter().map(|id| event(id)) {
             last = self.write_entry(due, Kind::Event, event.encode()).await?;
-            let (client, Event { retry, drop, .. }) = (&*self.client, event);
+            let (client, Event { retry, drop, .. }) = (self.who(), event);
             tracing::info!(client, retry, drop, "an operator has dealt with failed work");
         }
         Ok(last.0)

@@ -5,17 +5,17 @@
 
 use std::time::Instant;
 
-use bytes::Bytes;
-use protocol::client::{self, CommittedEntry, EntryKind, WatchError, WatchResponse};
+use protocol::client::log::Line;
+use protocol::client::{self, WatchError, WatchResponse};
+use protocol::machine::KV_TYPE;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{timeout, timeout_at};
 
 use super::client_service::ClientServer;
-use crate::command::{Command, Kind, Tagged};
-use crate::consensus::{Entry, Index, LogId, Payload};
+use crate::consensus::{Entry, Index};
 use crate::deadline;
 use crate::pipeline::digest_entries::EntriesEvent;
-use crate::session::{public_session_id, session_id};
+use crate::shown::{self, committed_entry};
 
 impl ClientServer {
     /// Waits until an entry after `index` is committed. Returns early enough for a read before
@@ -81,38 +81,51 @@ impl ClientServer {
         due: Instant,
         from: u64,
     ) -> Result<WatchResponse, WatchError> {
-        let watched = self.entries_until(due, from).await?;
+        let (entries, next) = self.entries_until(due, from).await?;
+        self.check_reached(from, entries.len())?;
+        Ok(WatchResponse { entries: entries.iter().map(committed_entry).collect(), next })
+    }
+
+    pub(crate) fn check_reached(&self, from: u64, found: usize) -> Result<(), WatchError> {
         let last = *self.shared.committed.borrow();
-        if watched.entries.is_empty() && from > last.next().0 {
+        if found == 0 && from > last.next().0 {
             return Err(unavailable(&format!(
                 "there is no entry {from}: the log of this node ends at index {last}. If all nodes \
                  say so, read the data again, and continue after the index of that answer"
             )));
         }
-        Ok(watched)
+        Ok(())
     }
 
-    /// Returns committed entries from `from` on. Waits for them until `due`.
-    pub(crate) async fn entries_until(
+    /// Like [`Self::entries_until`], with callers and words.
+    pub(crate) async fn lines_until(
         &self,
         due: Instant,
         from: u64,
-    ) -> Result<WatchResponse, WatchError> {
+    ) -> Result<(Vec<Line>, u64), WatchError> {
+        let (entries, next) = self.entries_until(due, from).await?;
+        let is_store = *self.shared.commits.borrow().cluster_machine == *KV_TYPE;
+        Ok((entries.iter().map(|entry| shown::line(entry, is_store)).collect(), next))
+    }
+
+    /// Returns committed entries from `from` on, and where to continue. Waits for them until `due`.
+    pub(super) async fn entries_until(
+        &self,
+        due: Instant,
+        from: u64,
+    ) -> Result<(Vec<Entry>, u64), WatchError> {
+        self.check_unlimited("the log")?;
         if from == 0 {
-            let next = self.shared.committed.borrow().next().0;
-            return Ok(WatchResponse { entries: Vec::new(), next });
+            return Ok((Vec::new(), self.shared.committed.borrow().next().0));
         }
         let entries = self.committed_from(due, from).await?;
+        // It may have been revoked while it waited.
+        self.check_client()?;
         let next = entries.last().map_or(from, |entry| entry.id.index.next().0);
-        Ok(WatchResponse { entries: entries.iter().map(committed_entry).collect(), next })
+        Ok((entries, next))
     }
 
-    /// Like [`Self::entries_until`], but returns the entries as the log has them.
-    pub(super) async fn committed_from(
-        &self,
-        due: Instant,
-        from: u64,
-    ) -> Result<Vec<Entry>, WatchError> {
+    async fn committed_from(&self, due: Instant, from: u64) -> Result<Vec<Entry>, WatchError> {
         let mut committed = self.shared.committed.clone();
         match timeout_at(due.into(), committed.wait_for(|committed| committed.0 >= from)).await {
             Ok(Ok(_committed)) => {}
@@ -133,52 +146,6 @@ impl ClientServer {
         let entries =
             entries.await.map_err(|_dropped| unavailable("the log cannot be read now"))?;
         entries.map_err(|first| WatchError::Compacted { first: first.0 })
-    }
-}
-
-fn committed_entry(entry: &Entry) -> CommittedEntry {
-    let LogId { term, index } = entry.id;
-    let without_header = |kind| CommittedEntry {
-        index: index.0,
-        term: term.0,
-        kind,
-        time_ms: 0,
-        session: 0,
-        sequence: 0,
-        command: Bytes::new(),
-    };
-    let payload = match &entry.payload {
-        Payload::Noop => return without_header(EntryKind::Noop),
-        Payload::Membership(_) => return without_header(EntryKind::Membership),
-        Payload::Command(payload) => payload,
-    };
-    let Some(Command { kind, time_ms, session, sequence, body, .. }) = Command::decode(payload)
-    else {
-        return without_header(
-            Tagged::decode(payload).map_or(EntryKind::Unknown, |_| EntryKind::Noop),
-        );
-    };
-    // The entry that opens a session contains the secret from which the session id is computed.
-    let session = if kind == Kind::OpenSession { session_id(session, index) } else { session };
-    CommittedEntry {
-        time_ms,
-        session: public_session_id(session),
-        sequence,
-        command: if kind == Kind::Apply { body } else { Bytes::new() },
-        ..without_header(entry_kind(kind))
-    }
-}
-
-fn entry_kind(kind: Kind) -> EntryKind {
-    match kind {
-        Kind::Apply => EntryKind::Command,
-        Kind::OpenSession => EntryKind::OpenSession,
-        Kind::RenewSession => EntryKind::RenewSession,
-        Kind::CloseSession => EntryKind::CloseSession,
-        Kind::Quarantine => EntryKind::Quarantine,
-        Kind::Machine => EntryKind::Machine,
-        // Released clients cannot decode a new kind.
-        Kind::SetTime | Kind::Level | Kind::Switch | Kind::Event | Kind::Resume => EntryKind::Noop,
     }
 }
 

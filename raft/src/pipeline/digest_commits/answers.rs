@@ -40,6 +40,8 @@ pub(super) struct Prepared {
     pub(super) refusal: Option<String>,
     /// The level whose rules apply; 0 if the state machine has no such rules.
     pub(super) level: Level,
+    /// The name of its caller, if the state machine takes that.
+    pub(super) caller: Option<Box<str>>,
 }
 
 impl Sessions {
@@ -150,10 +152,10 @@ impl Sessions {
             let record = command.filter(|command| command.kind == Kind::Machine);
             let sequence = record.map_or(0, |record| record.sequence);
             let header = EntryHeader { kind: EntryKind::Skip, term, time_ms, session: 0, sequence };
-            return Prepared { id, header, command: event, refusal: None, level: 0 };
+            return Prepared { id, header, command: event, refusal: None, level: 0, caller: None };
         };
         let header = EntryHeader { kind: EntryKind::Command, term, time_ms, session, sequence };
-        Prepared { id, header, command: body, refusal: None, level: 0 }
+        Prepared { id, header, command: body, refusal: None, level: 0, caller: None }
     }
 }
 

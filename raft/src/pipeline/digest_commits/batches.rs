@@ -122,6 +122,9 @@ impl Batches {
             if self.keeping_from.is_some_and(|from| from <= entry.id.index) {
                 blob.mark_keeping();
             }
+            if let Some(name) = &entry.caller {
+                blob.name_caller(name);
+            }
             blob.push(&EntryHeader { session, ..entry.header }, &entry.command);
             let command_id = CommandId::new(entry.header.session, entry.header.sequence);
             let is_command = entry.header.kind == EntryKind::Command;

@@ -28,6 +28,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use protocol::client::log::name_of;
 use protocol::client::{Outcome, SubmitError};
 use protocol::compat::Capabilities;
 use protocol::level::{self, Level};
@@ -123,7 +124,9 @@ pub struct DigestCommits {
     /// End of the log at the start. This process does not know which of these entries were applied.
     inherited: Index,
     /// Whether this node still has the indexes of the cluster that it has loaded.
-    is_loading: bool,
+    pub(super) is_loading: bool,
+    /// The time of all queries, if the node only answers about the past.
+    past_ms: Option<u64>,
     /// Whether this process has seen a committed command.
     has_commands: bool,
     unanswered: Option<Unanswered>,
@@ -183,6 +186,7 @@ impl DigestCommits {
             discarded_at: None,
             inherited: Index(0),
             is_loading: false,
+            past_ms: None,
             has_commands: false,
             unanswered: None,
             highest_applied: Index(0),
@@ -202,8 +206,8 @@ impl DigestCommits {
     }
 
     /// While it loads, a node fires no timer: the old cluster may have used the ids of its effects.
-    pub(crate) fn with_loading(self, is_loading: bool) -> Self {
-        Self { is_loading, ..self }
+    pub(crate) fn with_loading(self, is_loading: bool, past_ms: Option<u64>) -> Self {
+        Self { is_loading, past_ms: past_ms.filter(|_| is_loading), ..self }
     }
 
     /// Sets the highest level that this `raft` knows, to simulate another release.
@@ -272,6 +276,9 @@ impl DigestCommits {
             {
                 // A state machine that has such rules refuses an empty command.
                 (prepared.command, prepared.refusal) = (Bytes::new(), Some(reason));
+            }
+            if let (true, Payload::Command(payload)) = (self.can.takes_callers, &entry.payload) {
+                prepared.caller = Command::caller_of(payload).and_then(name_of).map(Into::into);
             }
             if self.can.keeps_failed_work_at(level) {
                 self.batches.keeping_from.get_or_insert(index);
@@ -615,7 +622,7 @@ impl DigestCommits {
         if self.is_attached() && !self.may_show_state() {
             return self.other_leader.into_iter().for_each(|leader| self.reads.redirect(leader));
         }
-        let time_ms = self.can.has_agenda.then_some(self.time_ms);
+        let time_ms = self.can.has_agenda.then_some(self.past_ms.unwrap_or(self.time_ms));
         while self.is_attached()
             && let Some(task) =
                 self.reads.next_ready(self.applied.index, self.batches.given(), time_ms)

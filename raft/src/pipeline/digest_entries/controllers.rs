@@ -80,6 +80,11 @@ impl DigestEntries {
             ExtraEvent::FailedWork(listing) => {
                 self.controllers.timers.failed_work.note_listing(listing.map(|it| *it));
             }
+            ExtraEvent::Signed(entry) => self.signed.push(entry),
+            ExtraEvent::Access(reply) => {
+                let view = self.view().1;
+                drop(reply.send((Arc::clone(view.sessions.access()), view.is_in_charge())));
+            }
             ExtraEvent::Remove { node, is_forced, reply } => {
                 let status = self.status_as_leader();
                 let answer = status.map(|it| self.autopilot.remove(node, is_forced, &it, self.now));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use protocol::client::access::Access;
 use protocol::client::effects::{EffectsAnswer, EffectsRequest};
 use protocol::client::health::Comparison;
 use protocol::client::operator::Plea;
@@ -14,7 +15,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
 use super::{Condition, CopyAge, Greeted, Heard, Mark};
-use crate::command::Kind;
+use crate::command::{Kind, Tagged};
 use crate::consensus::{
     BatchNo, Entry, Envelope, Event, Fetch, HardState, Index, LogId, MachineState, Membership,
     NodeId, Persist, SnapshotMeta, Status,
@@ -42,6 +43,31 @@ pub struct Submission {
     pub timeout_ticks: u64,
     /// Gets the outcome.
     pub reply: Reply<SubmitOutcome>,
+}
+
+/// An entry with a caller. The cluster must have [that level](protocol::level::CALLERS).
+#[derive(Debug)]
+pub struct Signed {
+    pub(crate) caller: Option<Arc<str>>,
+    pub(crate) content: Content,
+}
+
+#[derive(Debug)]
+pub(crate) enum Content {
+    Command(Submission),
+    /// With the timeout of the caller, in ticks.
+    Tagged(Box<Tagged>, u64, Reply<SubmitOutcome>),
+}
+
+impl Signed {
+    /// The caller has at most 255 bytes.
+    pub fn command(caller: Arc<str>, submission: Submission) -> Self {
+        Self { caller: Some(caller), content: Content::Command(submission) }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        if let Content::Command(submission) = &self.content { submission.body.len() } else { 0 }
+    }
 }
 
 /// An event for this stage. Released programs match on it, so a new one is an [`ExtraEvent`].
@@ -231,6 +257,12 @@ pub enum ExtraEvent {
     RecomputeUnchecked(Reply<bool>),
     /// What the state machine has listed. `None` if it keeps no failed work.
     FailedWork(Option<Box<Worded<Listing>>>),
+    /// An entry that names its caller. The next [`handle`](super::DigestEntries::handle) takes it.
+    #[doc(hidden)]
+    Signed(Signed),
+    /// Gets what the log has decided about clients, and whether this node leads and knows all of it.
+    #[doc(hidden)]
+    Access(Reply<(Arc<Access>, bool)>),
     /// Removes a node that does not answer. Repeat it until the node is out.
     #[non_exhaustive]
     Remove {

@@ -47,6 +47,10 @@ impl SnapshotReader {
         self.head.cluster
     }
 
+    pub(crate) fn meta(&self) -> &crate::consensus::SnapshotMeta {
+        &self.head.meta
+    }
+
     /// Returns the id of the cluster in which this state began.
     pub fn origin(&self) -> u128 {
         self.head.origin

@@ -181,6 +181,7 @@ impl<L: Launcher> Machine for WithTables<L> {
 
     of_either! { &mut Self, as_mut:
         keep_failed_work(keeps: bool) = |tables| tables.warns = !keeps;
+        follow_callers(callers: &crate::machine::Callers) = |tables| tables.callers.clone_from(callers);
         sync() -> Result<(), MachineError> = |tables| tables.sync();
         begin_sync() -> Result<(), MachineError> = |tables| tables.sync();
         begin_restore() -> Result<(), RestoreFailure> = |tables| tables.begin_restore();

@@ -1,6 +1,8 @@
 // Shows /v1/overview. All text of users enters the page through `make`, as text and never as markup.
 
+import { startEntries } from "./entries.js";
 import { startKeys } from "./keys.js";
+import { startProgram } from "./program.js";
 
 const POLL_MS = 250;
 const SILENCE_MS = 2500;
@@ -125,14 +127,15 @@ function matching(rows, id) {
 
 function draw() {
   const isKv = overview?.machine.kind === "kv";
-  const tabs = ["commands", "machine", "log", "keys"];
-  const tab = tabs.find((name) => location.hash === `#${name}` && (isKv || name !== "keys")) ?? "commands";
+  const tabs = ["commands", "entries", "machine", "log", "keys", "work", "tables"];
+  const exists = { keys: isKv, work: Boolean(overview?.machine.effects), tables: Boolean(overview) && !isKv && program.hasTables() };
+  const tab = tabs.find((name) => location.hash === `#${name}` && exists[name] !== false) ?? "commands";
   for (const name of tabs) $(`tab-${name}`).hidden = name !== tab;
   for (const link of document.querySelectorAll("nav a")) link.ariaCurrent = link.hash === `#${tab}` ? "page" : null;
   if (!overview) return;
-  $("to-keys").hidden = !isKv;
+  for (const [name, isThere] of Object.entries(exists)) $(`to-${name}`).hidden = !isThere;
   $("query").hidden = isKv;
-  if (tab === "keys") listKeysOnce();
+  ({ keys: listKeysOnce, entries: listEntriesOnce, work: program.showWork, tables: program.showTables })[tab]?.();
 
   const cards = overview.nodes.map(({ disk_free_bytes: free, ...node }) => ({ ...node, free: free != null && size(free) }));
   show("nodes", cards, (nodes) => nodes.map(nodeCard));
@@ -230,4 +233,6 @@ $("pause").addEventListener("click", () => {
 for (const id of ["search", "only-failed", "log-search"]) $(id).addEventListener("input", draw);
 addEventListener("hashchange", draw);
 const listKeysOnce = startKeys({ $, make, ask, onSubmit });
+const listEntriesOnce = startEntries({ $, ask, table, time, onSubmit });
+const program = startProgram({ $, make, ask, show, table, time, count, onSubmit });
 poll();

@@ -85,9 +85,9 @@ async fn log_is_returned_in_pages() {
     let nothing = Value::Null;
     let expected = json!({ "next": 9, "entries": [
         { "index": 7, "term": 1, "kind": "no-op", "time_ms": nothing, "session": nothing,
-          "sequence": nothing, "command": nothing },
+          "sequence": nothing, "command": nothing, "text": "a new leader begins" },
         { "index": 8, "term": 1, "kind": "open-session", "time_ms": 1_000, "session": session,
-          "sequence": nothing, "command": nothing },
+          "sequence": nothing, "command": nothing, "text": "a session is opened" },
     ]});
     assert_eq!(reply.json(), expected);
     let rest = served.ask("GET /v1/log?from=9", &[], "").await.json();

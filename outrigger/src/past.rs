@@ -1,0 +1,230 @@
+//! `as-of`, `bring-back` and `log --archive`: questions to an archive.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, anyhow, bail};
+use bytes::Bytes;
+use clap::Args;
+use protocol::client::log::{Line, Moment};
+use protocol::etcd::messages::RangeRequest;
+use raft::archive::Archive;
+use raft_client::{CasResult, Client, KeyValue, Range};
+use tokio::task::JoinSet;
+
+use crate::commands::{eprint_line, print_line, runtime, usage};
+use crate::save::SourceArgs;
+use crate::scratch::Scratch;
+use crate::supervisor::Programs;
+
+const QUESTIONS: [&str; 4] = ["get", "list", "query", "sql"];
+/// Keys that are read at once, and written side by side.
+const PAGE_KEYS: u32 = 256;
+
+#[derive(Args, Debug)]
+struct Past {
+    /// Directory of `outrigger save --archive`
+    archive: PathBuf,
+    /// The index of an entry, a time ago such as 10m, or a time such as 2026-05-04T14:30:00Z
+    when: Moment,
+}
+
+/// Arguments of `outrigger as-of`.
+#[derive(Args, Debug)]
+pub(crate) struct AsOf {
+    /// Your program, with its arguments separated by spaces [default: the command in the archive]
+    #[arg(long, value_name = "COMMAND", conflicts_with = "executable")]
+    program: Option<String>,
+    /// Your state machine in Rust, if the archive has no copy of it
+    #[arg(long, value_name = "FILE")]
+    executable: Option<PathBuf>,
+    /// The same as for `outrigger node`, separated by spaces
+    #[arg(
+        long,
+        value_name = "FLAGS",
+        allow_hyphen_values = true,
+        default_value = "",
+        hide_default_value = true
+    )]
+    state_machine_flags: String,
+    #[command(flatten)]
+    past: Past,
+    /// get, list, query or sql, with its arguments
+    #[arg(
+        required = true,
+        trailing_var_arg = true,
+        allow_hyphen_values = true,
+        value_name = "COMMAND"
+    )]
+    question: Vec<OsString>,
+}
+
+/// Arguments of `outrigger bring-back`.
+#[derive(Args, Debug)]
+pub(crate) struct BringBack {
+    #[command(flatten)]
+    past: Past,
+    /// The keys that begin with this. '' is all keys
+    prefix: OsString,
+    /// Also replace values that are different now [default: only create missing keys]
+    #[arg(long)]
+    overwrite: bool,
+    #[command(flatten)]
+    cluster: SourceArgs,
+}
+
+pub(crate) fn read_archive(
+    directory: &Path,
+    from: Option<Moment>,
+    each: &mut dyn FnMut(Line) -> bool,
+) -> Result<()> {
+    Ok(Archive::open(directory)?
+        .lines(from, each, &mut |text| eprint_line(&format!("warning: {text}")))?)
+}
+
+pub(crate) fn as_of(
+    AsOf { program, executable, state_machine_flags, past, question }: AsOf,
+) -> Result<ExitCode> {
+    let mut arguments = [vec!["outrigger".into()], question].concat();
+    let given = raft_client::command::matches(&arguments).unwrap_or_else(|error| error.exit());
+    let only_asks = given.subcommand().is_some_and(|(name, given)| {
+        QUESTIONS.contains(&name) && !matches!(given.try_get_one("write"), Ok(Some(true)))
+    });
+    if !only_asks {
+        bail!(usage("the past cannot be changed. Write get, list, query or sql"));
+    }
+    let program = program.unwrap_or_default().split_whitespace().map(str::to_owned).collect();
+    let programs = Programs { executable, state_machine_flags, program, ..Programs::default() };
+    programs.check()?;
+    let scratch = Scratch::start(&past.archive, past.when, programs, None)?;
+    eprint_line(&format!("This is {}.", scratch.moment));
+    let node = [
+        "--endpoints".into(),
+        (&scratch.endpoint).into(),
+        "--key-file".into(),
+        scratch.key_file().into(),
+        "--token=".into(),
+    ];
+    arguments.splice(1..1, node);
+    Ok(raft_client::command::main(&arguments))
+}
+
+/// What has become of a key.
+#[derive(Clone, Copy)]
+enum Fate {
+    Created,
+    Replaced,
+    Equal,
+    Kept,
+    Leased,
+}
+
+pub(crate) fn bring_back(
+    BringBack { past, prefix, overwrite, cluster }: &BringBack,
+) -> Result<ExitCode> {
+    let (prefix, runtime) = (Bytes::copy_from_slice(prefix.as_bytes()), runtime()?);
+    let _entered = runtime.enter();
+    let present = cluster.find()?.client();
+    // A wrong token, or a cluster with a program, must fail before the restore.
+    runtime.block_on(present.list(Range {
+        prefix: prefix.clone(),
+        limit: 1,
+        keys_only: true,
+        after: Bytes::new(),
+    }))?;
+    let scratch = Scratch::start(&past.archive, past.when, Programs::default(), None)?;
+    print_line(&format!("Copying from {}.", scratch.moment))?;
+    if scratch.is_after_end && *overwrite {
+        bail!(
+            "the archive may have stopped long before that time. To overwrite with this state, name its entry"
+        );
+    }
+    let mut counts = [0_u64; 5];
+    let copied =
+        runtime.block_on(copy(&scratch.client()?, &present, prefix, *overwrite, &mut counts));
+    let [created, replaced, equal, kept, leased] = counts;
+    let lines = [
+        (replaced, "had another value, which was replaced"),
+        (equal, "had the same value"),
+        (kept, "have another value now, which stays. --overwrite replaces it"),
+        (leased, "had a lease or a time to live, and were left out"),
+    ];
+    let lines = lines
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, what)| format!("\n{count} {what}."));
+    let text = format!("{created} keys were brought back.{}", lines.collect::<Vec<_>>().concat());
+    print_line(&text)?;
+    copied.map_err(|error| {
+        anyhow!("not all keys were copied: {error}\nYou can repeat this command")
+    })?;
+    if counts == [0; 5] {
+        bail!(
+            "there was no key with this prefix at that moment. To see when it was deleted: outrigger log --archive DIR --key PREFIX"
+        );
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn copy(
+    past: &Client,
+    present: &Client,
+    prefix: Bytes,
+    overwrite: bool,
+    counts: &mut [u64; 5],
+) -> Result<()> {
+    let mut range = Range { prefix, after: Bytes::new(), limit: PAGE_KEYS, keys_only: false };
+    loop {
+        let page = past.list(range.clone()).await?.result;
+        let Some((first, last)) = page.pairs.first().zip(page.pairs.last()) else { return Ok(()) };
+        range.after = last.key.clone();
+        let leased = leased_keys(past, first.key.clone(), &last.key).await?;
+        let mut writes = JoinSet::new();
+        for pair in page.pairs {
+            if leased.contains(&pair.key) {
+                counts[Fate::Leased as usize] += 1;
+            } else {
+                writes.spawn(write(present.clone(), pair, overwrite));
+            }
+        }
+        let fates = writes.join_all().await;
+        fates.iter().flatten().for_each(|fate| counts[*fate as usize] += 1);
+        fates.into_iter().try_for_each(|fate| fate.map(drop))?;
+    }
+}
+
+async fn leased_keys(past: &Client, mut key: Bytes, last: &[u8]) -> Result<BTreeSet<Bytes>> {
+    let (range_end, mut leased) = (Bytes::from([last, &[0]].concat()), BTreeSet::new());
+    while !key.is_empty() {
+        let request = RangeRequest {
+            key,
+            range_end: range_end.clone(),
+            keys_only: true,
+            ..RangeRequest::default()
+        };
+        let part = past.read_store(request, 0).await?.1;
+        leased.extend(part.found.kvs.into_iter().filter(|it| it.lease != 0).map(|it| it.key));
+        key = part.next_key;
+    }
+    Ok(leased)
+}
+
+async fn write(
+    present: Client,
+    KeyValue { key, value, .. }: KeyValue,
+    overwrite: bool,
+) -> Result<Fate> {
+    let value = value.unwrap_or_default();
+    let result = present.compare_and_set(key.clone(), None, value.clone()).await?.result;
+    Ok(match result.context("the result of a write is not known")? {
+        CasResult::Done => Fate::Created,
+        CasResult::Mismatch { present } if present.as_ref() == Some(&value) => Fate::Equal,
+        CasResult::Mismatch { .. } if overwrite => {
+            present.put(key, value).await.map(|_| Fate::Replaced)?
+        }
+        CasResult::Mismatch { .. } => Fate::Kept,
+    })
+}

@@ -1,0 +1,158 @@
+//! `save --archive`: keeps an [archive](raft::archive) up to date.
+//!
+//! Three threads share it, so that neither a large backup nor a silent node delays the entries: one
+//! follows the leader's log, one makes and tries backups, and one tells the nodes what can be restored.
+
+mod backups;
+mod entries;
+mod target;
+
+use std::convert::Infallible;
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow, bail};
+use protocol::client::archive::Point;
+use protocol::compat::Capabilities;
+use protocol::machine::versions::Version;
+use raft::archive::{Catalogue, Link, Origin};
+
+use self::target::Target;
+use super::Save;
+use crate::commands::{eprint_line, print, usage};
+use crate::control::pause;
+
+pub(super) const DEFAULT_EVERY: Duration = Duration::from_hours(1);
+const NOTE_INTERVAL: Duration = Duration::from_secs(5);
+/// The directory is listed again after this many times the duration of the last listing.
+const LISTING_SHARE: u32 = 200;
+
+type Work = Box<dyn FnOnce(&Archiver) -> Result<Infallible> + Send>;
+
+struct Archiver {
+    save: Arc<Save>,
+    target: Target,
+    cluster: u128,
+    progress: Mutex<Progress>,
+}
+
+#[derive(Default)]
+struct Progress {
+    origin: Origin,
+    /// The archive has all entries that the cluster had at this moment.
+    complete: Point,
+    /// Of the entries since the last backup has begun.
+    bytes: u64,
+    /// The backups so far do not lead to the newest entries.
+    needs_backup: bool,
+    /// Why entries are not stored.
+    problem: Option<String>,
+}
+
+/// Returns only with an error that a restart would not cure.
+pub(super) fn run(save: &Arc<Save>) -> Result<ExitCode> {
+    if !save.source.names_a_cluster() {
+        // Any cluster that is started here later could be found in its place.
+        return Err(usage("--archive needs --data DIR or --endpoints LIST"));
+    }
+    let (source, target) = (save.source.find()?, Target::open(save)?);
+    let (_, mut collected) = entries::connect(save, 0)?;
+    let origin = collected.origin.clone();
+    if !target.files().belongs_to(&origin) {
+        bail!(usage(format!(
+            "{} is the archive of another cluster. Also a cluster that was loaded from it needs a new directory",
+            target.place()
+        )));
+    }
+    if !origin.machine.is_empty() && Capabilities::of_type(&origin.machine).has_user_code() {
+        backups::programs(save, &source)?;
+    }
+    if let Some(span) = source
+        .note_archive(save.schedule(), None)
+        .and_then(|it| it.span)
+        .filter(|_| target.is_pipe())
+    {
+        *target.files() = Catalogue::of_span(&origin, span);
+    }
+    let next = target.files().end().map_or(collected.next, |end| end + 1);
+    collected.begin_at(next);
+    print(&format!("Archiving to {}, from entry {next} on.\n", target.place()));
+    // An earlier process may have ended before it had a version.
+    let needs_backup = target.is_pipe() || target.files().has_recent_decisions();
+    let progress = Progress { origin, needs_backup, ..Progress::default() };
+    let (cluster, progress) = (progress.origin.cluster, Mutex::new(progress));
+    let archiver = Arc::new(Archiver { save: Arc::clone(save), target, cluster, progress });
+    let (ended, end) = mpsc::sync_channel(1);
+    let works: [Work; 3] = [
+        Box::new(|it| it.follow(collected)),
+        Box::new(Archiver::make_backups),
+        Box::new(|it| it.tell_nodes()),
+    ];
+    for work in works {
+        let (archiver, ended) = (Arc::clone(&archiver), ended.clone());
+        thread::Builder::new().spawn(move || {
+            let outcome =
+                std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| work(&archiver)));
+            drop(ended.send(outcome.unwrap_or_else(|_panic| Err(anyhow!("a thread has failed")))));
+        })?;
+    }
+    match end.recv()?? {}
+}
+
+impl Archiver {
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Prints a problem once, and its end.
+    fn set_problem(&self, problem: Option<String>) {
+        let before = std::mem::replace(&mut self.progress().problem, problem.clone());
+        match problem {
+            Some(problem) if before.is_none() => {
+                eprint_line(&format!("outrigger: {problem}\nTrying again."));
+            }
+            None if before.is_some() => print("The archive grows again.\n"),
+            Some(_) | None => {}
+        }
+    }
+
+    /// Stores the copy of any node, for the entry `index`.
+    fn store_version(&self, version: Version, index: u64) -> Result<()> {
+        let (source, origin) = (self.save.source.find()?, self.progress().origin.clone());
+        let mut reasons = vec![format!("no node sends version {version} of the program")];
+        for endpoint in source.by_progress()? {
+            let link = Link::connect(&endpoint, source.credentials());
+            match link.and_then(|link| link.version(&origin, version, index)) {
+                Ok(file) => return self.target.store(file).map(drop),
+                Err(error) => reasons.push(format!("{endpoint}: {error}")),
+            }
+        }
+        bail!(reasons.join("\n"))
+    }
+
+    fn tell_nodes(&self) -> ! {
+        let mut next_listing = Instant::now();
+        let mut unlisted = None;
+        loop {
+            let began = Instant::now();
+            if began >= next_listing {
+                unlisted = self.target.list_again().err().map(|error| error.to_string());
+                next_listing = began + began.elapsed() * LISTING_SHARE;
+            }
+            let (complete, problem) = {
+                let progress = self.progress();
+                (progress.complete, progress.problem.clone())
+            };
+            let mut note = self.target.files().note(complete);
+            note.problem = problem.or(unlisted.clone());
+            let has_span = note.span.is_some();
+            // A first attempt that fails, and ends this process, must leave no warning.
+            if let Some(source) = self.save.source.find().ok().filter(|_| has_span) {
+                source.note_archive(self.save.schedule(), Some(note));
+            }
+            pause(if has_span { NOTE_INTERVAL } else { NOTE_INTERVAL / 25 });
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Changes the access of clients, and keeps the [gate](crate::membership::gate) of this node recent.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use protocol::client::access::{
+    Access, Change, MAX_AUTHORITIES, MAX_AUTHORITY_BYTES, MAX_GRANTS, MAX_REVOKED,
+};
+use protocol::client::operation::OperationError;
+use protocol::client::{Answer, Outcome, QueryError, SubmitError, Submitted};
+use protocol::hex::from_hex;
+use protocol::level;
+use protocol::token::{Role, check_name};
+use rustls::RootCertStore;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout_at};
+
+use super::client_service::ClientServer;
+use super::error::{CallError, Declined};
+use super::requests::stopping;
+use crate::command::Tagged;
+use crate::peer::forward::ForwardItem;
+use crate::peer::later::Later;
+use crate::peer::peer_contract::ForwardResponse;
+use crate::pipeline::digest_entries::{Content, ExtraEvent, Signed};
+use crate::pipeline::{StageError, SubmitOutcome, ask};
+
+/// Pause after an answer of the leader, and after none.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_millis(50));
+/// Longest wait for the answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+/// An operation waits this long for the entry that records it. It may be what repairs the cluster.
+const NOTE_LIMIT: Duration = Duration::from_secs(1);
+/// Its text can quote a request.
+const MAX_NOTE_BYTES: usize = 1_000;
+
+impl ClientServer {
+    /// Runs forever.
+    pub(crate) async fn follow_access(self) {
+        loop {
+            let asked = Instant::now();
+            let is_confirmed = timeout_at((asked + ANSWER_LIMIT).into(), self.learn_access()).await;
+            let is_confirmed = is_confirmed == Ok(Some(()));
+            if is_confirmed {
+                self.shared.node.gate.confirm(asked);
+            }
+            sleep(if is_confirmed { PAUSE.0 } else { PAUSE.1 }).await;
+        }
+    }
+
+    /// `None` unless the leader has answered.
+    async fn learn_access(&self) -> Option<()> {
+        if self.own_access().await?.1 {
+            return Some(());
+        }
+        let (gate, mut leader) = (&self.shared.node.gate, self.shared.leader.clone());
+        let question = Later::Access(gate.access.borrow().changed_at).into_forward();
+        let (item, answer) = ForwardItem::new(question, Instant::now() + ANSWER_LIMIT);
+        let asked = *leader.borrow_and_update();
+        self.forward_to(asked, item).then_some(())?;
+        let answer = tokio::select! {
+            answer = answer => answer.ok()?,
+            Ok(()) = leader.changed() => return None,
+        };
+        let ForwardResponse::Query(Ok(Answer { outcome: Outcome::Done(json), .. })) = answer else {
+            return None;
+        };
+        if let Some(access) = serde_json::from_slice(&json).ok()? {
+            gate.learn(access);
+        }
+        Some(())
+    }
+
+    /// Returns what the log of this node says, and whether it is the leader's. The gate learns it.
+    async fn own_access(&self) -> Option<(Arc<Access>, bool)> {
+        let has_level = self.shared.commits.borrow().level >= level::CALLERS;
+        has_level.then_some(())?;
+        let (access, leads) = ask(self.shared.leaving.orders()?, ExtraEvent::Access).await?;
+        self.shared.node.gate.learn(Arc::clone(&access));
+        Some((access, leads))
+    }
+
+    /// Answers [`Later::Access`].
+    pub(super) async fn tell_access(&self, known: u64) -> Result<Answer, QueryError> {
+        let Some((access, true)) = self.own_access().await else {
+            return Err(QueryError::NotLeader { hint: None });
+        };
+        let json = serde_json::json!(Some(&access).filter(|it| it.changed_at > known)).to_string();
+        Ok(Answer { read_index: access.changed_at, outcome: Outcome::Done(json.into()) })
+    }
+
+    /// Returns the newest access that this node can get.
+    pub(super) async fn newest_access(&self) -> Arc<Access> {
+        _ = self.learn_access().await;
+        self.shared.node.gate.access.borrow().clone()
+    }
+
+    /// Returns the index of its entry.
+    pub(super) async fn change_access(
+        &self,
+        due: Instant,
+        mut change: Change,
+    ) -> Result<u64, CallError> {
+        self.shared.node.gate.settled().await;
+        let level = self.shared.commits.borrow().level;
+        if level < level::CALLERS {
+            return Err(Declined::Level(level).into());
+        }
+        if let Change::RevokeToken(_, at_ms) | Change::RevokeName(_, at_ms) = &mut change {
+            // The clock of either machine may have made the token.
+            *at_ms = protocol::wall_clock_ms().max(*at_ms);
+        }
+        check(&*self.newest_access().await, &change)?;
+        let (client, what) = (self.who(), change.to_string());
+        let index = self.record(due, Tagged::Access(change)).await.map_err(|error| {
+            #[allow(clippy::wildcard_enum_match_arm, reason = "the safe answer for all others")]
+            match error {
+                SubmitError::NotLeader { hint } => OperationError::NotLeader { hint },
+                other => OperationError::Unknown { reason: format!("{other}. Repeat the command") },
+            }
+        })?;
+        tracing::info!(client, index, "{what}");
+        _ = self.learn_access().await;
+        Ok(index)
+    }
+
+    /// Writes into the log that the holder of a token or a certificate asks for an operation.
+    pub(super) async fn note_operation(&self, what: impl Into<String>) {
+        if self.signature().is_some() && self.shared.leader.borrow().is_some() {
+            let mut what = what.into();
+            what.truncate(what.floor_char_boundary(MAX_NOTE_BYTES));
+            let noted = self.record(Instant::now() + NOTE_LIMIT, Tagged::Operation(what));
+            if let Err(error) = Box::pin(noted).await {
+                tracing::warn!(client = self.who(), %error, "the log may lack the entry of an operation");
+            }
+        }
+    }
+
+    /// Both kinds of entries can be written twice.
+    async fn record(&self, due: Instant, entry: Tagged) -> Result<u64, SubmitError> {
+        loop {
+            let error = match self.record_locally(due, entry.clone()).await {
+                Ok((index, _)) => return Ok(index.0),
+                Err(StageError::Final(error)) => return Err(error),
+                Err(StageError::NotReady) => SubmitError::Busy,
+                Err(StageError::NotLeader { leader }) => {
+                    let later =
+                        Later::Record(self.signature(), serde_json::json!(entry).to_string());
+                    let (item, answer) = ForwardItem::new(later.into_forward(), due);
+                    let is_sent = self.forward_to(leader, item);
+                    match timeout_at(due.into(), answer).await {
+                        _ if !is_sent => SubmitError::NotLeader { hint: None },
+                        Ok(Ok(ForwardResponse::Submit(Ok(Submitted { index, .. })))) => {
+                            return Ok(index);
+                        }
+                        Ok(Ok(ForwardResponse::Submit(Err(
+                            error @ SubmitError::NotLeader { .. },
+                        )))) => error,
+                        _ => {
+                            return Err(SubmitError::Unknown {
+                                reason: "no answer of the leader".into(),
+                            });
+                        }
+                    }
+                }
+            };
+            if Instant::now() + PAUSE.1 >= due {
+                return Err(error);
+            }
+            sleep(PAUSE.1).await;
+        }
+    }
+
+    pub(super) async fn record_locally(&self, due: Instant, entry: Tagged) -> SubmitOutcome {
+        let (reply, outcome) = oneshot::channel();
+        let content = Content::Tagged(entry.into(), self.timeout_ticks(due), reply);
+        self.queue_signed(Signed { caller: self.signature(), content })?;
+        outcome.await.map_err(|_gone| stopping())?
+    }
+}
+
+fn check(access: &Access, change: &Change) -> Result<(), Declined> {
+    let mut after = access.clone();
+    after.fold(u64::MAX, change);
+    match change {
+        Change::RevokeToken(..) if after.tokens.len() + after.names.len() > MAX_REVOKED => {
+            Err(Declined::Revocations)
+        }
+        // There is always room to lock somebody out by name.
+        Change::RevokeName(..) if after.names.len() > MAX_REVOKED => Err(Declined::Revocations),
+        Change::RevokeName(name, _) => Ok(check_name(name)?),
+        Change::Grant(..) if after.grants.len() > MAX_GRANTS => Err(Declined::Grants),
+        Change::Grant(_, rights) if rights.role == Role::Join => Err(Declined::Join),
+        Change::Grant(name, rights) => Ok(check_name(name).and(rights.limits.check(rights.role))?),
+        Change::Trust(all) => {
+            let is_one = |hex: &String| {
+                let der = from_hex(hex).filter(|der| der.len() <= MAX_AUTHORITY_BYTES);
+                der.is_some_and(|der| RootCertStore::empty().add(der[..].into()).is_ok())
+            };
+            (all.len() <= MAX_AUTHORITIES && all.iter().all(is_one))
+                .then_some(())
+                .ok_or(Declined::Authorities)
+        }
+        Change::RevokeToken(..) | _ => Ok(()),
+    }
+}

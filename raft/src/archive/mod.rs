@@ -1,0 +1,39 @@
+//! An archive: a directory with backups, the committed entries between them, and the versions of the
+//! program. It restores each moment of a *span*: a backup, and the entries that follow without a gap.
+//!
+//! ```text
+//!   backup 900 ─ entries 880…1400 ─ entries 1401…2100 ─ backup 2000      (gap)      backup 9000 ─ …
+//!   └────────────────────────── a span: 900 to 2100 ──────────────┘
+//! ```
+//!
+//! A file is written once, and its name says all that a plan needs. So an archive has no index that
+//! could be wrong, any tool can copy it, and files may overlap.
+//!
+//! | module | content |
+//! |---|---|
+//! | `name`, `file` | the name and the content of a file |
+//! | `catalogue` | the spans, and the files that are too old |
+//! | `late` | the entries that concern earlier moments |
+//! | `collecting` | gets entries and versions from a node |
+//! | `reading`, `restore` | finds a moment, and writes the directory of a node that has stopped there |
+
+mod catalogue;
+mod collecting;
+mod error;
+mod file;
+mod late;
+mod name;
+mod reading;
+mod restore;
+
+pub use self::catalogue::Catalogue;
+pub use self::collecting::{Collected, Link};
+pub use self::error::ArchiveError;
+pub use self::file::{NewFile, Origin};
+pub use self::name::Name;
+pub use self::reading::Archive;
+pub use self::restore::Restored;
+pub(crate) use self::restore::remove_restored;
+
+/// Where the directory of a node has the copies of the program.
+pub(crate) const VERSIONS: &str = "machine/versions";

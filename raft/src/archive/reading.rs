@@ -1,0 +1,219 @@
+//! Reads the entries of an archive, and finds a moment among them.
+
+use std::path::{Path, PathBuf};
+
+use protocol::client::archive::Point;
+use protocol::client::log::{Line, Moment, utc};
+use protocol::machine::KV_TYPE;
+
+use super::collecting::stamp_ms;
+use super::file::OpenFile;
+use super::{ArchiveError, Catalogue, Name};
+use crate::consensus::{Entry, Index, LogId, Term};
+use crate::pipeline::entries;
+use crate::shown;
+
+/// An error names this many spans.
+const SHOWN_SPANS: usize = 5;
+
+/// The files that a directory had when it was opened.
+#[derive(Debug)]
+pub struct Archive {
+    pub(super) directory: PathBuf,
+    pub(super) files: Catalogue,
+}
+
+impl Archive {
+    /// Whether this is a directory with files of an archive.
+    pub fn is_at(path: &Path) -> bool {
+        let mut files = path.read_dir().into_iter().flatten().flatten();
+        files.any(|file| file.file_name().to_str().and_then(Name::parse).is_some())
+    }
+
+    /// # Errors
+    /// The directory cannot be read, or is not the archive of one cluster.
+    pub fn open(directory: &Path) -> Result<Self, ArchiveError> {
+        let files = Catalogue::of(directory)?;
+        if files.is_empty() {
+            return Err(ArchiveError::Empty(directory.to_owned()));
+        }
+        Ok(Self { directory: directory.to_owned(), files })
+    }
+
+    /// Gives the entries from about this moment on to `each`, until that returns false. Calls `warn`
+    /// where entries are missing.
+    ///
+    /// # Errors
+    /// A file is damaged.
+    pub fn lines(
+        &self,
+        from: Option<Moment>,
+        each: &mut dyn FnMut(Line) -> bool,
+        warn: &mut dyn FnMut(String),
+    ) -> Result<(), ArchiveError> {
+        let files = || self.files.entries();
+        let mut next = match from {
+            Some(Moment::Index(index)) => Some(index),
+            Some(Moment::Time(time_ms)) => {
+                files().take_while(|it| it.time_ms < time_ms).last().map(|it| it.first)
+            }
+            None => None,
+        };
+        if let Some(first) = files().next().filter(|_| from.is_some() && next.is_none()) {
+            warn(format!("the entries of the archive begin at {}", utc(first.time_ms)));
+        }
+        for name in files() {
+            let wanted = next.unwrap_or(name.first);
+            if name.last < wanted {
+                continue;
+            }
+            if name.first > wanted {
+                warn(format!("the archive lacks the entries {wanted} to {}", name.first - 1));
+            }
+            let (entries, machine) = self.entries_of(name)?;
+            let mut entries = entries.iter().skip_while(|entry| entry.id.index.0 < wanted);
+            if !entries.all(|entry| each(shown::line(entry, machine == KV_TYPE))) {
+                break;
+            }
+            next = Some(name.last + 1);
+        }
+        Ok(())
+    }
+
+    /// Also returns the type of the state machine.
+    pub(super) fn entries_of(&self, name: &Name) -> Result<(Vec<Entry>, String), ArchiveError> {
+        let mut file = OpenFile::open(&self.directory, name)?;
+        let (before, bytes) = (LogId::new(Term(0), Index(name.first - 1)), file.read()?.into());
+        let entries = entries::decode(before, &bytes).map_err(|error| file.damaged(error))?;
+        if entries.last().is_none_or(|last| last.id.index.0 != name.last) {
+            return Err(file.damaged("it has other entries than its name says"));
+        }
+        Ok((entries, file.header.machine))
+    }
+
+    /// Returns the last entry at this moment; without one, the last of the archive.
+    pub(super) fn entry_at(&self, moment: Option<Moment>) -> Result<u64, ArchiveError> {
+        let spans = self.files.spans();
+        let (_, end) = spans.last().ok_or_else(|| ArchiveError::Empty(self.directory.clone()))?;
+        let outside = |wanted| ArchiveError::Outside { wanted, spans: in_words(&spans) };
+        let is_end_of_all = |index| Some(index) == self.files.end();
+        let gap = || ArchiveError::Gap { from: end.index + 1, spans: in_words(&spans) };
+        match moment {
+            None => Some(end.index).filter(|end| is_end_of_all(*end)).ok_or_else(gap),
+            Some(Moment::Index(index))
+                if spans
+                    .iter()
+                    .any(|(first, last)| (first.index..=last.index).contains(&index)) =>
+            {
+                Ok(index)
+            }
+            Some(Moment::Index(index)) if index > end.index && !is_end_of_all(end.index) => {
+                Err(gap())
+            }
+            Some(Moment::Index(index)) => Err(outside(format!("entry {index}"))),
+            Some(Moment::Time(time_ms)) => {
+                let span = spans.iter().rfind(|(first, _)| first.time_ms <= time_ms);
+                let (first, last) = span.ok_or_else(|| outside(utc(time_ms)))?;
+                match self.search(first.index, last.index, time_ms)? {
+                    // A missing entry could be earlier than this time.
+                    (_, false) if last == end && !is_end_of_all(end.index) => Err(gap()),
+                    (_, false) if last != end => Err(outside(utc(time_ms))),
+                    (index, _) => Ok(index),
+                }
+            }
+        }
+    }
+
+    /// Returns the last entry of a span at this time, and whether the span has a later one. It looks
+    /// from the end, because the cluster's time may have been ahead, and set back.
+    fn search(&self, first: u64, last: u64, time_ms: u64) -> Result<(u64, bool), ArchiveError> {
+        let is_in_span =
+            |name: &&Name| name.has_entries() && name.last > first && name.first <= last;
+        let mut files: Vec<_> = self.files.0.iter().filter(is_in_span).collect();
+        files.sort_by_key(|name| name.last);
+        let (mut index, mut later) = (first, 0);
+        // Files can overlap.
+        while let Some(name) = files.pop().filter(|name| name.last > index) {
+            if name.time_ms > time_ms {
+                later = later.max(name.first);
+                continue;
+            }
+            index = index.max(name.first - 1);
+            for entry in self.entries_of(name)?.0 {
+                match stamp_ms(&entry) {
+                    Some(stamp_ms) if stamp_ms > time_ms => later = later.max(entry.id.index.0),
+                    Some(_) => index = index.max(entry.id.index.0),
+                    None => {}
+                }
+            }
+        }
+        // A recompute can end the span within a file.
+        Ok((index.min(last), index <= last && later > index))
+    }
+}
+
+fn in_words(spans: &[(Point, Point)]) -> String {
+    let earlier = spans.len().saturating_sub(SHOWN_SPANS);
+    let shown = spans[earlier..].iter().map(|(first, last)| format!("from {first} to {last}"));
+    let earlier = (earlier > 0).then(|| format!("{earlier} earlier spans"));
+    earlier.into_iter().chain(shown).collect::<Vec<_>>().join(", and ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::name::Kind;
+    use super::super::{NewFile, Origin};
+    use super::*;
+    use crate::command::{self, Command};
+    use crate::consensus::Payload;
+
+    /// Entry 10 is a backup. `time` gives the stamp of each entry.
+    fn entries_at(
+        files: &[(u64, u64)],
+        time: fn(u64) -> u64,
+        times_ms: &[u64],
+    ) -> Vec<Option<u64>> {
+        let (place, origin) = (tempfile::tempdir().unwrap(), Origin::default());
+        let write = |name: Name, bytes: &[u8]| {
+            let mut file = std::fs::File::create(place.path().join(name.to_string())).unwrap();
+            NewFile::new(&origin, name, bytes.len() as u64, bytes).write(&mut file).unwrap();
+        };
+        write(origin.name(Kind::Backup, 10, 10, time(10)), b"");
+        for (first, last) in files {
+            let entry = |index| {
+                let (kind, time_ms, body) = (command::Kind::Apply, time(index), "x".into());
+                let command =
+                    Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body };
+                Entry {
+                    id: LogId::new(Term(1), Index(index)),
+                    payload: Payload::Command(command.encode()),
+                }
+            };
+            let bytes = entries::encode(&(*first..=*last).map(entry).collect::<Vec<_>>());
+            write(origin.name(Kind::Entries, *first, *last, time(*first)), &bytes);
+        }
+        let archive = Archive::open(place.path()).unwrap();
+        times_ms.iter().map(|time_ms| archive.entry_at(Some(Moment::Time(*time_ms))).ok()).collect()
+    }
+
+    #[test]
+    fn time_is_found_among_files_that_overlap_and_not_in_a_gap() {
+        let found = entries_at(
+            &[(8, 20), (11, 500), (21, 30)],
+            |index| 10 * index,
+            &[99, 100, 255, 3000, 9999],
+        );
+        assert_eq!(found, [None, Some(10), Some(25), Some(300), Some(500)]);
+        let found = entries_at(&[(8, 20), (22, 30)], |index| 10 * index, &[195, 205, 9999]);
+        assert_eq!(found, [Some(19), None, None]);
+    }
+
+    #[test]
+    fn time_is_found_after_a_clock_that_was_ahead() {
+        let time = |index| if (15..25).contains(&index) { 1 << 40 } else { 10 * index };
+        assert_eq!(
+            entries_at(&[(11, 14), (15, 30), (31, 40)], time, &[120, 350]),
+            [Some(12), Some(35)]
+        );
+    }
+}

@@ -1,0 +1,294 @@
+//! Writes the directory of a node that has stopped at a moment of an archive. `--load` takes it from
+//! there, as from any other node.
+//!
+//! The log of that node ends with the [late](super::late) entries that concern it, under new indexes:
+//! a command that the cluster has skipped afterwards would break the program here, too.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use protocol::client::access::Access;
+use protocol::client::archive::{Point, stays_below};
+use protocol::client::log::Moment;
+use protocol::machine::versions::Version;
+
+use super::collecting::stamp_ms;
+use super::file::{Header, OpenFile};
+use super::late::Late;
+use super::name::Kind;
+use super::{Archive, ArchiveError, Name, VERSIONS};
+use crate::command::Command;
+use crate::consensus::{Entry, HardState, Index, LogId, Payload, Persist};
+use crate::membership::identity::DataDir;
+use crate::session::{SessionTable, Sessions};
+use crate::snapshots::storage::{SnapshotReader, Store};
+use crate::wal::{Disk, Options, RealDisk, Wal};
+
+/// Marks a directory that is complete, and that nothing needs after its `--load`.
+const MARK: &str = "restored-from-archive";
+/// Size of the entries that are written at once.
+const WRITE_BYTES: usize = 4 << 20;
+
+/// The moment that a directory has.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Restored {
+    /// The last entry from the archive, and the last time up to there.
+    pub point: Point,
+    /// The end of its log.
+    pub end: u64,
+    /// The type of the state machine; empty if none was recorded.
+    pub machine: String,
+    /// Whether the archive has no later entry.
+    pub is_end: bool,
+    /// Whether entries are missing after the newest backup. They may have revoked tokens.
+    pub may_lack_revocations: bool,
+}
+
+/// Deletes a directory if [`Archive::restore`] has written it.
+pub(crate) fn remove_restored(directory: &Path) {
+    if directory.join(MARK).exists() {
+        drop(fs::remove_dir_all(directory));
+    }
+}
+
+/// What a restore consists of.
+struct Plan {
+    backup: Name,
+    header: Header,
+    last: u64,
+    /// All late entries of the archive after the backup.
+    late: Vec<(Entry, Late)>,
+    access: Access,
+}
+
+impl Archive {
+    /// Writes the state at this moment, or at the end, into a new directory. Also reads all files that
+    /// this needs.
+    ///
+    /// # Errors
+    /// See [`ArchiveError`]. The directory may be half written.
+    pub fn restore(&self, moment: Option<Moment>, into: &Path) -> Result<Restored, ArchiveError> {
+        let plan = self.plan(self.entry_at(moment)?)?;
+        let mut node = Node::create(self, &plan, into)?;
+        let mut next = plan.backup.last + 1;
+        for name in self.files.entries() {
+            if (name.first..=name.last).contains(&next) && next <= plan.last {
+                let mut entries = self.entries_of(name)?.0;
+                entries.retain(|entry| (next..=plan.last).contains(&entry.id.index.0));
+                node.append(entries)?;
+                next = name.last + 1;
+            }
+        }
+        let point = Point::new(plan.last, node.time_ms);
+        let (versions, late) = plan.consequences(node.log.last(), node.time_ms);
+        node.append(late)?;
+        for version in versions.iter().collect::<BTreeSet<_>>() {
+            self.write_version(*version, into)?;
+        }
+        if let Some(first) = versions.first() {
+            write_file(&into.join(VERSIONS).join("needed"), format!("{first}\n").as_bytes(), false)
+                .map_err(failed(into))?;
+        }
+        write_file(&into.join(MARK), b"", false).map_err(failed(into))?;
+        let end = self.files.end();
+        Ok(Restored {
+            point,
+            end: node.log.last().index.0,
+            machine: node.machine,
+            is_end: end == Some(plan.last),
+            may_lack_revocations: self.files.spans().last().map(|(_, last)| last.index) != end,
+        })
+    }
+
+    fn plan(&self, last: u64) -> Result<Plan, ArchiveError> {
+        let first = self
+            .files
+            .spans()
+            .iter()
+            .rfind(|(first, _)| first.index <= last)
+            .map_or(0, |it| it.0.index);
+        let mut late = Vec::new();
+        for name in self.files.0.iter().filter(|it| it.has_decisions() && it.last > first) {
+            let seen = late.last().map(|(entry, _): &(Entry, _)| entry.id.index);
+            let new = self.entries_of(name)?.0.into_iter().filter(|it| Some(it.id.index) > seen);
+            late.extend(new.filter_map(|mut entry| {
+                let late = Late::of(&entry)?;
+                // A slice would keep its whole file in memory.
+                if let Payload::Command(payload) = &mut entry.payload {
+                    *payload = payload.to_vec().into();
+                }
+                Some((entry, late))
+            }));
+        }
+        let newest = self.files.backups().next_back().map(|it| OpenFile::open(&self.directory, it));
+        let mut access = newest.transpose()?.and_then(|it| it.header.access).unwrap_or_default();
+        for (entry, late) in &late {
+            if let Late::Access(change) = late {
+                access.fold(entry.id.index.0, change);
+            }
+        }
+        let mut rewritten_at = 0;
+        for backup in self.files.backups().rev().filter(|it| (first..=last).contains(&it.last)) {
+            let header = OpenFile::open(&self.directory, backup)?.header;
+            let mut between =
+                late.iter().filter(|(it, _)| (backup.last + 1..=last).contains(&it.id.index.0));
+            if let Some((entry, _)) =
+                between.find(|(_, late)| late.reaches().is_some_and(|from| from <= backup.last))
+            {
+                rewritten_at = entry.id.index.0;
+                continue;
+            }
+            late.retain(|(entry, _)| entry.id.index.0 > backup.last);
+            return Ok(Plan { backup: *backup, header, last, late, access });
+        }
+        Err(ArchiveError::Rewritten(rewritten_at))
+    }
+
+    fn write_version(&self, version: Version, into: &Path) -> Result<(), ArchiveError> {
+        let name = self.files.0.iter().rfind(|name| name.kind == Kind::Version(version));
+        let mut file =
+            OpenFile::open(&self.directory, name.ok_or(ArchiveError::NoVersion(version))?)?;
+        let (content, copy) = (file.read()?, into.join(VERSIONS).join(version.to_string()));
+        let mut rest = &content[..];
+        for it in &file.header.files {
+            let own = rest.split_off(..usize::try_from(it.bytes).unwrap_or(usize::MAX));
+            let own = own
+                .filter(|_| stays_below(&it.path))
+                .ok_or_else(|| file.damaged("its list of files is invalid"))?;
+            write_file(&copy.join(&it.path), own, it.is_executable).map_err(failed(into))?;
+        }
+        Ok(())
+    }
+}
+
+impl Plan {
+    /// Returns the versions that the node needs, the first one first; and the entries that follow
+    /// `end`, which is the last one that is restored.
+    fn consequences(&self, mut end: LogId, time_ms: u64) -> (Vec<Version>, Vec<Entry>) {
+        let (mut versions, mut entries) = (Vec::from_iter(self.header.version), Vec::new());
+        for (entry, late) in &self.late {
+            let is_later = entry.id.index.0 > self.last;
+            let is_concerned = !is_later
+                || match late {
+                    // Otherwise the backup has the state that the cluster had at that time.
+                    _ if late.reaches().is_some_and(|from| from <= self.backup.last) => false,
+                    Late::Skip(from) | Late::Switch(_, from) => *from <= self.last,
+                    Late::Unproven(version) => *version == versions.last().copied(),
+                    Late::Void => true,
+                    Late::Recompute | Late::Access(_) => false,
+                };
+            if let (Late::Switch(version, _), true) = (late, is_concerned) {
+                versions.push(*version);
+            }
+            if let (Payload::Command(payload), true) = (&entry.payload, is_later && is_concerned) {
+                // Its own time would end sessions and leases.
+                let command = Command::decode(payload).map(|it| Command { time_ms, ..it }.encode());
+                end.index = end.index.next();
+                entries.push(Entry {
+                    id: end,
+                    payload: Payload::Command(command.unwrap_or_else(|| payload.clone())),
+                });
+            }
+        }
+        (versions, entries)
+    }
+}
+
+/// The directory that is being written.
+struct Node<'a> {
+    directory: &'a Path,
+    log: Wal,
+    machine: String,
+    /// Of the last entry that has one.
+    time_ms: u64,
+}
+
+impl<'a> Node<'a> {
+    /// Writes the snapshot, and an empty log after it.
+    fn create(archive: &Archive, plan: &Plan, directory: &'a Path) -> Result<Self, ArchiveError> {
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+        let mut data_dir = DataDir::open(&directory.join("raft")).map_err(failed(directory))?;
+        let (mut backup, path) =
+            (OpenFile::open(&archive.directory, &plan.backup)?, directory.join("backup"));
+        let mut plain = File::create(&path).map_err(failed(directory))?;
+        backup.copy(|piece| plain.write_all(piece).map_err(failed(directory)))?;
+        let open = || SnapshotReader::open(&*disk, &path).map_err(|error| backup.damaged(error));
+        let table = open()?.session_table().map_err(|error| backup.damaged(error))?;
+        let mut table = SessionTable::decode(&table).map_err(|error| backup.damaged(error))?;
+        let state = open()?;
+        let (meta, cluster, time_ms) = (state.meta().clone(), state.cluster(), table.time_ms());
+        table.access = Arc::new(plan.access.clone());
+        let mut sessions = Sessions::from_table(table.up_to(Index(plan.last)));
+        sessions.compacted(meta.last.index);
+        let machine = Some(sessions.machine().to_string()).filter(|it| !it.is_empty());
+
+        data_dir.adopt_cluster(cluster).map_err(failed(directory))?;
+        let (store, _) = Store::open(Arc::clone(&disk), &data_dir.snapshots(), Some(cluster), 1)
+            .map_err(failed(directory))?;
+        store.set_origin(state.origin());
+        store
+            .copy_state(state, &meta, cluster, &sessions.session_table().encode())
+            .map_err(failed(directory))?;
+        fs::remove_file(&path).map_err(failed(directory))?;
+        let options = Options {
+            segment_bytes: 16 << 20,
+            background: false,
+            seed: rand::random(),
+            ..Options::default()
+        };
+        let (mut log, _) = Wal::open(disk, &data_dir.wal(), options).map_err(failed(directory))?;
+        log.compact(&meta).map_err(failed(directory))?;
+        let mut node = Self {
+            directory,
+            log,
+            machine: machine.unwrap_or_else(|| plan.header.machine.clone()),
+            time_ms,
+        };
+        node.write(Vec::new())?;
+        Ok(node)
+    }
+
+    fn append(&mut self, entries: Vec<Entry>) -> Result<(), ArchiveError> {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        for entry in entries {
+            self.time_ms = stamp_ms(&entry).unwrap_or(self.time_ms);
+            bytes += entry.weight_bytes();
+            batch.push(entry);
+            if bytes >= WRITE_BYTES {
+                self.write(std::mem::take(&mut batch))?;
+                bytes = 0;
+            }
+        }
+        if batch.is_empty() { Ok(()) } else { self.write(batch) }
+    }
+
+    fn write(&mut self, append: Vec<Entry>) -> Result<(), ArchiveError> {
+        let term = append.last().map_or(self.log.last(), |last| last.id).term;
+        let persist = Persist {
+            hard_state: Some(HardState { term, vote: None }),
+            append,
+            ..Persist::default()
+        };
+        self.log.append(&[persist]).map(drop).map_err(failed(self.directory))
+    }
+}
+
+fn write_file(path: &Path, content: &[u8], is_executable: bool) -> std::io::Result<()> {
+    let directory = path.parent().unwrap_or(path);
+    RealDisk.create_dir(directory)?;
+    let mode = if is_executable { 0o700 } else { 0o600 };
+    let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+    file.write_all(content)?;
+    file.sync_all()?;
+    RealDisk.sync_dir(directory)
+}
+
+fn failed<E: Display>(directory: &Path) -> impl FnOnce(E) -> ArchiveError {
+    |error| ArchiveError::Write { directory: directory.to_owned(), what: error.to_string() }
+}

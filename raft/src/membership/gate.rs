@@ -1,0 +1,65 @@
+//! What this node knows about the access of clients, and how recent that is.
+//!
+//! The log of a node can be far behind, and a node that is cut off learns of no revocation. So each
+//! node asks the leader twice a second, and serves clients with a name only while it gets answers.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use protocol::client::access::Access;
+use tokio::sync::watch;
+use tokio::time::timeout_at;
+
+/// An answer of the leader counts for this long after the question.
+const CONFIRMED_FOR: Duration = Duration::from_secs(5);
+/// After the start, clients wait this long for the first answer.
+const FIRST_WAIT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(crate) struct Gate {
+    pub(crate) access: watch::Sender<Arc<Access>>,
+    state: watch::Sender<State>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum State {
+    #[default]
+    Idle,
+    Began(Instant),
+    Confirmed(Instant),
+}
+
+impl Gate {
+    /// Notes that this node begins to ask.
+    pub(crate) fn begin(&self) {
+        self.state.send_replace(State::Began(Instant::now()));
+    }
+
+    /// Takes what is newer. A later leader has all entries of an earlier one.
+    pub(crate) fn learn(&self, access: Arc<Access>) {
+        self.access.send_if_modified(|known| {
+            let is_newer = access.changed_at > known.changed_at;
+            if is_newer {
+                *known = access;
+            }
+            is_newer
+        });
+    }
+
+    /// Notes that the leader knew nothing newer at this time.
+    pub(crate) fn confirm(&self, at: Instant) {
+        self.state.send_replace(State::Confirmed(at));
+    }
+
+    pub(crate) fn is_confirmed(&self) -> bool {
+        matches!(*self.state.borrow(), State::Confirmed(at) if at.elapsed() < CONFIRMED_FOR)
+    }
+
+    /// Waits for the first answer, if this node has only just started.
+    pub(crate) async fn settled(&self) {
+        let State::Began(at) = *self.state.borrow() else { return };
+        let mut state = self.state.subscribe();
+        let confirmed = state.wait_for(|state| matches!(state, State::Confirmed(_)));
+        drop(timeout_at((at + FIRST_WAIT).into(), confirmed).await);
+    }
+}

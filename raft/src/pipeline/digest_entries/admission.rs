@@ -1,0 +1,101 @@
+//! Turns what callers ask for into proposals, or refuses it.
+
+use bytes::Bytes;
+use protocol::client::SubmitError;
+use protocol::compat::Capabilities;
+
+use super::{Content, DigestEntries, MAX_WAITING_CALLERS, Signed, Submission};
+use crate::command::{Command, Kind};
+use crate::consensus::{Proposal, ProposalId, RoleName};
+use crate::pipeline::StageError;
+use crate::pipeline::pending::Waiting;
+use crate::session::{CommandId, checksum};
+
+impl DigestEntries {
+    pub(super) fn admit(
+        &mut self,
+        submission: Submission,
+        caller: Option<&str>,
+        proposals: &mut Vec<Proposal>,
+    ) {
+        let Submission { kind, session, sequence, acked_below, body, timeout_ticks, reply } =
+            submission;
+        let expires = self.commits.deadline(timeout_ticks);
+        let command_id = CommandId::new(session, sequence).filter(|_| kind == Kind::Apply);
+        let ticket = self.commands_waiting.issue();
+        let waiting = Waiting { reply, expires, ticket, command_id, checksum: checksum(&body) };
+        let time_ms = match self.stamp((kind == Kind::Apply).then_some(&body)) {
+            Ok(time_ms) => time_ms,
+            Err(refusal) => return waiting.answer(Err(refusal)),
+        };
+        let command = Command { kind, time_ms, session, sequence, acked_below, body };
+        let payload = command.encode_in(caller, &mut self.payloads);
+        proposals.push(self.proposal(payload, waiting));
+    }
+
+    pub(super) fn admit_signed(
+        &mut self,
+        Signed { caller, content }: Signed,
+        proposals: &mut Vec<Proposal>,
+    ) {
+        match content {
+            // No entry of a client may get an index between a loaded log and its jump.
+            Content::Command(Submission { reply, .. }) | Content::Tagged(_, _, reply)
+                if self.commits.is_loading =>
+            {
+                drop(reply.send(Err(SubmitError::Busy.into())));
+            }
+            Content::Command(submission) => self.admit(submission, caller.as_deref(), proposals),
+            Content::Tagged(entry, timeout_ticks, reply) => {
+                let (expires, ticket) =
+                    (self.commits.deadline(timeout_ticks), self.commands_waiting.issue());
+                let waiting = Waiting { reply, expires, ticket, command_id: None, checksum: 0 };
+                match self.stamp(None) {
+                    Ok(time_ms) => {
+                        let payload = entry.encode_with(time_ms, caller.as_deref());
+                        proposals.push(self.proposal(payload, waiting));
+                    }
+                    Err(refusal) => waiting.answer(Err(refusal)),
+                }
+            }
+        }
+    }
+
+    /// Returns the time of a new entry, or why there can be none. `command` is for the state machine.
+    fn stamp(&mut self, command: Option<&Bytes>) -> Result<u64, StageError<SubmitError>> {
+        if self.handover.is_draining || self.is_refused() {
+            return Err(StageError::NotLeader { leader: self.other_leader() });
+        }
+        if self.handover.next.is_some() {
+            return Err(StageError::NotReady);
+        }
+        // Also on a candidate: it may lead when the core gets the command.
+        if command.is_some() && self.controllers.level.delays_commands {
+            let leader = self.status_as_leader().err();
+            return Err(
+                leader.map_or(StageError::NotReady, |leader| StageError::NotLeader { leader })
+            );
+        }
+        if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS {
+            return Err(SubmitError::Busy.into());
+        }
+        let time_ms = self.clock.next_stamp_ms();
+        if self.raft().role() == RoleName::Leader {
+            if let Some(reason) = &self.controllers.quota.refusal
+                && let Some(body) = command
+                && Capabilities::of_type(self.commits.sessions().machine()).needs_room(body)
+            {
+                return Err(SubmitError::no_room(reason).into());
+            }
+            // Not only at the append: a greeting in the same batch can move the clock back a little.
+            self.clock.note_stamp(time_ms);
+        }
+        Ok(time_ms)
+    }
+
+    fn proposal(&mut self, command: Bytes, waiting: Waiting) -> Proposal {
+        let id = ProposalId(self.fresh_id());
+        self.proposed.push_back((id, waiting));
+        Proposal { id, command }
+    }
+}
