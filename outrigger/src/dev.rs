@@ -100,7 +100,12 @@ pub(crate) struct Dev {
 impl Dev {
     fn unpack_load(&self, cluster: &mut Cluster) -> Result<()> {
         if let Some(source) = cluster.load.as_mut().filter(|_| self.load.is_some()) {
-            *source = source_of_load(source, self.until.as_deref(), &cluster.directory, false)?;
+            *source = source_of_load(
+                source,
+                (self.until.as_deref(), &self.programs),
+                &cluster.directory,
+                false,
+            )?;
         }
         Ok(())
     }

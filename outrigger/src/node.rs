@@ -144,7 +144,12 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
     let has_begun = identity::has_started(&directory.join("raft"));
     match &mut node.load {
         Some(source) => {
-            *source = source_of_load(source, given.until.as_deref(), &directory, has_begun)?;
+            *source = source_of_load(
+                source,
+                (given.until.as_deref(), &node.programs),
+                &directory,
+                has_begun,
+            )?;
         }
         None if given.until.is_some() && !has_begun => bail!(usage("--until needs --load ARCHIVE")),
         None => {}

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use clap::Args;
 use protocol::client::log::{Line, Moment};
 use protocol::etcd::messages::RangeRequest;
+use protocol::machine::KV_TYPE;
 use raft::archive::Archive;
 use raft_client::{CasResult, Client, KeyValue, Range};
 use tokio::task::JoinSet;
@@ -23,6 +24,8 @@ use crate::supervisor::Programs;
 const QUESTIONS: [&str; 4] = ["get", "list", "query", "sql"];
 /// Keys that are read at once, and written side by side.
 const PAGE_KEYS: u32 = 256;
+/// Of those that need a look.
+const NAMED_KEYS: usize = 20;
 
 #[derive(Args, Debug)]
 struct Past {
@@ -122,13 +125,59 @@ enum Fate {
     Leased,
 }
 
+/// For each fate: the number of keys, and some of them.
+#[derive(Default)]
+struct Tally([(u64, Vec<String>); 5]);
+
+impl Tally {
+    fn add(&mut self, fate: Fate, key: &[u8]) {
+        let (count, keys) = &mut self.0[fate as usize];
+        *count += 1;
+        if keys.len() < NAMED_KEYS && !matches!(fate, Fate::Created | Fate::Equal) {
+            keys.push(format!("\n  {}", protocol::kv::purpose::text(key)));
+        }
+    }
+
+    fn text(&self) -> String {
+        let titles = [
+            "Keys brought back",
+            "Replaced, because the value had changed",
+            "Already as they were",
+            "Kept, because the value has changed (--overwrite replaces it)",
+            "Left out, because of a lease or a time to live",
+        ];
+        let lines = titles
+            .iter()
+            .zip(&self.0)
+            .enumerate()
+            .filter(|(at, (_, (count, _)))| *at == 0 || *count > 0);
+        let line = |(_, (title, (count, keys))): (_, (_, &(u64, Vec<String>)))| {
+            let more = if keys.is_empty() || *count == keys.len() as u64 { "" } else { "\n  …" };
+            format!("{title}: {count}{}{more}", keys.concat())
+        };
+        lines.map(line).collect::<Vec<_>>().join("\n")
+    }
+}
+
 pub(crate) fn bring_back(
     BringBack { past, prefix, overwrite, cluster }: &BringBack,
 ) -> Result<ExitCode> {
     let (prefix, runtime) = (Bytes::copy_from_slice(prefix.as_bytes()), runtime()?);
     let _entered = runtime.enter();
     let present = cluster.find()?.client();
-    // A wrong token, or a cluster with a program, must fail before the restore.
+    let status = runtime.block_on(present.status())?;
+    if ![KV_TYPE, ""].contains(&&*status.machine_type) {
+        bail!(usage(
+            "this cluster runs a program. Read its past with `outrigger as-of`, and repair its tables with `outrigger sql --write`"
+        ));
+    }
+    let cluster = u128::from_str_radix(&status.cluster.unwrap_or_default(), 16).unwrap_or_default();
+    if !Archive::open(&past.archive)?.is_of(cluster) {
+        eprint_line(
+            "warning: the archive is of another cluster, or of the one from which this was loaded",
+        );
+    }
+    // A wrong token must fail before the restore.
     runtime.block_on(present.list(Range {
         prefix: prefix.clone(),
         limit: 1,
@@ -142,26 +191,14 @@ pub(crate) fn bring_back(
             "the archive may have stopped long before that time. To overwrite with this state, name its entry"
         );
     }
-    let mut counts = [0_u64; 5];
+    let mut tally = Tally::default();
     let copied =
-        runtime.block_on(copy(&scratch.client()?, &present, prefix, *overwrite, &mut counts));
-    let [created, replaced, equal, kept, leased] = counts;
-    let lines = [
-        (replaced, "had another value, which was replaced"),
-        (equal, "had the same value"),
-        (kept, "have another value now, which stays. --overwrite replaces it"),
-        (leased, "had a lease or a time to live, and were left out"),
-    ];
-    let lines = lines
-        .iter()
-        .filter(|(count, _)| *count > 0)
-        .map(|(count, what)| format!("\n{count} {what}."));
-    let text = format!("{created} keys were brought back.{}", lines.collect::<Vec<_>>().concat());
-    print_line(&text)?;
+        runtime.block_on(copy(&scratch.client()?, &present, prefix, *overwrite, &mut tally));
+    print_line(&tally.text())?;
     copied.map_err(|error| {
         anyhow!("not all keys were copied: {error}\nYou can repeat this command")
     })?;
-    if counts == [0; 5] {
+    if tally.0.iter().all(|(count, _)| *count == 0) {
         bail!(
             "there was no key with this prefix at that moment. To see when it was deleted: outrigger log --archive DIR --key PREFIX"
         );
@@ -174,7 +211,7 @@ async fn copy(
     present: &Client,
     prefix: Bytes,
     overwrite: bool,
-    counts: &mut [u64; 5],
+    tally: &mut Tally,
 ) -> Result<()> {
     let mut range = Range { prefix, after: Bytes::new(), limit: PAGE_KEYS, keys_only: false };
     loop {
@@ -185,14 +222,19 @@ async fn copy(
         let mut writes = JoinSet::new();
         for pair in page.pairs {
             if leased.contains(&pair.key) {
-                counts[Fate::Leased as usize] += 1;
+                tally.add(Fate::Leased, &pair.key);
             } else {
-                writes.spawn(write(present.clone(), pair, overwrite));
+                let (key, write) = (pair.key.clone(), write(present.clone(), pair, overwrite));
+                writes.spawn(async { (key, write.await) });
             }
         }
         let fates = writes.join_all().await;
-        fates.iter().flatten().for_each(|fate| counts[*fate as usize] += 1);
-        fates.into_iter().try_for_each(|fate| fate.map(drop))?;
+        for (key, fate) in &fates {
+            if let Ok(fate) = fate {
+                tally.add(*fate, key);
+            }
+        }
+        fates.into_iter().try_for_each(|(_, fate)| fate.map(drop))?;
     }
 }
 

@@ -40,7 +40,7 @@ const FAILURE_LIMIT: Duration = Duration::from_secs(15);
 /// `directory`, unless the node there `has_begun`.
 pub(crate) fn source_of_load(
     source: &Path,
-    until: Option<&str>,
+    (until, programs): (Option<&str>, &Programs),
     directory: &Path,
     has_begun: bool,
 ) -> Result<PathBuf> {
@@ -58,13 +58,31 @@ pub(crate) fn source_of_load(
     let until =
         until.map(str::parse).transpose().map_err(|error| usage(format!("--until: {error}")))?;
     drop(fs::remove_dir_all(&restored));
-    let moment = Archive::open(source).and_then(|archive| archive.restore(until, &restored));
-    let moment = moment.map_err(usage).inspect_err(|_| drop(fs::remove_dir_all(&restored)))?;
+    let moment = restore(source, until, programs, &restored)
+        .inspect_err(|_| drop(fs::remove_dir_all(&restored)))?;
     eprint_line(&format!("Loading {}.", in_words(&moment, until)));
     if moment.may_lack_revocations {
         eprint_line(
             "warning: the archive lacks entries after its last backup. Repeat the revocations of that time",
         );
+    }
+    Ok(restored)
+}
+
+fn restore(
+    archive: &Path,
+    until: Option<Moment>,
+    programs: &Programs,
+    into: &Path,
+) -> Result<Restored> {
+    let restored = Archive::open(archive).and_then(|it| it.restore(until, into)).map_err(usage)?;
+    if restored.machine == PROGRAM_TYPE
+        && programs.title().is_none()
+        && programs.state_machine_flags.is_empty()
+    {
+        let command = state_machine::needed_command(into).map(|words| words.join(" ".as_ref()));
+        let command = command.as_ref().map_or("PROGRAM".into(), |it| it.to_string_lossy());
+        bail!(usage(format!("the cluster of this archive ran a program: add -- {command}")));
     }
     Ok(restored)
 }

@@ -39,10 +39,10 @@ load_plain() { ours --output json bench "$@"; }
 load_named() { "$data/raft-client" --output json --token "$token" bench --endpoints-file "$data/ours/endpoints" "$@"; }
 load_archived() { load_plain "$@"; }
 
-pids_of_plain() { pids_of_ours; }
-pids_of_named() { pids_of_ours; }
+pids_of_plain() { pids_of_ours ''; }
+pids_of_named() { pids_of_ours ''; }
 pids_of_archived() {
-  pids_of_ours
+  pids_of_ours ''
   printf '%s\n' "${children[@]}"
 }
 
@@ -55,6 +55,12 @@ wait_for() { # TEXT COMMAND…
   fail "no \"$1\" from ${*:2}"
 }
 
+start_archiver() { # FLAGS…
+  "$bin/outrigger" save --archive "$data/archive" --data "$data/ours" "$@" >"$data/archive.log" 2>&1 &
+  children+=($!)
+  wait_for "Saved and tried" cat "$data/archive.log"
+}
+
 begin
 TOOLS=none build
 for ((turn = 0; turn < turns; turn++)); do
@@ -62,20 +68,17 @@ for ((turn = 0; turn < turns; turn++)); do
     start_ours
     wait_for Success ours revoke somebody
     token=$(ours token write --name checkout-service --prefix bench/)
-    if [[ $system == archived ]]; then
-      "$bin/outrigger" save --archive "$data/archive" --data "$data/ours" >"$data/archive.log" 2>&1 &
-      children+=($!)
-      wait_for "Saved and tried" cat "$data/archive.log"
-    fi
+    [[ $system != archived ]] || start_archiver
     measure "$system" "put 256"
     if [[ $system == archived ]]; then
       stop_children
       ! grep gap "$data/archive.log" || fail "the archive has fallen behind"
-      # A trial replays each entry once, as this does.
-      TIMEFORMAT='%U %S'
-      { time "$bin/outrigger" as-of "$data/archive" 0s list none 2>"$data/as-of.log" >/dev/null; } 2>"$data/time"
-      entries=$(grep -o 'entry [0-9]*' "$data/as-of.log" | head -n 1)
-      awk -v n="${entries#entry }" '{ print "trial\t\t\t\t\t\t" ($1 + $2) * 1e6 / n }' "$data/time" >>"$data/results"
+      # The next backup is due at once. Its trial reads each entry.
+      start_archiver --every 1s
+      entries=$(grep -o 'up to entry [0-9]*' "$data/archive.log" | head -n 1)
+      awk -v n="${entries##* }" -v us=$(($(ticks "${children[@]}") * 1000000 / ticks_per_s)) \
+        'BEGIN { print "trial\t\t\t\t\t\t" us / n }' >>"$data/results"
+      stop_children
       rm -r "$data/archive"
     fi
     stop_ours
@@ -89,5 +92,5 @@ awk -F'\t' "$awk_median"'
     printf "CPU of the servers for a put: %.2f µs\n", plain
     printf "with a name and a prefix: %+.1f %%\n", 100 * median(list["named"]) / plain - 100
     printf "with an archive, and its process: %+.1f %%\n", 100 * median(list["archived"]) / plain - 100
-    printf "the trial of that archive, once: %+.1f %%\n", 100 * median(list["trial"]) / plain
+    printf "its next backup with the trial, in that process: %+.1f %%\n", 100 * median(list["trial"]) / plain
   }' "$data/results"

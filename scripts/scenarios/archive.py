@@ -151,7 +151,10 @@ class Trial:
     def skip_a_command(self) -> None:
         crash = 'add {"name": "crash", "amount": 0}' if self.kind.name == "tables" else "crash"
         self.cluster.command("submit", "--timeout-ms=3000", crash)
-        poisons = lambda: max(it.status().get("poison_index", 0) for it in self.cluster.nodes)  # noqa: E731
+
+        def poisons() -> int:
+            return int(max(it.status().get("poison_index", 0) for it in self.cluster.nodes))
+
         self.skipped = until("the command breaks the program", poisons)
         until("it is skipped", lambda: not self.cluster.command("quarantine", str(self.skipped)).returncode)
 

@@ -118,7 +118,7 @@ def store(page: Page, cluster: Cluster, given: argparse.Namespace) -> None:
     def shows_only_ann() -> bool:
         page.press("#entry-caller", "Enter")
         expect(page.locator("#entry-news")).not_to_contain_text("Searching")
-        return page.locator("#entry-rows tbody tr").count() == 1
+        return bool(page.locator("#entry-rows tbody tr").count() == 1)
 
     until("the entry of ann is found", shows_only_ann)
     expect(page.locator("#entry-rows")).to_contain_text("ann#")
@@ -172,7 +172,7 @@ def program(page: Page, cluster: Cluster, given: argparse.Namespace) -> None:
 
     def is_broken() -> bool:  # On a busy machine, an attempt can end before it reaches the log.
         cluster.command("submit", "--timeout-ms", "500", "crash")
-        return page.locator("#headline.failing").count() > 0
+        return bool(page.locator("#headline.failing").count())
 
     until("the program fails", is_broken)
     expect(page.locator("#headline.failing")).to_contain_text("Writes fail")

@@ -24,6 +24,9 @@ use crate::{Client, Options};
 /// Time between two questions for the members of a new cluster.
 const MEMBERS_INTERVAL: Duration = Duration::from_millis(200);
 
+/// The basic constraint CA:TRUE in DER, without and with a length of the path.
+const IS_AUTHORITY: [&str; 2] = ["040530030101ff", "040830060101ff"];
+
 #[derive(Args, Debug)]
 pub(crate) struct NewToken {
     /// Rights of the token
@@ -67,6 +70,9 @@ impl NewToken {
     /// A token to join also contains the addresses of the nodes.
     pub(super) async fn run(self, client: &Client, keys: &ClusterKeys) -> Result<Report, CliError> {
         let Self { role, ttl_s, name, limits } = self;
+        if limits.prefixes.iter().any(|prefix| prefix.ends_with('*')) {
+            super::warn("a prefix is no pattern: the keys must begin with its * too");
+        }
         let (mut addresses, deadline) = (Vec::new(), Instant::now() + client.options().timeout);
         while role == Role::Join && addresses.is_empty() {
             let members = client.members().await?.into_iter();
@@ -103,6 +109,9 @@ pub(super) async fn revoke(client: &Client, who: &str) -> Result<Report, CliErro
     check_name(who).or(Err(CliError::usage(
         "this is neither a name, nor an id of 16 hexadecimal digits, nor a complete token",
     )))?;
+    super::warn(
+        "tokens are not stored, so a wrong name is not noticed. Write it exactly as `log` shows it",
+    );
     change(client, Change::RevokeName(who.to_owned(), now_ms)).await
 }
 
@@ -116,7 +125,14 @@ pub(super) async fn run(client: &Client, action: Option<Action>) -> Result<Repor
             for file in files {
                 let unreadable =
                     |error| CliError::Usage(format!("cannot read {}: {error}", file.display()));
-                all.extend(pem::certificates(&file).map_err(unreadable)?);
+                let own = pem::certificates(&file).map_err(unreadable)?;
+                if !own.iter().all(|hex| IS_AUTHORITY.iter().any(|it| hex.contains(it))) {
+                    let file = file.display();
+                    return Err(CliError::Usage(format!(
+                        "{file} has a certificate without CA:TRUE. Name that of the authority which signs your clients"
+                    )));
+                }
+                all.extend(own);
             }
             change(client, Change::Trust(all)).await
         }

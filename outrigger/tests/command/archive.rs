@@ -77,11 +77,11 @@ fn slow_deleted_prefix_is_found_and_brought_back_and_a_restore_keeps_the_revocat
             ("outrigger as-of data 1h get a", "has no backup of an archive"),
             (
                 &back,
-                "299 keys were brought back.\n1 have another value now, which stays. --overwrite replaces it.\n1 had a lease",
+                "Keys brought back: 299\nKept, because the value has changed (--overwrite replaces it): 1\n  a/1\nLeft out",
             ),
             (
                 &format!("{back} --overwrite; outrigger --data data get a/1"),
-                "299 had the same value.\n1 had a lease or a time to live, and were left out.\nold",
+                "Already as they were: 299\nLeft out, because of a lease or a time to live: 1\n  a/lock\nold",
             ),
             ("outrigger bring-back archive 0s a/ --overwrite --data data", "name its entry"),
             ("outrigger bring-back archive 0s c/ --data data", "no key with this prefix"),
@@ -239,6 +239,7 @@ fn slow_archive_of_format_1_restores_without_the_files_of_its_program() {
         &[
             (&format!("{unpack}; {log} --caller ann"), "first"),
             (log, "the name bob get the role read for keys that begin with"),
+            ("outrigger dev --detach --data new --load archive", "add -- python3 notes.py"),
             (&at("first"), r#"["first by ann"]"#),
             (&at("crash"), r#"["first by ann"]"#),
             (&at("second"), r#""SECOND by None"]"#),

@@ -122,6 +122,10 @@ fn log_names_the_callers_of_commands_and_operations_and_filters_them() {
             ),
             (&format!("{ann} log"), "not allowed"),
             (
+                &format!("OUTRIGGER_TOKEN={} {o} get b/1", ann.rsplit(' ').next().unwrap()),
+                "not allowed",
+            ),
+            (
                 &format!("{o} log --caller ann | sed 's/.*by ann#[0-9a-f]*  //'"),
                 "PUT a/1 x\nDEL a/1",
             ),
@@ -252,6 +256,7 @@ fn slow_etcdctl_works_within_a_prefix_with_a_certificate_and_a_renewed_one_is_lo
             (&format!("{e} lock job echo held"), "permission denied"),
             (&format!("{e} watch a/k --rev 1 -- sh -c 'kill $PPID'"), "PUT\na/k\n1"),
             ("outrigger --data data log --caller a", "by a  "),
+            ("outrigger --data data access trust a.pem", "without CA:TRUE"),
             ("outrigger --data data access trust a.key", "cannot read a.key"),
         ],
     );

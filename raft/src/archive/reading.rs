@@ -8,7 +8,7 @@ use protocol::machine::KV_TYPE;
 
 use super::collecting::stamp_ms;
 use super::file::OpenFile;
-use super::{ArchiveError, Catalogue, Name};
+use super::{ArchiveError, Catalogue, Name, Origin};
 use crate::consensus::{Entry, Index, LogId, Term};
 use crate::pipeline::entries;
 use crate::shown;
@@ -38,6 +38,11 @@ impl Archive {
             return Err(ArchiveError::Empty(directory.to_owned()));
         }
         Ok(Self { directory: directory.to_owned(), files })
+    }
+
+    /// Whether it can be of the cluster with this id.
+    pub fn is_of(&self, cluster: u128) -> bool {
+        self.files.belongs_to(&Origin { cluster, ..Origin::default() })
     }
 
     /// Gives the entries from about this moment on to `each`, until that returns false. Calls `warn`
@@ -161,8 +166,8 @@ fn in_words(spans: &[(Point, Point)]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::super::NewFile;
     use super::super::name::Kind;
-    use super::super::{NewFile, Origin};
     use super::*;
     use crate::command::{self, Command};
     use crate::consensus::Payload;

@@ -76,15 +76,7 @@ impl Archive {
     pub fn restore(&self, moment: Option<Moment>, into: &Path) -> Result<Restored, ArchiveError> {
         let plan = self.plan(self.entry_at(moment)?)?;
         let mut node = Node::create(self, &plan, into)?;
-        let mut next = plan.backup.last + 1;
-        for name in self.files.entries() {
-            if (name.first..=name.last).contains(&next) && next <= plan.last {
-                let mut entries = self.entries_of(name)?.0;
-                entries.retain(|entry| (next..=plan.last).contains(&entry.id.index.0));
-                node.append(entries)?;
-                next = name.last + 1;
-            }
-        }
+        self.read_entries(&plan, |entries| node.append(entries))?;
         let point = Point::new(plan.last, node.time_ms);
         let (versions, late) = plan.consequences(node.log.last(), node.time_ms);
         node.append(late)?;
@@ -104,6 +96,31 @@ impl Archive {
             is_end: end == Some(plan.last),
             may_lack_revocations: self.files.spans().last().map(|(_, last)| last.index) != end,
         })
+    }
+
+    /// Reads and checks the entries that a restore to this one needs.
+    ///
+    /// # Errors
+    /// See [`ArchiveError`].
+    pub fn check_entries(&self, last: u64) -> Result<(), ArchiveError> {
+        self.read_entries(&self.plan(self.entry_at(Some(Moment::Index(last)))?)?, |_| Ok(()))
+    }
+
+    fn read_entries(
+        &self,
+        plan: &Plan,
+        mut take: impl FnMut(Vec<Entry>) -> Result<(), ArchiveError>,
+    ) -> Result<(), ArchiveError> {
+        let mut next = plan.backup.last + 1;
+        for name in self.files.entries() {
+            if (name.first..=name.last).contains(&next) && next <= plan.last {
+                let mut entries = self.entries_of(name)?.0;
+                entries.retain(|entry| (next..=plan.last).contains(&entry.id.index.0));
+                take(entries)?;
+                next = name.last + 1;
+            }
+        }
+        Ok(())
     }
 
     fn plan(&self, last: u64) -> Result<Plan, ArchiveError> {

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, bail};
 use protocol::client::log::Moment;
 use protocol::client::overview::size_text;
+use protocol::machine::KV_TYPE;
 use protocol::wall_clock_ms;
-use raft::archive::{Catalogue, NewFile};
+use raft::archive::{Archive, Catalogue, NewFile};
 
 use super::{Archiver, DEFAULT_EVERY};
 use crate::commands::{eprint_line, print, usage};
@@ -145,7 +146,7 @@ impl Archiver {
     fn try_out(&self, index: u64) -> Result<()> {
         let machine = self.progress().origin.machine.clone();
         let (programs, place) = match programs(&self.save, &self.save.source.find()?) {
-            Err(_) if ["", protocol::machine::KV_TYPE].contains(&&*machine) => Default::default(),
+            Err(_) if ["", KV_TYPE].contains(&&*machine) => Default::default(),
             named => named?,
         };
         let restore = |index| {
@@ -161,9 +162,13 @@ impl Archiver {
         self.wait_for_entries(index);
         let spans = Catalogue::of(&self.target.directory)?.spans();
         // After a gap, there is no way to it.
-        if spans.iter().any(|(first, last)| first.index < index && index <= last.index + 1) {
-            restore(index - 1)?;
+        if !spans.iter().any(|(first, last)| first.index < index && index <= last.index + 1) {
+            return Ok(());
         }
-        Ok(())
+        // The store takes every entry. Only a program can fail at a replay.
+        if machine == KV_TYPE {
+            return Ok(Archive::open(&self.target.directory)?.check_entries(index - 1)?);
+        }
+        restore(index - 1)
     }
 }

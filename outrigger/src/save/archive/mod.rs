@@ -57,6 +57,11 @@ pub(super) fn run(save: &Arc<Save>) -> Result<ExitCode> {
         // Any cluster that is started here later could be found in its place.
         return Err(usage("--archive needs --data DIR or --endpoints LIST"));
     }
+    if save.pipe.as_ref().is_some_and(|line| !line.contains("BACKUP_NAME")) {
+        eprint_line(
+            "warning: the command must keep each file under the name in $BACKUP_NAME. Write it in single quotes",
+        );
+    }
     let (source, target) = (save.source.find()?, Target::open(save)?);
     let (_, mut collected) = entries::connect(save, 0)?;
     let origin = collected.origin.clone();

@@ -10,8 +10,7 @@ export function startProgram({ $, make, ask, show, table, time, count, onSubmit 
 
   async function select(sql) {
     const answer = await ask("v1/query", { method: "POST", body: `outrigger.sql ${JSON.stringify({ sql })}` });
-    // An integer of SQLite can be too large for a number of JavaScript.
-    return JSON.parse(await answer.text(), (_, value, read) => (typeof value === "number" ? read?.source ?? value : value));
+    return answer.json();
   }
 
   function complain(error) {
@@ -27,7 +26,7 @@ export function startProgram({ $, make, ask, show, table, time, count, onSubmit 
 
   async function run() {
     const { columns, rows } = await select($("sql-text").value);
-    const cell = (value) => (value === null ? make("span", "quiet", "NULL") : typeof value === "object" ? JSON.stringify(value) : value);
+    const cell = (value) => (value === null ? make("span", "quiet", "NULL") : typeof value === "object" ? value.int ?? JSON.stringify(value) : value);
     $("sql-news").textContent = `Rows: ${count(rows.length)}${rows.length > SHOWN_ROWS ? `. The first ${SHOWN_ROWS} are shown` : ""}`;
     $("sql-rows").replaceChildren(...table(rows.slice(0, SHOWN_ROWS), columns.map((name, at) => [name, "text", (row) => cell(row[at])]), () => ""));
   }
