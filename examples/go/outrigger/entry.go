@@ -30,7 +30,8 @@ type Entry struct {
 	Index   uint64 // Position in the log.
 	TimeMs  int64  `json:"time_ms"` // Unix time in milliseconds.
 	Session string // Empty if the client has none.
-	Caller  string // The name in its token or certificate, or empty.
+	// The name in its token or certificate, or empty.
+	Caller string `json:",omitempty"`
 
 	cluster string
 	random  *rand.Rand

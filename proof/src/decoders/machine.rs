@@ -209,13 +209,17 @@ pub(super) fn batch(bytes: &[u8]) -> bool {
     let batch = EntryBlob::from_bytes(Bytes::copy_from_slice(bytes));
     let Ok(entries) = batch.decode() else { return false };
     let mut again = Vec::new();
-    for entry in &entries {
+    let callers: std::collections::BTreeMap<_, _> = batch.callers().collect();
+    for (place, entry) in entries.iter().enumerate() {
         let mut record = EntryBlobBuilder::new();
         // Level and mark are no part of the decoded entry.
         let rest = EntryBlob::from_bytes(batch.as_bytes().slice(again.len()..));
         record.name_level(rest.level());
         if rest.unmarked() == 0 {
             record.mark_keeping();
+        }
+        if let Some(name) = callers.get(&place) {
+            record.name_caller(name);
         }
         record.push(&entry.header, &entry.command);
         again.extend_from_slice(record.finish().as_bytes());
@@ -226,5 +230,8 @@ pub(super) fn batch(bytes: &[u8]) -> bool {
 
 pub(super) fn batch_seeds() -> Vec<Vec<u8>> {
     let batches: [&[&[u8]]; 3] = [&[b""], &[b"PUT a b"], &[b"PUT a b", b"", b"\x01\x01binary"]];
-    batches.iter().map(|commands| blob(commands).as_bytes().to_vec()).collect()
+    let mut named = EntryBlobBuilder::new();
+    named.name_caller("ann");
+    let named = [&named.finish().as_bytes()[..], blob(batches[1]).as_bytes()].concat();
+    batches.iter().map(|commands| blob(commands).as_bytes().to_vec()).chain([named]).collect()
 }

@@ -250,8 +250,16 @@ pub struct Entries {
 
 impl Entries {
     fn next_entry(&mut self) -> Result<Entry, BlobError> {
-        if self.rest.get(KIND_AT).is_some_and(|kind| is_caller(*kind)) {
-            self.next_record(true)?;
+        if let Some(kind) = self.rest.get(KIND_AT).copied().filter(|kind| is_caller(*kind)) {
+            let (offset, Entry { header, command: name }) =
+                (self.offset as u64, self.next_record(true)?);
+            let mark = |kind: u8| kind & (KEEPING | LEVEL);
+            if [header.term, header.time_ms, header.session, header.sequence] != [0; 4]
+                || str::from_utf8(&name).is_err()
+                || self.rest.get(KIND_AT).is_some_and(|next| mark(*next) != mark(kind))
+            {
+                return Err(BlobError::BadKind { offset, kind });
+            }
         }
         self.next_record(false)
     }
