@@ -269,3 +269,16 @@ fn slow_recompute_ends_a_span_and_changes_no_earlier_moment() {
     assert!(as_of(before).starts_with("5\n"), "{}", as_of(before));
     assert!(!fs::read_to_string(cluster.path("archiver.log")).unwrap().contains("fails"));
 }
+
+/// Otherwise a crash between the two would leave a gap, although the nodes have the entries.
+#[test]
+fn backup_is_stored_after_the_entries_before_it() {
+    let cluster = Cluster::started(&["--nodes", "1"]);
+    let _archiver = archiver(&cluster, &["archive", "--every", "1s"]);
+    wait_until("there are three backups", || {
+        ask(&cluster, 1, "PUT /v1/kv/k", &[], "");
+        let files = raft::archive::Catalogue::of(Path::new(&cluster.path("archive"))).unwrap();
+        assert_eq!(files.spans().len(), 1, "{files:?}");
+        shell(cluster.root(), "ls archive/*.backup.lz4").lines().count() >= 3
+    });
+}

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::os::unix::fs::MetadataExt;
 use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -139,6 +140,12 @@ fn killed_command_leaves_no_process_and_no_temporary_file() {
         let mut command = outrigger().args(words).env("TMPDIR", &temporary).spawn().unwrap();
         wait_until("it has started a process", || started().is_some());
         assert_ne!(fs::read_dir(&temporary).unwrap().count(), 0, "{words:?}");
+        for item in fs::read_dir(&temporary).unwrap().flatten().filter(|_| words[0] == "save") {
+            assert!(
+                item.metadata().is_ok_and(|it| it.mode().trailing_zeros() >= 6),
+                "others can read {item:?}"
+            );
+        }
         kill_process(Pid::from_child(&command), signal).unwrap();
         command.wait().unwrap();
         wait_until("that process ends", || started().is_some_and(|pid| !is_alive(pid)));

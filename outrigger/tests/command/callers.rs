@@ -3,6 +3,9 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use protocol::client::{self, operator::Operator};
+use protocol::token::Token;
+use raft_client::{Credentials, KeyFile};
 use serde_json::Value;
 
 use super::access::MAKE_CERTIFICATES;
@@ -12,7 +15,7 @@ use crate::harness::cluster::Cluster;
 use crate::harness::command::{expect_outputs, is_installed, shell};
 use crate::harness::plain_http::{Http, ask};
 use crate::harness::ports::{ETCD, HTTP, RAFT};
-use crate::harness::wait::wait_until;
+use crate::harness::wait::{PATIENCE, wait_until};
 
 fn started(flags: &[&str]) -> Cluster {
     let cluster = Cluster::started(flags);
@@ -50,19 +53,13 @@ fn slow_revocation_ends_open_connections_on_all_nodes_and_a_node_without_leader_
         );
     }
     // The command would tell each node at once.
-    let request = serde_json::json!({"call": "change-access", "change": {"revoke-token": [leaked.parse::<protocol::token::Token>().unwrap().id(), 0]}});
-    let keys = raft_client::KeyFile::new(cluster.key_file(1)).read().unwrap().unwrap();
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-        let (credentials, limit) =
-            (raft_client::Credentials::from_keys(&keys), crate::harness::wait::PATIENCE);
-        let node = protocol::client::operator::Operator::connect(
-            &cluster.endpoint(1),
-            Some(&credentials),
-            0,
-            limit,
-        )
-        .await
-        .unwrap();
+    let request = serde_json::json!({"call": "change-access", "change": {"revoke-token": [leaked.parse::<Token>().unwrap().id(), 0]}});
+    let keys = KeyFile::new(cluster.key_file(1)).read().unwrap().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let (credentials, limit) = (Credentials::from_keys(&keys), PATIENCE);
+        let node =
+            Operator::connect(&cluster.endpoint(1), Some(&credentials), 0, limit).await.unwrap();
         node.call::<u64>(&serde_json::from_value(request).unwrap(), limit).await.unwrap();
     });
     let revoked = Instant::now();
@@ -81,10 +78,19 @@ fn slow_revocation_ends_open_connections_on_all_nodes_and_a_node_without_leader_
     }
 
     let (nameless, [reads, _]) = (token(&cluster, "read"), &mut open[2]);
+    let joining = Credentials::from_token(&token(&cluster, "join --name new").parse().unwrap());
+    let gets_key = async || {
+        let node =
+            client::connect(&cluster.endpoint(3), Some(&joining), 0, PATIENCE).await.unwrap();
+        let answer = node.client.join(tarpc::context::current());
+        matches!(tokio::time::timeout(Duration::from_secs(2), answer).await, Ok(Ok(Ok(_))))
+    };
+    wait_until("a join token gets the key", || runtime.block_on(gets_key()));
     cluster.control(&["kill", "1"]);
     cluster.control(&["kill", "2"]);
     wait_until("the node that is alone refuses", || get(reads, &other) == 503);
     assert_eq!(get(reads, &nameless), 200);
+    assert!(!runtime.block_on(gets_key()), "it may have been revoked");
     cluster.control(&["start", "1"]);
     wait_until("it serves again", || get(reads, &other) == 200);
     cluster.control(&["snapshot", "node3"]);

@@ -139,6 +139,8 @@ impl Archiver {
         if let Some(version) = file.version() {
             self.store_version(version, index)?;
         }
+        // Without them, it would begin a new span.
+        self.wait_for_entries(index);
         Ok((Saved { index, bytes: self.target.store(file)? }, plain_bytes))
     }
 
@@ -159,7 +161,6 @@ impl Archiver {
             .map(drop)
         };
         restore(index)?;
-        self.wait_for_entries(index);
         let spans = Catalogue::of(&self.target.directory)?.spans();
         // After a gap, there is no way to it.
         if !spans.iter().any(|(first, last)| first.index < index && index <= last.index + 1) {
