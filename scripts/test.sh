@@ -173,6 +173,10 @@ shop() {
   lacks_module msgspec shop || "$python" scripts/scenarios/shop.py 20 --upgrades 1 --outrigger "$packaged/outrigger"
 }
 
+kubernetes() {
+  lacks kube-apiserver kubernetes || lacks kubeadm kubernetes || scenario kubernetes
+}
+
 # The Dockerfile would build the same program again.
 containers() {
   local code
@@ -214,6 +218,7 @@ scenarios_of_operators() {
   stage full-disk scenario full_disk
   stage web-service web_service
   stage shop shop
+  stage kubernetes kubernetes
 }
 
 scenario_of_alerts() {

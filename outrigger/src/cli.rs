@@ -20,6 +20,7 @@ use crate::commands::{
     self, ClusterArgs, CommandError, Logs, Selection, Target, eprint_line, usage,
 };
 use crate::dev::{self, Dev};
+use crate::import::{self, Import};
 use crate::level::{self, Level};
 use crate::maintenance::{self, Upgrade};
 use crate::node::{self, Node};
@@ -95,6 +96,11 @@ enum Verb {
     /// Example: outrigger bring-back /backups/shop 10m team-a/. It deletes nothing, and leaves out keys
     /// that had a lease or a time to live.
     BringBack(BringBack),
+    /// Write the keys and leases of a running etcd to a file, from which --load begins a cluster
+    ///
+    /// Stop the programs that write first. Keys keep their revisions and versions. Users, roles and past
+    /// revisions are not copied. Exit code 3: the file is written, but etcd has changed meanwhile.
+    ImportEtcd(Import),
     /// Test whether all copies of your program compute the same
     Check(Check),
     /// Print completions for a shell
@@ -200,6 +206,7 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
         Verb::Save(save) => save::run(*save),
         Verb::AsOf(question) => past::as_of(question),
         Verb::BringBack(keys) => past::bring_back(&keys),
+        Verb::ImportEtcd(import) => import::run(&import),
         Verb::Check(check) => check::run(&check),
         Verb::Completions { shell } => {
             clap_complete::generate(shell, &mut definition(), "outrigger", &mut io::stdout());

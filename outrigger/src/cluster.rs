@@ -16,7 +16,9 @@ use tempfile::NamedTempFile;
 use crate::control::real_path;
 use crate::dev::Dev;
 use crate::ports::RAFT_OFFSET;
-use crate::supervisor::{Bootstrap, NodeProvider, NodeSettings, Programs, STOP_GRACE, lock, run};
+use crate::supervisor::{
+    Bootstrap, NodeProvider, NodeSettings, Programs, STOP_GRACE, first_index_variable, lock, run,
+};
 
 pub(crate) const LOG_FILE: &str = "outrigger.log";
 const CLUSTER_FILE: &str = "cluster.json";
@@ -45,6 +47,9 @@ pub(crate) struct Cluster {
     pub(crate) programs: Programs,
     /// Saved file, or directory of a node, with the initial state. `None` after it was loaded.
     pub(crate) load: Option<PathBuf>,
+    /// The index at which the loaded state continues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    first_index: Option<u64>,
 }
 
 impl Cluster {
@@ -100,6 +105,7 @@ impl Cluster {
             called_from: std::env::current_dir()?,
             programs: dev.programs.clone(),
             load: dev.load.as_deref().map(std::path::absolute).transpose()?,
+            first_index: dev.first_index,
         })
     }
 
@@ -215,13 +221,14 @@ impl NodeProvider for Cluster {
                 _ => Bootstrap::Never,
             },
             programs: self.programs.clone(),
-            variables: Vec::new(),
+            variables: first_index_variable(self.first_index),
             is_for_dev: true,
             logs_to_stderr: false,
         })
     }
 
     fn forget_load(&mut self) -> Result<()> {
+        self.first_index = None;
         self.load.take().map_or(Ok(()), |_loaded| self.write())
     }
 

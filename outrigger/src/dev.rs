@@ -36,6 +36,7 @@ use crate::readiness::{Readiness, State};
 use crate::scratch::source_of_load;
 use crate::signals::StopSignals;
 use crate::supervisor::{Programs, check_load, children, create_directory, this_executable};
+use raft::process::MAX_FIRST_INDEX;
 
 /// Time between two looks at a cluster that starts.
 const START_INTERVAL: Duration = Duration::from_millis(10);
@@ -83,6 +84,10 @@ pub(crate) struct Dev {
     /// 2026-05-04T14:30:00Z [default: its end]
     #[arg(long, value_name = "WHEN", requires = "load")]
     until: Option<String>,
+    /// With --load: continue at this index, for clients that cannot read 16 digits. It must be higher than
+    /// any index or revision that a client of the old cluster has seen [default: the time in microseconds]
+    #[arg(long, value_name = "N", requires = "load", value_parser = clap::value_parser!(u64).range(1..=MAX_FIRST_INDEX))]
+    pub(crate) first_index: Option<u64>,
     /// First port. Each node has ten ports: node 1 from 6000, node 2 from 6010 [default: 6000]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     pub(crate) port_base: Option<u16>,

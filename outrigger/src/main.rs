@@ -15,6 +15,7 @@
 //! | [`commands`] | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
 //! | [`save`], [`maintenance`], [`level`] | `save`, `upgrade`, `level` |
 //! | [`past`], [`scratch`] | `as-of` and `bring-back`; a node with a past state from an archive |
+//! | [`import`] | makes a backup from the keys of an etcd |
 //! | [`check`] | finds programs whose copies differ |
 //! | [`readiness`] | checks whether a cluster is ready, and why not |
 //! | [`sweeper`] | removes temporary files, also after a kill |
@@ -27,6 +28,7 @@ mod cluster;
 mod commands;
 mod control;
 mod dev;
+mod import;
 mod level;
 mod logs;
 mod maintenance;

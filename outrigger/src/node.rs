@@ -19,7 +19,10 @@ use crate::commands::{print_line, usage};
 use crate::control::{self, ControlError};
 use crate::ports;
 use crate::scratch::source_of_load;
-use crate::supervisor::{self, Bootstrap, NodeProvider, NodeSettings, Programs, check_load, lock};
+use crate::supervisor::{
+    self, Bootstrap, NodeProvider, NodeSettings, Programs, check_load, first_index_variable, lock,
+};
+use raft::process::MAX_FIRST_INDEX;
 
 const DEFAULT_PORT_BASE: u16 = 6000;
 
@@ -53,6 +56,10 @@ pub(crate) struct Node {
     /// 2026-05-04T14:30:00Z [default: its end]
     #[arg(long, value_name = "WHEN")]
     until: Option<String>,
+    /// With --load: continue at this index, for clients that cannot read 16 digits. It must be higher than
+    /// any index or revision that a client of the old cluster has seen [default: the time in microseconds]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=MAX_FIRST_INDEX))]
+    first_index: Option<u64>,
     /// IP address to listen on [default: 127.0.0.1]
     #[arg(long, value_name = "IP", env = "OUTRIGGER_BIND")]
     bind: Option<IpAddr>,
@@ -152,6 +159,9 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
             )?;
         }
         None if given.until.is_some() && !has_begun => bail!(usage("--until needs --load ARCHIVE")),
+        None if given.first_index.is_some() && !has_begun => {
+            bail!(usage("--first-index needs --load"))
+        }
         None => {}
     }
     let grace = Duration::from_secs(given.stop_grace_s);
@@ -198,7 +208,7 @@ fn settings(node: &mut Node, dir: PathBuf) -> NodeSettings {
         load: node.load.clone(),
         bootstrap: *node.bootstrap.get_or_insert(bootstrap),
         programs: node.programs.clone(),
-        variables: Vec::new(),
+        variables: first_index_variable(node.first_index),
         is_for_dev: false,
         logs_to_stderr: !node.log_files,
     }

@@ -39,8 +39,13 @@ pub(crate) fn remove_at_exit(path: &Path) {
 
 /// Returns a temporary directory that only this user can read.
 pub(crate) fn private_directory(purpose: &str) -> io::Result<TempDir> {
+    private_directory_in(&std::env::temp_dir(), purpose)
+}
+
+pub(crate) fn private_directory_in(parent: &Path, purpose: &str) -> io::Result<TempDir> {
     let (prefix, mode) = (format!("outrigger-{purpose}-"), fs::Permissions::from_mode(0o700));
-    let directory = tempfile::Builder::new().prefix(&prefix).permissions(mode).tempdir()?;
+    let directory =
+        tempfile::Builder::new().prefix(&prefix).permissions(mode).tempdir_in(parent)?;
     remove_at_exit(directory.path());
     Ok(directory)
 }

@@ -45,6 +45,8 @@ mod command {
     mod dev;
     mod effects;
     mod etcd;
+    mod etcd_history;
+    mod etcd_port;
     mod etcdctl;
     mod failed_work;
     mod keys;

@@ -9,6 +9,7 @@
 //! | 4 | checksums of results; format 7 of the session table; the events that repeat and drop failed work |
 //! | 5 | in the key-value store: values of more than 1016 KiB, and commands of more than 1 MiB |
 //! | 6 | callers in entries; the entries about access and operations; format 8 of the session table |
+//! | 7 | time that counts against no lease or session; in the key-value store: a limit for the history, and format 4 of its snapshot |
 
 use serde::{Deserialize, Serialize};
 
@@ -16,10 +17,18 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 6;
+pub const KNOWN: Level = 7;
 
 /// Entries name their caller from this level on, and tokens can be revoked.
 pub const CALLERS: Level = 6;
+
+/// From this level on, only time with a leader and a steady clock counts against leases and sessions.
+#[doc(hidden)]
+pub const PAUSES: Level = 7;
+
+/// The history of the key-value store has outlines from this level on, and its limit can be set.
+#[doc(hidden)]
+pub const RETENTION: Level = 7;
 
 /// The key-value store is the same up to this level, whichever level it names.
 pub const FIRST_OF_STORE: Level = 2;

@@ -189,6 +189,12 @@ impl Command {
         (self.kind == Kind::Event).then(|| self.body.clone())
     }
 
+    /// If this is a pause, the time from there to this entry counts against no lease or session.
+    pub(crate) fn counted_until_ms(&self) -> Option<u64> {
+        let body = Some(&self.body).filter(|_| self.kind == Kind::Event)?;
+        serde_json::from_slice::<Event>(body).ok()?.counted_until_ms
+    }
+
     /// Encodes the time to live for `OpenSession`.
     pub fn ttl_body(ttl_ms: u64) -> Bytes {
         Bytes::copy_from_slice(&ttl_ms.to_be_bytes())

@@ -104,6 +104,14 @@ pub(crate) struct RoomReport {
     pub(crate) warnings: Vec<String>,
 }
 
+/// What the last look at the history of the store has found.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HistoryReport {
+    /// What counts towards the quota.
+    pub(crate) counted_bytes: u64,
+    pub(crate) warning: Option<String>,
+}
+
 /// All counters.
 #[derive(Debug)]
 pub struct Metrics {
@@ -173,6 +181,7 @@ pub struct Metrics {
     pub(crate) told_revision: AtomicU64,
     pub(crate) backups: watch::Sender<Schedules>,
     pub(crate) room: watch::Sender<RoomReport>,
+    pub(crate) history: watch::Sender<HistoryReport>,
     /// The result of the last count, and the wish for another one.
     pub(crate) store_size: watch::Sender<Option<StoreSize>>,
     pub(crate) wants_store_size: Notify,
@@ -224,6 +233,7 @@ impl Default for Metrics {
             told_revision: AtomicU64::new(0),
             backups: watch::Sender::default(),
             room: watch::Sender::default(),
+            history: watch::Sender::default(),
             store_size: watch::Sender::default(),
             wants_store_size: Notify::new(),
             tables_bytes: watch::Sender::default(),

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use protocol::client::log::Line;
+use protocol::client::overview::size_text;
 use protocol::client::{CommittedEntry, EntryKind};
 use protocol::machine::agenda::Event;
 
@@ -110,6 +111,16 @@ pub(crate) fn words(entry: &Entry) -> Option<String> {
             Event { sql: Some(statement), .. } => format!("an operator runs: {statement}"),
             Event { plan: Some(plan), .. } => {
                 format!("the schedule {} gets its next time", plan.name)
+            }
+            Event { counted_until_ms: Some(_), .. } => {
+                "leases and sessions were paused: there was no leader, or the clocks have stepped"
+                    .to_owned()
+            }
+            Event { history_bytes: Some(bytes), .. } => {
+                format!("the history gets a limit of {}", size_text(bytes))
+            }
+            Event { first_history_bytes: Some(bytes), .. } => {
+                format!("the history gets a limit of {}, unless it has one", size_text(bytes))
             }
             Event { .. } => "time passes: timers, leases and sessions that are due end".to_owned(),
         },

@@ -12,7 +12,7 @@ from .run import Run, until
 from .web import Connection
 
 FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-HTTP, RAFT = 3, 4  # Offsets of ports. Gossip has the first port.
+HTTP, RAFT, ETCD = 3, 4, 5  # Offsets of ports. Gossip has the first port.
 
 
 def pids_in(table: str, node: str = "", process: str = "") -> list[int]:

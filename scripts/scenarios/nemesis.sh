@@ -11,8 +11,8 @@
 #
 # A run fails if the history is not linearizable, a process ends unexpectedly, the cluster does not
 # recover, or too little happened. With EXEC, each timer must fire once and not early, and each effect
-# must arrive. With ETCD, each watcher must see exactly the history, and no lease may end early; after
-# a clock jump, early ends are only counted. Slow machines get twice the time. Logs of a failed run are kept.
+# must arrive. With ETCD, each watcher must see exactly the history, and no lease may end early.
+# Slow machines get twice the time. Logs of a failed run are kept.
 # Environment:
 #
 #   BIN        directory of built programs; builds only the nemesis if it is missing there
@@ -21,7 +21,7 @@
 #   NO_CLOCK   1: no clock jumps, and no libfaketime in the processes
 #   EXEC       1: the state machines are programs with timers and effects, started by `state-machine exec`
 #   EMBEDDED   1: each node is one program with an embedded replica
-#   ETCD       1: the clients use etcd's API, with leases and watchers
+#   ETCD       1: the clients use etcd's API, as Kubernetes does, and with short leases
 set -uo pipefail
 cd "$(dirname "$(realpath "$0")")/../.." || exit 1
 

@@ -6,6 +6,7 @@ use crate::bench::Workload;
 use crate::{CommandId, Endpoint};
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Parser, Subcommand};
+use protocol::etcd::inquiry::HISTORY_MIB;
 use protocol::kv::table::VERBS;
 
 use super::common::Common;
@@ -57,6 +58,15 @@ pub(crate) enum Verb {
     /// Prints one change per line: its log index, put or delete, the key and the value. No change is
     /// missing or repeated, also while nodes fail.
     Watch(super::watch::Watch),
+    /// Show how many past changes the key-value store keeps, or set that for the cluster
+    ///
+    /// Watches and reads at a past revision need them. Once a limit is set, the history counts towards
+    /// the quota.
+    History {
+        /// Keep up to this size, until a client compacts. Needs the role admin
+        #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(HISTORY_MIB))]
+        limit_mib: Option<u64>,
+    },
     /// Run COMMAND while this client holds the lock NAME
     ///
     /// Clients get the lock in the order in which they ask. COMMAND finds a number in the variable
@@ -284,6 +294,7 @@ impl Verb {
                 | Self::Revoke { .. }
                 | Self::Access { .. }
                 | Self::LogFilter { filter: Some(_) }
+                | Self::History { limit_mib: Some(_) }
         )
     }
 

@@ -8,6 +8,7 @@ mod effects;
 mod error;
 mod explain;
 mod health;
+mod history;
 mod input;
 mod keeper;
 mod kv;

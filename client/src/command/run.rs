@@ -116,6 +116,7 @@ async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, Cli
     match verb {
         Verb::Kv(command) => command.run(client, common).await,
         Verb::Watch(watch) => watch.run(client, common).await,
+        Verb::History { limit_mib } => super::history::run(client, limit_mib).await,
         Verb::Lock(lock) => Box::pin(lock.run(client, common)).await,
         Verb::LogFilter { filter } => {
             let LogFilter { node, filter } = client.log_filter(filter).await?;

@@ -30,7 +30,8 @@ use tracing::{error, info, warn};
 
 use exit::Exit;
 pub(crate) use node::{
-    Bootstrap, NodeSettings, Programs, check_load, create_directory, this_executable,
+    Bootstrap, NodeSettings, Programs, check_load, create_directory, first_index_variable,
+    this_executable,
 };
 use process::Process;
 

@@ -138,6 +138,13 @@ impl Programs {
     }
 }
 
+/// Returns the variables that tell `raft` the value of `--first-index`.
+pub(crate) fn first_index_variable(index: Option<u64>) -> Vec<(&'static str, OsString)> {
+    Vec::from_iter(
+        index.map(|index| (raft::process::FIRST_INDEX_VARIABLE, index.to_string().into())),
+    )
+}
+
 /// Checks that the source of `--load` exists.
 pub(crate) fn check_load(source: Option<&Path>) -> Result<()> {
     let Some(source) = source else { return Ok(()) };

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::harness::cluster::Cluster;
 use crate::harness::command::{skip, succeed};
-use crate::harness::plain_http::body;
+use crate::harness::plain_http::{ask, body};
 use crate::harness::settings::LOYAL;
 use crate::harness::wait::wait_until;
 
@@ -85,4 +85,22 @@ async fn time_that_is_a_year_ahead_comes_back_also_from_a_backup() {
         cluster.until_voters(node, 1).await;
         assert_eq!(error_hours(&cluster, node), 0, "node {node}");
     }
+}
+
+#[tokio::test]
+async fn step_of_the_clocks_counts_against_no_key_and_no_session() {
+    let mut cluster = Cluster::new();
+    let Some(variables) = fake_clock(&cluster) else { return };
+    cluster.define(1).launch_with(&["--bootstrap", "now"], &variables);
+    cluster.until_voters(1, 1).await;
+    cluster.succeed(1, &["put", "--ttl", "600s", "leader", "pg1"]);
+    let opened = ask(&cluster, 1, "POST /v1/sessions", &[], "").body;
+    let session = serde_json::from_str::<Value>(&opened).unwrap()["session"].take();
+    set_clock(&cluster, "+1d");
+    wait_until("the time has stepped", || error_hours(&cluster, 1) == 24);
+    cluster.succeed(1, &["put", "--ttl", "1s", "short", "1"]);
+    wait_until("keys still end", || !cluster.ask(1, &["get", "short"]).0);
+    assert_eq!(cluster.succeed(1, &["get", "leader"]), "pg1");
+    let renew = format!("PUT /v1/sessions/{}", session.as_str().unwrap());
+    assert_eq!(ask(&cluster, 1, &renew, &[], "").status / 100, 2);
 }

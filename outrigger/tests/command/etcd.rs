@@ -13,21 +13,24 @@ use crate::harness::plain_http::{Http, ask};
 use crate::harness::ports::ETCD;
 use crate::harness::wait::wait_until;
 
-fn base64(text: &str) -> String {
+pub(super) fn base64(text: &str) -> String {
     BASE64_STANDARD.encode(text)
 }
 
-fn connect(cluster: &Cluster, node: usize) -> Http {
+pub(super) fn connect(cluster: &Cluster, node: usize) -> Http {
     Http::at(cluster.port(node, ETCD)).unwrap()
 }
 
-fn post(http: &mut Http, path: &str, headers: &[&str], body: &Value) -> (u16, Value) {
-    let reply = http.ask(&format!("POST /v3/{path}"), headers, &body.to_string()).unwrap();
+pub(super) fn post(http: &mut Http, path: &str, headers: &[&str], body: &Value) -> (u16, Value) {
+    let mut reply = http.ask(&format!("POST /v3/{path}"), headers, &body.to_string()).unwrap();
+    let is_in_parts = reply.headers.contains_key("transfer-encoding") && path.starts_with("kv/");
+    let parts = std::iter::from_fn(|| is_in_parts.then(|| http.chunk().unwrap()));
+    reply.body.extend(parts.take_while(|part| !part.is_empty()));
     (reply.status, serde_json::from_str(&reply.body).unwrap())
 }
 
 /// Repeats the call while there is no leader.
-fn call(cluster: &Cluster, node: usize, path: &str, body: &Value) -> Value {
+pub(super) fn call(cluster: &Cluster, node: usize, path: &str, body: &Value) -> Value {
     let mut answer = (0, Value::Null);
     wait_until(path, || {
         answer = post(&mut connect(cluster, node), path, &[], body);
@@ -37,18 +40,18 @@ fn call(cluster: &Cluster, node: usize, path: &str, body: &Value) -> Value {
     answer.1
 }
 
-fn number(value: &Value) -> u64 {
+pub(super) fn number(value: &Value) -> u64 {
     value.as_str().unwrap().parse().unwrap()
 }
 
-fn put(cluster: &Cluster, node: usize, key: &str, value: &str) -> u64 {
+pub(super) fn put(cluster: &Cluster, node: usize, key: &str, value: &str) -> u64 {
     let answer =
         call(cluster, node, "kv/put", &json!({"key": base64(key), "value": base64(value)}));
     number(&answer["header"]["revision"])
 }
 
 /// Watches all keys. 0: from now on.
-fn watch(cluster: &Cluster, node: usize, from: u64) -> Http {
+pub(super) fn watch(cluster: &Cluster, node: usize, from: u64) -> Http {
     let mut http = connect(cluster, node);
     let create =
         json!({"create_request": {"key": "AA==", "range_end": "AA==", "start_revision": from}});
@@ -56,11 +59,11 @@ fn watch(cluster: &Cluster, node: usize, from: u64) -> Http {
     http
 }
 
-fn next(watch: &mut Http) -> Value {
+pub(super) fn next(watch: &mut Http) -> Value {
     serde_json::from_str(&watch.chunk().unwrap()).unwrap()
 }
 
-fn events(watch: &mut Http, count: usize) -> Vec<Value> {
+pub(super) fn events(watch: &mut Http, count: usize) -> Vec<Value> {
     let mut events = Vec::new();
     while events.len() < count {
         events.extend(next(watch)["result"]["events"].as_array().unwrap().clone());
@@ -141,15 +144,14 @@ fn largest_value_waits_for_its_level_and_then_passes_each_way_and_a_snapshot() {
 }
 
 #[test]
-fn more_long_ranges_than_a_node_joins_at_a_time_all_end() {
+fn more_long_ranges_than_a_node_reads_at_a_time_all_end() {
     let cluster = Cluster::started(&["--etcd", "--nodes=1"]);
     for key in ["a", "b", "c"] {
         put(&cluster, 1, key, &"x".repeat(600_000));
     }
-    let all =
-        json!({"key": "AA==", "range_end": "AA==", "sort_target": "VALUE", "keys_only": true});
+    let all = json!({"key": "AA==", "range_end": "AA==", "sort_target": "VALUE"});
     std::thread::scope(|threads| {
-        for _ in 0..12 {
+        for _ in 0..24 {
             threads.spawn(|| assert_eq!(call(&cluster, 1, "kv/range", &all)["count"], "3"));
         }
     });
@@ -291,8 +293,8 @@ fn invalid_calls_get_the_errors_of_etcd_and_the_connection_stays() {
         post(&mut http, "kv/put", &[], &json!({"key": "/wA=", "field_of_tomorrow": 1})).0,
         200
     );
-    assert!(http.ask("GET /version", &[], "{}").unwrap().body.contains(r#""etcdcluster":"3.4.0""#));
-    assert_eq!(http.ask("GET /health", &[], "").unwrap().body, r#"{"health":"true"}"#);
+    assert!(http.ask("GET /version", &[], "{}").unwrap().body.contains(r#""etcdcluster":"3.5.0""#));
+    assert_eq!(http.ask("GET /health", &[], "").unwrap().body, r#"{"health":"true","reason":""}"#);
     let as_grpc = ["Content-Type: application/grpc", "Origin: https://other.example"];
     let refused = http.ask("POST /etcdserverpb.KV/Range", &as_grpc, "").unwrap();
     assert_eq!(refused.headers["grpc-status"], "7", "a web page can send this type, too");

@@ -42,7 +42,7 @@ fn commands_of_etcdctl_work_and_its_snapshot_is_loaded() {
             ("e lease timetolive --keys $(e lease list | tail -n 1)", "attached keys([l])"),
             ("e lock job echo held", "held"),
             ("e member list | grep -c 'started, node'", "3"),
-            ("e endpoint status", "3.4.23"),
+            ("e endpoint status", "3.5.24"),
             ("e endpoint health", "is healthy"),
             ("e endpoint hashkv && e alarm list && e defrag", "Finished defragmenting"),
             ("e compaction 1000000", "future revision"),

@@ -32,7 +32,15 @@ impl Http {
     pub(crate) fn ask(&mut self, line: &str, headers: &[&str], body: &str) -> io::Result<Reply> {
         let fields: String = headers.iter().flat_map(|field| [field, "\r\n"]).collect();
         let head = format!("{line} HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n", body.len());
-        self.0.get_mut().write_all(format!("{head}{fields}\r\n{body}").as_bytes())?;
+        self.send(&format!("{head}{fields}\r\n{body}"))?;
+        self.reply()
+    }
+
+    pub(crate) fn send(&mut self, text: &str) -> io::Result<()> {
+        self.0.get_mut().write_all(text.as_bytes())
+    }
+
+    pub(crate) fn reply(&mut self) -> io::Result<Reply> {
         let status = self.line()?.split(' ').nth(1).unwrap().parse().unwrap();
         let mut headers = BTreeMap::new();
         while let Some((name, value)) = self.line()?.split_once(": ") {

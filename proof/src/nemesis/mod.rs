@@ -87,7 +87,7 @@ pub async fn run<S: Site>(site: &mut S, plan: &Plan) -> anyhow::Result<(Report, 
     if let Err(why) = nemesis.run_faults(schedule).await {
         report.error(format!("{why:#}"));
     }
-    let ended = workload.finish(report.has_injected(Kind::ClockJump)).await;
+    let ended = workload.finish().await;
     report.add_counts(ended.counts);
     ended.errors.into_iter().for_each(|what| report.error(what));
     if let Some(receiver) = &plan.receiver {
@@ -126,10 +126,10 @@ impl Clients {
         }
     }
 
-    async fn finish(self, had_clock_jumps: bool) -> Ended {
+    async fn finish(self) -> Ended {
         match self {
             Self::Native(workload) => workload.finish().await,
-            Self::Etcd(workload) => workload.finish(had_clock_jumps).await,
+            Self::Etcd(workload) => workload.finish().await,
         }
     }
 }

@@ -92,11 +92,6 @@ impl Report {
         *faults.entry(fault.kind).or_default() += 1;
     }
 
-    /// Whether there was such a fault, with or without a visible effect.
-    pub(super) fn has_injected(&self, kind: Kind) -> bool {
-        self.faults.contains_key(&kind) || self.without_effect.contains_key(&kind)
-    }
-
     pub(super) fn skipped(&mut self, kind: Kind, why: &str) {
         self.skipped.push(format!("{}: {why}", kind.name()));
     }

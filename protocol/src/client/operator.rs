@@ -30,7 +30,7 @@ pub trait OperatorService {
     async fn call(request: String) -> Worded<String>;
 }
 
-/// A call. All except `Describe` and `Timers` need the rights of an operator.
+/// A call. All except `Describe`, `Timers` and `History` without a limit need the rights of an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "call", rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -73,6 +73,8 @@ pub enum Request {
     /// Tells what the archive of this schedule can restore. Without a note, it only asks. Returns the
     /// note before, if there is one.
     NoteArchive { schedule: String, note: Option<ArchiveNote> },
+    /// Returns how much history the store keeps. With a limit, the leader sets that first.
+    History { limit_mib: Option<u64> },
 }
 
 /// What a node whose results differ asks of the leader. It repeats that as long as it is due.

@@ -9,10 +9,13 @@
 //! | `schema` | how a message is declared; its JSON |
 //! | `request`, `check`, `refusal` | what the store accepts, and why it refuses |
 //! | `range`, `history` | answers that the store gives in parts, and how they are joined |
+//! | `inquiry` | what only a node asks the store: answers of any size, and the state of the history |
 //! | `queue` | locks and elections, made of keys |
 
 mod check;
 mod history;
+#[doc(hidden)]
+pub mod inquiry;
 pub mod messages;
 mod queue;
 mod range;

@@ -87,9 +87,8 @@ impl RangeRequest {
 
     /// Sorts the pairs, and cuts them at the limit.
     pub fn arrange(&self, found: &mut RangeResponse) {
-        let descends = self.sort_order() == SortOrder::Descend;
         if !self.is_in_key_order() {
-            found.kvs.sort_by(|a, b| if descends { self.order(b, a) } else { self.order(a, b) });
+            found.kvs.sort_by(|a, b| self.order(a, b));
         }
         found.more |= found.kvs.len() > self.most_pairs();
         found.kvs.truncate(self.most_pairs());
@@ -118,15 +117,22 @@ impl RangeRequest {
         true
     }
 
-    fn most_pairs(&self) -> usize {
+    /// Returns the limit.
+    #[doc(hidden)]
+    pub fn most_pairs(&self) -> usize {
         usize::try_from(self.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
     }
 
-    fn is_in_key_order(&self) -> bool {
+    /// Returns whether the pairs need no sorting.
+    #[doc(hidden)]
+    pub fn is_in_key_order(&self) -> bool {
         self.sort_target() == SortTarget::Key && self.sort_order() != SortOrder::Descend
     }
 
-    fn order(&self, a: &KeyValue, b: &KeyValue) -> Ordering {
+    /// Returns the order of two pairs in the answer. Equal ones keep that of their keys.
+    #[doc(hidden)]
+    pub fn order(&self, a: &KeyValue, b: &KeyValue) -> Ordering {
+        let (a, b) = if self.sort_order() == SortOrder::Descend { (b, a) } else { (a, b) };
         match self.sort_target() {
             SortTarget::Key => a.key.cmp(&b.key),
             SortTarget::Version => a.version.cmp(&b.version),

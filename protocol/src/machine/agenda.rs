@@ -138,6 +138,19 @@ pub struct Event {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub sql: Option<String>,
+    /// The time from here to this entry counts against no lease or session: the clocks have stepped, or
+    /// there was no leader. Earlier than the entry before, it means that entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub counted_until_ms: Option<u64>,
+    /// The new limit of the history. Only for the key-value store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub history_bytes: Option<u64>,
+    /// The same, unless a limit was set before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub first_history_bytes: Option<u64>,
 }
 
 impl Event {

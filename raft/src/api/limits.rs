@@ -4,6 +4,7 @@
 //! checksum of its name, and the client can use only such leases.
 
 use bytes::Bytes;
+use protocol::etcd::inquiry::Inquiry;
 use protocol::etcd::messages::{RequestOp, TxnRequest};
 use protocol::etcd::{KeyRange, Operation, Request};
 use protocol::kv::command::Command;
@@ -41,7 +42,14 @@ impl Limited<'_> {
     }
 
     pub(super) fn check_store(self, request: &Bytes) -> Result<Rest, String> {
-        let command = Command::decode(request).map_err(|error| error.to_string())?;
+        let of = |request: Request| Command::Etcd(request.into());
+        let command = match Inquiry::of(request) {
+            Some(Inquiry::Open(open)) => of(open.txn.into()),
+            Some(Inquiry::Follow(follow)) => of(follow.request.into()),
+            // Only who has opened a scan knows its id.
+            Some(Inquiry::Next(_)) => return Ok(Rest::Nothing),
+            Some(_) | None => Command::decode(request).map_err(|error| error.to_string())?,
+        };
         let mut beyond = None;
         command.all_ranges(&mut |range| {
             beyond = Some(range).filter(|range| !self.covers(range));

@@ -51,6 +51,8 @@ pub(crate) enum OwnEntry {
     Compare(String),
     /// Time has passed.
     Wake,
+    /// Time has counted against leases and sessions only up to here.
+    Pause(u64),
     /// An effect has ended.
     Outcome(Position, Event),
     /// Failed work gets its error, or runs again.
@@ -80,6 +82,7 @@ impl OwnEntry {
             | Self::SetTime { .. } => 0,
             Self::Switch(..) => 1,
             Self::Wake | Self::Outcome(..) => agenda::LEVEL,
+            Self::Pause(_) => protocol::level::PAUSES,
             Self::Work(_) => protocol::machine::timers::LEVEL,
             Self::Tagged(entry) => entry.level(),
         }
@@ -101,6 +104,11 @@ impl OwnEntry {
             }
             Self::Compare(name) => of(Kind::Machine, name.clone().into()).into_comparison(),
             Self::Wake => of(Kind::Event, Event::default().encode()),
+            Self::Pause(until_ms) => {
+                let mut event = Event::default();
+                event.counted_until_ms = Some(*until_ms);
+                of(Kind::Event, event.encode())
+            }
             Self::Outcome(_, event) | Self::Work(event) => of(Kind::Event, event.encode()),
             Self::SetTime { to_ms, back_ms } => {
                 Command { time_ms: *to_ms, sequence: *back_ms, ..of(Kind::SetTime, Bytes::new()) }

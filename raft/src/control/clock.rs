@@ -5,12 +5,17 @@
 //! except at an entry of the kind [`Kind::SetTime`]. Without that entry, the error of one leader
 //! would stay for good. Greetings carry the clocks, so a node knows the time before it leads.
 //!
+//! Only time that a leader has measured on its steady clock *counts* against leases and sessions. Before
+//! a stamp that is further ahead, the leader writes a *pause*: an event that says how far time has counted.
+//!
 //! A wall clock is kept as its *epoch*: what it showed when the steady clock was 0.
 
 use std::collections::{BTreeMap, VecDeque};
 
+use protocol::level::Level;
+
 use crate::command::{Command, Kind};
-use crate::consensus::{Entry, Index, Membership, NodeId, Payload};
+use crate::consensus::{Entry, Index, Membership, NodeId, Payload, Term};
 
 /// Clocks agree if they differ by at most this.
 pub(crate) const TOLERANCE_MS: u64 = 1_000;
@@ -25,6 +30,10 @@ const STEP_MS: u64 = 20;
 const PATIENCE_MS: u64 = 5_000;
 /// Entries that set the time back are seconds apart. No more than these are uncommitted at a time.
 const MAX_SET_BACKS: usize = 16;
+/// A smaller step gets no entry. The two clocks are not read at the same moment.
+const MIN_PAUSE_MS: u64 = 50;
+/// A longer time without a sign of the leader does not count: it may have been suspended.
+const MAX_SILENCE_MS: u64 = 2_000;
 
 /// Which clock the cluster's time follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +61,22 @@ pub(crate) struct Clock {
     /// The last entries that set the time back, each with `stamp` before it.
     set_backs: VecDeque<(Index, (u64, u64))>,
     ahead_since_ms: Option<u64>,
+    /// The last stamp in the log, plus the time that has counted since. 0 if that entry is lost.
+    counted_ms: u64,
+    /// The term of the last sign of a leader, and its steady time.
+    led: Option<(Term, u64)>,
+    /// The highest level among the entries that this clock has seen, committed or not.
+    level: Level,
+    /// The epoch of the cluster's time when all clocks last agreed.
+    common_epoch: Option<i64>,
+}
+
+/// The clocks of a majority have left those of the others.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Step {
+    pub(crate) ahead_ms: i64,
+    pub(crate) moved: Vec<NodeId>,
+    pub(crate) stayed: Vec<NodeId>,
 }
 
 impl Clock {
@@ -66,6 +91,10 @@ impl Clock {
             stamp: (0, 0),
             set_backs: VecDeque::new(),
             ahead_since_ms: None,
+            counted_ms: 0,
+            led: None,
+            level: 0,
+            common_epoch: None,
         }
     }
 
@@ -121,7 +150,47 @@ impl Clock {
             Some(lowest) => Source::Others(lowest),
             None => Source::Steady(before),
         };
+        if self.is_agreed() && self.offsets_ms().all(|(_, ms)| ms.unsigned_abs() <= TOLERANCE_MS) {
+            self.common_epoch = self.epoch();
+        }
         self.note_log_ahead();
+    }
+
+    /// Returns the step, if each clock that differs from the cluster's time has only kept its course.
+    pub(crate) fn step(&self) -> Option<Step> {
+        let (now, common) = self.epoch().filter(|_| self.is_agreed()).zip(self.common_epoch)?;
+        let is_near =
+            |node: &NodeId, epoch: i64| self.readings[node].0.abs_diff(epoch) <= TOLERANCE_MS;
+        let (moved, stayed): (Vec<_>, Vec<_>) =
+            self.readings.keys().partition(|it| is_near(it, now));
+        let is_step = !stayed.is_empty() && stayed.iter().all(|it| is_near(it, common));
+        is_step.then(|| Step { ahead_ms: now.saturating_sub(common), moved, stayed })
+    }
+
+    /// This node leads, or has just heard from the leader.
+    pub(crate) fn note_leader(&mut self, term: Term) {
+        if let Some((before, at_ms)) = self.led.replace((term, self.steady_ms))
+            && before == term
+            && self.counted_ms > 0
+            && self.steady_ms <= at_ms + MAX_SILENCE_MS
+        {
+            self.counted_ms = self.counted_ms.saturating_add(self.steady_ms.saturating_sub(at_ms));
+        }
+    }
+
+    /// Returns a function that takes the stamps of the next entries. It returns how far time has
+    /// counted, if a pause must come before that entry.
+    pub(crate) fn pauses(&self) -> impl FnMut(u64) -> Option<u64> + use<> {
+        let mut counted_ms = self.counted_ms;
+        move |stamp_ms| {
+            let before_ms = counted_ms;
+            counted_ms = counted_ms.max(stamp_ms);
+            (stamp_ms > before_ms.saturating_add(MIN_PAUSE_MS)).then_some(before_ms)
+        }
+    }
+
+    pub(crate) fn level(&self) -> Level {
+        self.level
     }
 
     fn note_log_ahead(&mut self) {
@@ -191,13 +260,19 @@ impl Clock {
         while let Some((_, before)) = self.set_backs.pop_back_if(|(index, _)| is_lost(*index)) {
             self.stamp = before;
         }
+        if truncate_from.is_some() {
+            self.counted_ms = 0;
+        }
         for entry in entries {
             let Payload::Command(payload) = &entry.payload else { continue };
             if payload.first() == Some(&(Kind::SetTime as u8)) {
                 self.set_backs.push_back((entry.id.index, self.stamp));
                 self.set_backs.drain(..self.set_backs.len().saturating_sub(MAX_SET_BACKS));
             }
-            self.note_stamp(Command::time_ms_of(payload));
+            if payload.first() == Some(&(Kind::Level as u8)) {
+                self.level = self.level.max(Command::decode(payload).map_or(0, |it| it.level()));
+            }
+            self.note_logged(Command::time_ms_of(payload));
         }
     }
 
@@ -208,7 +283,15 @@ impl Clock {
             *before = (time_ms, self.steady_ms);
         }
         if self.stamp.0 == 0 || !log_continues {
-            self.note_stamp(time_ms);
+            self.note_logged(time_ms);
+        }
+    }
+
+    fn note_logged(&mut self, time_ms: u64) {
+        self.note_stamp(time_ms);
+        if time_ms != 0 {
+            self.counted_ms = time_ms;
+            self.led.iter_mut().for_each(|(_, at_ms)| *at_ms = self.steady_ms);
         }
     }
 
@@ -290,6 +373,38 @@ mod tests {
             }
             assert!(!clock.is_agreed(), "the readings have expired");
         }
+    }
+
+    #[test]
+    fn only_steady_time_under_one_leader_counts() {
+        let mut clock = of_voters(1);
+        let pause = |clock: &mut Clock, steady_ms, epoch, term| {
+            show(clock, steady_ms, &[epoch]);
+            clock.note_leader(Term(term));
+            clock.pauses()(clock.next_stamp_ms())
+        };
+        append(&mut clock, 1, Kind::Apply, NOW);
+        assert_eq!([0, 1_000, 2_000].map(|at| pause(&mut clock, at, NOW, 1)), [None; 3]);
+        assert_eq!(pause(&mut clock, 2_500, NOW + DAY, 1), Some(NOW + 2_500), "a step");
+        append(&mut clock, 2, Kind::Event, NOW + DAY + 2_500);
+        assert_eq!(pause(&mut clock, 3_000, NOW + DAY, 1), None);
+        assert_eq!(pause(&mut clock, 3_400, NOW + DAY, 2), Some(NOW + DAY + 3_000), "an election");
+        assert_eq!(pause(&mut clock, 9_000, NOW + DAY, 2), Some(NOW + DAY + 3_000), "a suspension");
+        clock.follow_log(Some(Index(2)), &[]);
+        assert_eq!(pause(&mut clock, 9_001, NOW + DAY, 2), Some(0), "the first pause is lost");
+    }
+
+    #[test]
+    fn majority_that_steps_is_named_and_a_single_clock_is_not() {
+        let mut clock = of_voters(3);
+        show(&mut clock, 0, &[NOW; 3]);
+        show(&mut clock, 1, &[NOW, NOW + DAY, NOW]);
+        assert_eq!(clock.step(), None);
+        show(&mut clock, 2, &[NOW, NOW + DAY, NOW + DAY]);
+        let (moved, stayed) = (vec![NodeId(2), NodeId(3)], vec![NodeId(1)]);
+        assert_eq!(clock.step(), Some(Step { ahead_ms: DAY.cast_signed(), moved, stayed }));
+        show(&mut clock, 3, &[NOW + DAY; 3]);
+        assert_eq!(clock.step(), None);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use protocol::machine::agenda::{Agenda, LEVEL, MAX_LISTED_EFFECTS, Position, Rep
 use tokio::sync::watch;
 
 use super::actions::{Actions, OwnEntry};
+use super::clock::Step;
 use super::effects::Effects;
 use super::failed_work::FailedWork;
 use super::view::{HOUR_MS, View};
@@ -328,4 +329,16 @@ pub(super) fn set_time_back(view: &View<'_>, actions: &mut Actions) {
         let back_ms = if view.has_events() { back_ms } else { 0 };
         actions.propose.push(OwnEntry::SetTime { to_ms, back_ms });
     }
+}
+
+/// Returns a sentence if the clocks of a majority have stepped. The others would look wrong.
+pub(crate) fn clock_step(view: &View<'_>) -> Option<String> {
+    let Step { ahead_ms, moved, stayed } = view.clock.step()?;
+    let [moved, stayed] = [moved, stayed].map(|nodes| view.names(&nodes).join(", "));
+    let (seconds, side) =
+        ((ahead_ms.unsigned_abs() + 500) / 1000, if ahead_ms > 0 { "ahead" } else { "back" });
+    Some(format!(
+        "the clocks of {moved} have stepped {seconds} s {side}, and the cluster's time with them. \
+         Not stepped: {stayed}"
+    ))
 }

@@ -15,8 +15,8 @@ pub(crate) fn explain(mut error: SnapshotError) -> SnapshotError {
     if is_compressed(&damage.file) {
         "the file is compressed. Unpack it first".clone_into(&mut damage.what);
     } else if is_from_etcd(&damage.file) {
-        "the file is a database of etcd, which cannot be loaded. Start etcd with it, and copy the keys \
-         with etcd_copy.py: see docs/etcd.md"
+        "the file is a database of etcd, which cannot be loaded. Start etcd with it, and run \
+         `outrigger import-etcd URL FILE`"
             .clone_into(&mut damage.what);
     } else if let Ok(Some(sign)) = sign(&damage.file) {
         damage.what = format!(

@@ -90,6 +90,8 @@ pub struct DigestEntries {
     controllers: Controllers,
     reports: Reports,
     starts: Starts,
+    /// The clock has not seen the entries up to here.
+    unseen_until: Index,
     tick_ms: u64,
     autopilot: Autopilot,
     transfers: Transfers,
@@ -134,6 +136,7 @@ impl DigestEntries {
             controllers: Controllers::default(),
             reports: Reports::default(),
             starts: Starts::default(),
+            unseen_until: Index(last.index.0.saturating_sub(tail.len() as u64)),
             tick_ms: 1,
             autopilot,
             transfers: Transfers::default(),
@@ -172,6 +175,9 @@ impl DigestEntries {
         steady_ms: u64,
     ) -> EntriesActions {
         self.clock.advance(clock_ms, steady_ms);
+        if self.raft().role() == RoleName::Leader {
+            self.clock.note_leader(self.raft().hard_state().term);
+        }
         self.freshness.advance(clock_ms, steady_ms);
         self.commits
             .note_missed_ticks((steady_ms / self.tick_ms.max(1)).saturating_sub(self.now + 1));
@@ -185,6 +191,7 @@ impl DigestEntries {
         }
         self.confirm_new_reads(&mut actions);
         if !proposals.is_empty() {
+            let proposals = self.with_pauses(proposals);
             self.step(Input::Propose(proposals), &mut actions);
         }
         if self.now > tick_before {
@@ -293,7 +300,11 @@ impl DigestEntries {
             EntriesEvent::PeerRequest { question, reply } => {
                 let token = Token(self.fresh_id());
                 self.peers_waiting.insert(token, (reply, self.now + PEER_ANSWER_TICKS));
+                let from = question.from;
                 self.step(Input::Message(Envelope { token, ..question }), actions);
+                if self.raft().leader() == Some(from) {
+                    self.clock.note_leader(self.raft().hard_state().term);
+                }
             }
             EntriesEvent::PeerMessage(message) if self.handover.declines(&message) => {}
             EntriesEvent::PeerMessage(message) => self.step(Input::Message(message), actions),

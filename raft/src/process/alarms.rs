@@ -86,7 +86,7 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
             Some(News::Over(after_s)) => tracing::info!(working, after_s, "all voters work again"),
             None => {}
         }
-        let warnings = condition.clock_warnings();
+        let warnings = server.clock_warnings(&condition).await;
         match clocks.observe(!warnings.is_empty(), now) {
             Some(News::Lasts(for_s)) => tracing::warn!(for_s, "{}", warnings.join("; ")),
             Some(News::Over(after_s)) => tracing::info!(after_s, "no known clock is wrong now"),

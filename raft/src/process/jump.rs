@@ -14,7 +14,8 @@
 //! |---|---|---|
 //! | 0 | 8 | last index of the old cluster |
 //! | 8 | 16 | origin |
-//! | 24 | 4 | CRC32C of the above |
+//! | 24 | 8 or 0 | the new index, if the operator has chosen one |
+//! | then | 4 | CRC32C of the above |
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -36,6 +37,12 @@ const FILE: &str = "jump";
 /// Indexes stay below 2^53, so that they are exact in JavaScript. This is in the year 2184, and
 /// leaves room for 2^51 entries.
 const MAX_CLOCK_US: u64 = 3 << 51;
+/// The highest index that an operator may choose.
+#[doc(hidden)]
+pub const MAX_FIRST_INDEX: u64 = MAX_CLOCK_US;
+/// With `--load`: the index at which the new cluster continues, in place of one from the clock.
+#[doc(hidden)]
+pub const FIRST_INDEX_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_FIRST_INDEX";
 
 /// A jump that has not happened yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +51,7 @@ pub(super) struct Jump {
     pub(super) after: Index,
     /// See [`Store::origin`](crate::snapshots::storage::Store::origin).
     pub(super) origin: u128,
+    pub(super) first: Option<Index>,
 }
 
 impl Jump {
@@ -70,14 +78,17 @@ impl Jump {
 
     fn encode(self) -> Vec<u8> {
         let mut bytes = [&self.after.0.to_le_bytes()[..], &self.origin.to_le_bytes()].concat();
+        bytes.extend(self.first.into_iter().flat_map(|first| first.0.to_le_bytes()));
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         bytes
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (after, rest) = bytes.split_first_chunk()?;
-        let origin = u128::from_le_bytes(*rest.first_chunk()?);
-        let jump = Self { after: Index(u64::from_le_bytes(*after)), origin };
+        let (origin, rest) = rest.split_first_chunk()?;
+        let first = rest.first_chunk().map(|first| Index(u64::from_le_bytes(*first)));
+        let (after, origin) = (Index(u64::from_le_bytes(*after)), u128::from_le_bytes(*origin));
+        let jump = Self { after, origin, first };
         (jump.encode() == bytes).then_some(jump)
     }
 }
@@ -101,8 +112,12 @@ pub(super) fn attempt(
     let whole = store.newest().filter(|newest| newest.meta.last.index >= jump.after);
     let Some((whole, session_table)) = whole.zip(session_table) else { return Ok(Some(jump)) };
     let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let index = new_index(clock, wal.last().index);
-    if index == wal.last().index.next() || clock < Duration::from_millis(session_table.time_ms()) {
+    let next = wal.last().index.next();
+    let index =
+        jump.first.map_or_else(|| new_index(clock, wal.last().index), |first| first.max(next));
+    if jump.first.is_none()
+        && (index == next || clock < Duration::from_millis(session_table.time_ms()))
+    {
         tracing::warn!(
             "the clock is behind that of the old cluster, so old ETags and log positions may be used \
              again. If this clock is wrong, set it, and load again"
@@ -159,7 +174,7 @@ mod tests {
 
     #[test]
     fn damaged_jump_file_is_refused() {
-        let jump = Jump { after: Index(8), origin: 7 };
+        let jump = Jump { after: Index(8), origin: 7, first: None };
         assert_eq!(Jump::decode(&jump.encode()), Some(jump));
         for at in 0..jump.encode().len() {
             let mut bytes = jump.encode();

@@ -1,18 +1,18 @@
 //! `--load`: a new cluster that begins with a saved state, or with the data of a node whose cluster
 //! has lost most of its nodes. The copy has the old indexes, until its log [jumps](super::jump).
 
-use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
 use protocol::machine::versions::LOADED_LINK;
 
-use super::jump::Jump;
+use super::jump::{FIRST_INDEX_VARIABLE, Jump};
 use super::stored::Stored;
 use super::{RunError, StorageOptions};
 use crate::consensus::{
-    BatchNo, HardState, LogId, Membership, NodeInfo, Payload, Persist, SnapshotMeta, Term,
+    BatchNo, HardState, Index, LogId, Membership, NodeInfo, Payload, Persist, SnapshotMeta, Term,
 };
 use crate::fatal::FatalError;
 use crate::membership::identity::{self, DataDir, IdentityError};
@@ -20,7 +20,7 @@ use crate::offline::{ReadOnlyDisk, wrong_file};
 use crate::session::SessionTable;
 use crate::settings::Config;
 use crate::snapshots::storage::{self, SnapshotError, SnapshotReader, Store};
-use crate::wal::{Disk, Wal};
+use crate::wal::{Disk, During, Wal};
 
 /// Size of the entries that are copied at once.
 const COPY_BYTES: usize = 4 << 20;
@@ -74,6 +74,14 @@ pub(super) fn load(
     } else {
         Saved::of_file(source)?
     };
+    let first = std::env::var(FIRST_INDEX_VARIABLE).ok().and_then(|it| it.parse().ok()).map(Index);
+    if let Some(first) = first.filter(|first| *first <= saved.last()) {
+        let reason =
+            format!("it ends at index {}, so --first-index {first} is too low", saved.last());
+        Err(io::Error::other(reason))
+            .during("continue", source)
+            .map_err(|error| RunError::Load { file: source.to_owned(), source: error.into() })?;
+    }
     if identity.cluster.is_some() {
         data_dir.clear()?;
     }
@@ -96,7 +104,7 @@ pub(super) fn load(
     store.set_origin(origin);
     let last = saved.write(log, &store, cluster, &membership)?;
     link_to_source(source, data_dir)?;
-    Jump { after: last.index, origin }.write(data_dir, &**disk)?;
+    Jump { after: last.index, origin, first }.write(data_dir, &**disk)?;
     data_dir.finish_bootstrap()?;
     tracing::info!(
         source = %source.display(), cluster = format_args!("{cluster:032x}"), %last,
@@ -135,6 +143,11 @@ struct SavedSnapshot {
 }
 
 impl Saved {
+    fn last(&self) -> Index {
+        let of_log = self.log.as_ref().map(|(log, _)| log.last().index);
+        of_log.or(self.snapshot.as_ref().map(|it| it.last.index)).unwrap_or_default()
+    }
+
     fn of_file(file: &Path) -> Result<Self, RunError> {
         let unusable =
             |error| RunError::Load { file: file.to_owned(), source: wrong_file::explain(error) };
@@ -333,7 +346,7 @@ mod tests {
             let config = config(&new);
             let mut data_dir = DataDir::open(&new.join("raft")).unwrap();
             load(&config, &old, NodeInfo::default(), &mut data_dir, &disk).unwrap();
-            let due = Jump { after: Index(8), origin: 7 };
+            let due = Jump { after: Index(8), origin: 7, first: None };
             assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), Some(due));
             let options = StorageOptions::of(&config, &data_dir);
             let store = options.open_snapshots(&disk).unwrap();

@@ -96,7 +96,15 @@ fn judge_quota(shared: &Shared) -> (Option<String>, Option<String>) {
     let (what, bytes, remedy) = if let Some(bytes) = *shared.metrics.tables_bytes.borrow() {
         ("the database", bytes, "delete rows with `outrigger sql --write`")
     } else if ["", KV_TYPE].contains(&&*shared.commits.borrow().cluster_machine) {
-        ("the store", shared.metrics.store_size.borrow().map_or(0, |it| it.bytes), "delete keys")
+        let pairs_bytes = shared.metrics.store_size.borrow().map_or(0, |it| it.bytes);
+        match shared.metrics.history.borrow().counted_bytes {
+            0 => ("the store", pairs_bytes, "delete keys"),
+            history_bytes => (
+                "the store with its history",
+                pairs_bytes + history_bytes,
+                "delete keys, compact, lower the limit with `outrigger history`",
+            ),
+        }
     } else {
         let is_idle =
             shared.commits.borrow().is_attached() && !shared.machine.borrow().can.has_tables;

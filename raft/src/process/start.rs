@@ -348,6 +348,7 @@ impl Opened {
         tasks.spawn(alarms::run(observer(), failed.clone()));
         tasks.spawn(alarms::ask_for_other_cluster(config.clone(), observer(), failed.clone()));
         tasks.spawn(observer().count_keys());
+        tasks.spawn(observer().watch_history(listeners.etcd.is_some()));
         node.gate.begin();
         tasks.spawn(observer().follow_access());
         if let Some(https) = config.access.https.clone() {

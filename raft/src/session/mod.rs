@@ -16,6 +16,7 @@
 //!
 //! A session expires when it is unused for longer than its time to live. Time is *log time*: the
 //! time stamp of the latest command. In an idle cluster, the leader writes an event for that.
+//! Another event takes out the time that [has not counted](Command::counted_until_ms).
 //!
 //! Snapshots contain the table as a [`SessionTable`].
 
@@ -34,7 +35,7 @@ pub use protocol::client::CommandId;
 use protocol::client::access::Access;
 use protocol::client::{Outcome, SubmitError};
 use protocol::compat::Capabilities;
-use protocol::level::Level;
+use protocol::level::{Level, PAUSES};
 use protocol::machine::versions::Version;
 use ring::digest;
 
@@ -277,6 +278,10 @@ impl Sessions {
     }
 
     fn judge(&mut self, index: Index, command: &Command) -> Verdict {
+        if let Some(until_ms) = command.counted_until_ms().filter(|_| self.level() >= PAUSES) {
+            let pause_ms = command.time_ms.saturating_sub(until_ms.max(self.table.time_ms));
+            self.move_deadlines(|used_ms| used_ms.saturating_add(pause_ms));
+        }
         self.pass_time(command.time_ms);
         match command.kind {
             Kind::OpenSession => {
@@ -445,10 +450,14 @@ impl Sessions {
     /// Sets the log time back. The deadlines of the sessions move with it.
     fn set_time(&mut self, time_ms: u64) {
         let back_ms = std::mem::replace(&mut self.table.time_ms, time_ms) - time_ms;
+        self.move_deadlines(|used_ms| used_ms.saturating_sub(back_ms));
+    }
+
+    fn move_deadlines(&mut self, moved: impl Fn(u64) -> u64) {
         self.deadlines.clear();
         for (number, session) in &mut self.table.open {
             let session = Arc::make_mut(session);
-            session.last_used_ms = session.last_used_ms.saturating_sub(back_ms);
+            session.last_used_ms = moved(session.last_used_ms);
             self.deadlines.insert((session.deadline_ms(), *number));
         }
     }

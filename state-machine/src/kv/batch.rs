@@ -5,14 +5,16 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::iter::empty;
+use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
 use protocol::etcd::Refusal;
 use protocol::level::Level;
 
-use super::engine::{Changes, Engine};
+use super::engine::Changes;
 use super::own::{self, Ledger};
+use super::reader::{Reader, Span, Values};
 use super::stored::{self, Record};
 use super::walk::merged;
 use crate::machine::MachineError;
@@ -20,7 +22,7 @@ use crate::machine::MachineError;
 /// A batch that has copied this many bytes (8 MiB) is written before the next entry.
 const MAX_COPIED_BYTES: usize = 8 << 20;
 /// Most bytes that one request may read (64 MiB).
-const MAX_READ_BYTES: usize = 64 << 20;
+pub(super) const MAX_READ_BYTES: usize = 64 << 20;
 /// Reading a key takes about as long as this many bytes.
 pub(super) const KEY_WEIGHT_BYTES: usize = 400;
 
@@ -47,8 +49,8 @@ impl From<MachineError> for Stop {
 }
 
 /// Changes of the batch so far. Later entries of the batch see them before the engine does.
-pub(super) struct Batch<'a, E> {
-    engine: &'a E,
+pub(super) struct Batch<'a> {
+    pub(super) engine: &'a dyn Reader,
     pub(super) changes: BTreeMap<Bytes, Option<Record>>,
     /// Index of the current entry.
     pub(super) index: u64,
@@ -65,6 +67,8 @@ pub(super) struct Batch<'a, E> {
     /// The newest page of the history, once this batch has added to it.
     pub(super) page: Option<Vec<u8>>,
     pub(super) entry: EntryState,
+    /// Whether a revision was refused only because of the limit of the history.
+    pub(super) has_missed: Cell<bool>,
 }
 
 /// What the current entry has done.
@@ -87,13 +91,13 @@ enum Saved {
     Change(Option<Record>),
 }
 
-impl<'a, E: Engine> Batch<'a, E> {
+impl<'a> Batch<'a> {
     /// Starts with no changes. Only for reading the keys of users.
-    pub(super) fn new(engine: &'a E) -> Self {
+    pub(super) fn new(engine: &'a dyn Reader) -> Self {
         Self {
             engine,
             changes: BTreeMap::new(),
-            index: engine.applied().index,
+            index: engine.index(),
             level: 0,
             appended_bytes: 0,
             copied_bytes: 0,
@@ -101,17 +105,21 @@ impl<'a, E: Engine> Batch<'a, E> {
             ledger: Ledger::default(),
             page: None,
             entry: EntryState::default(),
+            has_missed: Cell::new(false),
         }
     }
 
     /// Starts with no changes, and reads the ledger.
-    pub(super) fn open(engine: &'a E) -> Result<Self, MachineError> {
+    pub(super) fn open(engine: &'a dyn Reader) -> Result<Self, MachineError> {
         let batch = Self::new(engine);
         let Some(found) = batch.get(own::LEDGER)? else { return Ok(batch) };
-        let mut ledger: Ledger = own::decode(&found.value)?;
+        let mut ledger = Ledger::decode(&found.value)?;
         if ledger.applied != batch.index {
             // Clients of the old cluster may have seen revisions that the loaded state lacks.
             (ledger.revision, ledger.first_revision) = (batch.index, batch.index);
+            if let Some(retention) = &mut ledger.retention {
+                (retention.compacted, retention.outlined) = (batch.index, batch.index);
+            }
         }
         Ok(Self { has_history: true, ledger, ..batch })
     }
@@ -127,7 +135,7 @@ impl<'a, E: Engine> Batch<'a, E> {
             self.write_own(own::key(own::NEWEST_PAGE, &[], &[]), Some(page.into()));
         }
         if self.has_history {
-            let ledger = own::encode(&Ledger { applied: self.index, ..self.ledger });
+            let ledger = Ledger { applied: self.index, ..self.ledger }.encode();
             self.write_own(Bytes::from_static(own::LEDGER), Some(ledger));
         }
         let encode =
@@ -164,7 +172,7 @@ impl<'a, E: Engine> Batch<'a, E> {
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Record>, MachineError> {
         match self.changes.get(key) {
             Some(change) => Ok(change.clone()),
-            None => stored::get(self.engine, key),
+            None => self.engine.value(key)?.map(stored::decode).transpose(),
         }
     }
 
@@ -183,23 +191,37 @@ impl<'a, E: Engine> Batch<'a, E> {
         self.write(key, value.map(|value| Record::new(0, value)));
     }
 
-    /// Returns all records from a key on, also the store's own.
-    pub(super) fn records(&self, from: Bound<&[u8]>) -> Records<'_> {
+    /// Returns the records of a span, also the store's own.
+    pub(super) fn records(&self, span: Span<'_>) -> Records<'_> {
+        if span.is_empty() {
+            return Box::new(empty());
+        }
         let decode = |(key, value)| Ok((key, stored::decode(value)?));
-        let stored = self.engine.pairs_from(from).map(move |pair| pair.and_then(decode));
-        let changed = self.changes.range::<[u8], _>((from, Unbounded));
+        let stored = self.engine.pairs(span, Values::All).map(move |pair| pair.and_then(decode));
+        let changed = self.changes.range::<[u8], _>(span.bounds());
         Box::new(merged(stored, changed.map(|(key, change)| (key.clone(), change.clone()))))
     }
 
-    /// Returns the records of users from a key on.
-    pub(super) fn user_records(&self, from: Bound<&[u8]>) -> Records<'_> {
-        if matches!(from, Included(key) | Excluded(key) if key >= &own::END[..]) {
-            return self.records(from);
-        }
-        let is_before = |key: &Bytes| key[..] < own::PREFIX[..];
-        let before = self
-            .records(from)
-            .take_while(move |pair| pair.as_ref().map_or(true, |it| is_before(&it.0)));
-        Box::new(before.chain(self.records(Included(own::END))))
+    /// Returns the store's records from a key on, as far as they begin like its first bytes.
+    pub(super) fn own_records(&self, first: &[u8], same_bytes: usize) -> Records<'_> {
+        let alike =
+            protocol::etcd::KeyRange::of_prefix(Bytes::copy_from_slice(&first[..same_bytes]));
+        self.records(Span::between(first, &alike.end))
     }
+
+    /// Returns the records of users in a span.
+    pub(super) fn user_records(&self, span: Span<'_>) -> Records<'_> {
+        let [low, high] = of_users(span).map(|span| self.records(span));
+        Box::new(low.chain(high))
+    }
+}
+
+/// Returns the parts of a span before and after the store's own records. They can be empty.
+pub(super) fn of_users(span: Span<'_>) -> [Span<'_>; 2] {
+    let before = Some(span.before.map_or(&own::PREFIX[..], |before| before.min(own::PREFIX)));
+    let is_after = matches!(span.from, Included(key) | Excluded(key) if key >= &own::END[..]);
+    [
+        Span { before, ..span },
+        if is_after { span } else { Span { from: Included(own::END), ..span } },
+    ]
 }

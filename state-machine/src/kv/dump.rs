@@ -9,7 +9,7 @@
 //! | .. | .. | stored value, see [`stored`](super::stored) |
 //!
 //! This is version 2. Version 3 is for a store that has [records of its own](super::own), which are
-//! pairs, too. Version 1 has no header, and its values have no index.
+//! pairs, too; in version 4, it has outlines among them. Version 1 has no header, and its values have no index.
 
 use std::io::{self, Read};
 
@@ -25,6 +25,7 @@ use crate::machine::RestoreFailure;
 /// First bytes of a snapshot: a key length that no pair has, and the version.
 const HEADER: [u8; 4] = [0, 0, 2, 0];
 const HEADER_WITH_HISTORY: [u8; 4] = [0, 0, 3, 0];
+const HEADER_WITH_OUTLINES: [u8; 4] = [0, 0, 4, 0];
 const PAIR_HEADER_BYTES: usize = 6;
 
 /// Encodes pairs while it is read.
@@ -35,8 +36,12 @@ pub(super) struct DumpReader {
 }
 
 impl DumpReader {
-    pub(super) fn new(pairs: Pairs, has_history: bool) -> DumpReader {
-        let header = if has_history { &HEADER_WITH_HISTORY } else { &HEADER };
+    pub(super) fn new(pairs: Pairs, ledger: Option<&own::Ledger>) -> DumpReader {
+        let header = match ledger.map(|ledger| ledger.retention) {
+            None => &HEADER,
+            Some(None) => &HEADER_WITH_HISTORY,
+            Some(Some(_)) => &HEADER_WITH_OUTLINES,
+        };
         DumpReader { pairs, record: Bytes::from_static(header) }
     }
 }
@@ -77,7 +82,7 @@ impl DumpParser {
         if self.version.is_none() {
             self.version = match self.pending.first_chunk() {
                 None => return Ok(Vec::new()),
-                Some(&header @ (HEADER | HEADER_WITH_HISTORY)) => {
+                Some(&header @ (HEADER | HEADER_WITH_HISTORY | HEADER_WITH_OUTLINES)) => {
                     self.pending.advance(HEADER.len());
                     Some(header[2])
                 }
@@ -94,6 +99,10 @@ impl DumpParser {
         Ok(pairs)
     }
 
+    pub(super) fn has_outlines(&self) -> bool {
+        self.version == Some(HEADER_WITH_OUTLINES[2])
+    }
+
     fn next_pair(&mut self) -> Result<Option<Pair>, RestoreFailure> {
         let Some(&[k0, k1, v0, v1, v2, v3]) = self.pending.first_chunk::<PAIR_HEADER_BYTES>()
         else {
@@ -103,7 +112,7 @@ impl DumpParser {
         let value_bytes = u32::from_le_bytes([v0, v1, v2, v3]) as usize;
         let has_index = self.version != Some(1);
         let index_bytes = if has_index { INDEX_BYTES } else { 0 };
-        let (most_key_bytes, most_bytes) = if self.version == Some(3) {
+        let (most_key_bytes, most_bytes) = if self.version >= Some(3) {
             (own::MAX_HEAD_BYTES + MAX_KEY_BYTES, MAX_PAGE_BYTES)
         } else {
             (MAX_KEY_BYTES, MAX_VALUE_BYTES)
@@ -123,7 +132,9 @@ impl DumpParser {
         let is_valid = |record: stored::Record| {
             key.len() <= MAX_KEY_BYTES && record.value.len() <= MAX_VALUE_BYTES
         };
-        if !key.starts_with(own::PREFIX) && !stored::decode(value.clone()).is_ok_and(is_valid) {
+        if !key.starts_with(own::PREFIX) && !stored::decode(value.clone()).is_ok_and(is_valid)
+            || stored::is_stub(&value)
+        {
             return Err(bad("the size of a key or value is not valid"));
         }
         if key <= self.last_key {
@@ -155,7 +166,7 @@ mod tests {
 
     fn dump(pairs: Vec<Pair>) -> Vec<u8> {
         let mut body = Vec::new();
-        let mut reader = DumpReader::new(Box::new(pairs.into_iter().map(Ok)), false);
+        let mut reader = DumpReader::new(Box::new(pairs.into_iter().map(Ok)), None);
         reader.read_to_end(&mut body).unwrap();
         body
     }
@@ -200,7 +211,7 @@ mod tests {
         let cases = [
             (body[..body.len() - 1].to_vec(), "it is truncated"),
             (body[..3].to_vec(), "it is truncated"),
-            (vec![0, 0, 4, 0], "it has a newer key-value format"),
+            (vec![0, 0, 5, 0], "it has a newer key-value format"),
             (dump(backwards), "its keys are not in order"),
             bad_sizes([0; 6]),
             bad_sizes([1, 0, 7, 0, 0, 0]),

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
+use super::reader::{Reader, Span, Values};
 use crate::machine::{LogId, MachineError, RestoreFailure};
 
 /// New values by key; `None` removes the key. Each value has its own buffer.
@@ -78,6 +79,25 @@ pub trait Engine: Send + 'static {
 
     /// Returns an iterator over the present state, which stays pinned. It starts at `from`.
     fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs;
+
+    /// Like [`Engine::pairs_from`], but it does no work beyond the span, which is not empty.
+    #[doc(hidden)]
+    fn pairs_in(&self, span: Span<'_>, values: Values) -> Pairs {
+        let (before, _) = (span.before.map(Bytes::copy_from_slice), values);
+        let is_inside = move |key: &Bytes| before.as_ref().is_none_or(|before| key < before);
+        let pairs = self.pairs_from(span.from);
+        Box::new(pairs.take_while(move |pair| pair.as_ref().map_or(true, |it| is_inside(&it.0))))
+    }
+
+    /// Returns the present state, for many reads. Without it, they need a copy.
+    #[doc(hidden)]
+    fn pin(&self) -> Option<Box<dyn Reader>> {
+        None
+    }
+
+    /// Allows a format in which [`Values::Short`] reads less. It needs level 7.
+    #[doc(hidden)]
+    fn keep_long_values_apart(&mut self) {}
 
     /// Starts a restore beside the present state. Discards an earlier restore.
     ///

@@ -12,11 +12,10 @@ use protocol::etcd::{KeyRange, Operation, Refusal, Request};
 use protocol::machine::{CommandResult, MAX_RESULT_BYTES};
 
 use super::batch::{Batch, Stop};
-use super::engine::Engine;
 use super::own;
 use crate::machine::MachineError;
 
-impl<E: Engine> Batch<'_, E> {
+impl Batch<'_> {
     /// Executes a request completely, or not at all.
     pub(super) fn execute_etcd(
         &mut self,
@@ -58,7 +57,9 @@ impl<E: Engine> Batch<'_, E> {
             Request::TimeToLive(lease) => encode(&self.time_to_live(lease)?),
             Request::Leases(_) => encode(&self.leases()?),
             // One change can be larger than the limit of the others.
-            Request::History(history) => Ok(self.read_history(history)?.encode_to_vec().into()),
+            Request::History(history) => {
+                Ok(self.read_history(history, false)?.encode_to_vec().into())
+            }
         }
     }
 
@@ -98,7 +99,7 @@ impl<E: Engine> Batch<'_, E> {
     }
 
     /// All comparisons see the state before the transaction, also the nested ones.
-    fn decide(&self, txn: &TxnRequest, outcomes: &mut Vec<bool>) -> Result<(), Stop> {
+    pub(super) fn decide(&self, txn: &TxnRequest, outcomes: &mut Vec<bool>) -> Result<(), Stop> {
         let mut succeeds = true;
         for compare in &txn.compare {
             succeeds = succeeds && self.holds(compare)?;
@@ -146,7 +147,7 @@ impl<E: Engine> Batch<'_, E> {
     }
 }
 
-fn chosen(txn: &TxnRequest, succeeds: bool) -> &[RequestOp] {
+pub(super) fn chosen(txn: &TxnRequest, succeeds: bool) -> &[RequestOp] {
     if succeeds { &txn.success } else { &txn.failure }
 }
 

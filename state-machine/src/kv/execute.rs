@@ -20,33 +20,42 @@ use crate::machine::MachineError;
 
 pub(super) const LIST_IN_LOG: &str = "LIST is a query: send it as a query, not as a command";
 
-/// Answers a read.
+/// Answers a read. Also returns whether it has [missed](Batch::has_missed) a revision.
 ///
 /// # Errors
 /// The engine is broken.
-pub(super) fn query<E: Engine>(engine: &E, query: &Bytes) -> Result<CommandResult, MachineError> {
-    match Command::decode(query) {
-        Ok(Command::List(range)) => Ok(CommandResult::Done(list::read(engine, &range)?)),
-        Ok(command) if command.verb().is_query => Batch::new(engine).execute(command),
+pub(super) fn query<E: Engine>(
+    engine: &E,
+    query: &Bytes,
+) -> Result<(CommandResult, bool), MachineError> {
+    let result = match Command::decode(query) {
+        Ok(Command::List(range)) => CommandResult::Done(list::read(engine, &range)?),
+        Ok(command) if command.verb().is_query => Batch::new(engine).execute(command)?,
         Ok(Command::Etcd(request)) if request.is_query() => {
-            Batch::open(engine)?.execute_etcd(&request)
+            let mut batch = Batch::open(engine)?;
+            return Ok((batch.execute_etcd(&request)?, batch.has_missed.get()));
         }
-        Ok(_) => Ok(refused("this command cannot be a query: submit it")),
-        Err(error) => Ok(refused(&error.to_string())),
-    }
+        Ok(_) => refused("this command cannot be a query: submit it"),
+        Err(error) => refused(&error.to_string()),
+    };
+    Ok((result, false))
 }
 
-impl<E: Engine> Batch<'_, E> {
+impl Batch<'_> {
     /// Executes the entry at this index.
     ///
     /// # Errors
     /// The engine is broken.
     pub(super) fn run(&mut self, entry: &Entry, index: u64) -> Result<CommandResult, MachineError> {
+        self.follow_level()?;
         self.begin_entry(index);
         let result = match entry.header.kind {
             EntryKind::Skip => {
-                if let Some(event) = entry.event().filter(|_| self.has_history) {
-                    self.pass_time(&entry.header, &event)?;
+                if let Some(event) = entry.event() {
+                    self.set_limit(&event)?;
+                    if self.has_history {
+                        self.pass_time(&entry.header, &event)?;
+                    }
                 }
                 CommandResult::Skipped
             }

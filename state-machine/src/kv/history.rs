@@ -1,29 +1,26 @@
 //! The recent changes of all keys, for watches and for reads at a past revision.
 //!
 //! Each change is an event with the pair before and after it, in protobuf, after its length. Events
-//! are packed into pages, so that a put costs the engine no further key. The oldest pages are deleted
-//! by their size alone. So all nodes have the same history, also after a restart or a snapshot.
+//! are packed into pages, so that a put costs the engine no further key. Only entries
+//! [delete pages](super::retention). So all nodes have the same history, also after a restart or a snapshot.
 
 use std::collections::BTreeSet;
-use std::iter::{from_fn, once_with};
+use std::iter::from_fn;
 use std::mem::take;
-use std::ops::Bound::{Included, Unbounded};
 
 use bytes::Bytes;
 use prost::Message;
 use protocol::etcd::messages::{Event, EventType, KeyValue};
-use protocol::etcd::{HistoryPart, HistoryRequest, KeyRange, Refusal};
+use protocol::etcd::{HistoryPart, HistoryRequest, KeyRange};
 
-use super::batch::{Batch, Stop};
-use super::engine::Engine;
-use super::own::{self, Ledger};
+use super::batch::{Batch, MAX_READ_BYTES};
+use super::own::{self, Ledger, PageId};
+use super::reader::Span;
 use super::stored::Record;
 use crate::machine::MachineError;
 
-/// Size of the history (32 MiB).
-pub(super) const MAX_HISTORY_BYTES: u64 = 32 << 20;
-/// Pages are deleted in bulk, down to this size.
-const TRIMMED_BYTES: u64 = MAX_HISTORY_BYTES - (1 << 20);
+/// Size of the history below level 7 (32 MiB).
+pub(super) const MAX_HISTORY_BYTES: u64 = protocol::etcd::inquiry::DEFAULT_HISTORY_BYTES;
 /// A page is larger only if it has a single event. Each batch copies the newest one.
 const PAGE_BYTES: usize = 16 << 10;
 /// The largest event fits.
@@ -31,9 +28,9 @@ pub(super) const MAX_PAGE_BYTES: usize = protocol::kv::command::MAX_ANSWER_BYTES
 /// Size of the pages that one query reads, unless the first one is larger.
 const PART_BYTES: usize = 1 << 20;
 
+#[derive(Clone)]
 pub(super) struct Page {
-    number: u64,
-    last_revision: u64,
+    pub(super) id: PageId,
     pub(super) events: Bytes,
 }
 
@@ -53,12 +50,12 @@ impl Page {
     }
 }
 
-impl<E: Engine> Batch<'_, E> {
+impl Batch<'_> {
     /// Begins the history at the current entry, unless there is one.
     pub(super) fn begin_history(&mut self) -> Result<(), MachineError> {
         if !self.has_history {
             let (index, is_empty) =
-                (self.index, self.user_records(Unbounded).next().transpose()?.is_none());
+                (self.index, self.user_records(Span::ALL).next().transpose()?.is_none());
             let began_empty_at = if is_empty { index } else { 0 };
             self.ledger = Ledger {
                 revision: index,
@@ -68,7 +65,7 @@ impl<E: Engine> Batch<'_, E> {
             };
             (self.has_history, self.page) = (true, Some(Vec::new()));
         }
-        Ok(())
+        self.follow_level()
     }
 
     /// Returns the revision, with the changes of the current entry.
@@ -94,22 +91,37 @@ impl<E: Engine> Batch<'_, E> {
         if !is_again && (old.is_some() || record.is_some()) {
             self.entry.touched_keys += 1;
             self.entry.touched_bytes += key.len() + old.map_or(0, |old| old.value.len());
-            if self.entry.touched_bytes as u64 <= MAX_HISTORY_BYTES {
+            if !self.has_touched_too_much() {
                 self.entry.touched.push((key.clone(), before));
+            } else if self.ledger.retention.is_some() {
+                let without_value = before.map(|it| Record { value: Bytes::new(), ..it });
+                self.entry.touched.push((key.clone(), without_value));
             }
         }
         self.write(key, record);
         Ok(())
     }
 
+    /// Whether the values that the current entry has replaced are too large to be kept.
+    pub(super) fn has_touched_too_much(&self) -> bool {
+        let most = self.ledger.retention.map_or(MAX_HISTORY_BYTES, |_| MAX_READ_BYTES as u64);
+        self.entry.touched_bytes as u64 > most
+    }
+
     /// Adds an event for each key that the current entry has changed.
     pub(super) fn end_entry(&mut self) -> Result<(), MachineError> {
+        let is_too_much = self.has_touched_too_much();
         let (mut touched, bytes) =
             (take(&mut self.entry.touched), take(&mut self.entry.touched_bytes));
-        if bytes as u64 > MAX_HISTORY_BYTES {
+        if is_too_much && self.ledger.retention.is_none() {
             (self.ledger.revision, self.ledger.first_revision) = (self.index, self.index + 1);
             self.copied_bytes += bytes;
             return self.trim();
+        }
+        if is_too_much {
+            // Watches get the events without the pairs before. But nobody can read the past.
+            self.ledger.first_revision = self.index;
+            self.ledger.retention.iter_mut().for_each(|it| it.compacted = self.index);
         }
         if touched.len() > 1 {
             let mut seen = BTreeSet::new();
@@ -124,11 +136,11 @@ impl<E: Engine> Batch<'_, E> {
                     (EventType::Delete, KeyValue { key, mod_revision, ..KeyValue::default() })
                 }
             };
-            let prev_kv = before.map(|before| before.into_pair(key));
+            let prev_kv = before.filter(|_| !is_too_much).map(|before| before.into_pair(key));
             self.add_event(&Event { kind: kind.into(), kv: Some(kv), prev_kv })?;
         }
         self.entry.touched = touched;
-        if self.ledger.pages_bytes > MAX_HISTORY_BYTES { self.trim() } else { Ok(()) }
+        if self.is_trim_due() { self.trim() } else { Ok(()) }
     }
 
     fn add_event(&mut self, event: &Event) -> Result<(), MachineError> {
@@ -138,12 +150,15 @@ impl<E: Engine> Batch<'_, E> {
         };
         let bytes = event.encoded_len();
         if !page.is_empty() && page.len() + bytes > PAGE_BYTES {
-            let Ledger { revision, newest_page, .. } = self.ledger;
+            let id = self.newest_id();
             self.ledger.newest_page += 1;
             self.ledger.pages_bytes += page.len() as u64;
-            self.ledger.paged_revision = revision;
-            let full = std::mem::replace(&mut page, Vec::with_capacity(PAGE_BYTES));
-            self.write_own(own::key(own::PAGES, &[revision, newest_page], &[]), Some(full.into()));
+            self.ledger.paged_revision = id.last_revision;
+            let events = Bytes::from(std::mem::replace(&mut page, Vec::with_capacity(PAGE_BYTES)));
+            if self.ledger.retention.is_some() {
+                self.add_outline(id, super::outlines::of(Page { id, events: events.clone() })?);
+            }
+            self.write_own(id.key(own::PAGES), Some(events));
         }
         event.encode_length_delimited(&mut page).expect("memory can be written");
         self.copied_bytes += bytes;
@@ -151,43 +166,11 @@ impl<E: Engine> Batch<'_, E> {
         Ok(())
     }
 
-    /// Deletes the pages that are compacted, and the oldest ones beyond the size.
-    fn trim(&mut self) -> Result<(), MachineError> {
-        let (mut ledger, mut keys) = (self.ledger, Vec::new());
-        for page in self.older_pages(ledger.deleted_revision, 0) {
-            let Page { number, last_revision, events } = page?;
-            if ledger.pages_bytes <= TRIMMED_BYTES && last_revision >= ledger.first_revision {
-                break;
-            }
-            ledger.pages_bytes = ledger.pages_bytes.saturating_sub(events.len() as u64);
-            ledger.first_revision = ledger.first_revision.max(last_revision.saturating_add(1));
-            ledger.deleted_revision = last_revision;
-            keys.push(own::key(own::PAGES, &[last_revision, number], &[]));
-        }
-        self.ledger = ledger;
-        for key in keys {
-            self.write_own(key, None);
-        }
-        Ok(())
+    pub(super) fn newest_id(&self) -> PageId {
+        PageId { last_revision: self.ledger.revision, number: self.ledger.newest_page }
     }
 
-    /// Forgets the history before a revision.
-    pub(super) fn compact(&mut self, revision: i64) -> Result<(), Stop> {
-        if revision > self.revision() {
-            return Err(Refusal::FutureRevision.into());
-        }
-        let Ledger { first_revision, began_empty_at, .. } = self.ledger;
-        // Nobody has compacted the first revision of a new store.
-        if revision
-            < first_revision.cast_signed().saturating_add((first_revision != began_empty_at).into())
-        {
-            return Err(Refusal::Compacted.into());
-        }
-        (self.ledger.first_revision, self.ledger.began_empty_at) = (revision.cast_unsigned(), 0);
-        Ok(self.trim()?)
-    }
-
-    fn newest_page(&self) -> Result<Page, MachineError> {
+    pub(super) fn newest_page(&self) -> Result<Page, MachineError> {
         let events = match &self.page {
             Some(page) => Bytes::copy_from_slice(page),
             None => self
@@ -195,62 +178,72 @@ impl<E: Engine> Batch<'_, E> {
                 .map(|it| it.value)
                 .unwrap_or_default(),
         };
-        Ok(Page { number: self.ledger.newest_page, last_revision: self.ledger.revision, events })
+        Ok(Page { id: self.newest_id(), events })
     }
 
-    fn older_pages(
+    /// Returns `None` if the page was deleted.
+    pub(super) fn page_at(&self, id: PageId) -> Result<Option<Page>, MachineError> {
+        if id.number == self.ledger.newest_page {
+            return self.newest_page().map(Some);
+        }
+        Ok(self.get(&id.key(own::PAGES))?.map(|found| Page { id, events: found.value }))
+    }
+
+    /// Returns the older pages from this one on, or their outlines.
+    pub(super) fn older(
         &self,
-        revision: u64,
-        number: u64,
-    ) -> impl Iterator<Item = Result<Page, MachineError>> {
-        let Ledger { pages_bytes, paged_revision, newest_page, .. } = self.ledger;
+        kind: u8,
+        from: PageId,
+    ) -> impl Iterator<Item = Result<(PageId, Bytes), MachineError>> {
+        let Ledger { paged_revision, newest_page, .. } = self.ledger;
         // Most readers need only the newest page, and an iterator is costly.
-        let is_needed = pages_bytes > 0 && revision <= paged_revision && number < newest_page;
-        let from = || own::key(own::PAGES, &[revision, number], &[]);
-        let mut records = is_needed.then(|| self.records(Included(&from())));
-        from_fn(move || {
-            let (key, record) = match records.as_mut()?.next()? {
-                Ok(pair) => pair,
-                Err(error) => return Some(Err(error)),
-            };
-            let [last_revision, number] = own::numbers(own::PAGES, &key)?;
-            records.take_if(|_| number.saturating_add(1) >= newest_page);
-            Some(Ok(Page { number, last_revision, events: record.value }))
+        let is_needed = from.last_revision <= paged_revision && from.number < newest_page;
+        let records = is_needed.then(|| self.own_records(&from.key(kind), own::KIND_BYTES));
+        records.into_iter().flatten().map(move |pair| {
+            let (key, record) = pair?;
+            let numbers =
+                own::numbers(kind, &key).ok_or_else(|| own::damaged("a page has no number"));
+            numbers.map(|[last_revision, number]| (PageId { last_revision, number }, record.value))
         })
     }
 
-    /// Returns the pages from a revision on. Of those that end with it, begins at this number.
-    pub(super) fn pages(
-        &self,
-        revision: i64,
-        number: u64,
-    ) -> impl Iterator<Item = Result<Page, MachineError>> {
-        self.older_pages(revision.cast_unsigned(), number).chain(once_with(|| self.newest_page()))
-    }
-
+    /// Reads a part of the history. A watch that `has_begun` may read what was compacted since.
     pub(super) fn read_history(
         &self,
         request: &HistoryRequest,
+        has_begun: bool,
     ) -> Result<HistoryPart, MachineError> {
-        let Ledger { first_revision, began_empty_at, .. } = self.ledger;
+        let (Ledger { first_revision, began_empty_at, retention, .. }, from) =
+            (self.ledger, request.from_revision);
         // As in a new etcd, a client that knows nothing may begin at revision 1.
-        let is_whole = request.from_revision <= 1 && first_revision == began_empty_at;
+        let is_whole = from <= 1 && first_revision == began_empty_at;
         let (revision, first_revision) =
             (self.revision(), if is_whole { 0 } else { first_revision.cast_signed() });
-        let mut part = HistoryPart { revision, first_revision, ..HistoryPart::default() };
-        if !(first_revision.max(1)..=revision).contains(&request.from_revision) {
-            return Ok(part);
+        let gap = HistoryPart { revision, first_revision, ..HistoryPart::default() };
+        let known_from = retention.map_or(first_revision, |it| it.known_from(has_begun));
+        if !(known_from.min(first_revision).max(1)..=revision).contains(&from) {
+            self.note_refused(from);
+            return Ok(gap);
         }
+        let mut part = HistoryPart { first_revision: first_revision.min(from), ..gap.clone() };
         let (keys, mut bytes) = (KeyRange::new(&request.key, &request.range_end), 0);
-        for page in self.pages(request.from_revision, request.from_page) {
-            let page = page?;
-            if bytes > 0 && bytes + page.events.len() > PART_BYTES {
-                part.next_page = page.number;
+        for sheet in self.sheets(PageId { number: request.from_page, ..PageId::first_with(from) }) {
+            let sheet = sheet?;
+            let (is_wanted, weight_bytes) = sheet.weigh(&keys, from)?;
+            if bytes > 0 && bytes + weight_bytes > PART_BYTES {
+                part.next_page = sheet.id().number;
                 break;
             }
-            bytes += page.events.len();
-            part.last_revision = page.last_revision.cast_signed();
-            for event in page.changes(&keys, request.from_revision) {
+            bytes += weight_bytes;
+            part.last_revision = sheet.id().last_revision.cast_signed();
+            if !is_wanted {
+                continue;
+            }
+            let Some(page) = self.page_of(sheet)? else {
+                self.note_refused(from);
+                return Ok(gap);
+            };
+            for event in page.changes(&keys, from) {
                 let mut event = event?;
                 event.prev_kv.take_if(|_| !request.prev_kv);
                 part.events.push(event);

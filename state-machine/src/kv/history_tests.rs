@@ -14,6 +14,7 @@ use protocol::etcd::{Call, History, HistoryRequest, KeyRange, Refusal, read_hist
 use protocol::kv::command::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 use super::history::MAX_HISTORY_BYTES;
+use super::scan_tests::scan;
 use super::tests::{apply, dump, entries, open, restore};
 use super::*;
 
@@ -29,7 +30,7 @@ pub(super) fn answer<C: Call>(result: CommandResult) -> Result<C::Answer, Refusa
     }
 }
 
-fn submit<C: Call>(store: &mut dyn Machine, call: C) -> Result<C::Answer, Refusal> {
+pub(super) fn submit<C: Call>(store: &mut dyn Machine, call: C) -> Result<C::Answer, Refusal> {
     answer::<C>(store.apply(&entries(&[&encoded(call)])).unwrap().remove(0))
 }
 
@@ -76,15 +77,15 @@ pub(super) fn events(store: &dyn Machine, mut from: i64) -> Result<Vec<Event>, i
     }
 }
 
-fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> PutRequest {
+pub(super) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> PutRequest {
     PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() }
 }
 
-fn delete(KeyRange { start, end }: KeyRange) -> DeleteRangeRequest {
+pub(super) fn delete(KeyRange { start, end }: KeyRange) -> DeleteRangeRequest {
     DeleteRangeRequest { key: start, range_end: end, prev_kv: false }
 }
 
-fn txn(success: Vec<RequestOp>) -> TxnRequest {
+pub(super) fn txn(success: Vec<RequestOp>) -> TxnRequest {
     TxnRequest { success, ..TxnRequest::default() }
 }
 
@@ -200,12 +201,16 @@ proptest! {
     #[test]
     fn history_and_past_states_are_those_of_the_model_on_every_copy(
         batches in prop::collection::vec(prop::collection::vec(write(), 1..8), 1..8),
+        batches_below_level_7 in 0_usize..8,
     ) {
         let directory = tempfile::tempdir().unwrap();
         let (mut disk, mut memory) = (open(directory.path()), with_history());
         submit(&mut disk, TxnRequest::default()).unwrap();
         let (mut states, mut expected) = (vec![State::new(); 2], Vec::new());
         for (number, writes) in batches.into_iter().enumerate() {
+            let level = if number < batches_below_level_7 { 6 } else { 7 };
+            disk.follow_level(level);
+            memory.follow_level(level);
             let commands: Vec<_> = writes.iter().cloned().map(Write::encode).collect();
             let batch = entries(&commands.iter().map(|command| &command[..]).collect::<Vec<_>>());
             let singly: Vec<_> = batch.chunks(1).flat_map(|one| memory.apply(one).unwrap()).collect();
@@ -230,6 +235,8 @@ proptest! {
         let last = expected.last().map_or(1, Event::revision);
         for (revision, state) in (0..).zip(&states).skip(1) {
             let found = range(&disk, RangeRequest { revision, ..all().into() }).map(|found| found.kvs);
+            let scanned = scan(&mut disk, RangeRequest { revision, ..all().into() });
+            prop_assert_eq!(&scanned.map(|(found, _)| found.kvs), &found);
             let pairs = state.values().cloned().collect();
             prop_assert_eq!(found, if revision > last { Err(Refusal::FutureRevision) } else { Ok(pairs) });
             expected.retain(|event| event.revision() >= revision);

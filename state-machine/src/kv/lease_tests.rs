@@ -110,6 +110,43 @@ fn new_term_gives_leases_their_full_time_from_its_start_but_not_keys_with_a_ttl(
 }
 
 #[test]
+fn from_level_7_on_an_election_gives_a_minute_and_takes_no_earlier_gift_back() {
+    let mut leader = Leader::new();
+    let old = leader.grant(3_600);
+    leader.put("a", old).unwrap();
+    leader.after(1_000_000);
+    leader.elect();
+    leader.after(0);
+    leader.store.follow_level(7);
+    let (long, short) = (leader.grant(3_000), leader.grant(10));
+    leader.put("b", long).unwrap();
+    leader.put("c", short).unwrap();
+    leader.after(9_000);
+    leader.elect();
+    assert_eq!([9_999, 1, 2_980_000].map(|ms| leader.after(ms)), ["abc", "ab", "ab"]);
+    leader.elect();
+    assert_eq!([59_999, 1, 540_999, 1].map(|ms| leader.after(ms)), ["ab", "a", "a", ""]);
+}
+
+/// Found with clocks that stepped an hour ahead.
+#[test]
+fn time_that_has_not_counted_ends_no_lease() {
+    // If the leader does not know how far it has counted, the last entry tells.
+    for (counted_ms, left_ms) in [(Some(4_000), 6_000), (None, 10_000)] {
+        let mut leader = Leader::new();
+        leader.store.follow_level(7);
+        let lease = leader.grant(10);
+        leader.put("a", lease).unwrap();
+        leader.command(&Command::put_with_ttl("b".into(), "".into(), 10_000));
+        let mut pause = agenda::Event::default();
+        pause.counted_until_ms = Some(counted_ms.map_or(0, |ms| leader.now_ms + ms));
+        leader.now_ms += 3_600_000;
+        leader.write(Entry::with_event(&pause, 0));
+        assert_eq!([leader.after(left_ms - 1), leader.after(1)], ["ab", ""]);
+    }
+}
+
+#[test]
 fn deadlines_move_with_a_time_that_is_set_back() {
     let mut leader = Leader::new();
     let lease = leader.grant(10);

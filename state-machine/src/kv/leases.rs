@@ -3,8 +3,9 @@
 //! Leases end only at [events](protocol::machine::agenda), so that their deletions have a revision of
 //! their own. Each lease has a *check* at or before its deadline. A keep-alive or a new term moves the
 //! deadline and leaves the check, which then moves itself.
-
-use std::ops::Bound::Included;
+//!
+//! Leases have a time of their own. It never goes back, and it stands still while the cluster's time
+//! steps ahead, or passes without a leader.
 
 use bytes::Bytes;
 use protocol::etcd::Refusal;
@@ -17,7 +18,6 @@ use protocol::machine::entries::EntryHeader;
 use serde::{Deserialize, Serialize};
 
 use super::batch::{Batch, Stop};
-use super::engine::Engine;
 use super::own;
 use super::stored::Record;
 use crate::machine::MachineError;
@@ -26,6 +26,8 @@ use crate::machine::MachineError;
 const MAX_CHECKS: usize = 1024;
 /// After this many deleted keys, further leases wait for that event.
 const MAX_KEYS: usize = 10_000;
+/// After an election, clients have this long to find the new leader, unless their lease is shorter.
+const GRACE_MS: u64 = 60_000;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Lease {
@@ -52,17 +54,23 @@ fn in_seconds(ms: u64) -> i64 {
     (ms / 1000).cast_signed()
 }
 
-impl<E: Engine> Batch<'_, E> {
+impl Batch<'_> {
     /// Returns when the store needs an event, by the cluster's time. `term` is the last applied one.
     pub(super) fn wake_at_ms(&self, term: u64) -> Option<u64> {
-        let check_ms = self.ledger.next_check_ms?.saturating_sub(self.ledger.set_back_ms);
-        // The full time must begin now, not at the old deadline.
+        let check_ms = self.ledger.next_check_ms?.saturating_add(self.ledger.pauses.total_ms);
+        let check_ms = check_ms.saturating_sub(self.ledger.set_back_ms);
+        // The time after an election must begin now, not at the old deadline.
         Some(if term == self.ledger.term { check_ms } else { 0 })
     }
 
-    /// No client could renew a lease without a leader. So each new term gives all their full time.
+    /// Converts the cluster's time to that of the leases.
+    fn of_leases(&self, time_ms: u64) -> u64 {
+        time_ms.saturating_add(self.ledger.set_back_ms).saturating_sub(self.ledger.pauses.total_ms)
+    }
+
     pub(super) fn note_time(&mut self, header: &EntryHeader) {
-        self.entry.now_ms = header.time_ms.saturating_add(self.ledger.set_back_ms);
+        self.entry.now_ms = self.of_leases(header.time_ms);
+        self.ledger.pauses.noted_ms = self.entry.now_ms;
         if self.ledger.term != header.term {
             (self.ledger.term, self.ledger.term_began_ms) = (header.term, self.entry.now_ms);
         }
@@ -76,13 +84,18 @@ impl<E: Engine> Batch<'_, E> {
     ) -> Result<(), MachineError> {
         let back_ms = event.back_ms.unwrap_or_default();
         self.ledger.set_back_ms = self.ledger.set_back_ms.saturating_add(back_ms);
+        if let Some(until_ms) = event.counted_until_ms.filter(|_| self.ledger.retention.is_some()) {
+            let until_ms = self.of_leases(until_ms).max(self.ledger.pauses.noted_ms);
+            let pause_ms = self.of_leases(header.time_ms).saturating_sub(until_ms);
+            self.ledger.pauses.total_ms = self.ledger.pauses.total_ms.saturating_add(pause_ms);
+        }
         self.note_time(header);
         let now_ms = self.entry.now_ms;
         let Some(from_ms) = self.ledger.next_check_ms.filter(|at_ms| *at_ms <= now_ms) else {
             return Ok(());
         };
         let (mut due, mut next_check_ms) = (Vec::new(), None);
-        for pair in self.records(Included(&check_key(from_ms, 0))) {
+        for pair in self.own_records(&check_key(from_ms, 0), own::KIND_BYTES) {
             let Some([check_ms, id]) = own::numbers(own::CHECKS, &pair?.0) else { break };
             if check_ms > now_ms || due.len() == MAX_CHECKS {
                 next_check_ms = Some(check_ms);
@@ -103,9 +116,14 @@ impl<E: Engine> Batch<'_, E> {
         Ok(())
     }
 
-    fn deadline_ms(&self, lease: &Lease) -> u64 {
-        let term_began_ms = if lease.is_of_one_key { 0 } else { self.ledger.term_began_ms };
-        lease.renewed_ms.max(term_began_ms).saturating_add(lease.ttl_ms)
+    fn deadline_ms(&self, &Lease { ttl_ms, renewed_ms, is_of_one_key, .. }: &Lease) -> u64 {
+        let own::Ledger { term_began_ms, retention, pauses, .. } = self.ledger;
+        if is_of_one_key {
+            return renewed_ms.saturating_add(ttl_ms);
+        }
+        let full_from_ms = if retention.is_some() { pauses.full_from_ms } else { term_began_ms };
+        let after_election_ms = term_began_ms.saturating_add(ttl_ms.min(GRACE_MS));
+        renewed_ms.max(full_from_ms).saturating_add(ttl_ms).max(after_election_ms)
     }
 
     fn lease(&self, id: i64) -> Result<Option<Lease>, MachineError> {
@@ -157,10 +175,8 @@ impl<E: Engine> Batch<'_, E> {
 
     fn keys_of(&self, id: i64) -> impl Iterator<Item = Result<Bytes, MachineError>> {
         let prefix = member_key(id, &[]);
-        self.records(Included(&prefix)).map_while(move |pair| {
-            pair.map(|(key, _)| key.starts_with(&prefix).then(|| key.slice(prefix.len()..)))
-                .transpose()
-        })
+        let members = self.own_records(&prefix, prefix.len());
+        members.map(move |pair| pair.map(|(key, _)| key.slice(prefix.len()..)))
     }
 
     /// Moves a key from one lease to another. 0 is none.
@@ -238,7 +254,7 @@ impl<E: Engine> Batch<'_, E> {
 
     pub(super) fn leases(&self) -> Result<LeaseLeasesResponse, Stop> {
         let mut leases = Vec::new();
-        for pair in self.records(Included(&own::key(own::LEASES, &[], &[]))) {
+        for pair in self.own_records(&own::key(own::LEASES, &[], &[]), own::KIND_BYTES) {
             let (key, record) = pair?;
             let Some([id]) = own::numbers(own::LEASES, &key) else { break };
             self.count_read(key.len())?;

@@ -3,10 +3,13 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use protocol::etcd::KeyRange;
 use protocol::kv::list::{ListEncoder, MAX_LIST_PAIRS, Range};
 
 use super::batch::Batch;
 use super::engine::Engine;
+use super::ranges::end_of;
+use super::reader::Span;
 use super::stored::Record;
 use crate::machine::MachineError;
 
@@ -25,11 +28,10 @@ pub(super) fn read<E: Engine>(engine: &E, range: &Range) -> Result<Bytes, Machin
     };
     let mut answer = ListEncoder::new(range.keys_only);
     let (mut count, mut read_bytes) = (0, 0);
-    for pair in Batch::new(engine).user_records(from.map(|key| &key[..])) {
+    let keys = KeyRange::of_prefix(range.prefix.clone());
+    let span = Span { from: from.map(|key| &key[..]), before: end_of(&keys) };
+    for pair in Batch::new(engine).user_records(span) {
         let (key, Record { index, value, .. }) = pair?;
-        if !key.starts_with(&range.prefix) {
-            break;
-        }
         read_bytes += key.len() + value.len();
         let is_full = count == limit || (count > 0 && read_bytes > MAX_READ_BYTES);
         if is_full || !answer.push(&key, index, &value) {

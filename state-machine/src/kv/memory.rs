@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::engine::{Changes, Engine, Pair, Pairs};
+use super::reader::{Reader, Span, Values};
 use super::walk::SharedIter;
 use crate::machine::{LogId, MachineError, RestoreFailure};
 
@@ -25,6 +26,12 @@ impl MemoryEngine {
     /// Creates an empty map.
     pub fn new() -> MemoryEngine {
         MemoryEngine::default()
+    }
+
+    /// Copies the state of another engine.
+    pub(super) fn copy_of(engine: &impl Engine) -> Result<MemoryEngine, MachineError> {
+        let pairs = Arc::new(engine.pairs_from(Bound::Unbounded).collect::<Result<_, _>>()?);
+        Ok(MemoryEngine { pairs, applied: engine.applied(), ..MemoryEngine::default() })
     }
 }
 
@@ -66,7 +73,16 @@ impl Engine for MemoryEngine {
     }
 
     fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs {
-        Box::new(SharedIter::new(Arc::clone(&self.pairs), from).map(Ok))
+        self.pairs_in(Span { from, before: None }, Values::All)
+    }
+
+    fn pairs_in(&self, span: Span<'_>, _: Values) -> Pairs {
+        Box::new(SharedIter::new(Arc::clone(&self.pairs), span).map(Ok))
+    }
+
+    fn pin(&self) -> Option<Box<dyn Reader>> {
+        let (pairs, applied) = (Arc::clone(&self.pairs), self.applied);
+        Some(Box::new(MemoryEngine { pairs, applied, ..MemoryEngine::default() }))
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {

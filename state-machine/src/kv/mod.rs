@@ -17,21 +17,30 @@ mod engine;
 mod etcd;
 mod execute;
 mod history;
+mod import;
+mod inquiries;
 mod leases;
 mod list;
 mod memory;
+mod outlines;
 mod own;
 mod ranges;
+mod reader;
+mod retention;
+mod scan;
 mod stored;
 mod walk;
 
 use std::io::Read;
 use std::ops::Bound;
-use std::sync::LazyLock;
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, Mutex};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use protocol::etcd::Request;
+use protocol::etcd::inquiry::{Inquiry, Open};
+use protocol::etcd::messages::RequestOp;
+use protocol::etcd::{Operation, Request};
 use protocol::kv::command::Command;
 use protocol::level::Level;
 use protocol::machine::entries::Entry;
@@ -39,12 +48,16 @@ use protocol::machine::{CommandResult, ValidationResult};
 
 use crate::host::{MAX_ANSWER_BYTES, MAX_KEPT_BYTES, result_bytes};
 use crate::machine::{Agenda, LogId, Machine, MachineError, RestoreFailure};
+use crate::mutex::locked;
 use batch::Batch;
 pub use disk::DiskEngine;
 use dump::{DumpParser, DumpReader};
 pub use engine::{Changes, Engine, Pair, Pairs};
 use execute::LIST_IN_LOG;
+#[doc(hidden)]
+pub use import::{ImportedLease, import};
 pub use memory::MemoryEngine;
+use scan::Scans;
 
 /// Time between two looks at the work of the engine in the background.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -52,6 +65,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The key-value state machine, with its engine.
 #[derive(Debug)]
 pub struct Kv<E> {
+    /// They end before the engine is closed.
+    scans: Mutex<Scans>,
+    /// See [`protocol::etcd::inquiry::Retention::misses`].
+    misses: AtomicU64,
     engine: E,
     restoring: Option<DumpParser>,
     /// That of the next entries.
@@ -61,7 +78,18 @@ pub struct Kv<E> {
 impl<E: Engine> Kv<E> {
     /// Takes an opened engine.
     pub fn new(engine: E) -> Kv<E> {
-        Kv { engine, restoring: None, level: 0 }
+        Kv { scans: Mutex::default(), misses: AtomicU64::new(0), engine, restoring: None, level: 0 }
+    }
+
+    fn write(
+        &mut self,
+        (changes, has_outlines): (Changes, bool),
+        applied: LogId,
+    ) -> Result<(), MachineError> {
+        if has_outlines {
+            self.engine.keep_long_values_apart();
+        }
+        self.engine.write(changes, applied)
     }
 }
 
@@ -73,7 +101,8 @@ pub(crate) fn is_list(query: &Bytes) -> bool {
                 matches!(*request, Request::Txn(_) | Request::Leases(_))
                     || matches!(*request, Request::Range(it) if !it.range_end.is_empty() || it.revision > 0)
             }
-            other => matches!(other, Ok(Command::List(_))),
+            Ok(other) => matches!(other, Command::List(_)),
+            Err(_) => matches!(Inquiry::of(query), Some(Inquiry::Open(_) | Inquiry::Next(_))),
         }
 }
 
@@ -81,8 +110,19 @@ pub(crate) fn is_list(query: &Bytes) -> bool {
 pub(crate) fn is_one_pass(query: &Bytes) -> bool {
     match Command::decode(query) {
         Ok(Command::Etcd(request)) => matches!(*request, Request::Range(it) if it.revision <= 0),
-        other => matches!(other, Ok(Command::List(_))),
+        Ok(other) => matches!(other, Command::List(_)),
+        Err(_) => matches!(Inquiry::of(query), Some(Inquiry::Open(Open { txn, .. })) if {
+            let only = txn.success.first().filter(|_| txn.success.len() == 1 && txn.compare.is_empty());
+            matches!(only.and_then(RequestOp::operation), Some(Operation::Range(it)) if it.revision <= 0)
+        }),
     }
+}
+
+/// Returns the changes of a batch, and whether its history has outlines.
+fn finish(batch: Batch<'_>, misses: &AtomicU64) -> (Changes, bool) {
+    misses.fetch_add(batch.has_missed.get().into(), Ordering::Relaxed);
+    let has_outlines = batch.ledger.retention.is_some();
+    (batch.into_changes(), has_outlines)
 }
 
 impl<E: Engine> Machine for Kv<E> {
@@ -119,8 +159,8 @@ impl<E: Engine> Machine for Kv<E> {
         for entry in entries {
             let floor = entry.header.index_floor();
             if batch.is_full() || floor.is_some() {
-                let changes = batch.into_changes();
-                self.engine.write(changes, applied)?;
+                let changes = finish(batch, &self.misses);
+                self.write(changes, applied)?;
                 if let Some(floor) = floor {
                     conversion::raise_indexes(&mut self.engine, floor)?;
                 }
@@ -136,20 +176,28 @@ impl<E: Engine> Machine for Kv<E> {
             results.push(if left_bytes.is_some() { result } else { CommandResult::Skipped });
         }
         if !entries.is_empty() {
-            let changes = batch.into_changes();
-            self.engine.write(changes, applied)?;
+            let changes = finish(batch, &self.misses);
+            self.write(changes, applied)?;
         }
         Ok(results)
     }
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
-        execute::query(&self.engine, query)
+        if let Some(inquiry) = Inquiry::of(query) {
+            return self.inquire(inquiry);
+        }
+        let (result, has_missed) = execute::query(&self.engine, query)?;
+        self.misses.fetch_add(has_missed.into(), Ordering::Relaxed);
+        Ok(result)
     }
 
     fn agenda(&self) -> Option<Agenda> {
         // The next batch reports an error.
         let batch = Batch::open(&self.engine).ok();
-        let wake_at_ms = batch.and_then(|batch| batch.wake_at_ms(self.applied().term));
+        let wake_at_ms = batch.and_then(|batch| {
+            let is_trimming = batch.ledger.retention.is_some_and(|it| it.is_trimming);
+            if is_trimming { Some(0) } else { batch.wake_at_ms(self.applied().term) }
+        });
         Some(Agenda { wake_at_ms, ..Agenda::default() })
     }
 
@@ -162,6 +210,7 @@ impl<E: Engine> Machine for Kv<E> {
     }
 
     fn check(&mut self) -> Result<Option<Duration>, MachineError> {
+        locked(&self.scans).expire(Instant::now());
         Ok(self.engine.poll()?.then_some(POLL_INTERVAL))
     }
 
@@ -174,8 +223,9 @@ impl<E: Engine> Machine for Kv<E> {
     }
 
     fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
-        let has_history = Batch::open(&self.engine)?.has_history;
-        Ok(Box::new(DumpReader::new(self.engine.pairs_from(Bound::Unbounded), has_history)))
+        let batch = Batch::open(&self.engine)?;
+        let ledger = batch.has_history.then_some(&batch.ledger);
+        Ok(Box::new(DumpReader::new(self.engine.pairs_from(Bound::Unbounded), ledger)))
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
@@ -184,12 +234,17 @@ impl<E: Engine> Machine for Kv<E> {
     }
 
     fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
-        let pairs = self.restoring.get_or_insert_default().push(bytes)?;
+        let parser = self.restoring.get_or_insert_default();
+        let pairs = parser.push(bytes)?;
+        if parser.has_outlines() {
+            self.engine.keep_long_values_apart();
+        }
         self.engine.write_restore(pairs)
     }
 
     fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
         self.restoring.take().unwrap_or_default().finish()?;
+        self.scans = Mutex::default();
         self.engine.finish_restore(applied)
     }
 
@@ -221,6 +276,10 @@ mod lease_tests;
 mod model_tests;
 #[cfg(test)]
 mod page_tests;
+#[cfg(test)]
+mod retention_tests;
+#[cfg(test)]
+mod scan_tests;
 #[cfg(test)]
 mod stream_tests;
 #[cfg(test)]

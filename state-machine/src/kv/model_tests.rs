@@ -157,7 +157,7 @@ fn body_of(model: &Model) -> Vec<u8> {
     };
     let pairs: Vec<_> = model.iter().map(pair).collect();
     let mut body = Vec::new();
-    DumpReader::new(Box::new(pairs.into_iter()), false).read_to_end(&mut body).unwrap();
+    DumpReader::new(Box::new(pairs.into_iter()), None).read_to_end(&mut body).unwrap();
     body
 }
 

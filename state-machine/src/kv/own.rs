@@ -11,9 +11,7 @@
 //! | 3, its last revision, its number | an older page |
 //! | 4, id of a lease, 0, a key | empty: this key belongs to the lease |
 //! | 4, id of a lease, 1 | the lease, in postcard |
-//!
-//! An iterator is slow where many keys were deleted. In this order, each kind ends at a key that
-//! exists.
+//! | 5, its last revision, its number | the [outline](super::outlines) of an older page; from level 7 on |
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -32,6 +30,9 @@ pub(super) const CHECKS: u8 = 1;
 pub(super) const NEWEST_PAGE: u8 = 2;
 pub(super) const PAGES: u8 = 3;
 pub(super) const LEASES: u8 = 4;
+pub(super) const OUTLINES: u8 = 5;
+/// Length of the prefix and the kind.
+pub(super) const KIND_BYTES: usize = PREFIX.len() + 1;
 
 /// Where history and leases stand. A store has it from its first command of level 3 on. Until then,
 /// a put reads nothing.
@@ -48,7 +49,7 @@ pub(super) struct Ledger {
     pub(super) began_empty_at: u64,
     /// Number of the newest page.
     pub(super) newest_page: u64,
-    /// Size of the older pages.
+    /// Size of the older pages, with their outlines.
     pub(super) pages_bytes: u64,
     /// Last revision of the older pages.
     pub(super) paged_revision: u64,
@@ -61,6 +62,83 @@ pub(super) struct Ledger {
     pub(super) set_back_ms: u64,
     /// No lease needs a check before this time. `None` if there is no lease.
     pub(super) next_check_ms: Option<u64>,
+    /// From level 7 on. It is stored after the fields above, and so is the next one.
+    #[serde(skip)]
+    pub(super) retention: Option<Retention>,
+    #[serde(skip)]
+    pub(super) pauses: Pauses,
+}
+
+/// Names a page, and orders it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct PageId {
+    pub(super) last_revision: u64,
+    pub(super) number: u64,
+}
+
+impl PageId {
+    /// Returns an id before all pages that have this revision, or a later one.
+    pub(super) fn first_with(revision: i64) -> Self {
+        Self { last_revision: revision.cast_unsigned(), number: 0 }
+    }
+
+    /// Returns an id between this page and the next one.
+    pub(super) fn next(self) -> Self {
+        Self { number: self.number.saturating_add(1), ..self }
+    }
+
+    /// Returns the key of the page, or of its outline.
+    pub(super) fn key(self, kind: u8) -> Bytes {
+        key(kind, &[self.last_revision, self.number], &[])
+    }
+}
+
+/// How much of the history is [kept](super::retention).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Retention {
+    /// `None` until it is set.
+    pub(super) limit_bytes: Option<u64>,
+    /// Without the limit, the history would begin at this revision.
+    pub(super) compacted: u64,
+    /// The outlines are complete from this revision on.
+    pub(super) outlined: u64,
+    /// There is no page before this one, and no outline before the second.
+    pub(super) oldest_page: PageId,
+    pub(super) oldest_outline: PageId,
+    /// Size of the outlines whose page is deleted.
+    pub(super) orphans_bytes: u64,
+    /// Whether the last entry has left pages that must be deleted.
+    pub(super) is_trimming: bool,
+}
+
+/// The time that has counted against no lease.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::struct_field_names, reason = "the unit")]
+pub(super) struct Pauses {
+    /// All of it. The times of leases have this subtracted.
+    pub(super) total_ms: u64,
+    /// The time of leases at the last entry that has concerned them.
+    pub(super) noted_ms: u64,
+    /// When the last term below level 7 began. It has given all leases their full time.
+    pub(super) full_from_ms: u64,
+}
+
+impl Ledger {
+    pub(super) fn encode(&self) -> Bytes {
+        match self.retention {
+            Some(retention) => encode(&(self, retention, self.pauses)),
+            None => encode(self),
+        }
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, MachineError> {
+        let (mut ledger, rest): (Self, _) = postcard::take_from_bytes(bytes).map_err(damaged)?;
+        if !rest.is_empty() {
+            let (retention, pauses) = decode(rest)?;
+            (ledger.retention, ledger.pauses) = (Some(retention), pauses);
+        }
+        Ok(ledger)
+    }
 }
 
 pub(super) fn key(kind: u8, numbers: &[u64], rest: &[u8]) -> Bytes {

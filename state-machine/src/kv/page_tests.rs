@@ -63,12 +63,13 @@ fn files_are_bounded_and_keep_the_history_over_restarts() {
     let compaction = CompactionRequest { revision: (2 * FULL).cast_signed() };
     store.apply(&entries(&[&encoded(compaction)])).unwrap();
     store.sync().unwrap();
-    assert_eq!(files(path), [] as [PathBuf; 0]);
     pinned.read_to_end(&mut body).unwrap();
-    assert!(body == state_at(2 * FULL), "a snapshot needs no file");
+    assert!(body == state_at(2 * FULL), "a snapshot keeps its files");
+    drop(pinned);
+    store.sync().unwrap();
+    assert_eq!(files(path), [] as [PathBuf; 0]);
 
     // The pages of a snapshot are in fjall, and newer ones follow in files.
-    drop(pinned);
     restore(&mut store, &body, 2 * FULL).unwrap();
     write_until(&mut store, 2 * FULL + 100);
     assert!(dump(&store) == state_at(2 * FULL + 100));
@@ -85,7 +86,7 @@ fn damaged_file_of_pages_is_reported() {
     flipped[intact.len() / 2] ^= 1;
     for content in [Some(&flipped[..]), Some(&intact[..intact.len() - 1]), None] {
         content.map_or_else(|| fs::remove_file(&file), |bytes| fs::write(&file, bytes)).unwrap();
-        assert!(matches!(DiskEngine::open(path), Err(MachineError::Damaged { .. })));
+        assert!(matches!(DiskEngine::verify(path), Err(MachineError::Damaged { .. })));
     }
     fs::write(&file, intact).unwrap();
     assert!(dump(&open(path)) == state_at(10));

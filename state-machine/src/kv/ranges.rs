@@ -1,4 +1,5 @@
-//! Reads ranges for etcd's API, now or at a past revision.
+//! Reads ranges for etcd's API, now or at a past revision, within the limits of a command. What it
+//! counts decides results in the log. The etcd port reads with a [`scan`](super::scan).
 
 use std::collections::BTreeMap;
 use std::ops::Bound::Included;
@@ -10,9 +11,8 @@ use protocol::etcd::{KeyRange, RangePart, Refusal};
 use protocol::machine::MAX_RESULT_BYTES;
 
 use super::batch::{Batch, KEY_WEIGHT_BYTES, Records, Stop};
-use super::engine::Engine;
-use super::history::MAX_HISTORY_BYTES;
-use super::own;
+use super::own::{self, PageId};
+use super::reader::Span;
 use super::walk::merged;
 
 /// A part ends before its pairs have this size (1 MiB), unless the first one is larger.
@@ -22,7 +22,12 @@ const PART_READ_BYTES: usize = 8 << 20;
 /// So a request reads at most 512 ranges.
 const ITERATOR_WEIGHT_BYTES: usize = 128 << 10;
 
-impl<E: Engine> Batch<'_, E> {
+/// Returns the first key after a range of several keys, if there is one.
+pub(super) fn end_of(keys: &KeyRange) -> Option<&[u8]> {
+    Some(&keys.end[..]).filter(|end| *end != [0])
+}
+
+impl Batch<'_> {
     /// Returns the present records of a range.
     pub(super) fn records_in(&self, keys: KeyRange) -> Result<Records<'_>, Refusal> {
         if keys.end.is_empty() {
@@ -32,11 +37,22 @@ impl<E: Engine> Batch<'_, E> {
         }
         // An iterator also passes deleted keys. Only those of this entry are the same on all nodes.
         self.count_read(ITERATOR_WEIGHT_BYTES + self.entry.touched_keys * KEY_WEIGHT_BYTES / 4)?;
-        let records = self.user_records(Included(&keys.start));
-        let is_inside = move |pair: &Result<(Bytes, _), _>| {
-            pair.as_ref().map_or(true, |it| keys.contains(&it.0))
-        };
-        Ok(Box::new(records.take_while(is_inside)))
+        Ok(self.user_records(Span { from: Included(&keys.start), before: end_of(&keys) }))
+    }
+
+    /// Returns whether a revision is in the past, or why it cannot be read.
+    pub(super) fn is_past(&self, revision: i64) -> Result<bool, Refusal> {
+        if revision > self.revision() {
+            return Err(Refusal::FutureRevision);
+        }
+        let is_past = revision > 0 && revision < self.revision();
+        if is_past
+            && (self.has_touched_too_much() || revision < self.ledger.first_revision.cast_signed())
+        {
+            self.note_refused(revision);
+            return Err(Refusal::Compacted);
+        }
+        Ok(is_past)
     }
 
     /// Returns the keys that have changed since a revision, as they were then. 0 is the present.
@@ -46,19 +62,17 @@ impl<E: Engine> Batch<'_, E> {
         revision: i64,
     ) -> Result<BTreeMap<Bytes, Option<KeyValue>>, Stop> {
         let mut before = BTreeMap::new();
-        if revision <= 0 || revision == self.revision() {
+        if !self.is_past(revision)? {
             return Ok(before);
         }
-        if revision > self.revision() {
-            return Err(Refusal::FutureRevision.into());
-        }
-        let is_lost = self.entry.touched_bytes as u64 > MAX_HISTORY_BYTES;
-        if is_lost || revision < self.ledger.first_revision.cast_signed() {
-            return Err(Refusal::Compacted.into());
-        }
-        for page in self.pages(revision + 1, 0) {
-            let page = page?;
-            self.count_read(page.events.len())?;
+        for sheet in self.sheets(PageId::first_with(revision + 1)) {
+            let sheet = sheet?;
+            let (is_wanted, weight_bytes) = sheet.weigh(keys, revision + 1)?;
+            self.count_read(weight_bytes)?;
+            if !is_wanted {
+                continue;
+            }
+            let page = self.page_of(sheet)?.ok_or_else(|| own::damaged("a page is missing"))?;
             for event in page.changes(keys, revision + 1) {
                 let event = event?;
                 before.entry(event.kv.unwrap_or_default().key).or_insert(event.prev_kv);

@@ -4,12 +4,14 @@
 //! A key that has a lease, or was changed since the [history](super::history) began, has more:
 //! 8 bytes `0xFF`; the index, the index of its creation, its version and its lease, in postcard; then
 //! the value.
+//!
+//! An engine may keep a long value apart. Its *stub* is `0xFE`, 7 bytes `0xFF`, the length of the value
+//! (4 bytes, little-endian), and then all of the above except the value. Snapshots have no stubs.
 
 use bytes::{Buf, Bytes};
 use protocol::etcd::messages::KeyValue;
 use protocol::kv::command::Versioned;
 
-use super::engine::Engine;
 use crate::machine::MachineError;
 
 /// Size of the index before the value.
@@ -18,6 +20,8 @@ pub(super) const INDEX_BYTES: usize = 8;
 pub(super) const MAX_HEAD_BYTES: usize = INDEX_BYTES + 4 * 10;
 /// No entry has this index.
 const HAS_MORE: u64 = u64::MAX;
+/// Nor this one.
+const STUB: [u8; INDEX_BYTES] = (u64::MAX - 1).to_le_bytes();
 
 /// A value, and what is known about its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,10 +93,26 @@ pub(super) fn decode(mut stored: Bytes) -> Result<Record, MachineError> {
     Ok(Record { index, created, version, lease, value: stored.slice_ref(value) })
 }
 
-/// Returns the record of a key.
-///
-/// # Errors
-/// The engine is broken.
-pub(super) fn get<E: Engine>(engine: &E, key: &[u8]) -> Result<Option<Record>, MachineError> {
-    engine.get(key)?.map(decode).transpose()
+/// Returns the stub of a stored value.
+pub(super) fn stub(stored: &Bytes) -> Result<Bytes, MachineError> {
+    let bytes = decode(stored.clone())?.value.len();
+    let length = u32::try_from(bytes).expect("a stored value is below 4 GiB").to_le_bytes();
+    Ok([&STUB[..], &length, &stored[..stored.len() - bytes]].concat().into())
+}
+
+pub(super) fn is_stub(stored: &[u8]) -> bool {
+    stored.starts_with(&STUB)
+}
+
+/// Returns a record, which lacks its value if this is a stub, and the length of that value.
+pub(super) fn decode_short(stored: Bytes) -> Result<(Record, usize), MachineError> {
+    match stored.strip_prefix(&STUB).and_then(<[u8]>::split_first_chunk) {
+        Some((length, head)) => {
+            Ok((decode(stored.slice_ref(head))?, u32::from_le_bytes(*length) as usize))
+        }
+        None => decode(stored).map(|record| {
+            let bytes = record.value.len();
+            (record, bytes)
+        }),
+    }
 }

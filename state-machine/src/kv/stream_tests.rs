@@ -58,7 +58,7 @@ fn damaged_snapshot_streams_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let mut host: TestHost = attached(open(directory.path()));
     let old = batch(1, 1, &["PUT key-1 old", "PUT old old"]);
-    host.apply(std::time::Instant::now(), &old, ()).unwrap();
+    host.apply(Instant::now(), &old, ()).unwrap();
     let before = state(&host);
     for (name, pieces) in cases {
         let error = host.load(PLACE, &pieces).unwrap_err();

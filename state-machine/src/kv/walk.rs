@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::engine::Pair;
+use super::reader::Span;
 use crate::machine::MachineError;
 
 /// An iterator that owns a reference to its map. It remembers the last key, because a standard
@@ -14,12 +16,13 @@ use crate::machine::MachineError;
 pub(super) struct SharedIter<V> {
     map: Arc<BTreeMap<Bytes, V>>,
     next: Bound<Bytes>,
+    before: Option<Bytes>,
 }
 
 impl<V> SharedIter<V> {
-    /// Starts at `from`.
-    pub(super) fn new(map: Arc<BTreeMap<Bytes, V>>, from: Bound<&[u8]>) -> SharedIter<V> {
-        SharedIter { map, next: from.map(Bytes::copy_from_slice) }
+    pub(super) fn new(map: Arc<BTreeMap<Bytes, V>>, span: Span<'_>) -> SharedIter<V> {
+        let before = span.before.map(Bytes::copy_from_slice);
+        SharedIter { map, next: span.from.map(Bytes::copy_from_slice), before }
     }
 }
 
@@ -28,6 +31,9 @@ impl<V: Clone> Iterator for SharedIter<V> {
 
     fn next(&mut self) -> Option<(Bytes, V)> {
         let (key, value) = self.map.range::<Bytes, _>((self.next.as_ref(), Unbounded)).next()?;
+        if self.before.as_ref().is_some_and(|before| key >= before) {
+            return None;
+        }
         self.next = Excluded(key.clone());
         Some((key.clone(), value.clone()))
     }
@@ -57,5 +63,22 @@ pub(super) fn merged<V>(
                 return Some(Ok((key, value)));
             }
         }
+    })
+}
+
+/// Joins two lists in the order of their keys. The second one hides equal keys of the first.
+pub(super) fn interleaved(
+    first: impl Iterator<Item = Result<Pair, MachineError>>,
+    second: impl Iterator<Item = Result<Pair, MachineError>>,
+) -> impl Iterator<Item = Result<Pair, MachineError>> {
+    let (mut first, mut second) = (first.peekable(), second.peekable());
+    std::iter::from_fn(move || {
+        let order = match (first.peek(), second.peek()) {
+            (_, None) | (Some(Err(_)), _) => return first.next(),
+            (Some(Ok((first, _))), Some(Ok((second, _)))) => first.cmp(second),
+            (None, _) | (_, Some(Err(_))) => Ordering::Greater,
+        };
+        first.next_if(|_| order == Ordering::Equal);
+        if order == Ordering::Less { first.next() } else { second.next() }
     })
 }

@@ -2,10 +2,12 @@
 //!
 //! It never repeats a request: etcd's API has no way to apply a retry only once.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
+use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
@@ -30,6 +32,9 @@ const MOVES: f64 = 0.003;
 /// Statuses that no fault explains.
 const WRONG_REQUEST: [u16; 6] = [400, 401, 403, 404, 405, 501];
 const NO_LEASE: &str = "etcdserver: requested lease not found";
+const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
+
+pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 /// How a request has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +42,8 @@ pub(super) enum Response<T> {
     Answered(T),
     /// Not applied, because the lease does not exist.
     NoLease,
+    /// The revision of a page or of a compaction is gone.
+    Compacted,
     /// There was no connection.
     NotSent,
     /// Any other error, or no answer. A write may be applied, now or later.
@@ -48,6 +55,7 @@ impl<T> Response<T> {
         match self {
             Self::Answered(answer) => Response::Answered(convert(answer)),
             Self::NoLease => Response::NoLease,
+            Self::Compacted => Response::Compacted,
             Self::NotSent => Response::NotSent,
             Self::Failed => Response::Failed,
         }
@@ -57,7 +65,7 @@ impl<T> Response<T> {
 pub(super) struct Client {
     addresses: Vec<String>,
     node: usize,
-    connection: Option<SendRequest<Full<Bytes>>>,
+    connection: Option<SendRequest<Body>>,
     began: Instant,
     rng: ChaCha12Rng,
 }
@@ -129,18 +137,18 @@ impl Client {
     }
 
     /// Sends a request after [`Self::connect`]. Returns the status and the body as a stream.
-    pub(super) async fn open(&mut self, path: &str, body: &Value) -> Option<(u16, Incoming)> {
+    pub(super) async fn open(&mut self, path: &str, body: Body) -> Option<(u16, Incoming)> {
         let request = hyper::Request::post(path)
             .header(HOST, self.address())
             .header(CONTENT_TYPE, "application/json")
-            .body(Full::from(body.to_string()))
+            .body(body)
             .expect("a valid path and address");
         let response = self.connection.as_mut()?.send_request(request).await.ok()?;
         Some((response.status().as_u16(), response.into_body()))
     }
 
     async fn exchange(&mut self, path: &str, body: &Value) -> Option<(u16, Bytes)> {
-        let (status, body) = self.open(path, body).await?;
+        let (status, body) = self.open(path, Full::from(body.to_string()).boxed_unsync()).await?;
         Some((status, body.collect().await.ok()?.to_bytes()))
     }
 }
@@ -151,6 +159,9 @@ pub(super) fn decode(status: u16, bytes: &[u8]) -> anyhow::Result<Response<Answe
     let mut body: Value = serde_json::from_slice(bytes).with_context(shown)?;
     if body["message"] == NO_LEASE {
         return Ok(Response::NoLease);
+    }
+    if body["message"] == COMPACTED {
+        return Ok(Response::Compacted);
     }
     if WRONG_REQUEST.contains(&status) {
         bail!(shown());

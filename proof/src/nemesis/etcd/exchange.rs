@@ -23,7 +23,14 @@ pub(super) enum Request {
     Get,
     /// Reads all keys with a prefix.
     List,
+    /// Reads some keys with a prefix, beginning at `from`. The revision 0 is the newest.
+    Page {
+        from: String,
+        revision: u64,
+    },
 }
+
+pub(super) const PAGE_KEYS: usize = 3;
 
 /// What a transaction compares. Values are unique, so both have the same result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,12 +46,15 @@ pub(super) struct Reply {
     pub(super) has_written: bool,
     /// What the request has found, if it has not written.
     pub(super) pairs: Vec<Pair>,
+    /// The keys from the first of a page to the end of its prefix.
+    pub(super) count: usize,
+    pub(super) has_more: bool,
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Exchange {
     pub(super) client: u64,
-    /// A prefix for [`Request::List`].
+    /// A prefix for [`Request::List`] and [`Request::Page`].
     pub(super) key: String,
     pub(super) request: Request,
     pub(super) sent_ns: u64,
@@ -82,6 +92,12 @@ impl Request {
             Self::Delete => ("/v3/kv/deleterange", json!({"key": key})),
             Self::Get => ("/v3/kv/range", json!({"key": key})),
             Self::List => ("/v3/kv/range", json!({"key": key, "range_end": range_end(name)})),
+            Self::Page { from, revision } => {
+                let (key, end) = (base64(from), range_end(name));
+                let page =
+                    json!({"key": key, "range_end": end, "limit": PAGE_KEYS, "revision": revision});
+                ("/v3/kv/range", page)
+            }
         }
     }
 
@@ -90,11 +106,12 @@ impl Request {
             Self::Put { .. } => true,
             Self::Swap { .. } => answer.succeeded,
             Self::Delete => answer.deleted > 0,
-            Self::Get | Self::List => false,
+            Self::Get | Self::List | Self::Page { .. } => false,
         };
         let nested = answer.responses.into_iter().flat_map(|response| response.response_range.kvs);
         let pairs = answer.kvs.into_iter().chain(nested).collect();
-        Reply { revision: answer.header.revision, has_written, pairs }
+        let (count, has_more) = (answer.count, answer.more);
+        Reply { revision: answer.header.revision, has_written, pairs, count, has_more }
     }
 }
 
@@ -107,7 +124,7 @@ impl Exchange {
     pub(super) fn operation(&self) -> Option<Operation> {
         let call = match &self.request {
             Request::Put { value, lease: 0 } => Call::Put(value.clone()),
-            Request::Put { .. } | Request::List => return None,
+            Request::Put { .. } | Request::List | Request::Page { .. } => return None,
             Request::Swap { value, seen, .. } => Call::CompareAndSet {
                 expected: seen.as_ref().map(|seen| seen.value.clone()),
                 new: value.clone(),
@@ -118,7 +135,7 @@ impl Exchange {
         let at = self.ended_ns;
         let outcome = match &self.response {
             Response::Answered(reply) => Outcome::Ok { at, answer: self.answer(reply) },
-            Response::NoLease | Response::NotSent => Outcome::Refused { at },
+            Response::NoLease | Response::Compacted | Response::NotSent => Outcome::Refused { at },
             Response::Failed => Outcome::Unknown,
         };
         let (client, key) = (self.client, self.key.clone());
@@ -132,7 +149,7 @@ impl Exchange {
             Request::Swap { .. } if reply.has_written => history::Answer::Swapped,
             Request::Swap { .. } => history::Answer::NotSwapped(found),
             Request::Delete => history::Answer::Removed(reply.has_written),
-            Request::Get | Request::List => history::Answer::Value(found),
+            Request::Get | Request::List | Request::Page { .. } => history::Answer::Value(found),
         }
     }
 }

@@ -88,7 +88,7 @@ async fn keep_alive(user: &mut User, lease: &mut Lease) -> anyhow::Result<()> {
             lease.keep_alives += 1;
         }
         Response::Answered(_) | Response::NoLease => lease.missed_ns = Some(user.client.now_ns()),
-        Response::NotSent | Response::Failed => {}
+        Response::Compacted | Response::NotSent | Response::Failed => {}
     }
     Ok(())
 }
@@ -102,7 +102,7 @@ async fn revoke(user: &mut User, lease: &mut Lease) -> anyhow::Result<()> {
         }
         Response::Failed => lease.revoked_ns = Some(sent_ns),
         Response::NoLease => lease.missed_ns = Some(user.client.now_ns()),
-        Response::NotSent => {}
+        Response::Compacted | Response::NotSent => {}
     }
     Ok(())
 }

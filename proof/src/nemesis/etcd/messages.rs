@@ -10,9 +10,13 @@ use serde::{Deserialize, Deserializer};
 /// The fields of all answers that a run reads.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
+#[allow(clippy::struct_excessive_bools, reason = "etcd's fields")]
 pub(super) struct Answer {
     pub(super) header: Header,
     pub(super) kvs: Vec<Pair>,
+    #[serde(deserialize_with = "number")]
+    pub(super) count: usize,
+    pub(super) more: bool,
     #[serde(deserialize_with = "number")]
     pub(super) deleted: u64,
     pub(super) succeeded: bool,
@@ -23,6 +27,7 @@ pub(super) struct Answer {
     pub(super) ttl_s: u64,
     pub(super) leases: Vec<IgnoredAny>,
     pub(super) events: Vec<Event>,
+    pub(super) created: bool,
     pub(super) canceled: bool,
     #[serde(deserialize_with = "number")]
     pub(super) compact_revision: u64,

@@ -5,13 +5,15 @@
 //! | here | starts and ends them |
 //! | `client`, `messages` | HTTP to one node after another; the answers |
 //! | `exchange` | a request about keys with its reply; the same as an operation of a history |
-//! | `registers` | clients that put, read, delete, and compare and swap |
+//! | `registers` | clients that put, read, list in pages, delete, and compare and swap |
 //! | `holders` | clients that grant, use, keep alive and revoke leases |
 //! | `watcher` | follows all keys of the run, on one node after another |
+//! | `compactor` | compacts what all watchers have seen |
 //! | `checks` | whether the watchers saw exactly what the clients did |
 
 mod checks;
 mod client;
+mod compactor;
 mod exchange;
 mod holders;
 mod messages;
@@ -36,6 +38,7 @@ use super::report::{Counts, Plan};
 use super::workload::{self, Ended, load_ballast};
 use super::{POLL_INTERVAL, RECOVERY_LIMIT};
 use client::{Client, Response};
+use compactor::Compaction;
 use exchange::{Exchange, Reply, Request};
 use holders::Lease;
 use watcher::Watched;
@@ -54,6 +57,7 @@ const BALLAST_EVENT_EVERY: u64 = 16;
 struct Done {
     exchanges: Vec<Exchange>,
     leases: Vec<Lease>,
+    compactions: Vec<Compaction>,
 }
 
 /// Running clients and watchers.
@@ -101,10 +105,17 @@ impl Workload {
         let first = own.insist(PREFIX, || Request::List).await.context("the first range")?.revision;
         let (stop, end) = (watch::Sender::new(false), watch::Sender::new(u64::MAX));
         let (mut clients, mut watchers) = (JoinSet::new(), JoinSet::new());
+        let mut seen = Vec::new();
         for _ in addresses {
-            let User { client, rng, .. } = user();
-            watchers.spawn(watcher::follow(client, rng, first, end.subscribe()));
+            let (User { client, rng, .. }, last) = (user(), watch::Sender::new(first));
+            seen.push(last.subscribe());
+            watchers.spawn(watcher::follow(client, rng, last, end.subscribe()));
         }
+        let (mut compactor, stopping) = (user(), stop.subscribe());
+        clients.spawn(async move {
+            let result = compactor::run(&mut compactor, &seen, &stopping).await;
+            (compactor.done, result)
+        });
         for number in 0..plan.clients + HOLDERS {
             let (mut user, stopping, is_holder) = (user(), stop.subscribe(), number < HOLDERS);
             clients.spawn(async move {
@@ -126,7 +137,7 @@ impl Workload {
     }
 
     /// Stops the clients, lets the watchers catch up, and checks what they saw.
-    pub(super) async fn finish(mut self, had_clock_jumps: bool) -> Ended {
+    pub(super) async fn finish(mut self) -> Ended {
         self.stop.send_replace(true);
         self.ballast.abort();
         let mut errors = Vec::new();
@@ -134,11 +145,12 @@ impl Workload {
             let (done, result) = joined.unwrap_or_else(|why| (Done::default(), Err(why.into())));
             self.own.done.exchanges.extend(done.exchanges);
             self.own.done.leases.extend(done.leases);
+            self.own.done.compactions.extend(done.compactions);
             errors.extend(result.err().map(|why| format!("a client ended: {why:#}")));
         }
         let watched = self.end_watchers().await;
         let done = &self.own.done;
-        let checked = watched.and_then(|watched| checks::check(done, &watched, had_clock_jumps));
+        let checked = watched.and_then(|watched| checks::check(done, &watched));
         let counts = checked.unwrap_or_else(|why| {
             errors.push(format!("leases and watches: {why:#}"));
             Counts::new()
@@ -221,10 +233,9 @@ impl User {
                 Response::Answered(answer) if answer.leases.is_empty() => return Ok(()),
                 Response::Answered(_)
                 | Response::NoLease
+                | Response::Compacted
                 | Response::NotSent
-                | Response::Failed => {
-                    sleep(POLL_INTERVAL).await;
-                }
+                | Response::Failed => sleep(POLL_INTERVAL).await,
             }
         }
     }

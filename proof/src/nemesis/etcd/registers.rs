@@ -1,4 +1,4 @@
-//! A client that puts, reads, deletes, and compares and swaps a few shared keys.
+//! A client that puts, reads, lists, deletes, and compares and swaps a few shared keys.
 
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ pub(super) async fn run(user: &mut User, stopping: &watch::Receiver<bool>) -> an
         let directory = user.directory();
         let key = format!("{directory}register{}", user.rng.random_range(0..REGISTERS));
         match user.rng.random_range(0..10) {
+            0 if user.rng.random_bool(0.5) => list_in_pages(user, &directory).await?,
             0 => drop(user.send(&directory, Request::List).await?),
             1 => drop(user.send(&key, Request::Delete).await?),
             2..5 => {
@@ -30,6 +31,21 @@ pub(super) async fn run(user: &mut User, stopping: &watch::Receiver<bool>) -> an
         pause(user).await;
     }
     Ok(())
+}
+
+/// As Kubernetes does: all pages are of the revision of the first one.
+async fn list_in_pages(user: &mut User, prefix: &str) -> anyhow::Result<()> {
+    let (mut from, mut revision) = (prefix.to_owned(), 0);
+    loop {
+        let page = user.send(prefix, Request::Page { from, revision }).await?;
+        let Response::Answered(reply) = page else { return Ok(()) };
+        let Some(last) = reply.pairs.last().filter(|_| reply.has_more) else { return Ok(()) };
+        from = format!("{}\0", last.key);
+        if revision == 0 {
+            revision = reply.revision;
+        }
+        pause(user).await;
+    }
 }
 
 /// Other clients can write during the pause, so some swaps fail.

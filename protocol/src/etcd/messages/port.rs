@@ -52,6 +52,19 @@ messages! {
         1 header: Option<ResponseHeader> [message, optional],
         2 members: Vec<Member> [message, repeated],
     }
+    #[doc(hidden)]
+    MemberListRequest {
+        1 linearizable: bool [bool],
+    }
+    /// Of `grpc.health.v1`.
+    #[doc(hidden)]
+    HealthRequest {
+        1 service: String [string],
+    }
+    #[doc(hidden)]
+    HealthResponse {
+        1 status: u32 [uint32],
+    }
     StatusResponse {
         1 header: Option<ResponseHeader> [message, optional],
         2 version: String [string],

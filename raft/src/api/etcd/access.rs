@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use axum::http::header::{AUTHORIZATION, ORIGIN};
 use axum::http::{HeaderMap, HeaderName};
@@ -12,13 +13,14 @@ use protocol::etcd::messages::{AuthenticateRequest, AuthenticateResponse};
 use protocol::token::{Role, Token};
 use tonic::Status;
 
-use super::caller::{Caller, Encoding, Peer, invalid_token, permission_denied};
+use super::caller::{Caller, Encoding, Peer, invalid_request, invalid_token, permission_denied};
 use crate::api::http::client_certificate::Unusable;
 use crate::api::http::may_be_of_another_site;
 use crate::api::identity::Identity;
 
 const LEADER_HEADERS: [&str; 2] = ["hasleader", "grpc-metadata-hasleader"];
 static TOKEN: HeaderName = HeaderName::from_static("token");
+static TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
 /// Checks a call that needs this role, or none.
 pub(super) fn admit(
@@ -28,9 +30,15 @@ pub(super) fn admit(
     needed: Option<Role>,
 ) -> Result<Caller, Status> {
     let needs_leader = headers.keys().any(|name| LEADER_HEADERS.contains(&name.as_str()));
-    let mut caller = Caller { role: peer.role, peer, encoding, known: None, needs_leader };
-    let access = &caller.shared().access;
-    if caller.role.is_some() && may_be_of_another_site(access, headers) {
+    let patience = headers.get(&TIMEOUT).map(|text| patience(text.as_bytes())).transpose()?;
+    let ends = patience.and_then(|patience| Instant::now().checked_add(patience));
+    let mut caller = Caller { role: peer.role, peer, encoding, known: None, needs_leader, ends };
+    // A browser names the origin of each POST. So other clients may use any name of the node.
+    let is_browser = headers.contains_key(ORIGIN);
+    if caller.role.is_some()
+        && is_browser
+        && may_be_of_another_site(&caller.shared().access, headers)
+    {
         return Err(Status::permission_denied(
             "by its header Host or Origin, the request may come from a web page of another site. If \
              the host name belongs to this node, start raft with --http-host NAME",
@@ -60,6 +68,23 @@ pub(super) fn admit(
     }
     caller.peer.has_had_a_role.store(true, Ordering::Relaxed);
     caller.require(needed).map(|()| caller)
+}
+
+/// Reads a `grpc-timeout`: a number and a unit, such as `500m`.
+fn patience(text: &[u8]) -> Result<Duration, Status> {
+    let read = text.split_last().and_then(|(unit, digits)| {
+        let number = u64::from(str::from_utf8(digits).ok()?.parse::<u32>().ok()?);
+        match unit {
+            b'H' => Some(Duration::from_hours(number)),
+            b'M' => Some(Duration::from_mins(number)),
+            b'S' => Some(Duration::from_secs(number)),
+            b'm' => Some(Duration::from_millis(number)),
+            b'u' => Some(Duration::from_micros(number)),
+            b'n' => Some(Duration::from_nanos(number)),
+            _ => None,
+        }
+    });
+    read.ok_or_else(|| invalid_request("grpc-timeout must be a number and a unit, such as 500m"))
 }
 
 fn certified(peer: &Peer, headers: &HeaderMap) -> Result<Option<Arc<Identity>>, Status> {

@@ -11,8 +11,8 @@ use prost::Message;
 use protocol::etcd::messages::{Done, ResponseHeader};
 use protocol::etcd::{Call, HistoryRequest, Json};
 use protocol::token::Role;
-use tokio::sync::{Semaphore, watch};
-use tokio::time::sleep;
+use tokio::sync::watch;
+use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 use tonic::Status;
 
 use crate::api::http::client_certificate::Presented;
@@ -22,6 +22,8 @@ use crate::api::server::{ClientServer, Shared, Source, StoreError};
 
 /// Time between two looks at the leader of a stream.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The node gives up this much before a deadline. It must not do so before its client.
+const DEADLINE_MARGIN: Duration = Duration::from_millis(250);
 /// Most bytes of a request. JSON needs a third more than a command.
 const MAX_REQUEST_BYTES: usize = protocol::kv::command::MAX_REQUEST_BYTES * 3 / 2;
 /// The same for a client without a role. A token fits.
@@ -37,8 +39,15 @@ pub(super) enum Handler {
     Stream(StreamHandler),
 }
 
-pub(super) type UnaryHandler = fn(Caller, Bytes) -> BoxFuture<'static, Result<Bytes, Status>>;
+pub(super) type UnaryHandler = fn(Caller, Bytes) -> BoxFuture<'static, Result<Reply, Status>>;
 pub(super) type StreamHandler = fn(Caller, Messages<Bytes>) -> Messages<Bytes>;
+
+/// The answer to a call with one message.
+pub(super) enum Reply {
+    Whole(Bytes),
+    /// Its size in protobuf, and its bytes.
+    Long(u64, Messages<Bytes>),
+}
 
 /// The client of a connection.
 #[derive(Debug)]
@@ -51,8 +60,6 @@ pub(super) struct Peer {
     pub(super) has_had_a_role: AtomicBool,
     /// If the connection is encrypted.
     pub(super) presented: Option<Arc<Presented>>,
-    /// The turns of the whole port, see [`MAX_LONG_RANGES`](super::kv::MAX_LONG_RANGES).
-    pub(super) long_ranges: Arc<Semaphore>,
     pub(super) stopping: watch::Receiver<bool>,
 }
 
@@ -91,8 +98,10 @@ pub(super) struct Caller {
     pub(super) role: Option<Role>,
     /// The server for the holder of a token or a certificate.
     pub(super) known: Option<Arc<ClientServer>>,
-    /// Whether a stream must end while no leader is known.
+    /// Whether the call must fail while no leader is known.
     pub(super) needs_leader: bool,
+    /// The deadline of the client.
+    pub(super) ends: Option<Instant>,
 }
 
 impl Caller {
@@ -104,9 +113,31 @@ impl Caller {
         &self.peer.server.shared
     }
 
-    /// A client with less patience cancels its call.
+    /// Returns the deadline for the next request to the store.
     pub(super) fn deadline(&self) -> Instant {
-        Instant::now() + self.shared().request_timeout
+        let own = Instant::now() + self.shared().request_timeout;
+        self.ends.map_or(own, |ends| own.min(ends + DEADLINE_MARGIN))
+    }
+
+    /// Serves a call with one message.
+    pub(super) async fn call(self, handler: UnaryHandler, message: Bytes) -> Result<Reply, Status> {
+        let ends = self.ends;
+        let answering = async {
+            // An election is no reason to fail.
+            if self.needs_leader && !self.has_leader() {
+                let mut leader = self.shared().leader.clone();
+                let elected =
+                    timeout(self.shared().election_timeout, leader.wait_for(Option::is_some));
+                Box::pin(elected).await.or(Err(StoreError::NoLeader)).map(drop)?;
+            }
+            handler(self, message).await
+        };
+        match ends {
+            Some(ends) => {
+                timeout_at(ends.into(), answering).await.unwrap_or_else(|_late| Err(too_late()))
+            }
+            None => answering.await,
+        }
     }
 
     pub(super) fn max_request_bytes(&self) -> usize {
@@ -172,6 +203,9 @@ impl Caller {
             tokio::select! {
                 barred = &mut barred => return barred.into(),
                 _ = stopping.wait_for(|stop| *stop) => return Status::unavailable("etcdserver: server stopped"),
+                () = async { sleep_until(self.ends.unwrap_or_else(Instant::now).into()).await }, if self.ends.is_some() => {
+                    return too_late();
+                }
                 () = sleep(CHECK_INTERVAL) => {}
             }
             // An election is no reason.
@@ -218,6 +252,10 @@ impl From<Barred> for Status {
             Barred::Unconfirmed | Barred::Changed => Self::unavailable(barred.to_string()),
         }
     }
+}
+
+fn too_late() -> Status {
+    Status::deadline_exceeded("context deadline exceeded")
 }
 
 pub(super) fn permission_denied() -> Status {

@@ -4,8 +4,8 @@ use protocol::client::ClientService;
 use protocol::client::operation::{Operate, Operation, OperationError, OperationOutcome};
 use protocol::compat;
 use protocol::etcd::messages::{
-    AlarmAction, AlarmRequest, Done, Empty, Member, MemberListResponse, MoveLeaderRequest,
-    StatusResponse,
+    AlarmAction, AlarmRequest, Done, Empty, Member, MemberListRequest, MemberListResponse,
+    MoveLeaderRequest, StatusResponse,
 };
 use protocol::token::Role;
 use tarpc::context::Context;
@@ -16,15 +16,23 @@ use crate::api::server::{Source, StoreError};
 use crate::pipeline::ask;
 use crate::pipeline::digest_entries::EntriesEvent;
 
-/// The release of etcd whose API this is. Clients choose their calls by it.
-pub(super) const VERSION: &str = "3.4.23";
+/// The release of etcd whose API this is. Clients choose their calls by it: Kubernetes asks for the
+/// progress of watches from 3.5.13 on, and kubeadm wants at least this one.
+pub(super) const VERSION: &str = "3.5.24";
+pub(super) const CLUSTER_VERSION: &str = "3.5.0";
 
 fn stopping() -> Status {
     Status::unavailable("etcdserver: server stopped")
 }
 
-/// Needs no leader. A member has a client URL once it has greeted this node.
-pub(super) async fn members(caller: &Caller, _: Empty) -> Result<MemberListResponse, Status> {
+/// Needs no leader, unless it is linearizable. A member has a client URL once it has greeted this node.
+pub(super) async fn members(
+    caller: &Caller,
+    request: MemberListRequest,
+) -> Result<MemberListResponse, Status> {
+    if request.linearizable {
+        caller.server().reach_leader(caller.deadline()).await?;
+    }
     let membership = caller.server().core_status().await.ok_or_else(stopping)?.membership;
     if membership.nodes.is_empty() {
         return Err(StoreError::NoLeader.into());

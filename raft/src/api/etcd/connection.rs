@@ -25,7 +25,7 @@ use super::authority::Repaired;
 use super::caller::Peer;
 use super::corked::Corked;
 use super::paced::Paced;
-use super::{http2, kv, routes};
+use super::{http2, routes};
 use crate::api::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
 use crate::api::http::{https, refuse};
 use crate::api::server::{ClientServer, Shared};
@@ -42,7 +42,6 @@ struct Port {
     tls: Option<Arc<ServerConfig>>,
     http1: Builder,
     idle_timeout: Duration,
-    long_ranges: Arc<Semaphore>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -68,7 +67,6 @@ pub(crate) async fn run(
         tls,
         http1,
         idle_timeout,
-        long_ranges: Arc::new(Semaphore::new(kv::MAX_LONG_RANGES)),
         stopping: stopping.clone(),
     });
     let slots = Arc::new(Semaphore::new(max_connections));
@@ -130,7 +128,6 @@ impl Port {
             role,
             has_had_a_role: role.is_some().into(),
             presented: presented.clone(),
-            long_ranges: Arc::clone(&self.long_ranges),
             stopping: stopping.clone(),
         });
         let handler = |request| {

@@ -19,7 +19,7 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 use tonic::server::{Grpc, StreamingService};
 use tonic::{Status, Streaming};
 
-use super::caller::{Caller, Handler, Messages, StreamHandler, invalid_request};
+use super::caller::{Caller, Handler, Messages, Reply, StreamHandler, invalid_request};
 
 /// Most messages are small, and each stream allocates two buffers.
 const BUFFER_BYTES: usize = 512;
@@ -39,7 +39,7 @@ pub(super) fn serve(
             Box::pin(async move {
                 let answer = async {
                     let message = read_message(body, caller.max_request_bytes()).await?;
-                    respond(&handler(caller, message).await?)
+                    respond(caller.call(handler, message).await?)
                 };
                 answer.await.unwrap_or_else(Status::into_http)
             })
@@ -76,12 +76,18 @@ async fn read_message(mut body: Body, max_bytes: usize) -> Result<Bytes, Status>
     }
 }
 
-fn respond(message: &[u8]) -> Result<Response, Status> {
-    let bytes = u32::try_from(message.len());
-    let bytes =
-        bytes.map_err(|_too_large| Status::resource_exhausted("the answer is too large"))?;
-    let message = Some([&[0][..], &bytes.to_be_bytes(), message].concat().into());
-    let mut response = Response::new(Body::new(Answer { message, has_ended: false }));
+fn respond(reply: Reply) -> Result<Response, Status> {
+    let (bytes, first, rest) = match reply {
+        Reply::Whole(message) => (message.len() as u64, message, None),
+        Reply::Long(bytes, rest) => (bytes, Bytes::new(), Some(rest)),
+    };
+    // The limit of gRPC's libraries, and of protobuf.
+    let bytes = i32::try_from(bytes).map_err(|_too_large| {
+        let advice = "more than gRPC's 2 GiB; read the range in pages, with a limit";
+        Status::resource_exhausted(format!("the answer would have {bytes} bytes, {advice}"))
+    })?;
+    let first = Some([&[0][..], &bytes.to_be_bytes(), &first].concat().into());
+    let mut response = Response::new(Body::new(Answer { first, rest, has_ended: false }));
     *response.headers_mut() = header(CONTENT_TYPE, "application/grpc");
     Ok(response)
 }
@@ -92,9 +98,10 @@ fn header(name: HeaderName, value: &'static str) -> HeaderMap {
     headers
 }
 
-/// One message, and then the status "OK".
+/// One message, and then its status.
 struct Answer {
-    message: Option<Bytes>,
+    first: Option<Bytes>,
+    rest: Option<Messages<Bytes>>,
     has_ended: bool,
 }
 
@@ -104,12 +111,21 @@ impl HttpBody for Answer {
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
+        context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let frame = self.message.take().map(Frame::data).or_else(|| {
-            let is_due = !replace(&mut self.has_ended, true);
-            is_due.then(|| Frame::trailers(header(Status::GRPC_STATUS, "0")))
-        });
+        let Self { first, rest, has_ended } = &mut *self;
+        let next = match (first.take(), rest) {
+            (None, Some(rest)) if !*has_ended => std::task::ready!(rest.poll_next_unpin(context)),
+            (first, _) => first.map(Ok),
+        };
+        let frame = match next {
+            Some(Ok(data)) => Some(Frame::data(data)),
+            _ if replace(has_ended, true) => None,
+            Some(Err(status)) => {
+                Some(Frame::trailers(status.into_http::<()>().into_parts().0.headers))
+            }
+            None => Some(Frame::trailers(header(Status::GRPC_STATUS, "0"))),
+        };
         Poll::Ready(frame.map(Ok))
     }
 }

@@ -1,14 +1,14 @@
-//! JSON over HTTP, as etcd's gateway serves it. In a stream, all requests are in the body, and each
-//! answer is a line.
+//! JSON over HTTP, as etcd's gateway serves it. In a stream, the requests follow each other in the
+//! body, and each answer is a line.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
+use axum::body::{Body, BodyDataStream, to_bytes};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use protocol::etcd::Refusal;
 use serde::de::IgnoredAny;
@@ -16,28 +16,50 @@ use serde_json::{Deserializer, Value, json};
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use super::caller::{Caller, Handler, invalid_request};
+use super::caller::{Caller, Handler, Reply, invalid_request};
 
-/// Longest wait for a complete body.
+/// Longest wait for a complete body, or for the first request of a stream.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn read(body: Body, max_bytes: usize) -> Result<Bytes, Status> {
     let read = timeout(BODY_TIMEOUT, to_bytes(body, max_bytes)).await;
-    let read = read.map_err(|_elapsed| invalid_request("the body did not arrive in time"))?;
     // After any other error, the client is gone.
-    read.map_err(|_too_large| Status::invalid_argument(Refusal::TooLarge.text()))
+    read.map_err(|_elapsed| too_slow())?.map_err(|_too_large| too_large())
+}
+
+fn too_slow() -> Status {
+    invalid_request("the body did not arrive in time")
+}
+
+fn too_large() -> Status {
+    Status::invalid_argument(Refusal::TooLarge.text())
 }
 
 pub(super) async fn serve(
     caller: Caller,
     handler: Handler,
-    body: Bytes,
+    body: Body,
 ) -> Result<Response, Status> {
+    let max_bytes = caller.max_request_bytes();
     let handler = match handler {
-        Handler::Unary(handler) => return Ok(response(200, handler(caller, body).await?)),
+        Handler::Unary(handler) => {
+            return Ok(match caller.call(handler, read(body, max_bytes).await?).await? {
+                Reply::Whole(answer) => response(200, answer),
+                // After an error, the connection is closed in the middle of the body.
+                Reply::Long(_, chunks) => response(200, Body::from_stream(chunks)),
+            });
+        }
         Handler::Stream(handler) => handler,
     };
-    let mut answers = handler(caller, stream::iter(requests(&body)?).map(Ok).boxed());
+    let mut requests =
+        Requests { body: body.into_data_stream(), unread: BytesMut::new(), max_bytes };
+    // An empty body is one empty request.
+    let first = timeout(BODY_TIMEOUT, requests.next()).await.map_err(|_elapsed| too_slow())??;
+    let later = stream::try_unfold(requests, |mut requests| async {
+        Ok(requests.next().await?.map(|request| (request, requests)))
+    });
+    let requests = stream::iter([Ok(first.unwrap_or_default())]).chain(later);
+    let mut answers = handler(caller, requests.boxed());
     // Clients look at the status of HTTP, so it waits for the first answer.
     let first = answers.next().await;
     let status = if let Some(Err(status)) = &first { http_status(status.code()) } else { 200 };
@@ -45,18 +67,40 @@ pub(super) async fn serve(
     Ok(response(status, Body::from_stream(lines)))
 }
 
-/// An empty body is one empty request.
-fn requests(body: &Bytes) -> Result<Vec<Bytes>, Status> {
-    let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    let (mut values, mut all) =
-        (Deserializer::from_slice(text).into_iter::<IgnoredAny>(), Vec::new());
-    let mut start = 0;
-    while values.next().transpose().map_err(invalid_request)?.is_some() {
-        all.push(body.slice_ref(&text[start..values.byte_offset()]));
-        start = values.byte_offset();
+/// The requests of a stream.
+struct Requests {
+    body: BodyDataStream,
+    unread: BytesMut,
+    max_bytes: usize,
+}
+
+impl Requests {
+    /// Returns `None` at the end of the body.
+    async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        const BOM: &[u8] = "\u{feff}".as_bytes();
+        loop {
+            let text = self.unread.strip_prefix(BOM).unwrap_or(&self.unread);
+            let mut values = Deserializer::from_slice(text).into_iter::<IgnoredAny>();
+            let incomplete = match values.next() {
+                Some(Ok(_)) => {
+                    let bytes = self.unread.len() - text.len() + values.byte_offset();
+                    return Ok(Some(self.unread.split_to(bytes).freeze()));
+                }
+                Some(Err(error)) if error.is_eof() || BOM.starts_with(text) => Some(error),
+                Some(Err(error)) => return Err(invalid_request(error)),
+                None => None,
+            };
+            if incomplete.is_none() {
+                self.unread.clear();
+            } else if self.unread.len() > self.max_bytes {
+                return Err(too_large());
+            }
+            match self.body.next().await {
+                Some(data) => self.unread.extend_from_slice(&data.map_err(invalid_request)?),
+                None => return incomplete.map_or(Ok(None), |error| Err(invalid_request(error))),
+            }
+        }
     }
-    all.resize(all.len().max(1), Bytes::new());
-    Ok(all)
 }
 
 fn line(answer: Result<Bytes, Status>) -> Bytes {

@@ -1,17 +1,20 @@
 //! Locks and elections, for clients that do not build them from keys. Both are a [`Place`] in a queue.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use protocol::etcd::messages::{
-    CampaignResponse, DeleteRangeRequest, Done, LeaderKey, LeaderRequest, LeaderResponse,
-    LeaseGrantRequest, LockRequest, LockResponse, ProclaimRequest, ResponseHeader, TxnRequest,
-    UnlockRequest,
+    CampaignResponse, DeleteRangeRequest, Done, EventType, KeyValue, LeaderKey, LeaderRequest,
+    LeaderResponse, LeaseGrantRequest, LockRequest, LockResponse, ProclaimRequest, ResponseHeader,
+    TxnRequest, UnlockRequest,
 };
-use protocol::etcd::{HistoryRequest, KeyRange, Place, Refusal};
+use protocol::etcd::{History, HistoryRequest, KeyRange, Place, Refusal};
 use tonic::Status;
 
 use super::caller::{Caller, Messages};
-use crate::api::server::StoreError;
+use super::ranges;
+use crate::api::server::{Source, StoreError, Watcher};
 
 /// Time to live of the lease of a client that has none.
 const DEFAULT_TTL_S: i64 = 60;
@@ -53,36 +56,84 @@ pub(super) async fn leader(
     caller: &Caller,
     request: LeaderRequest,
 ) -> Result<LeaderResponse, Status> {
-    let found = first(caller, &request.name).await?;
-    found.kv.is_some().then_some(found).ok_or_else(|| Status::unknown("election: no leader"))
+    let mut kv = None;
+    let first = Place::first(&request.name);
+    let header = ranges::for_each(caller, Source::Leader, first, |it| kv = Some(it)).await?.header;
+    let found = kv.is_some().then_some(LeaderResponse { header, kv });
+    found.ok_or_else(|| Status::unknown("election: no leader"))
 }
 
-/// Tells each leader and value that it finds.
+/// Tells each leader, and each value that it proclaims.
 pub(super) fn observe(
     caller: Caller,
     requests: Messages<LeaderRequest>,
 ) -> impl Stream<Item = Result<LeaderResponse, Status>> {
-    requests.take(1).flat_map(move |request| {
-        let caller = caller.clone();
-        stream::try_unfold(None, move |told| {
-            let (caller, request) = (caller.clone(), request.clone());
-            async move {
-                let name = request?.name;
-                loop {
-                    let found = first(&caller, &name).await?;
-                    if found.kv.is_some() && found.kv != told {
-                        return Ok(Some((found.clone(), found.kv)));
-                    }
-                    changed(&caller, Place::all(&name), found.header.as_ref()).await?;
-                }
-            }
-        })
-    })
+    let observers = requests.take(1).map_ok(move |request| {
+        let (caller, keys) = (caller.clone(), Place::all(&request.name));
+        let observer = Observer { caller, keys, watcher: None, queue: BTreeMap::new(), told: None };
+        let news = stream::try_unfold(observer, |mut observer| async {
+            let news = Box::pin(observer.next()).await?;
+            Ok::<_, Status>(Some((stream::iter(news).map(Ok), observer)))
+        });
+        news.try_flatten()
+    });
+    observers.try_flatten()
 }
 
-async fn first(caller: &Caller, name: &Bytes) -> Result<LeaderResponse, Status> {
-    let mut found = super::kv::range(caller, Place::first(name)).await?;
-    Ok(LeaderResponse { kv: found.kvs.pop(), header: found.header })
+/// Follows the queue of an election by its events.
+struct Observer {
+    caller: Caller,
+    keys: KeyRange,
+    /// `None` until the queue is read.
+    watcher: Option<Watcher>,
+    queue: BTreeMap<Bytes, KeyValue>,
+    told: Option<KeyValue>,
+}
+
+impl Observer {
+    /// Waits for changes. Returns those that concern the leader.
+    async fn next(&mut self) -> Result<Vec<LeaderResponse>, Status> {
+        let Some(watcher) = &self.watcher else { return self.read_queue().await };
+        let History::Changes { events, .. } = watcher.next().await? else {
+            return self.read_queue().await;
+        };
+        let mut news = Vec::new();
+        for events in events.chunk_by(|a, b| a.revision() == b.revision()) {
+            for event in events {
+                self.queue.remove(event.key());
+                if let Some(kv) = event.kv.as_ref().filter(|_| event.kind() == EventType::Put) {
+                    add(&mut self.queue, kv);
+                }
+            }
+            news.extend(self.news(events[0].revision()));
+        }
+        Ok(news)
+    }
+
+    async fn read_queue(&mut self) -> Result<Vec<LeaderResponse>, Status> {
+        let Self { caller, keys, queue, .. } = self;
+        queue.clear();
+        let reading =
+            ranges::for_each(caller, Source::Leader, keys.clone().into(), |kv| add(queue, &kv));
+        let revision = ResponseHeader::revision(reading.await?.header.as_ref());
+        let later = HistoryRequest::new(keys.clone(), revision + 1);
+        self.watcher = Some(caller.server().watch_keys(caller.deadline(), later).await?.0);
+        Ok(Vec::from_iter(self.news(revision)))
+    }
+
+    fn news(&mut self, revision: i64) -> Option<LeaderResponse> {
+        let first = self.queue.values().min_by_key(|kv| kv.create_revision)?;
+        (self.told.as_ref() != Some(first)).then(|| {
+            self.told = Some(first.clone());
+            LeaderResponse { header: self.caller.header(revision), kv: self.told.clone() }
+        })
+    }
+}
+
+/// Copies the pair, because a slice would keep the whole answer in memory.
+fn add(queue: &mut BTreeMap<Bytes, KeyValue>, kv: &KeyValue) {
+    let (key, value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
+    queue.insert(key.clone(), KeyValue { key, value, ..*kv });
 }
 
 fn place_of(leader: Option<LeaderKey>) -> Result<Place, Status> {

@@ -11,7 +11,8 @@
 //! | `grpc`, `json` | the two encodings |
 //! | `access`, `caller` | who calls; what handlers get, and their errors |
 //! | `kv`, `watch`, `locks` | handlers for keys and leases, watches, locks and elections |
-//! | `cluster`, `snapshot` | handlers for members and maintenance |
+//! | `ranges`, `layout` | handlers that only read; how an answer of any size is sent |
+//! | `cluster`, `snapshot`, `probes` | handlers for members and maintenance; checks of health |
 
 mod access;
 mod authority;
@@ -23,8 +24,11 @@ mod grpc;
 mod http2;
 mod json;
 mod kv;
+mod layout;
 mod locks;
 mod paced;
+mod probes;
+mod ranges;
 mod routes;
 mod snapshot;
 mod turns;

@@ -12,11 +12,10 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 use protocol::token::Role;
-use serde_json::json;
 use tonic::Status;
 
-use super::caller::{Caller, Encoding, Handler, MAX_OPEN_REQUEST_BYTES, Messages, Peer};
-use super::{access, cluster, grpc, json, kv, locks, snapshot, watch};
+use super::caller::{Caller, Encoding, Handler, MAX_OPEN_REQUEST_BYTES, Messages, Peer, Reply};
+use super::{access, cluster, grpc, json, kv, locks, probes, ranges, snapshot, watch};
 
 /// Older clients use the last two.
 const JSON_PREFIXES: [&str; 3] = ["/v3/", "/v3beta/", "/v3alpha/"];
@@ -26,8 +25,17 @@ macro_rules! unary {
         Handler::Unary(|caller, request| {
             Box::pin(async move {
                 let answer = $handler(&caller, caller.encoding.decode(request)?).await?;
-                Ok(caller.encoding.encode(&answer))
+                Ok(Reply::Whole(caller.encoding.encode(&answer)))
             })
+        })
+    };
+}
+
+/// Like `unary`, for a handler that encodes its answer itself.
+macro_rules! long {
+    ($handler:path) => {
+        Handler::Unary(|caller, request| {
+            Box::pin(async move { $handler(&caller, caller.encoding.decode(request)?).await })
         })
     };
 }
@@ -53,8 +61,8 @@ const WRITE: Option<Role> = Some(Role::Write);
 #[rustfmt::skip]
 const ROUTES: &[(&str, &[&str], Option<Role>, Handler)] = &[
     ("/etcdserverpb.KV/Put", &["kv/put"], WRITE, unary!(kv::put)),
-    ("/etcdserverpb.KV/Range", &["kv/range"], READ, unary!(kv::range)),
-    ("/etcdserverpb.KV/Txn", &["kv/txn"], READ, unary!(kv::txn)),
+    ("/etcdserverpb.KV/Range", &["kv/range"], READ, long!(ranges::range)),
+    ("/etcdserverpb.KV/Txn", &["kv/txn"], READ, long!(ranges::txn)),
     ("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"], WRITE, unary!(kv::delete_range)),
     ("/etcdserverpb.KV/Compact", &["kv/compaction"], WRITE, unary!(kv::compact)),
     ("/etcdserverpb.Watch/Watch", &["watch"], READ, stream!(watch::watch)),
@@ -67,11 +75,13 @@ const ROUTES: &[(&str, &[&str], Option<Role>, Handler)] = &[
     ("/etcdserverpb.Maintenance/Status", &["maintenance/status"], READ, unary!(cluster::status)),
     ("/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"], READ, unary!(cluster::alarm)),
     ("/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"], WRITE, unary!(cluster::defragment)),
-    ("/etcdserverpb.Maintenance/Hash", &[], READ, unary!(kv::hash)),
-    ("/etcdserverpb.Maintenance/HashKV", &["maintenance/hash", "maintenance/hashkv"], READ, unary!(kv::hash)),
+    ("/etcdserverpb.Maintenance/Hash", &[], READ, unary!(ranges::hash)),
+    ("/etcdserverpb.Maintenance/HashKV", &["maintenance/hash", "maintenance/hashkv"], READ, unary!(ranges::hash)),
     ("/etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"], WRITE, stream!(snapshot::snapshot)),
     ("/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"], WRITE, unary!(cluster::move_leader)),
     ("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"], None, unary!(access::authenticate)),
+    ("/grpc.health.v1.Health/Check", &[], None, unary!(probes::check)),
+    ("/grpc.health.v1.Health/Watch", &[], None, stream!(probes::watch)),
     ("/v3lockpb.Lock/Lock", &["lock/lock"], WRITE, unary!(locks::lock)),
     ("/v3lockpb.Lock/Unlock", &["lock/unlock"], WRITE, unary!(locks::unlock)),
     ("/v3electionpb.Election/Campaign", &["election/campaign"], WRITE, unary!(locks::campaign)),
@@ -93,25 +103,14 @@ pub(super) fn serve(peer: Arc<Peer>, request: Request<Body>) -> BoxFuture<'stati
 }
 
 async fn serve_json(peer: Arc<Peer>, request: Request<Body>) -> Result<Response, Status> {
-    let found = find(Arc::clone(&peer), Encoding::Json, &request);
-    let (head, body) = request.into_parts();
-    let max_bytes =
-        found.as_ref().map_or(MAX_OPEN_REQUEST_BYTES, |(caller, _)| caller.max_request_bytes());
-    // Also before a refusal, so that the connection can be used again.
-    let body = json::read(body, max_bytes).await;
-    let (status, document) = match head.uri.path() {
-        "/version" => (200, json!({ "etcdserver": cluster::VERSION, "etcdcluster": "3.4.0" })),
-        "/health" => {
-            let is_ready =
-                peer.server.readiness().await.is_some_and(|it| it.health.failure.is_none());
-            (if is_ready { 200 } else { 503 }, json!({ "health": is_ready.to_string() }))
-        }
-        _ => {
-            let (caller, handler) = found?;
-            return json::serve(caller, handler, body?).await;
-        }
+    let refusal = match find(Arc::clone(&peer), Encoding::Json, &request) {
+        Ok((caller, handler)) => return json::serve(caller, handler, request.into_body()).await,
+        Err(refusal) => refusal,
     };
-    Ok(json::document(status, &document))
+    let (head, body) = request.into_parts();
+    // So that the connection can be used again.
+    drop(json::read(body, MAX_OPEN_REQUEST_BYTES).await);
+    probes::answer(&peer, &head.uri).await.ok_or(refusal)
 }
 
 fn find<B>(
@@ -140,8 +139,8 @@ fn missing(path: &str, encoding: Encoding) -> Status {
         "nodes join with `outrigger node --join`, and leave with `outrigger leave`"
     } else if encoding == Encoding::Json {
         return Status::not_found(
-            "no such path. This port serves etcd's v3 API below /v3/, /version and /health. The v2 \
-             API does not exist; /metrics is on the HTTP port",
+            "no such path. This port serves etcd's v3 API below /v3/, /version, /health, /livez \
+             and /readyz. The v2 API does not exist; /metrics is on the HTTP port",
         );
     } else {
         "see docs/etcd.md"

@@ -142,6 +142,7 @@ impl Watches {
             Err(StoreError::Refused(refusal)) => return refuse(refusal.text()),
             // As in etcd, the other watches of the stream go on.
             Err(StoreError::NotAllowed(_)) => return refuse("etcdserver: permission denied"),
+            Err(StoreError::Busy) => return refuse("etcdserver: too many requests"),
             watching => watching?,
         };
         let id = if request.watch_id == 0 {

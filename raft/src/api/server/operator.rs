@@ -28,7 +28,12 @@ impl OperatorService for ClientServer {
     async fn call(self, context: Context, request: String) -> Worded<String> {
         let request =
             serde_json::from_str(&request).map_err(|error| format!("{UNKNOWN} ({error})"))?;
-        let only_reads = matches!(request, Request::Describe { .. } | Request::Timers { .. });
+        let only_reads = matches!(
+            request,
+            Request::Describe { .. }
+                | Request::Timers { .. }
+                | Request::History { limit_mib: None }
+        );
         let needed = if only_reads { Role::Read } else { Role::Admin };
         self.check_call(needed, "the log and the timers")?;
         Ok(Box::pin(self.execute(answer_deadline(context), request)).await?.to_string())
@@ -83,6 +88,7 @@ impl ClientServer {
             Request::NoteArchive { schedule, note } => {
                 json!(self.remember_archive(&schedule, note).await?)
             }
+            Request::History { limit_mib } => json!(self.operate_history(due, limit_mib).await?),
             _ => return Err(CallError::Refused(UNKNOWN.to_owned())),
         })
     }

@@ -25,7 +25,8 @@ use tarpc::context::{self, Context};
 
 use super::client_service::{ClientServer, answer_deadline};
 use super::overview::without_data;
-use crate::pipeline::digest_entries::{Condition, Verdicts};
+use crate::pipeline::ask;
+use crate::pipeline::digest_entries::{Condition, ExtraEvent, Verdicts};
 
 /// Longest time for a write to the log.
 const MAX_LOG_STALL: Duration = Duration::from_secs(2);
@@ -68,6 +69,15 @@ impl Readiness {
 }
 
 impl ClientServer {
+    /// Returns a sentence for each wrong clock, or one for a majority that has stepped.
+    pub(crate) async fn clock_warnings(&self, condition: &Condition) -> Vec<String> {
+        let warnings = condition.clock_warnings();
+        let Some(orders) = self.shared.leaving.orders().filter(|_| !warnings.is_empty()) else {
+            return warnings;
+        };
+        ask(orders, ExtraEvent::ClockStep).await.flatten().map_or(warnings, |step| vec![step])
+    }
+
     /// Runs the checks. `None` if the first stage has ended.
     pub(crate) async fn readiness(&self) -> Option<Readiness> {
         let condition = self.condition().await?;
@@ -86,10 +96,11 @@ impl ClientServer {
         if let Some(reason) = &condition.no_room {
             checks.push(Check::needed("room", Some(format!("{NO_ROOM}{reason}"))));
         }
-        let mut warnings = condition.clock_warnings();
+        let mut warnings = self.clock_warnings(&condition).await;
         let is_new =
             |text: &&String| condition.no_room.as_ref().is_none_or(|it| !it.contains(*text));
         warnings.extend(metrics.room.borrow().warnings.iter().filter(is_new).cloned());
+        warnings.extend(metrics.history.borrow().warning.clone());
         let now_ms = wall_clock_ms();
         warnings.extend(metrics.backups.borrow().warnings(now_ms));
         warnings.extend(metrics.decisions.warnings(now_ms));

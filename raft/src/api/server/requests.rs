@@ -83,7 +83,7 @@ impl ClientServer {
         self.check_size(&request.command, MAX_REQUEST_BYTES).map_err(too_large)?;
         self.check_type(request.for_kv, |reason| SubmitError::Refused { reason })?;
         if is_above_level(&request, self.shared.commits.borrow().level) {
-            Box::pin(self.wait_for_level(due, &request)).await;
+            Box::pin(self.wait_for_level(due, |level| !is_above_level(&request, level))).await;
             // Earlier releases could not even store a longer entry.
             let level = self.shared.commits.borrow().level;
             if level < LARGE_LEVEL && is_above_level(&request, LARGE_LEVEL - 1) {
@@ -288,10 +288,10 @@ impl ClientServer {
 
     /// A new cluster needs a moment to raise its level. If it takes longer, the command is refused
     /// with the reason.
-    async fn wait_for_level(&self, due: Instant, request: &Submit) {
+    pub(super) async fn wait_for_level(&self, due: Instant, is_enough: impl Fn(Level) -> bool) {
         let until = due.min(Instant::now() + 2 * self.shared.election_timeout);
         let mut commits = self.shared.commits.clone();
-        let raised = commits.wait_for(|status| !is_above_level(request, status.level));
+        let raised = commits.wait_for(|status| is_enough(status.level));
         drop(timeout_at(until.into(), raised).await);
     }
 

@@ -5,10 +5,12 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
+use prost::Message;
 use protocol::client::{Outcome, Query, QueryError, Submit, SubmitError};
+use protocol::etcd::inquiry::Inquiry;
 use protocol::etcd::{Call, Refusal, Request};
-use protocol::kv::command::Command;
-use tokio::time::{sleep, sleep_until};
+use protocol::kv::command::{Command, MalformedAnswer};
+use tokio::time::{sleep, sleep_until, timeout_at};
 
 use super::client_service::ClientServer;
 use super::requests::without_session;
@@ -104,11 +106,33 @@ impl ClientServer {
         if !is_query {
             return self.write_store(deadline, bytes).await.map(|(_, answer)| answer);
         }
-        match self.read_store(deadline, source, &bytes, Index(0)).await {
+        self.query_store(deadline, source, &bytes, Index(0)).await
+    }
+
+    /// Sends an inquiry. The copy of this node answers only when it has applied `after`.
+    pub(crate) async fn inquire<A: Message + Default>(
+        &self,
+        deadline: Instant,
+        (source, after): (Source, Index),
+        inquiry: Inquiry,
+    ) -> Result<A, StoreError> {
+        let answer = self.query_store(deadline, source, &inquiry.into_query(), after).await?;
+        A::decode(answer).map_err(|_other| StoreError::Unsupported(MalformedAnswer.to_string()))
+    }
+
+    /// Begins the history, if the query needs it.
+    async fn query_store(
+        &self,
+        deadline: Instant,
+        source: Source,
+        query: &Bytes,
+        after: Index,
+    ) -> Result<Bytes, StoreError> {
+        match self.read_store(deadline, source, query, after).await {
             Err(StoreError::Refused(Refusal::NoHistory)) => {
                 Box::pin(async {
                     let (index, _) = self.write_store(deadline, encode(Request::default())).await?;
-                    self.read_store(deadline, source, &bytes, index).await
+                    self.read_store(deadline, source, query, index.max(after)).await
                 })
                 .await
             }
@@ -182,6 +206,18 @@ impl ClientServer {
             }
         }
         Ok(told)
+    }
+
+    /// Waits until this node knows all entries that are committed now.
+    pub(crate) async fn reach_leader(&self, deadline: Instant) -> Result<(), StoreError> {
+        // Even a refusal comes after a round of heartbeats.
+        let query = encode(Request::default());
+        let query = Query { query, after_index: 0, forward: true, for_kv: true };
+        let index = Index(self.answer_query(deadline, query).await?.read_index);
+        let mut committed = self.shared.committed.clone();
+        let reached = timeout_at(deadline.into(), committed.wait_for(|it| *it >= index)).await;
+        let behind = || StoreError::NoAnswer("this node is behind".to_owned());
+        reached.is_ok_and(|it| it.is_ok()).then_some(()).ok_or_else(behind)
     }
 
     fn is_copy_behind(&self) -> bool {

@@ -3,10 +3,12 @@
 use bytes::Bytes;
 use protocol::client::SubmitError;
 use protocol::compat::Capabilities;
+use protocol::level::PAUSES;
 
 use super::{Content, DigestEntries, MAX_WAITING_CALLERS, Signed, Submission};
 use crate::command::{Command, Kind};
-use crate::consensus::{Proposal, ProposalId, RoleName};
+use crate::consensus::{NodeId, Proposal, ProposalId, RoleName};
+use crate::control::OwnEntry;
 use crate::pipeline::StageError;
 use crate::pipeline::pending::Waiting;
 use crate::session::{CommandId, checksum};
@@ -91,6 +93,36 @@ impl DigestEntries {
             self.clock.note_stamp(time_ms);
         }
         Ok(time_ms)
+    }
+
+    /// Puts a [pause](crate::control::Clock::pauses) before each entry whose time has not all counted. It
+    /// cannot wait for a controller: that entry would end leases.
+    pub(super) fn with_pauses(&mut self, mut proposals: Vec<Proposal>) -> Vec<Proposal> {
+        let (mut pause_before, mut at) = (self.clock.pauses(), 0);
+        while let Some(proposal) = proposals.get(at) {
+            let time_ms = Command::time_ms_of(&proposal.command);
+            if let Some(until_ms) = pause_before(time_ms).filter(|_| self.may_have_pauses()) {
+                let (id, command) =
+                    (ProposalId(self.fresh_id()), OwnEntry::Pause(until_ms).encode(time_ms));
+                proposals.insert(at, Proposal { id, command });
+            }
+            at += 1;
+        }
+        proposals
+    }
+
+    /// After a start, the level can stand in entries that were not read yet. Below its level, a pause
+    /// only says that time has passed.
+    fn may_have_pauses(&self) -> bool {
+        let raft = self.raft();
+        let knows = |node: &NodeId| {
+            let known = self.reports.of(*node).and_then(|said| said.known_level);
+            known.is_none_or(|known| known >= PAUSES)
+        };
+        raft.role() != RoleName::Follower
+            && (self.clock.level().max(self.commits.levels.status().cluster) >= PAUSES
+                || self.commits.sessions().last_index() < self.unseen_until
+                    && raft.status().membership.nodes.keys().all(knows))
     }
 
     fn proposal(&mut self, command: Bytes, waiting: Waiting) -> Proposal {

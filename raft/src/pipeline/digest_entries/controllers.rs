@@ -81,6 +81,7 @@ impl DigestEntries {
                 self.controllers.timers.failed_work.note_listing(listing.map(|it| *it));
             }
             ExtraEvent::Signed(entry) => self.signed.push(entry),
+            ExtraEvent::ClockStep(reply) => drop(reply.send(control::clock_step(&self.view().1))),
             ExtraEvent::Access(reply) => {
                 let view = self.view().1;
                 drop(reply.send((Arc::clone(view.sessions.access()), view.is_in_charge())));
@@ -204,7 +205,8 @@ impl DigestEntries {
             entries.into_iter().map(|it| (ProposalId(self.fresh_id()), it)).collect();
         let proposals =
             entries.iter().map(|(id, it)| Proposal { id: *id, command: it.encode(time_ms) });
-        let output = self.step_core(Input::Propose(proposals.collect()));
+        let proposals = self.with_pauses(proposals.collect());
+        let output = self.step_core(Input::Propose(proposals));
         for (id, entry) in entries {
             if let Some((_, place)) = output.accepted.iter().find(|(accepted, _)| *accepted == id) {
                 self.controllers.note_written(entry, *place, self.now * self.tick_ms);

@@ -239,6 +239,8 @@ pub enum ExtraEvent {
     /// No effect starts while the receiver lives. It gets whether all that ran have their outcome in
     /// the log.
     FinishEffects(watch::Sender<bool>),
+    /// Asks for a sentence, if the clocks of a majority have stepped.
+    ClockStep(oneshot::Sender<Option<String>>),
     /// The surroundings of the state machine that attaches next, and whether its state is durable.
     Machine(Arc<Surroundings>, bool),
     /// They must come before the results of their entries.

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::position::{FORMAT_WITH_PAGES, Position};
+use super::position::{FORMAT_WITH_STUBS, Position};
 use crate::machine::MachineError;
 
 const DOING: &str = "opening the store";
@@ -26,11 +26,11 @@ pub(super) fn damaged(path: &Path, what: &str) -> MachineError {
 
 /// Refuses the data of a newer version.
 pub(super) fn check_format(path: &Path, format: u8) -> Result<(), MachineError> {
-    if format <= FORMAT_WITH_PAGES {
+    if format <= FORMAT_WITH_STUBS {
         return Ok(());
     }
     Err(MachineError::UnknownFormat(format!(
-        "{} has format {format}, but this version reads up to format {FORMAT_WITH_PAGES}. Use a \
+        "{} has format {format}, but this version reads up to format {FORMAT_WITH_STUBS}. Use a \
          newer version",
         path.display()
     )))

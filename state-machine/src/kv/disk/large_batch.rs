@@ -53,12 +53,13 @@ pub(super) fn write(
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
-    use std::ops::Bound;
 
     use bytes::Bytes;
+    use lsm_tree::SeqNo;
 
     use super::super::store::Store;
     use crate::kv::engine::Changes;
+    use crate::kv::reader::{Span, Values};
     use crate::machine::LogId;
 
     /// The journal has older values of the same keys, which a start must not bring back.
@@ -81,11 +82,12 @@ mod tests {
                 store = Store::open(directory.path(), 1).unwrap();
             }
             assert_eq!(store.position.applied.index, u64::from(index));
-            let is_right = |(key, value): (&Bytes, &_)| store.get(key).unwrap() == *value;
+            let is_right =
+                |(key, value): (&Bytes, &_)| store.get(key, SeqNo::MAX).unwrap() == *value;
             assert!(model.iter().all(is_right), "a key differs after batch {index}");
         }
         let pairs = model.into_iter().filter_map(|(key, value)| Some((key, value?)));
-        assert!(store.pairs_from(Bound::Unbounded).map(Result::unwrap).eq(pairs));
+        assert!(store.pairs(Span::ALL, Values::All).map(Result::unwrap).eq(pairs));
     }
 
     #[test]
@@ -98,7 +100,7 @@ mod tests {
         drop(store);
         assert!(!std::fs::read(journal).unwrap().windows(64).take(1 << 20).any(|it| it == [7; 64]));
         assert_eq!(
-            Store::open(directory.path(), 1).unwrap().get(b"key").unwrap(),
+            Store::open(directory.path(), 1).unwrap().get(b"key", SeqNo::MAX).unwrap(),
             changes[&b"key"[..]]
         );
     }

@@ -34,7 +34,8 @@ impl Loading {
     }
 
     /// Adds pairs. Keys must be in ascending order over all calls.
-    pub(super) fn push(&mut self, pairs: Vec<Pair>) -> Result<(), MachineError> {
+    pub(super) fn push(&mut self, pairs: Vec<Pair>, keeps_apart: bool) -> Result<(), MachineError> {
+        self.store.keeps_apart = keeps_apart;
         self.pending_bytes +=
             pairs.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
         self.pending.extend(pairs);

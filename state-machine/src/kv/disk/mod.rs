@@ -25,12 +25,14 @@
 //! |---|---|
 //! | `0x00` | applied term and index (8 bytes each, little-endian), format (1 byte), number of the last batch (8 bytes) |
 //! | `0x00`, number of a batch (big-endian) | empty; see [`position`] |
-//! | `0x01`, user's key | index of the last change, user's value |
+//! | `0x01`, user's key | the [stored] value, or its stub |
 //! | `0x02`, key of a page | its [place](pages::Place); it hides a value under `0x01` |
+//! | `0x03`, user's key | the stored value of a stub, which is kept [`apart`] |
 //!
 //! All are in one keyspace and one write batch, so they agree after a crash. A separate keyspace
 //! for the log id would be flushed rarely, and keep old journals alive.
 
+mod apart;
 mod checks;
 mod directory;
 mod flush;
@@ -41,6 +43,7 @@ mod overlay;
 mod pages;
 mod position;
 mod store;
+mod view;
 
 use std::mem::take;
 use std::ops::Bound;
@@ -51,6 +54,7 @@ use bytes::Bytes;
 use fjall::PersistMode;
 
 use super::engine::{Changes, Engine, Pair, Pairs};
+use super::reader::{Reader, Span, Values};
 use super::stored;
 use crate::crash_point::crash_point;
 use crate::files::sync_directory;
@@ -61,6 +65,7 @@ use flush::Flush;
 use loading::Loading;
 use overlay::Overlay;
 use store::Store;
+use view::View;
 
 /// Time between two looks at whether the files of the store still exist.
 const FILES_INTERVAL: Duration = Duration::from_secs(1);
@@ -72,6 +77,7 @@ pub struct DiskEngine {
     flush: Option<Flush>,
     /// Whether a sync waits for the end of `flush`.
     owes_sync: bool,
+    keeps_apart: bool,
     store: Store,
     /// Changes that are not in the store yet.
     overlay: Overlay,
@@ -105,6 +111,7 @@ impl DiskEngine {
             directory: directory.to_owned(),
             flush: None,
             owes_sync: false,
+            keeps_apart: false,
             store,
             overlay: Overlay::default(),
             written: Overlay::default(),
@@ -117,12 +124,13 @@ impl DiskEngine {
 
     /// Reads all data of a closed engine, to find damage.
     pub(crate) fn verify(directory: &Path) -> Result<(), MachineError> {
-        open_store(directory)?.pairs_from(Bound::Unbounded).try_for_each(|pair| pair.map(drop))
+        open_store(directory)?.pairs(Span::ALL, Values::All).try_for_each(|pair| pair.map(drop))
     }
 
     /// Begins to write the collected changes to the store, as one batch, after the batch before.
     fn begin_flush(&mut self) -> Result<(), MachineError> {
         self.finish_flush()?;
+        self.store.keeps_apart = self.keeps_apart;
         let (changes, is_synced) = (take(&mut self.overlay), take(&mut self.owes_sync));
         self.flush = Some(Flush::begin(&self.store, changes, self.applied, is_synced));
         Ok(())
@@ -147,6 +155,11 @@ impl DiskEngine {
             return Err(damaged(&self.directory, "was deleted, moved or replaced"));
         }
         self.store.check_files()
+    }
+
+    /// The changes that the store may lack, the older ones first.
+    fn layers(&self) -> impl Iterator<Item = &Overlay> {
+        self.flush.iter().map(|flush| &flush.changes).chain([&self.overlay])
     }
 
     fn is_flushing(&self) -> bool {
@@ -184,9 +197,9 @@ fn open_store(directory: &Path) -> Result<Store, MachineError> {
 fn convert(directory: &Path, old: Store) -> Result<Store, MachineError> {
     tracing::info!(path = %old.path.display(), "converting the store of an older version");
     let mut loading = Loading::begin(directory, old.number + 1)?;
-    for pair in old.pairs_from(Bound::Unbounded) {
+    for pair in old.pairs(Span::ALL, Values::All) {
         let (key, value) = pair?;
-        loading.push(vec![(key, stored::from_format_1(&value))])?;
+        loading.push(vec![(key, stored::from_format_1(&value))], false)?;
     }
     loading.complete(old.position.applied)?;
     sync_directory(directory)
@@ -213,7 +226,7 @@ impl Engine for DiskEngine {
         let flushed = || self.flush.as_ref()?.changes.get(key);
         match self.overlay.get(key).or_else(flushed).or_else(|| self.written.get(key)) {
             Some(change) => Ok(change.clone()),
-            None => self.store.get(key),
+            None => self.store.get(key, lsm_tree::SeqNo::MAX),
         }
     }
 
@@ -253,13 +266,23 @@ impl Engine for DiskEngine {
     }
 
     fn is_small(&self) -> bool {
-        let mut layers = self.flush.iter().map(|flush| &flush.changes).chain([&self.overlay]);
-        !layers.any(Overlay::is_huge) && self.store.is_small()
+        !self.layers().any(Overlay::is_huge) && self.store.is_small()
     }
 
     fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs {
-        let layers = self.flush.iter().map(|flush| &flush.changes).chain([&self.overlay]);
-        layers.fold(self.store.pairs_from(from), |older, layer| layer.merge(older, from))
+        self.pairs_in(Span { from, before: None }, Values::All)
+    }
+
+    fn pairs_in(&self, span: Span<'_>, values: Values) -> Pairs {
+        self.layers().fold(self.store.pairs(span, values), |older, layer| layer.merge(older, span))
+    }
+
+    fn pin(&self) -> Option<Box<dyn Reader>> {
+        Some(Box::new(View::new(self.applied.index, self.layers().cloned().collect(), &self.store)))
+    }
+
+    fn keep_long_values_apart(&mut self) {
+        self.keeps_apart = true;
     }
 
     fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
@@ -275,7 +298,7 @@ impl Engine for DiskEngine {
 
     fn write_restore(&mut self, pairs: Vec<Pair>) -> Result<(), RestoreFailure> {
         let Some(loading) = &mut self.restoring else { return Ok(()) };
-        loading.push(pairs).map_err(RestoreFailure::CannotStore)
+        loading.push(pairs, self.keeps_apart).map_err(RestoreFailure::CannotStore)
     }
 
     fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {

@@ -5,12 +5,12 @@
 //! is safe: after a crash, `raft` sends the later entries again. It compacts only what a snapshot
 //! contains, and the state machine syncs before a snapshot.
 
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::kv::engine::{Changes, Pairs};
+use crate::kv::reader::Span;
 use crate::kv::walk::{SharedIter, merged};
 
 /// Size at which the changes are written to the store without waiting for a sync (4 MiB).
@@ -69,12 +69,12 @@ impl Overlay {
         *self = Overlay::default();
     }
 
-    /// Merges the changes with the pairs of the store. Both start at `from`.
-    pub(super) fn merge(&self, stored: Pairs, from: Bound<&[u8]>) -> Pairs {
+    /// Merges the changes with the pairs of the store. Both have this span.
+    pub(super) fn merge(&self, stored: Pairs, span: Span<'_>) -> Pairs {
         if self.changes.is_empty() {
             return stored;
         }
-        let changed = SharedIter::new(Arc::clone(&self.changes), from);
+        let changed = SharedIter::new(Arc::clone(&self.changes), span);
         Box::new(merged(stored, changed))
     }
 }

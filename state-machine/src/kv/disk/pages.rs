@@ -1,17 +1,17 @@
 //! The pages of a busy [history](crate::kv::history), beside fjall.
 //!
-//! They live for seconds, but fjall would write each one three times: to its journal, to a table, and
-//! in a merge. So a batch with many pages writes them to one file, `pages/` and the number of the batch.
+//! fjall would write each one at least three times: to its journal, to a table, and in a
+//! merge. So a batch with many pages writes them to one file, `pages/` and the number of the batch.
 //! When that is durable, the batch records the [`Place`] of each page. Only the places say which pages
-//! exist. The files are read at the start; from then on, the pages are in memory.
+//! exist. Pages are deleted in their order, so a file is unused when its last page is gone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, Write};
-use std::ops::Bound;
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -21,8 +21,10 @@ use crate::crash_point::crash_point;
 use crate::files::{create_directory, sync_directory};
 use crate::kv::engine::{Changes, Pairs};
 use crate::kv::own;
-use crate::kv::walk::{SharedIter, merged};
+use crate::kv::reader::Span;
+use crate::kv::walk::interleaved;
 use crate::machine::MachineError;
+use crate::mutex::locked;
 
 /// Fewer pages are not worth the syncs of a file. They go into fjall, like all other pairs.
 const MIN_FILE_BYTES: usize = 128 << 10;
@@ -37,49 +39,87 @@ pub(super) struct Place {
     crc32c: u32,
 }
 
-/// The pages that are in files. A clone is pinned.
+/// The files that have pages. A clone does not see later changes.
 #[derive(Clone)]
 pub(super) struct Pages {
-    directory: PathBuf,
-    /// Each with the number of its file.
-    by_key: Arc<BTreeMap<Bytes, (u64, Bytes)>>,
+    directory: Arc<Path>,
+    /// By the key of its last page: the key of its first one, and its number.
+    files: Arc<BTreeMap<Bytes, (Bytes, u64)>>,
+    pins: Arc<Mutex<Vec<Weak<u64>>>>,
+}
+
+/// Keeps the files from some number on. Take it before the snapshot of fjall that names the places.
+pub(super) struct Pin {
+    _oldest: Arc<u64>,
 }
 
 impl Pages {
-    /// Starts without pages.
-    pub(super) fn of_store(store: &Path) -> Self {
-        Self { directory: store.join("pages"), by_key: Arc::default() }
+    /// Finds the files of these places, which are in order. Their content is checked when it is read.
+    pub(super) fn open(store: &Path, places: Pairs) -> Result<Self, MachineError> {
+        let (directory, mut files): (PathBuf, BTreeMap<_, (Bytes, Bytes, u64)>) =
+            (store.join("pages"), BTreeMap::new());
+        for place in places {
+            let (key, place) = place?;
+            let Place { file, offset, bytes, .. } = own::decode(&place)?;
+            let (_, last, end) = files.entry(file).or_insert((key.clone(), Bytes::new(), 0));
+            (*last, *end) = (key, offset.saturating_add(bytes as u64));
+        }
+        for (file, (.., end)) in &files {
+            let path = directory.join(file.to_string());
+            if path.metadata().map_err(|error| unreadable(&path, error))?.len() < *end {
+                return Err(unreadable(&path, ErrorKind::UnexpectedEof.into()));
+            }
+        }
+        let files = files.into_iter().map(|(file, (first, last, _))| (last, (first, file)));
+        Ok(Self {
+            directory: directory.into(),
+            files: Arc::new(files.collect()),
+            pins: Arc::default(),
+        })
     }
 
-    /// Reads a page from its file.
-    pub(super) fn load(&mut self, key: Bytes, place: &[u8]) -> Result<(), MachineError> {
+    /// Returns whether the page with this key is in a file, unless it is deleted.
+    pub(super) fn has(&self, key: &[u8]) -> bool {
+        let mut files = self.files.range::<[u8], _>((Included(key), Unbounded));
+        files.next().is_some_and(|(_, (first, _))| first <= key)
+    }
+
+    /// Returns a pin, unless no file has a page of this span.
+    pub(super) fn pin(&self, span: Span<'_>) -> Option<Pin> {
+        let (_, (first, oldest)) = self.files.range::<[u8], _>((span.from, Unbounded)).next()?;
+        if matches!(span.bounds().1, Excluded(before) if before <= &first[..]) {
+            return None;
+        }
+        let (pin, mut pins) = (Arc::new(*oldest), locked(&self.pins));
+        pins.retain(|pin| pin.strong_count() > 0);
+        pins.push(Arc::downgrade(&pin));
+        Some(Pin { _oldest: pin })
+    }
+
+    pub(super) fn read(&self, place: &[u8]) -> Result<Bytes, MachineError> {
         let Place { file, offset, bytes, crc32c } = own::decode(place)?;
         let (path, mut page) = (self.directory.join(file.to_string()), vec![0; bytes]);
-        match File::open(&path).and_then(|file| file.read_exact_at(&mut page, offset)) {
-            Ok(()) if crc32c::crc32c(&page) == crc32c => {}
-            Ok(()) => return Err(damaged(&path, "has a wrong checksum")),
-            Err(error)
-                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof) =>
-            {
-                return Err(damaged(&path, "is missing, or truncated"));
+        let read = File::open(&path).and_then(|file| file.read_exact_at(&mut page, offset));
+        read.map_err(|error| unreadable(&path, error))?;
+        if crc32c::crc32c(&page) != crc32c {
+            return Err(damaged(&path, "has a wrong checksum"));
+        }
+        Ok(page.into())
+    }
+
+    /// Merges the pages at these places with the pairs of fjall.
+    pub(super) fn merge(&self, stored: Pairs, places: Pairs, pin: Pin) -> Pairs {
+        let pages = self.clone();
+        // Other places are those of a batch that is being written. Its overlay has the pages.
+        let read = places.filter_map(move |place| {
+            // The iterator owns the pin.
+            let _ = &pin;
+            match place {
+                Ok((key, place)) => pages.has(&key).then(|| Ok((key, pages.read(&place)?))),
+                Err(error) => Some(Err(error)),
             }
-            Err(error) => return Err(MachineError::storage("reading the history")(error)),
-        }
-        Arc::make_mut(&mut self.by_key).insert(key, (file, page.into()));
-        Ok(())
-    }
-
-    pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.by_key.get(key).map(|(_, page)| page.clone())
-    }
-
-    /// Merges the pages with the pairs of fjall. Both start at `from`.
-    pub(super) fn merge(&self, stored: Pairs, from: Bound<&[u8]>) -> Pairs {
-        if self.by_key.range::<[u8], _>((from, Bound::Unbounded)).next().is_none() {
-            return stored;
-        }
-        let pages = SharedIter::new(Arc::clone(&self.by_key), from);
-        Box::new(merged(stored, pages.map(|(key, (_, page))| (key, Some(page)))))
+        });
+        Box::new(interleaved(stored, read))
     }
 
     /// Writes the pages among the changes durably, if there are enough. Returns their places.
@@ -104,7 +144,9 @@ impl Pages {
                 Place { file, offset, bytes: page.len(), crc32c: crc32c::crc32c(page) },
             );
             offset += page.len() as u64;
-            Arc::make_mut(&mut self.by_key).insert(key.clone(), (file, page.clone()));
+        }
+        if let Some((first, last)) = places.keys().next().zip(places.keys().next_back()) {
+            Arc::make_mut(&mut self.files).insert((*last).clone(), ((*first).clone(), file));
         }
         output.into_inner()?.sync_all()?;
         sync_directory(&self.directory)?;
@@ -114,19 +156,33 @@ impl Pages {
 
     /// Returns whether the key had a page. Its file stays until [`Pages::remove_unused_files`].
     pub(super) fn forget(&mut self, key: &[u8]) -> bool {
-        self.by_key.contains_key(key) && Arc::make_mut(&mut self.by_key).remove(key).is_some()
+        let had_page = self.has(key);
+        if self.files.contains_key(key) {
+            Arc::make_mut(&mut self.files).remove(key);
+        }
+        had_page
     }
 
     /// All batches must be durable. What cannot be removed now is removed the next time.
     pub(super) fn remove_unused_files(&self) {
         let Ok(files) = fs::read_dir(&self.directory) else { return };
-        let used: BTreeSet<u64> = self.by_key.values().map(|(file, _)| *file).collect();
+        let used: BTreeSet<u64> = self.files.values().map(|(_, file)| *file).collect();
+        let pinned = locked(&self.pins).iter().filter_map(Weak::upgrade).min();
+        let is_used =
+            |number| used.contains(&number) || pinned.as_ref().is_some_and(|it| **it <= number);
         for file in files.flatten() {
             let number = file.file_name().to_str().and_then(|name| name.parse().ok());
-            if number.is_some_and(|number| !used.contains(&number)) {
+            if number.is_some_and(|number| !is_used(number)) {
                 drop(fs::remove_file(file.path()));
                 crash_point("removed a file of pages");
             }
         }
     }
+}
+
+fn unreadable(path: &Path, error: io::Error) -> MachineError {
+    if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof) {
+        return damaged(path, "is missing, or truncated");
+    }
+    MachineError::storage("reading the history")(error)
 }

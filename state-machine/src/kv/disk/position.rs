@@ -11,8 +11,10 @@ use crate::machine::LogId;
 
 /// Format of a new store. Format 2 has no links. In format 1, values have no index either.
 pub(super) const FORMAT: u8 = 3;
-/// The newest format. A store has it from its first file of [pages](super::pages) on.
+/// A store has it from its first file of [pages](super::pages) on.
 pub(super) const FORMAT_WITH_PAGES: u8 = 4;
+/// The newest format. A store has it from the first value on that it keeps [apart](super::apart).
+pub(super) const FORMAT_WITH_STUBS: u8 = 5;
 /// Key of the position, and prefix of the links.
 pub(super) const POSITION_KEY: [u8; 1] = [0];
 
@@ -50,7 +52,7 @@ impl Position {
     pub(super) fn decode(mut bytes: &[u8]) -> Option<Position> {
         let (term, index) = (bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
         let format = bytes.try_get_u8().unwrap_or(1);
-        let batches = if (FORMAT..=FORMAT_WITH_PAGES).contains(&format) {
+        let batches = if (FORMAT..=FORMAT_WITH_STUBS).contains(&format) {
             bytes.try_get_u64_le().ok()?
         } else {
             0

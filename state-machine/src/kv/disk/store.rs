@@ -12,22 +12,25 @@ use bytes::Bytes;
 use fjall::{
     CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode,
 };
-use lsm_tree::{AbstractTree, Guard};
+use lsm_tree::{AbstractTree, Guard, SeqNo};
 
+use super::apart;
 use super::checks::{check_format, check_manifests, damaged};
 use super::directory::store_path;
 use super::large_batch::{self, Items};
 use super::merging::{self, EarlyMerges};
-use super::pages::Pages;
-use super::position::{FORMAT_WITH_PAGES, POSITION_KEY, Position};
+use super::pages::{Pages, Pin};
+use super::position::{FORMAT_WITH_PAGES, FORMAT_WITH_STUBS, POSITION_KEY, Position};
 use crate::crash_point::crash_point;
 use crate::kv::engine::{Changes, Pair, Pairs};
-use crate::kv::own;
+use crate::kv::reader::{Span, Values};
+use crate::kv::{own, stored};
 use crate::machine::{LogId, MachineError};
 
 const KEYSPACE: &str = "kv";
 const USER_PREFIX: u8 = 1;
 const PLACE_PREFIX: u8 = 2;
+const VALUE_PREFIX: u8 = 3;
 
 /// With one worker, the journal grows past its limit, and the next start replays it for 30 seconds.
 /// The first of several workers only flushes, and it spins while all the others are compacting.
@@ -56,11 +59,25 @@ pub(super) struct Store {
     pub(super) path: PathBuf,
     pub(super) number: u64,
     pub(super) position: Position,
+    /// Whether new long values are kept [apart].
+    pub(super) keeps_apart: bool,
     pages: Pages,
     /// Ends before the database is closed.
     early_merges: Arc<EarlyMerges>,
     database: Database,
     keyspace: Keyspace,
+}
+
+/// A pinned state.
+pub(super) struct Snapshot {
+    _pages: Option<Pin>,
+    tables: fjall::Snapshot,
+}
+
+impl Snapshot {
+    pub(super) fn at(&self) -> SeqNo {
+        self.tables.seqno()
+    }
 }
 
 impl Store {
@@ -100,15 +117,12 @@ impl Store {
         let keyspace =
             database.keyspace(KEYSPACE, options).map_err(broken("opening the keyspace"))?;
         let position = read_position(&keyspace, &path)?;
-        let mut pages = Pages::of_store(&path);
-        for place in keyspace.prefix([PLACE_PREFIX]) {
-            let (key, place) = place.into_inner().map_err(broken("reading the history"))?;
-            pages.load(Bytes::copy_from_slice(&key[1..]), &place)?;
-        }
+        let pages = Pages::open(&path, range(&keyspace, PLACE_PREFIX, Span::ALL, SeqNo::MAX))?;
         Ok(Store {
             path,
             number,
             position,
+            keeps_apart: false,
             pages,
             early_merges: Arc::default(),
             database,
@@ -116,12 +130,29 @@ impl Store {
         })
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, MachineError> {
-        if let Some(page) = self.pages.get(key) {
-            return Ok(Some(page));
+    /// Reads the state of a [`Snapshot`], or with `SeqNo::MAX` the newest one.
+    pub(super) fn get(&self, key: &[u8], at: SeqNo) -> Result<Option<Bytes>, MachineError> {
+        let get = |prefix| {
+            let value = self.keyspace.tree.get(prefixed(prefix, key), at);
+            value.map_err(fjall::Error::from).map_err(broken("reading a value"))
+        };
+        if self.pages.has(key)
+            && let Some(place) = get(PLACE_PREFIX)?
+        {
+            return self.pages.read(&place).map(Some);
         }
-        let value = self.keyspace.get(user_key(key)).map_err(broken("reading a value"))?;
+        let value = match get(USER_PREFIX)? {
+            Some(stub) if self.has_stubs() && stored::is_stub(&stub) => {
+                Some(get(VALUE_PREFIX)?.ok_or_else(apart::missing)?)
+            }
+            value => value,
+        };
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+    }
+
+    /// A batch that is being written may bring the first ones.
+    fn has_stubs(&self) -> bool {
+        self.keeps_apart || self.position.format >= FORMAT_WITH_STUBS
     }
 
     pub(super) fn is_small(&self) -> bool {
@@ -136,14 +167,24 @@ impl Store {
         let places = places.map_err(MachineError::storage("writing the history"))?;
         for (key, change) in changes {
             if let Some(place) = places.get(key) {
-                items.push((place_key(key), Some(own::encode(place))));
-                next.format = FORMAT_WITH_PAGES;
+                items.push((prefixed(PLACE_PREFIX, key), Some(own::encode(place))));
+                next.format = next.format.max(FORMAT_WITH_PAGES);
                 continue;
             }
             if self.pages.forget(key) {
-                items.push((place_key(key), None));
+                items.push((prefixed(PLACE_PREFIX, key), None));
             }
-            items.push((user_key(key), change.clone()));
+            let stub = change.as_ref().map(|value| self.stub(key, value)).transpose()?.flatten();
+            if stub.is_some() {
+                items.push((prefixed(VALUE_PREFIX, key), change.clone()));
+                next.format = FORMAT_WITH_STUBS;
+            } else if self.position.format >= FORMAT_WITH_STUBS && !key.starts_with(own::PREFIX) {
+                let apart = prefixed(VALUE_PREFIX, key);
+                let exists =
+                    self.keyspace.contains_key(&apart).map_err(broken("writing a batch"))?;
+                items.extend(exists.then_some((apart, None)));
+            }
+            items.push((prefixed(USER_PREFIX, key), stub.or_else(|| change.clone())));
         }
         let (old, new) = (self.position.links(), next.links());
         items.extend(old.iter().filter(|it| !new.contains(it)).map(|it| (it.clone(), None)));
@@ -152,6 +193,10 @@ impl Store {
         self.position = next;
         items.push((POSITION_KEY.into(), Some(self.position.encode().into())));
         self.commit(items).map_err(|error| self.refused("writing a batch", error))
+    }
+
+    fn stub(&self, key: &[u8], value: &Bytes) -> Result<Option<Bytes>, MachineError> {
+        if self.keeps_apart { apart::stub(key, value) } else { Ok(None) }
     }
 
     fn commit(&self, items: Items) -> fjall::Result<()> {
@@ -174,13 +219,26 @@ impl Store {
 
     /// Writes pairs directly as tables, without journal and memtable. They are durable afterwards.
     /// Keys must be in ascending order.
-    pub(super) fn load(&self, pairs: &[Pair]) -> Result<(), MachineError> {
-        let doing = "loading a snapshot";
-        let mut tables = self.keyspace.start_ingestion().map_err(broken(doing))?;
+    pub(super) fn load(&mut self, pairs: &[Pair]) -> Result<(), MachineError> {
+        let (mut near, mut apart) = (Vec::with_capacity(pairs.len()), Vec::new());
         for (key, value) in pairs {
-            tables.write(user_key(key), &value[..]).map_err(broken(doing))?;
+            let stub = self.stub(key, value)?;
+            apart.extend(stub.is_some().then(|| (key, value.clone())));
+            near.push((key, stub.unwrap_or_else(|| value.clone())));
         }
-        tables.finish().map_err(broken(doing))
+        if !apart.is_empty() {
+            self.position.format = FORMAT_WITH_STUBS;
+        }
+        // One table with both would overlap all others.
+        for (prefix, pairs) in [(USER_PREFIX, near), (VALUE_PREFIX, apart)] {
+            let doing = "loading a snapshot";
+            let mut tables = self.keyspace.start_ingestion().map_err(broken(doing))?;
+            for (key, value) in pairs {
+                tables.write(prefixed(prefix, key), &value[..]).map_err(broken(doing))?;
+            }
+            tables.finish().map_err(broken(doing))?;
+        }
+        Ok(())
     }
 
     pub(super) fn sync(&self, mode: PersistMode) -> Result<(), MachineError> {
@@ -242,20 +300,35 @@ impl Store {
             .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < 2 * MAX_MEMTABLE_BYTES)
     }
 
-    /// Returns an iterator over the present state, which stays pinned. It starts at `from`.
-    ///
-    /// The iterator of the tree owns the tables that it reads. That of fjall would also keep all
-    /// later tables and memtables, so everything that is written during a snapshot.
-    pub(super) fn pairs_from(&self, from: Bound<&[u8]>) -> Pairs {
+    /// Pins the present state. While it lives, fjall also keeps all later tables and memtables.
+    pub(super) fn snapshot(&self, span: Span<'_>) -> Snapshot {
+        Snapshot { _pages: self.pages.pin(span), tables: self.database.snapshot() }
+    }
+
+    /// Returns the size of all memtables, with those that only snapshots need.
+    pub(super) fn memtables_bytes(&self) -> u64 {
+        self.keyspace.tree.version_memtable_size_sum()
+    }
+
+    /// Returns an iterator over the present state, which stays pinned.
+    pub(super) fn pairs(&self, span: Span<'_>, values: Values) -> Pairs {
+        self.pairs_at(&self.snapshot(span), span, values)
+    }
+
+    /// The iterator needs no snapshot any more. Those of the tree own the tables that they read.
+    pub(super) fn pairs_at(&self, snapshot: &Snapshot, span: Span<'_>, values: Values) -> Pairs {
         self.early_merges.note_iterator(&self.database, &self.keyspace);
-        let pinned = self.database.snapshot();
-        let start = match from {
-            Bound::Unbounded => Bound::Included(user_key(&[])),
-            bounded @ (Bound::Included(_) | Bound::Excluded(_)) => bounded.map(user_key),
-        };
-        let range = (start, Bound::Excluded(vec![PLACE_PREFIX]));
-        let stored = self.keyspace.tree.range(range, pinned.seqno(), None).map(read_pair);
-        self.pages.merge(Box::new(stored), from)
+        let range = |prefix| range(&self.keyspace, prefix, span, snapshot.at());
+        let is_own = span.before.is_some_and(|before| before <= &own::END[..])
+            && matches!(span.from, Bound::Included(from) if from >= &own::PREFIX[..]);
+        let mut pairs = range(USER_PREFIX);
+        if values == Values::All && self.has_stubs() && !is_own {
+            pairs = apart::joined(pairs, range(VALUE_PREFIX));
+        }
+        match self.pages.pin(span) {
+            Some(pin) => self.pages.merge(pairs, range(PLACE_PREFIX), pin),
+            None => pairs,
+        }
     }
 
     /// Closes the store and deletes its files. Files that cannot be deleted now are deleted at the
@@ -284,12 +357,17 @@ fn remove_tree(path: &Path) {
     }
 }
 
-fn user_key(key: &[u8]) -> Vec<u8> {
-    [&[USER_PREFIX], key].concat()
+fn prefixed(prefix: u8, key: &[u8]) -> Vec<u8> {
+    [&[prefix], key].concat()
 }
 
-fn place_key(key: &[u8]) -> Vec<u8> {
-    [&[PLACE_PREFIX], key].concat()
+fn range(keyspace: &Keyspace, prefix: u8, span: Span<'_>, at: SeqNo) -> Pairs {
+    let start = match span.from.map(|key| prefixed(prefix, key)) {
+        Bound::Unbounded => Bound::Included(vec![prefix]),
+        bounded @ (Bound::Included(_) | Bound::Excluded(_)) => bounded,
+    };
+    let end = Bound::Excluded(span.before.map_or(vec![prefix + 1], |key| prefixed(prefix, key)));
+    Box::new(keyspace.tree.range((start, end), at, None).map(read_pair))
 }
 
 fn read_pair(guard: impl Guard) -> Result<Pair, MachineError> {
@@ -361,7 +439,7 @@ mod tests {
             store.write(&changes, LogId { term: 1, index }).unwrap();
             store.keyspace.rotate_memtable_and_wait().unwrap();
         }
-        let read = |store: &Store| store.pairs_from(Bound::Unbounded).next().unwrap().unwrap().1;
+        let read = |store: &Store| store.pairs(Span::ALL, Values::All).next().unwrap().unwrap().1;
         let reads =
             (0..200_000).take_while(|_| read(&store) == "8" && store.keyspace.l0_table_count() > 1);
         assert!(reads.count() >= 2_000, "a few reads cost no merge");
@@ -381,7 +459,7 @@ mod tests {
             store.write(&changes, LogId { term: 1, index }).unwrap();
             store.keyspace.rotate_memtable_and_wait().unwrap();
             let has_new_table = |_: &u32| {
-                drop(store.pairs_from(Bound::Unbounded));
+                drop(store.pairs(Span::ALL, Values::All));
                 store.keyspace.tree.sealed_memtable_count() + store.keyspace.l0_table_count() > 0
             };
             let reads = (0..20_000_000).take_while(has_new_table).count();
@@ -435,7 +513,7 @@ mod tests {
         store.keyspace.rotate_memtable_and_wait().unwrap();
         let file = store.keyspace.path().join("blobs/0");
         drop(store);
-        let read = || Store::open(directory.path(), 1)?.get(b"key");
+        let read = || Store::open(directory.path(), 1)?.get(b"key", SeqNo::MAX);
         let whole = fs::read(&file).unwrap();
         for at in (0..100).chain([20_000]).chain((40_000..whole.len()).step_by(7)) {
             let mut bytes = whole.clone();
@@ -470,7 +548,7 @@ mod tests {
         for _ in 0..8 {
             store.keyspace.major_compact().unwrap();
         }
-        assert_eq!(store.pairs_from(Bound::Unbounded).map(Result::unwrap).count(), 67);
+        assert_eq!(store.pairs(Span::ALL, Values::All).map(Result::unwrap).count(), 67);
         let values = store.keyspace.disk_space() >> 15;
         assert!((67..150).contains(&values), "space for {values} of 480 values");
     }
@@ -483,7 +561,7 @@ mod tests {
         // They fit into the memtable, so no merge drops them.
         let deleted = (0..SMALL_ITEMS).map(|key| (key.to_string().into(), None)).collect();
         store.write(&deleted, LogId { term: 1, index: 1 }).unwrap();
-        assert_eq!((store.pairs_from(Bound::Unbounded).count(), store.is_small()), (0, false));
+        assert_eq!((store.pairs(Span::ALL, Values::All).count(), store.is_small()), (0, false));
     }
 
     #[test]
@@ -495,7 +573,7 @@ mod tests {
             store.write(&changes, LogId { term: 1, index }).unwrap();
         }
         let has_old_values = |_: &u32| {
-            drop(store.pairs_from(Bound::Unbounded));
+            drop(store.pairs(Span::ALL, Values::All));
             store.keyspace.tree.active_memtable().size() > 0
         };
         assert!((2_000..2_000_000).contains(&(0..2_000_000).take_while(has_old_values).count()));
@@ -514,7 +592,7 @@ mod tests {
             store.keyspace.rotate_memtable_and_wait().unwrap();
         };
         write(&mut store, 1);
-        let pairs = store.pairs_from(Bound::Unbounded);
+        let pairs = store.pairs(Span::ALL, Values::All);
         for index in 2..=10 {
             write(&mut store, index);
             store.keyspace.major_compact().unwrap();

@@ -20,8 +20,6 @@ const ROUNDING: Duration = Duration::from_millis(1);
 pub(super) struct Ends {
     pub(super) expired: u64,
     pub(super) revoked: u64,
-    /// Describes each lease that ended early.
-    pub(super) early: Vec<String>,
 }
 
 /// Returns the leases, if the change only deletes keys with a lease. No client deletes such keys.
@@ -49,7 +47,7 @@ pub(super) fn check(leases: &[Lease], sequence: &Sequence) -> anyhow::Result<End
         let lasted = Duration::from_nanos(gone_ns.saturating_sub(lease.renewed_ns));
         let is_revoked = lease.revoked_ns.is_some_and(|sent_ns| sent_ns <= gone_ns);
         if !is_revoked && lasted + ROUNDING < lease.ttl {
-            ends.early.push(format!("{lease:?} ended early, after {lasted:?}: {deletion:?}"));
+            bail!("{lease:?} ended early, after {lasted:?}: {deletion:?}");
         }
     }
     Ok(ends)

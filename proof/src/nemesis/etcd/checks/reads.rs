@@ -5,17 +5,30 @@
 use anyhow::ensure;
 
 use super::sequence::Sequence;
-use crate::nemesis::etcd::exchange::{Exchange, Reply, Request};
+use crate::nemesis::etcd::exchange::{Exchange, PAGE_KEYS, Reply, Request};
 
 /// Returns the number of reads.
 pub(super) fn check(exchanges: &[Exchange], sequence: &Sequence) -> anyhow::Result<u64> {
     let answered = exchanges.iter().filter_map(|exchange| Some((exchange, exchange.reply()?)));
     let mut reads = 0;
     for (exchange, reply) in answered.clone().filter(|(_, reply)| !reply.has_written) {
-        let state = if exchange.request == Request::List {
-            sequence.list(&exchange.key, reply.revision)
-        } else {
-            sequence.get(&exchange.key, reply.revision).into_iter().collect()
+        let state = match &exchange.request {
+            Request::List => sequence.list(&exchange.key, reply.revision),
+            Request::Page { from, revision } => {
+                let revision = if *revision == 0 { reply.revision } else { *revision };
+                let mut rest = sequence.list(&exchange.key, revision);
+                rest.retain(|pair| pair.key >= *from);
+                let expected = (rest.len(), rest.len() > PAGE_KEYS);
+                ensure!(
+                    (reply.count, reply.has_more) == expected,
+                    "{exchange:?} miscounts {rest:?}"
+                );
+                rest.truncate(PAGE_KEYS);
+                rest
+            }
+            Request::Put { .. } | Request::Swap { .. } | Request::Delete | Request::Get => {
+                sequence.get(&exchange.key, reply.revision).into_iter().collect()
+            }
         };
         ensure!(reply.pairs.iter().eq(state.clone()), "{exchange:?} is not the state {state:?}");
         if let Request::Swap { seen, .. } = &exchange.request {

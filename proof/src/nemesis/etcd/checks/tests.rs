@@ -6,6 +6,7 @@ use super::*;
 use crate::history::{self, Limit, Verdict};
 use crate::nemesis::etcd::PREFIX;
 use crate::nemesis::etcd::client::Response;
+use crate::nemesis::etcd::compactor::Compaction;
 use crate::nemesis::etcd::exchange::{Compare, Exchange, Reply, Request};
 use crate::nemesis::etcd::holders::Lease;
 use crate::nemesis::etcd::messages::{Event, EventKind, Pair};
@@ -54,6 +55,13 @@ impl Run {
         run.read(53, PREFIX, Request::List);
         run.delete(60, &["d"]);
         run.delete(70, &["b", "c"]);
+        run.read(71, PREFIX, Request::Page { from: key("c"), revision: 53 });
+        let pairs = [51, 52].map(|revision| run.change(revision).events[0].kv.clone());
+        (run.reply(71).pairs, run.reply(71).count) = (pairs.into(), 2);
+        let (sent_ns, acknowledged_ns) = (72 * SECOND_NS, Some(73 * SECOND_NS));
+        run.done.compactions.push(Compaction { revision: 60, sent_ns, acknowledged_ns });
+        run.read(74, PREFIX, Request::Page { from: key("c"), revision: 53 });
+        run.exchange(74).response = Response::Compacted;
         run.put(80, "e", 0);
         run.read(81, PREFIX, Request::List);
         let ttl = Duration::from_secs(15);
@@ -97,7 +105,8 @@ impl Run {
 
     fn record(&mut self, second: u64, key: &str, request: Request, found: Option<Vec<Pair>>) {
         let has_written = found.is_none();
-        let reply = Reply { revision: second, has_written, pairs: found.unwrap_or_default() };
+        let pairs = found.unwrap_or_default();
+        let reply = Reply { revision: second, has_written, pairs, count: 0, has_more: false };
         self.done.exchanges.push(Exchange {
             client: 0,
             key: key.to_owned(),
@@ -131,10 +140,15 @@ impl Run {
         *self.reply(21) = self.reply(11).clone();
     }
 
-    fn check(&self, had_clock_jumps: bool) -> anyhow::Result<Counts> {
-        let watched = [&self.changes, self.second.as_ref().unwrap_or(&self.changes)]
-            .map(|changes| Watched { changes: changes.clone(), streams: 1, compacted: 0 });
-        check(&self.done, &watched, had_clock_jumps)
+    fn check(&self) -> anyhow::Result<Counts> {
+        let watched =
+            [&self.changes, self.second.as_ref().unwrap_or(&self.changes)].map(|changes| Watched {
+                changes: changes.clone(),
+                streams: 1,
+                compacted: 0,
+                progress: 1,
+            });
+        check(&self.done, &watched)
     }
 
     fn verdict(&self) -> Verdict {
@@ -150,7 +164,7 @@ fn assert_found(errors: &[Planted]) {
     for (name, expected, plant) in errors {
         let mut run = Run::correct();
         plant(&mut run);
-        let message = format!("{:#}", run.check(false).expect_err(name));
+        let message = format!("{:#}", run.check().expect_err(name));
         assert!(message.contains(expected), "{name}: {message}");
     }
 }
@@ -158,11 +172,11 @@ fn assert_found(errors: &[Planted]) {
 #[test]
 fn correct_run_passes() {
     let run = Run::correct();
-    let counts = run.check(false).unwrap();
+    let counts = run.check().unwrap();
     assert_eq!(counts["etcd: events that each watcher saw"], 11);
     assert_eq!(counts["etcd: acknowledged writes at their revision"], 7);
     assert_eq!(counts["etcd: writes of unknown outcome that were applied"], 1);
-    assert_eq!(counts["etcd: reads equal to the state at their revision"], 5);
+    assert_eq!(counts["etcd: reads equal to the state at their revision"], 6);
     assert_eq!(run.verdict(), Verdict::Linearizable);
 }
 
@@ -266,12 +280,20 @@ fn several_leases_may_end_in_one_revision() {
     run.put(90, "f", 9);
     run.put(91, "g", 10);
     run.delete(92, &["f", "g"]);
-    run.check(false).unwrap();
+    run.check().unwrap();
 }
 
 #[test]
-fn early_end_among_clock_jumps_is_only_counted() {
-    let mut run = Run::correct();
-    run.done.leases[0].renewed_ns += SECOND_NS;
-    assert_eq!(run.check(true).unwrap()["etcd: leases that ended early among clock jumps"], 1);
+fn wrong_pages_are_found() {
+    assert_found(&[
+        ("newest state", "is not the state", |run| run.reply(71).pairs.clear()),
+        ("count", "miscounts", |run| run.reply(71).count = 3),
+        ("more", "miscounts", |run| run.reply(71).has_more = true),
+        ("too early", "nobody has compacted", |run| {
+            run.exchange(71).response = Response::Compacted;
+        }),
+        ("its own revision", "nobody has compacted", |run| run.done.compactions[0].revision = 53),
+        ("newest", "nobody has compacted", |run| run.exchange(53).response = Response::Compacted),
+        ("forgotten", "answered after", |run| run.done.compactions[0].acknowledged_ns = Some(0)),
+    ]);
 }

@@ -63,6 +63,6 @@ fn explains(exchange: &Exchange, event: &Event) -> bool {
             Request::Put { value, lease } => is_put(value, *lease),
             Request::Swap { value, seen, .. } => is_put(value, 0) && event.prev_kv == *seen,
             Request::Delete => event.kind == EventKind::Delete,
-            Request::Get | Request::List => false,
+            Request::Get | Request::List | Request::Page { .. } => false,
         }
 }

@@ -11,11 +11,13 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use protocol::etcd::inquiry::Inquiry;
 use protocol::etcd::{History, HistoryPart, HistoryRequest, read_history};
 use tokio::time::sleep;
 
 use self::recent::{Recent, Turn};
 use super::{ClientServer, Source, StoreError};
+use crate::consensus::Index;
 
 /// The store is asked at least this often, so that watchers learn when it has failed.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -62,8 +64,13 @@ impl ClientServer {
         request: HistoryRequest,
     ) -> Result<(Watcher, i64), StoreError> {
         let present = HistoryRequest { from_revision: 0, ..request.clone() };
-        let HistoryPart { revision, first_revision, .. } =
+        let HistoryPart { revision, mut first_revision, .. } =
             self.ask_store(deadline, Source::Nearest, present).await?;
+        if (1..first_revision).contains(&request.from_revision) {
+            // The limit of the history may have taken only changes of other keys.
+            let asking = Box::pin(self.ask_store(deadline, Source::Nearest, request.clone()));
+            first_revision = asking.await?.first_revision;
+        }
         let from = if request.from_revision > 0 { request.from_revision } else { revision + 1 };
         let request = HistoryRequest { from_revision: from, ..request };
         let (id, is_first) = self.shared.watchers.lock().add(&request).ok_or(StoreError::Busy)?;
@@ -81,7 +88,7 @@ impl ClientServer {
             let Some(wanted) = self.shared.watchers.lock().wanted() else { return };
             commits.mark_unchanged();
             let prev_kv = wanted.prev_kv;
-            match self.history(wanted).await {
+            match self.history(wanted, false).await {
                 Ok(History::Changes { events, next, has_more }) => {
                     if !self.shared.watchers.lock().publish(events, next, prev_kv) || has_more {
                         continue;
@@ -102,13 +109,18 @@ impl ClientServer {
         }
     }
 
-    async fn history(&self, request: HistoryRequest) -> Result<History, StoreError> {
+    async fn history(
+        &self,
+        request: HistoryRequest,
+        is_for_client: bool,
+    ) -> Result<History, StoreError> {
         let deadline = Instant::now() + READ_TIMEOUT;
         loop {
             if self.shared.is_stopping() {
                 return Err(StoreError::NoAnswer("this node is stopping".to_owned()));
             }
-            let ask = |part| self.ask_store(deadline, Source::ThisNode, part);
+            let here = (Source::ThisNode, Index(0));
+            let ask = |part| self.inquire(deadline, here, Inquiry::follow(part, is_for_client));
             match read_history(request.clone(), ask).await {
                 Err(StoreError::Busy) if Instant::now() < deadline => sleep(self.shared.tick).await,
                 history => return history,
@@ -131,7 +143,7 @@ impl Watcher {
                     Turn::Found(history) => history,
                     Turn::Behind(from_revision) => {
                         let request = HistoryRequest { from_revision, ..self.request.clone() };
-                        let history = Box::pin(self.server.history(request)).await?;
+                        let history = Box::pin(self.server.history(request, true)).await?;
                         match history {
                             // The store has restarted, and applies its last entries again.
                             History::Changes { next, .. } if next == from_revision => {

@@ -11,7 +11,7 @@ use protocol::etcd::{History, HistoryRequest, KeyRange};
 use super::StoreError;
 
 /// Most watchers of a node. Each one of a range costs a binary search for each batch of changes.
-const MAX_WATCHERS: usize = 10_000;
+const MAX_WATCHERS: usize = 100_000;
 /// Memory for the newest changes (8 MiB).
 const MAX_BYTES: usize = 8 << 20;
 /// A watcher gets no further batch in one turn once it has this many bytes.
