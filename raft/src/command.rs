@@ -164,6 +164,14 @@ impl Command {
         payload.get(1..9).map_or(0, |mut stamp| stamp.get_u64())
     }
 
+    /// The same, but for an entry that sets the time back, it is the time before that.
+    pub(crate) fn stamp_before_set_back(payload: &Bytes) -> u64 {
+        let sets_back = payload.first() == Some(&(Kind::SetTime as u8));
+        let back_ms =
+            sets_back.then(|| Self::decode(payload)).flatten().map_or(0, |it| it.sequence);
+        Self::time_ms_of(payload).saturating_add(back_ms)
+    }
+
     /// Reads only the caller of a payload: `NAME#ID` of a token, or the name of a certificate.
     #[doc(hidden)]
     pub fn caller_of(payload: &[u8]) -> Option<&str> {

@@ -40,8 +40,8 @@ pub use self::stored::{StorageOptions, Stored};
 #[doc(hidden)]
 pub use crate::counters;
 #[doc(hidden)]
-#[doc(hidden)]
 pub use jump::{FIRST_INDEX_VARIABLE, MAX_FIRST_INDEX};
+#[doc(hidden)]
 pub use replay::SCRATCH_VARIABLE;
 
 use self::start::Opened;

@@ -200,6 +200,26 @@ fn session_keeps_its_remaining_time_when_the_time_is_set_back() {
 }
 
 #[test]
+fn time_that_has_not_counted_ends_no_session_from_its_level_on() {
+    let mut event = protocol::machine::agenda::Event::default();
+    event.counted_until_ms = Some(1_020);
+    for level in [PAUSES - 1, PAUSES] {
+        let mut sessions = Sessions::default();
+        sessions.fold(Index(1), &at(1_000, open_for(50)));
+        let raise = Command { body: Command::level_body(level), ..of_kind(Kind::Level, 0) };
+        sessions.fold(Index(2), &at(1_000, raise));
+        sessions.fold(
+            Index(3),
+            &at(9_000, Command { body: event.encode(), ..of_kind(Kind::Event, 0) }),
+        );
+        sessions.fold(Index(4), &at(9_030, command(0, 0, 0)));
+        assert_eq!(sessions.is_open(1), level == PAUSES);
+        sessions.fold(Index(5), &at(9_031, command(0, 0, 0)));
+        assert!(!sessions.is_open(1));
+    }
+}
+
+#[test]
 fn renewed_session_lives_until_it_is_closed() {
     let mut sessions = Sessions::default();
     sessions.fold(Index(1), &at(0, open_for(100)));

@@ -121,7 +121,6 @@ impl Batch<'_> {
         if is_too_much {
             // Watches get the events without the pairs before. But nobody can read the past.
             self.ledger.first_revision = self.index;
-            self.ledger.retention.iter_mut().for_each(|it| it.compacted = self.index);
         }
         if touched.len() > 1 {
             let mut seen = BTreeSet::new();

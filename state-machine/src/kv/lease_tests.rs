@@ -2,7 +2,7 @@
 
 use protocol::etcd::messages::{
     Event, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest,
-    LeaseTimeToLiveRequest, PutRequest,
+    LeaseTimeToLiveRequest, PutRequest, RangeRequest,
 };
 use protocol::etcd::{Call, Refusal};
 use protocol::machine::agenda;
@@ -144,6 +144,32 @@ fn time_that_has_not_counted_ends_no_lease() {
         leader.write(Entry::with_event(&pause, 0));
         assert_eq!([leader.after(left_ms - 1), leader.after(1)], ["ab", ""]);
     }
+}
+
+#[test]
+fn restart_of_an_idle_store_takes_back_at_most_a_minute() {
+    let mut leader = Leader::new();
+    leader.store.follow_level(7);
+    leader.command(&Command::put_with_ttl("a".into(), "".into(), 600_000));
+    assert_eq!(leader.after(599_000), "a");
+    let mut pause = agenda::Event::default();
+    pause.counted_until_ms = Some(0);
+    leader.write(Entry::with_event(&pause, 0));
+    assert_eq!(leader.after(60_000), "");
+}
+
+#[test]
+fn leases_with_large_values_end_over_several_events() {
+    let mut leader = Leader::new();
+    leader.store.follow_level(7);
+    for key in 0..12_u8 {
+        leader.command(&Command::put_with_ttl(vec![key + 1].into(), vec![0; 1 << 20].into(), 10));
+    }
+    leader.now_ms += 10;
+    leader.write(Entry::with_event(&agenda::Event::default(), 0));
+    let left = RangeRequest { count_only: true, ..all().into() };
+    assert_eq!(range(&leader.store, left).unwrap().count, 4);
+    assert_eq!(leader.after(0), "");
 }
 
 #[test]

@@ -26,6 +26,10 @@ use crate::machine::MachineError;
 const MAX_CHECKS: usize = 1024;
 /// After this many deleted keys, further leases wait for that event.
 const MAX_KEYS: usize = 10_000;
+/// So do they after this many deleted bytes (8 MiB), from level 7 on.
+const MAX_BYTES: usize = 8 << 20;
+/// Only an entry keeps the time that has counted. Without one, each restart would take it back.
+const NOTE_EVERY_MS: u64 = 60_000;
 /// After an election, clients have this long to find the new leader, unless their lease is shorter.
 const GRACE_MS: u64 = 60_000;
 
@@ -57,7 +61,9 @@ fn in_seconds(ms: u64) -> i64 {
 impl Batch<'_> {
     /// Returns when the store needs an event, by the cluster's time. `term` is the last applied one.
     pub(super) fn wake_at_ms(&self, term: u64) -> Option<u64> {
-        let check_ms = self.ledger.next_check_ms?.saturating_add(self.ledger.pauses.total_ms);
+        let own::Ledger { next_check_ms, retention, pauses, .. } = self.ledger;
+        let note_ms = retention.map_or(u64::MAX, |_| pauses.noted_ms.saturating_add(NOTE_EVERY_MS));
+        let check_ms = next_check_ms?.min(note_ms).saturating_add(pauses.total_ms);
         let check_ms = check_ms.saturating_sub(self.ledger.set_back_ms);
         // The time after an election must begin now, not at the old deadline.
         Some(if term == self.ledger.term { check_ms } else { 0 })
@@ -106,7 +112,9 @@ impl Batch<'_> {
         self.ledger.next_check_ms = next_check_ms;
         for id in due {
             let lease = self.lease(id)?.ok_or_else(|| own::damaged("a check has no lease"))?;
-            if self.deadline_ms(&lease) <= now_ms && self.entry.touched_keys < MAX_KEYS {
+            let has_room = self.entry.touched_keys < MAX_KEYS
+                && (self.entry.touched_bytes < MAX_BYTES || self.ledger.retention.is_none());
+            if self.deadline_ms(&lease) <= now_ms && has_room {
                 self.end_lease(id, &lease)?;
             } else {
                 self.write_own(check_key(lease.check_ms, id), None);

@@ -164,6 +164,7 @@ fn lease_with_more_values_than_an_entry_may_keep_ends_no_watch() {
     assert_eq!(events(&store, revoked).unwrap().len(), 51);
     let before = RangeRequest { revision: revoked - 1, ..all().into() };
     assert_eq!(range(&store, before), Err(Refusal::Compacted));
+    assert_eq!(retention(&store).misses, 1);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use protocol::etcd::messages::{
 };
 use protocol::etcd::{LEVEL, Request};
 use protocol::kv::command::Command as StoreCommand;
+use protocol::level::PAUSES;
 use raft::command::{Command, Kind};
 use raft::consensus::Term;
 use rand::RngExt;
@@ -31,7 +32,7 @@ const EXTENDED: &str = "leases that a new term kept alive";
 const RENEWED: &str = "renewed leases";
 pub(super) const COUNTERS: &[&str] = &[EXPIRED, EXTENDED, RENEWED];
 
-/// The leases that the committed entries describe. Times are never set back.
+/// The leases that the committed entries describe. Times are never set back, and lack the pauses.
 #[derive(Default)]
 pub(super) struct Leases {
     /// A key with a time to live has a negative id.
@@ -41,6 +42,8 @@ pub(super) struct Leases {
     /// The last term with an event or a request for leases, and the time of its first one.
     term: (Term, u64),
     set_back_ms: u64,
+    /// From the level of pauses on: their sum, and the time of the last event or request.
+    pauses: Option<(u64, u64)>,
     has_level: bool,
     /// A copy was checked at this entry.
     checked: u64,
@@ -62,7 +65,20 @@ impl Leases {
         let command = command.filter(|it| entry.kind == Kind::Apply && it.level() >= LEVEL);
         let event = one.written.event.as_ref();
         self.set_back_ms += event.and_then(|event| event.back_ms).unwrap_or(0);
-        let now_ms = entry.time_ms + self.set_back_ms;
+        if entry.kind == Kind::Level && entry.level() >= PAUSES {
+            self.pauses.get_or_insert((0, self.term.1));
+        }
+        let mut now_ms = entry.time_ms + self.set_back_ms;
+        if let Some((paused_ms, noted_ms)) = &mut self.pauses
+            && (command.is_some() || event.is_some())
+        {
+            if let Some(until_ms) = event.and_then(|event| event.counted_until_ms) {
+                let until_ms = (until_ms + self.set_back_ms).max(*noted_ms + *paused_ms);
+                *paused_ms += now_ms.saturating_sub(until_ms);
+            }
+            now_ms = now_ms.saturating_sub(*paused_ms);
+            *noted_ms = now_ms;
+        }
         if self.term.0 != one.term && (command.is_some() || event.is_some()) {
             self.term = (one.term, now_ms);
         }

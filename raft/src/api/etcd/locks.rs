@@ -147,7 +147,9 @@ struct Waiting<'a>(&'a Caller, Option<TxnRequest>);
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         if let Some(leave) = self.1.take() {
-            let caller = self.0.clone();
+            // The deadline of the client may be what has ended the call.
+            let mut caller = self.0.clone();
+            caller.ends = None;
             // Otherwise the place ends with its lease.
             tokio::spawn(async move { drop(caller.ask(leave).await) });
         }

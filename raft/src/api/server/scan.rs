@@ -39,18 +39,20 @@ impl ClientServer {
     pub(crate) async fn scan(
         &self,
         deadline: Instant,
-        source: Source,
+        mut source: Source,
         txn: TxnRequest,
     ) -> Result<Found, StoreError> {
         Request::Txn(txn.clone()).check().map_err(StoreError::Refused)?;
         let (home, id) = (Source::ThisNode, rand::random());
-        let is_here = source == home || *self.shared.leader.borrow() == Some(self.shared.node.id);
+        let leads = || *self.shared.leader.borrow() == Some(self.shared.node.id);
+        let is_here = source == home || leads();
         let mut scan = Scan { server: self.clone(), home, id, step: 0, is_open: is_here };
         let first = Inquiry::open(txn.clone(), is_here.then_some(id));
         let mut scanned = match self.inquire(deadline, (source, Index(0)), first).await {
             // A leader of an earlier release.
             Err(StoreError::Unsupported(_)) => {
                 let asking = Box::pin(self.ask_store(deadline, source, HistoryRequest::default()));
+                source = Source::ThisNode;
                 Scanned::new(asking.await?.revision, None)
             }
             Err(refused @ StoreError::Refused(_)) => {
@@ -59,7 +61,10 @@ impl ClientServer {
             }
             scanned => scanned?,
         };
-        if scanned.part.is_none() {
+        // A leader that was just deposed has forwarded it.
+        let is_elsewhere =
+            source != home && !leads() && !matches!(scanned.part, Some(Part::Whole(_)));
+        if scanned.part.is_none() || is_elsewhere {
             scanned = Box::pin(scan.open(deadline, source, txn, scanned.revision)).await?;
         }
         let mut part = scanned.part;
@@ -114,8 +119,13 @@ impl Scan {
     async fn next_part(&mut self) -> Result<Option<Part>, StoreError> {
         self.step += 1;
         let deadline = Instant::now() + self.server.shared.request_timeout;
-        let next = Inquiry::next(self.id, self.step);
-        Ok(self.server.inquire::<Scanned>(deadline, (self.home, Index(0)), next).await?.part)
+        loop {
+            let next = Inquiry::next(self.id, self.step);
+            match self.server.inquire::<Scanned>(deadline, (self.home, Index(0)), next).await {
+                Err(StoreError::Busy) if Instant::now() < deadline => sleep(PAUSE.0).await,
+                scanned => return Ok(scanned?.part),
+            }
+        }
     }
 
     /// Returns the next [`Part::Pairs`]. The frame says how many bytes there are.

@@ -100,7 +100,7 @@ impl DigestEntries {
     pub(super) fn with_pauses(&mut self, mut proposals: Vec<Proposal>) -> Vec<Proposal> {
         let (mut pause_before, mut at) = (self.clock.pauses(), 0);
         while let Some(proposal) = proposals.get(at) {
-            let time_ms = Command::time_ms_of(&proposal.command);
+            let time_ms = Command::stamp_before_set_back(&proposal.command);
             if let Some(until_ms) = pause_before(time_ms).filter(|_| self.may_have_pauses()) {
                 let (id, command) =
                     (ProposalId(self.fresh_id()), OwnEntry::Pause(until_ms).encode(time_ms));

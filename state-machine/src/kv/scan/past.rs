@@ -29,6 +29,12 @@ pub(super) enum Found {
     Page,
 }
 
+impl Found {
+    pub(super) fn read_bytes(&self) -> usize {
+        if let Self::Present(stored) = self { stored.len() } else { 0 }
+    }
+}
+
 type Keys<V> = Box<dyn Iterator<Item = Result<(Bytes, V), MachineError>>>;
 
 pub(super) struct Past {

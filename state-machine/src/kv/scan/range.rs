@@ -100,7 +100,7 @@ impl RangeScan {
                 self.unmeasured = Some(key);
                 break;
             }
-            effort.read(if let Found::Present(stored) = &found { stored.len() } else { 0 });
+            effort.read(found.read_bytes());
             let only_counts = self.request.count_only || self.more && !is_sorted;
             if only_counts && self.counting.finishes_at(&key, known) {
                 break;
@@ -143,7 +143,7 @@ impl RangeScan {
             return Ok(None);
         }
         if self.request.sort_target() != SortTarget::Value {
-            if self.request.keys_only || bytes > SHORT_BYTES {
+            if self.request.keys_only || bytes > SHORT_BYTES || !self.request.is_in_key_order() {
                 kv.value = Bytes::new();
             }
         } else if kv.value.len() < bytes {
@@ -198,7 +198,7 @@ impl RangeScan {
                 self.unkept = Some(key);
                 break;
             }
-            effort.read(0);
+            effort.read(found.read_bytes());
             let head = self.head(batch, (key, found), effort)?;
             bytes += head.as_ref().map_or(0, Head::encoded_bytes);
             self.heads.extend(head);
