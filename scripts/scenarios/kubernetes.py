@@ -14,7 +14,7 @@ import urllib.parse
 
 from harness.cluster import Cluster
 from harness.kubernetes import ApiServer, Object, make_certificates, named, start_store
-from harness.node import ETCD
+from harness.node import ETCD, pids_in
 from harness.run import Run, begin, fail, until
 
 COMPLAINTS = r".*(?:compact failed|watch chan error|unexpected ListAndWatch|RequestWatchProgress feature is not).*"
@@ -70,22 +70,21 @@ def check_lists(api: ApiServer) -> None:
 
 
 def check_killed_leader(api: ApiServer, cluster: Cluster) -> None:
-    path, leader = api.namespace("failover"), cluster.leader()
+    path = api.namespace("failover")
     events = api.watch(f"{path}?resourceVersion={api.call('GET', path)['metadata']['resourceVersion']}")
     acknowledged = set()
     for number in range(100):
         if number == 20:
-            killing = api.run.thread(cluster.command, "kill", leader.name)
+            killing = api.run.thread(cluster.command, "kill", "leader")
         if number == 80:
             killing.join()
         if api.ask("POST", path, named(f"o{number}", 200))[0] == 201:
             acknowledged.add(f"o{number}")
-    cluster.command("start", leader.name)
+    expect("running processes", len(pids_in(cluster.command("ps").stdout)), 6)
     stored = names(api.call("GET", path)["items"])
     expect("lost objects", acknowledged - set(stored), set())
     expect("writes go on", "o99" in acknowledged, True)
     expect("the events", names([it["object"] for it in itertools.islice(events, len(stored))]), stored)
-    cluster.heal()
 
 
 def check_compaction(api: ApiServer) -> None:

@@ -1,7 +1,7 @@
 //! The leader wakes its state machine, and starts its effects.
 
 use protocol::client::effects::EffectsRequest;
-use protocol::level::{self, KNOWN, Level};
+use protocol::level::{self, KNOWN, Level, PAUSES};
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Agenda, Attempt, Event, MARK, Position, Report, Review, Summary};
 use raft::command::{Command, Kind};
@@ -183,6 +183,19 @@ fn nothing_is_written_or_started_below_level_2() {
 }
 
 #[test]
+fn step_of_the_clock_is_written_before_the_next_command_from_its_level_on() {
+    for level in [PAUSES - 1, PAUSES] {
+        let mut node = Node::alone(level, MARK);
+        let before_ms = node.clock_ms;
+        node.clock_ms += 1_000_000;
+        node.submit(Kind::Apply, "x");
+        node.pass_ms(100);
+        let pauses = node.machine.events.iter().filter_map(|(_, event)| event.counted_until_ms);
+        assert!(pauses.eq((level == PAUSES).then_some(before_ms + 10)), "{level}");
+    }
+}
+
+#[test]
 fn timers_move_with_a_time_that_is_set_back() {
     let mut node = Node::alone(KNOWN, MARK);
     node.clock_ms += 1_000_000;
@@ -194,7 +207,9 @@ fn timers_move_with_a_time_that_is_set_back() {
     node.pass_ms(20_000);
     assert_eq!(node.warnings(), "", "found by review: the last wake-up is not in the future");
     let events: Vec<_> = node.machine.events.into_iter().map(|(_, event)| event).collect();
-    assert_eq!(events, [Event::default(), Event::set_back(1_000_000)]);
+    let mut pause = Event::default();
+    pause.counted_until_ms = Some(2_010);
+    assert_eq!(events, [pause, Event::set_back(1_000_000)]);
 }
 
 /// Found by review.

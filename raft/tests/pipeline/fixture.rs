@@ -18,7 +18,7 @@ use raft::pipeline::{Reply, SubmitOutcome};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::entries::{ask, settle, settle_at, stage, stage_of, submission};
+use super::entries::{settle, settle_at, stage, stage_of, submission};
 use crate::support::log::LogContent;
 use crate::support::membership;
 use crate::support::victim::agree_up_to;
@@ -100,23 +100,25 @@ impl<M: Machine> Node<M> {
     }
 
     pub(crate) fn ask<T>(&mut self, event: impl FnOnce(Reply<T>) -> EntriesEvent) -> T {
-        ask(&mut self.stage, event)
+        let (reply, mut answer) = oneshot::channel();
+        settle_at(&mut self.stage, vec![event(reply)], self.clock_ms);
+        answer.try_recv().unwrap()
     }
 
     pub(crate) fn condition(&mut self) -> Condition {
         self.ask(EntriesEvent::Condition)
     }
 
-    /// Runs this node alone, and moves its clock.
+    /// Runs this node alone.
     pub(crate) fn pass_ms(&mut self, time_ms: u64) {
         for _ in 0..time_ms / TICK_MS {
-            self.clock_ms += TICK_MS;
             self.tick();
         }
     }
 
     /// Returns the messages for the peers.
     fn tick(&mut self) -> Vec<Envelope> {
+        self.clock_ms += TICK_MS;
         self.answers.extend(self.machine.tick());
         self.machine.told().into_iter().for_each(|agenda| self.stage.handle_extra(agenda));
         if self.notes_doubt && self.stage.result_news().is_doubtful {
@@ -182,7 +184,8 @@ pub(crate) fn run(nodes: &mut [Node<impl Machine>], ticks: usize) {
                     continue;
                 }
                 let (reply, mut answer) = oneshot::channel();
-                settle(&mut nodes[to].stage, vec![EntriesEvent::PeerRequest { question, reply }]);
+                let request = vec![EntriesEvent::PeerRequest { question, reply }];
+                settle_at(&mut nodes[to].stage, request, nodes[to].clock_ms);
                 nodes[from].inbox.extend(answer.try_recv().map(EntriesEvent::PeerMessage));
             }
         }

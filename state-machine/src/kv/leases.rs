@@ -124,7 +124,8 @@ impl Batch<'_> {
         Ok(())
     }
 
-    fn deadline_ms(&self, &Lease { ttl_ms, renewed_ms, is_of_one_key, .. }: &Lease) -> u64 {
+    fn deadline_ms(&self, lease: &Lease) -> u64 {
+        let Lease { ttl_ms, renewed_ms, is_of_one_key, .. } = *lease;
         let own::Ledger { term_began_ms, retention, pauses, .. } = self.ledger;
         if is_of_one_key {
             return renewed_ms.saturating_add(ttl_ms);
