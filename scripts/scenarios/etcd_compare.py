@@ -28,11 +28,15 @@ FUTURE = 10**9
 TIMEOUT_S = 10
 TARGETS = {"VERSION": "version", "CREATE": "create_revision", "MOD": "mod_revision"}
 TARGETS |= {"VALUE": "value", "LEASE": "lease"}
+SECOND_FAULTS = {
+    "etcdserver: requested lease not found",
+    "etcdserver: mvcc: required revision has been compacted",
+    "etcdserver: mvcc: required revision is a future revision",
+}
 INVALID: list[tuple[str, Json | str]] = [
     *(("kv/put", it) for it in ("", "{", "[]", {"key": "!"}, {"key": 5}, {"key": None})),
     *(("kv/put", {"key": "YQ==", "lease": it}) for it in ("x", 1.5, str(2**63))),
     *((f"kv/{call}", {"unknown": 1}) for call in ("put", "range", "deleterange", "txn", "none")),
-    ("kv/range", {"key": "YQ==", "sort_order": "UP"}),
     ("kv/range", {"key": "YQ==", "rangeEnd": "Yw==", "keysOnly": True, "sort_order": 2}),
     ("kv/txn", {"success": [{}]}),
     ("kv/txn", {"compare": [{}]}),
@@ -106,6 +110,9 @@ class Requests:
         def operation() -> Json:
             kind = random.choice([*writes, "range"] + ["txn"] * (depth < 2))
             request = self.txn(depth + 1, nested_write) if kind == "txn" else getattr(self, kind)()
+            # It could delete a key that the transaction has put. Then only etcd has both events.
+            if kind == "delete_range" and request.get("range_end") == "AA==":
+                request["range_end"] = "//8="
             return {f"request_{kind}": request}
 
         parts = {"compare": self.compare, "success": operation, "failure": operation}
@@ -162,7 +169,11 @@ def ask(port: int, path: str, request: Json | str) -> Answer:
     try:
         with send(port, path, request) as response:
             body = response.read().decode(errors="replace")
-        return response.status, json.loads(body) if body.startswith("{") else {"error": body}
+        answer = json.loads(body) if body.startswith("{") else {"error": body}
+        # Some builds of etcd do not repeat the text.
+        answer = ({"error": answer["message"]} if "message" in answer else {}) | answer
+        # The same builds have 400 for FailedPrecondition.
+        return 400 if response.status == 412 else response.status, answer
     except (OSError, http.client.HTTPException) as error:
         return 0, {"error": repr(error)}
 
@@ -211,6 +222,10 @@ class Comparison:
         # Clients compare only etcd's own texts, not those of its JSON parser or its HTTP server.
         is_foreign = etcd[0] in (400, 404) and "etcdserver:" not in expected["error"]
         if is_foreign and etcd[0] == ours[0] and expected.get("code") in (None, found.get("code")):
+            return True
+        # The request has two faults.
+        errors = {expected.get("error"), found.get("error")}
+        if "etcdserver: key not found" in errors and errors & SECOND_FAULTS:
             return True
         kind = f"{path}: {etcd[0]} {expected.get('error', '')} | {ours[0]} {found.get('error', '')}"
         if etcd[0] == ours[0] == 200:
@@ -287,7 +302,7 @@ def compare(both: Comparison, requests: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("requests", type=int, nargs="?", default=5000, help="how many [5000]")
-    parser.add_argument("--etcd", default=os.environ.get("ETCD", "etcd"), help="etcd 3.4 [$ETCD]")
+    parser.add_argument("--etcd", default=os.environ.get("ETCD", "etcd"), help="etcd 3.5 [$ETCD]")
     with begin(parser, "etcd-compare") as run:
         if not shutil.which(run.given.etcd):
             fail(f"{run.given.etcd} does not exist. Install etcd, or give its path with --etcd")

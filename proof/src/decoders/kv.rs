@@ -1,6 +1,7 @@
 //! Commands of the key-value state machine, and its answers as a client decodes them.
 
 use bytes::Bytes;
+use protocol::etcd::inquiry::Inquiry;
 use protocol::etcd::messages::{
     CompactionRequest, Compare, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest,
     TxnRequest,
@@ -31,7 +32,7 @@ pub(super) fn commands(mut bytes: &[u8]) -> bool {
         if let Ok(known) = &decoded {
             assert_eq!(Command::decode(&again).as_ref(), Ok(known));
         }
-        understood |= decoded.is_ok();
+        understood |= decoded.is_ok() || Inquiry::of(&command).is_some();
         let [first, second] = &mut machines;
         assert_eq!(apply(first, command.clone()), apply(second, again.clone()));
         assert_eq!(first.query(&command).unwrap(), second.query(&again).unwrap());
@@ -85,6 +86,13 @@ pub(super) fn command_seeds() -> Vec<Vec<u8>> {
         etcd(CompactionRequest { revision: 3 }),
     ];
     let binary = binary.map(|command| command.encode().unwrap().to_vec());
+    let range = RangeRequest { limit: 1, ..KeyRange::of_prefix("a".into()).into() };
+    let inquiries = [
+        Inquiry::open(TxnRequest { success: vec![range.into()], ..TxnRequest::default() }, Some(1)),
+        Inquiry::next(1, 1),
+        Inquiry::follow(HistoryRequest::new(KeyRange::of_prefix("a".into()), 1), true),
+    ];
+    let binary = binary.into_iter().chain(inquiries.map(|it| it.into_query().to_vec()));
     let all: Vec<Vec<u8>> = lines.iter().map(|line| line.to_vec()).chain(binary).collect();
     let with_length = |command: &Vec<u8>| {
         let length = u16::try_from(command.len()).unwrap().to_le_bytes();

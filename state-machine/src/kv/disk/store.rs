@@ -39,8 +39,8 @@ const MAX_JOURNAL_BYTES: u64 = 64 << 20;
 /// Small, because most of the apply time is the search in the memtable, which should fit the CPU
 /// caches.
 const MAX_MEMTABLE_BYTES: u64 = 2 << 20;
-/// Such values get files of their own, so that merges do not copy them. A page of the history is smaller.
-const LARGE_VALUE_BYTES: u32 = 32 << 10;
+/// Such values get files of their own, so that merges do not copy them.
+const LARGE_VALUE_BYTES: u32 = 2 << 10;
 /// A file of large values is rewritten when this share of it is outdated.
 const STALE_SHARE: f32 = 0.5;
 const CACHE_BYTES: u64 = 64 << 20;
