@@ -225,6 +225,32 @@ fn grace_lets_tokens_for_data_outlast_the_key_for_a_time() {
     assert_eq!(status(&write), 401);
 }
 
+/// Found with Kubernetes after a restore: its writes failed at the nodes that were still joining.
+#[test]
+fn node_that_has_yet_to_join_tells_no_client_that_it_lacks_a_name() {
+    if !is_installed("curl") {
+        return;
+    }
+    let cluster = Cluster::new();
+    let https = format!(
+        "--http-certificate {CERTIFICATES}/certificate.pem --http-certificate-key {CERTIFICATES}/key.pem"
+    );
+    cluster.start(&["--etcd", &format!("--raft-flags=--client-auth all {https}")]);
+    for node in ["1", "2", "3"] {
+        cluster.control(&["stop", node]);
+    }
+    fs::remove_dir_all(format!("{}/node3", cluster.data())).unwrap();
+    cluster.run(&["start", "3"]);
+    let curl = format!("curl -sk --noproxy '*' https://127.0.0.1:{}", cluster.port(3, ETCD));
+    wait_until("it is alive", || shell(cluster.root(), &format!("{curl}/livez")).contains("ok"));
+    expect_outputs(cluster.root(), &[(&format!("{curl}/v3/kv/range -d '{{}}'"), "no leader")]);
+    if is_installed("openssl") {
+        let address = cluster.address(3, ETCD);
+        let as_grpc = format!("timeout 1 openssl s_client -alpn h2 -connect {address}; echo $?");
+        assert!(shell(cluster.root(), &as_grpc).contains("124"), "the handshake must wait");
+    }
+}
+
 #[test]
 fn slow_etcdctl_works_within_a_prefix_with_a_certificate_and_a_renewed_one_is_loaded() {
     if !["etcdctl", "openssl", "curl"].into_iter().all(is_installed) {

@@ -19,6 +19,8 @@ const FIRST_WAIT: Duration = Duration::from_secs(2);
 pub(crate) struct Gate {
     pub(crate) access: watch::Sender<Arc<Access>>,
     state: watch::Sender<State>,
+    /// Neither a leader nor its own log has told this node anything since its start.
+    is_blank: watch::Sender<bool>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,6 +35,21 @@ impl Gate {
     /// Notes that this node begins to ask.
     pub(crate) fn begin(&self) {
         self.state.send_replace(State::Began(Instant::now()));
+        self.is_blank.send_replace(true);
+    }
+
+    /// Notes that this node has committed entries, or an answer of the leader.
+    pub(crate) fn note_informed(&self) {
+        self.is_blank.send_if_modified(std::mem::take);
+    }
+
+    /// Waits for [`Self::note_informed`].
+    pub(crate) async fn informed(&self) {
+        drop(self.is_blank.subscribe().wait_for(|is_blank| !is_blank).await);
+    }
+
+    pub(crate) fn awaits_first_answer(&self) -> bool {
+        matches!(*self.state.borrow(), State::Began(_))
     }
 
     /// Takes what is newer. A later leader has all entries of an earlier one.

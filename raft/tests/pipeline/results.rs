@@ -435,7 +435,11 @@ fn leader_writes_nothing_while_its_old_version_waits_at_a_switch() {
         node.submit(Kind::Switch, Command::switch_body(Version(version), from));
         node.pass_ms(1_000);
     }
-    assert_eq!(node.end() - end, 4, "the pause of the restart, two switches, and the first surroundings");
+    assert_eq!(
+        node.end() - end,
+        4,
+        "the pause of the restart, two switches, and the first surroundings"
+    );
 }
 
 #[test]

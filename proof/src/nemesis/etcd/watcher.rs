@@ -43,7 +43,7 @@ pub(super) struct Watched {
     pub(super) streams: u64,
     /// Streams that a node canceled, because it no longer had the events.
     pub(super) compacted: u64,
-    /// Messages of progress that named a later revision than the last event.
+    /// Messages of progress that named the revision of the last event, or a later one.
     pub(super) progress: u64,
 }
 
@@ -127,7 +127,7 @@ impl Watcher {
                 self.add(&answer.events, answer.header.revision)?;
                 self.watched.compacted += u64::from(answer.compact_revision > 0);
                 let is_progress = answer.events.is_empty() && !answer.created && !answer.canceled;
-                if is_progress && answer.header.revision > self.last() {
+                if is_progress && answer.header.revision >= self.last() {
                     self.last.send_replace(answer.header.revision);
                     self.watched.progress += 1;
                 }

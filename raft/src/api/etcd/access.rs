@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use axum::http::header::{AUTHORIZATION, ORIGIN};
 use axum::http::{HeaderMap, HeaderName};
 use protocol::etcd::messages::{AuthenticateRequest, AuthenticateResponse};
+use protocol::level::CALLERS;
 use protocol::token::{Role, Token};
 use tonic::Status;
 
@@ -17,6 +18,7 @@ use super::caller::{Caller, Encoding, Peer, invalid_request, invalid_token, perm
 use crate::api::http::client_certificate::Unusable;
 use crate::api::http::may_be_of_another_site;
 use crate::api::identity::Identity;
+use crate::api::server::StoreError;
 
 const LEADER_HEADERS: [&str; 2] = ["hasleader", "grpc-metadata-hasleader"];
 static TOKEN: HeaderName = HeaderName::from_static("token");
@@ -64,10 +66,20 @@ pub(super) fn admit(
         let known = peer.server.clone().with_identity(Some(Arc::clone(&identity)));
         (caller.role, caller.known) = (Some(identity.role), Some(known.into()));
     } else if caller.role.is_none() {
-        return Err(Status::invalid_argument("etcdserver: user name is empty"));
+        return Err(without_name(&caller));
     }
     caller.peer.has_had_a_role.store(true, Ordering::Relaxed);
     caller.require(needed).map(|()| caller)
+}
+
+/// A node that has heard from no leader may only not know yet that it should ask for a certificate.
+fn without_name(caller: &Caller) -> Status {
+    let (gate, level) = (&caller.shared().node.gate, caller.shared().commits.borrow().level);
+    if gate.awaits_first_answer() && !(1..CALLERS).contains(&level) {
+        StoreError::NoLeader.into()
+    } else {
+        Status::invalid_argument("etcdserver: user name is empty")
+    }
 }
 
 /// Reads a `grpc-timeout`: a number and a unit, such as `500m`.

@@ -12,9 +12,9 @@ use protocol::wire::pem::sections;
 use protocol::wire::{Io, provider};
 use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::server::{Acceptor, ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 
 use super::client_certificate::{self, Presented};
 use crate::membership::node::Node;
@@ -116,10 +116,15 @@ pub(in crate::api) async fn accept(
     let asks_for_tls = io.begins_with_tls().await?;
     let Some(config) = config.filter(|_| asks_for_tls) else { return Ok((io, None)) };
     let Io::Tcp(stream) = io else { return Ok((io, None)) };
+    let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    // Until a new node knows the authorities, gRPC's clients should use the other nodes. Probes must not wait.
+    if start.client_hello().alpn().is_some_and(|offered| offered.eq([b"h2"])) {
+        node.gate.informed().await;
+    }
     node.gate.settled().await;
     let asking = client_certificate::asking(&config, node);
     let was_asked = asking.is_some();
-    let stream = TlsAcceptor::from(asking.unwrap_or(config)).accept(stream).await?;
+    let stream = start.into_stream(asking.unwrap_or(config)).await?;
     let chain =
         was_asked.then(|| stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec());
     Ok((Io::Tls(Box::new(stream.into())), Some(Presented::new(chain))))

@@ -38,11 +38,14 @@ impl ClientServer {
     /// Runs forever.
     pub(crate) async fn follow_access(self) {
         loop {
-            let asked = Instant::now();
+            let (asked, has_entries) = (Instant::now(), self.shared.commits.borrow().level > 0);
             let is_confirmed = timeout_at((asked + ANSWER_LIMIT).into(), self.learn_access()).await;
             let is_confirmed = is_confirmed == Ok(Some(()));
             if is_confirmed {
                 self.shared.node.gate.confirm(asked);
+            }
+            if is_confirmed || has_entries {
+                self.shared.node.gate.note_informed();
             }
             sleep(if is_confirmed { PAUSE.0 } else { PAUSE.1 }).await;
         }
