@@ -4595,4 +4595,248 @@ use protocol::wire::shared as _;
 {fn f(){let _:usize=protocol::kv::command::max_value_bytes(v::<protocol::level::Level>());}}
 {fn f<'de,D>()where D:serde::Deserializer<'de>{let _:Result<bytes::Bytes,D::Error>=protocol::wire::shared::<D>(v::<D>());}}
 {fn f<This:state_machine::machine::Machine>(){let _:()=<This as state_machine::machine::Machine>::follow_level(v::<&mut This>(),v::<u16>());}}
+use protocol::client::access as _;
+use protocol::client::access::Access as _;
+use protocol::client::access::Change as _;
+use protocol::client::access::MAX_AUTHORITIES as _;
+use protocol::client::access::MAX_AUTHORITY_BYTES as _;
+use protocol::client::access::MAX_GRANTS as _;
+use protocol::client::access::MAX_REVOKED as _;
+use protocol::client::access::Rights as _;
+use protocol::client::archive as _;
+use protocol::client::archive::ArchiveNote as _;
+use protocol::client::archive::BEHIND_MS as _;
+use protocol::client::archive::Base64 as _;
+use protocol::client::archive::Point as _;
+use protocol::client::archive::Stretch as _;
+use protocol::client::archive::VersionFile as _;
+use protocol::client::archive::stays_below as _;
+use protocol::client::log as _;
+use protocol::client::log::Filter as _;
+use protocol::client::log::Line as _;
+use protocol::client::log::Moment as _;
+use protocol::client::log::NoMoment as _;
+use protocol::client::log::name_of as _;
+use protocol::client::log::utc as _;
+use protocol::compat::NOT_ALLOWED as _;
+use protocol::level::CALLERS as _;
+use protocol::machine::tables::split_name as _;
+use protocol::token::InvalidClaim as _;
+use protocol::token::Limits as _;
+use protocol::token::TokenId as _;
+use protocol::token::check_name as _;
+use protocol::wire::pem as _;
+use protocol::wire::pem::certificates as _;
+use protocol::wire::pem::sections as _;
+use raft::archive as _;
+use raft::archive::Archive as _;
+use raft::archive::ArchiveError as _;
+use raft::archive::Catalogue as _;
+use raft::archive::Collected as _;
+use raft::archive::Link as _;
+use raft::archive::Name as _;
+use raft::archive::NewFile as _;
+use raft::archive::Origin as _;
+use raft::archive::Restored as _;
+use raft::membership::identity::has_started as _;
+use raft::pipeline::digest_entries::Signed as _;
+use raft::process::SCRATCH_VARIABLE as _;
+use raft_client::command::ReadArchive as _;
+use raft_client::command::main_with as _;
+use state_machine::machine::Callers as _;
+use state_machine::needed_command as _;
+{async fn f(){let _:std::io::Result<(protocol::wire::Io,Option<protocol::wire::Grant>,Option<protocol::token::Token>,)>=<protocol::wire::Authenticator>::accept_with_token(v::<&protocol::wire::Authenticator>(),v::<protocol::wire::Io>()).await;}}
+{async fn f<C>()where C:protocol::etcd::Call{let _:Result<(u64,C::Answer,),raft_client::Error>=<raft_client::Client>::read_store::<C>(v::<&raft_client::Client>(),v::<C>(),v::<u64>()).await;}}
+{fn f()where protocol::client::access::Access:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::access::Change:Clone+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where protocol::client::access::Rights:Clone+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::archive::ArchiveNote:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::archive::Base64:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::archive::Point:Clone+Copy+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where protocol::client::archive::Stretch:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::archive::VersionFile:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::client::log::Filter:Clone+Default+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::client::log::Line:Clone+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::client::log::Moment:Clone+Copy+Eq+PartialEq+Send+Sync+std::fmt::Debug+std::str::FromStr{}}
+{fn f()where protocol::client::log::NoMoment:Clone+Copy+Eq+PartialEq+Send+Sync+std::error::Error+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where protocol::token::InvalidClaim:Clone+Eq+PartialEq+Send+Sync+std::error::Error+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where protocol::token::Limits:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where protocol::token::TokenId:Clone+Copy+Eq+Ord+PartialEq+PartialOrd+Send+Sync+serde::Serialize+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where raft::archive::Archive:Send+Sync+std::fmt::Debug{}}
+{fn f()where raft::archive::ArchiveError:From<protocol::client::operator::CallError>+Send+Sync+std::error::Error+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where raft::archive::Catalogue:Clone+Default+Send+Sync+std::fmt::Debug{}}
+{fn f()where raft::archive::Collected:Default+Send+Sync+std::fmt::Debug{}}
+{fn f()where raft::archive::Link:Send+Sync+std::fmt::Debug{}}
+{fn f()where raft::archive::Name:Clone+Copy+Eq+Ord+PartialEq+PartialOrd+Send+Sync+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where raft::archive::Origin:Clone+Default+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where raft::archive::Restored:Send+Sync+std::fmt::Debug{}}
+{fn f()where raft::pipeline::digest_entries::Signed:Send+Sync+std::fmt::Debug{}}
+{fn f()where state_machine::machine::Callers:Clone+Default+Eq+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f(){if let protocol::client::access::Access{authorities:it,..}=v::<&protocol::client::access::Access>(){let _:&Vec<String>=it;}}}
+{fn f(){if let protocol::client::access::Access{changed_at:it,..}=v::<&protocol::client::access::Access>(){let _:&u64=it;}}}
+{fn f(){if let protocol::client::access::Access{grants:it,..}=v::<&protocol::client::access::Access>(){let _:&std::collections::BTreeMap<String,protocol::client::access::Rights>=it;}}}
+{fn f(){if let protocol::client::access::Access{names:it,..}=v::<&protocol::client::access::Access>(){let _:&std::collections::BTreeMap<String,u64>=it;}}}
+{fn f(){if let protocol::client::access::Access{tokens:it,..}=v::<&protocol::client::access::Access>(){let _:&std::collections::BTreeMap<protocol::token::TokenId,u64>=it;}}}
+{fn f(){if let protocol::client::access::Rights{limits:it,..}=v::<&protocol::client::access::Rights>(){let _:&protocol::token::Limits=it;}}}
+{fn f(){if let protocol::client::access::Rights{role:it,..}=v::<&protocol::client::access::Rights>(){let _:&protocol::token::Role=it;}}}
+{fn f(){if let protocol::client::archive::ArchiveNote{gaps:it,..}=v::<&protocol::client::archive::ArchiveNote>(){let _:&u64=it;}}}
+{fn f(){if let protocol::client::archive::ArchiveNote{noted_ms:it,..}=v::<&protocol::client::archive::ArchiveNote>(){let _:&u64=it;}}}
+{fn f(){if let protocol::client::archive::ArchiveNote{problem:it,..}=v::<&protocol::client::archive::ArchiveNote>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::client::archive::ArchiveNote{span:it,..}=v::<&protocol::client::archive::ArchiveNote>(){let _:&Option<(protocol::client::archive::Point,protocol::client::archive::Point,)>=it;}}}
+{fn f(){if let protocol::client::archive::Point{index:it,..}=v::<&protocol::client::archive::Point>(){let _:&u64=it;}}}
+{fn f(){if let protocol::client::archive::Point{time_ms:it,..}=v::<&protocol::client::archive::Point>(){let _:&u64=it;}}}
+{fn f(){if let protocol::client::archive::Stretch{cluster:it,..}=v::<&protocol::client::archive::Stretch>(){let _:&String=it;}}}
+{fn f(){if let protocol::client::archive::Stretch{committed:it,..}=v::<&protocol::client::archive::Stretch>(){let _:&protocol::client::archive::Point=it;}}}
+{fn f(){if let protocol::client::archive::Stretch{entries:it,..}=v::<&protocol::client::archive::Stretch>(){let _:&protocol::client::archive::Base64=it;}}}
+{fn f(){if let protocol::client::archive::Stretch{first:it,..}=v::<&protocol::client::archive::Stretch>(){let _:&u64=it;}}}
+{fn f(){if let protocol::client::archive::Stretch{leads:it,..}=v::<&protocol::client::archive::Stretch>(){let _:&bool=it;}}}
+{fn f(){if let protocol::client::archive::Stretch{machine:it,..}=v::<&protocol::client::archive::Stretch>(){let _:&String=it;}}}
+{fn f(){if let protocol::client::archive::VersionFile{bytes:it,..}=v::<&protocol::client::archive::VersionFile>(){let _:&u64=it;}}}
+{fn f(){if let protocol::client::archive::VersionFile{is_executable:it,..}=v::<&protocol::client::archive::VersionFile>(){let _:&bool=it;}}}
+{fn f(){if let protocol::client::archive::VersionFile{path:it,..}=v::<&protocol::client::archive::VersionFile>(){let _:&std::path::PathBuf=it;}}}
+{fn f(){if let protocol::client::log::Filter{caller:it,..}=v::<&protocol::client::log::Filter>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::client::log::Filter{key:it,..}=v::<&protocol::client::log::Filter>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::client::log::Filter{since:it,..}=v::<&protocol::client::log::Filter>(){let _:&Option<protocol::client::log::Moment>=it;}}}
+{fn f(){if let protocol::client::log::Filter{until:it,..}=v::<&protocol::client::log::Filter>(){let _:&Option<protocol::client::log::Moment>=it;}}}
+{fn f(){if let protocol::client::log::Line{caller:it,..}=v::<&protocol::client::log::Line>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::client::log::Line{entry:it,..}=v::<&protocol::client::log::Line>(){let _:&protocol::client::CommittedEntry=it;}}}
+{fn f(){if let protocol::client::log::Line{text:it,..}=v::<&protocol::client::log::Line>(){let _:&Option<String>=it;}}}
+{fn f(){if let protocol::client::operator::Described{callers:it,..}=v::<&protocol::client::operator::Described>(){let _:&Vec<(u64,String,)>=it;}}}
+{fn f(){if let protocol::compat::Capabilities{takes_callers:it,..}=v::<&protocol::compat::Capabilities>(){let _:&bool=it;}}}
+{fn f(){if let protocol::token::Limits{calls:it,..}=v::<&protocol::token::Limits>(){let _:&Vec<String>=it;}}}
+{fn f(){if let protocol::token::Limits{prefixes:it,..}=v::<&protocol::token::Limits>(){let _:&Vec<String>=it;}}}
+{fn f(){if let raft::archive::Collected{complete:it,..}=v::<&raft::archive::Collected>(){let _:&Option<protocol::client::archive::Point>=it;}}}
+{fn f(){if let raft::archive::Collected{first:it,..}=v::<&raft::archive::Collected>(){let _:&u64=it;}}}
+{fn f(){if let raft::archive::Collected{leads:it,..}=v::<&raft::archive::Collected>(){let _:&bool=it;}}}
+{fn f(){if let raft::archive::Collected{next:it,..}=v::<&raft::archive::Collected>(){let _:&u64=it;}}}
+{fn f(){if let raft::archive::Collected{origin:it,..}=v::<&raft::archive::Collected>(){let _:&raft::archive::Origin=it;}}}
+{fn f(){if let raft::archive::Collected{versions:it,..}=v::<&raft::archive::Collected>(){let _:&Vec<(protocol::machine::versions::Version,u64,)>=it;}}}
+{fn f(){if let raft::archive::Origin{cluster:it,..}=v::<&raft::archive::Origin>(){let _:&u128=it;}}}
+{fn f(){if let raft::archive::Origin{machine:it,..}=v::<&raft::archive::Origin>(){let _:&String=it;}}}
+{fn f(){if let raft::archive::Restored{end:it,..}=v::<&raft::archive::Restored>(){let _:&u64=it;}}}
+{fn f(){if let raft::archive::Restored{is_end:it,..}=v::<&raft::archive::Restored>(){let _:&bool=it;}}}
+{fn f(){if let raft::archive::Restored{machine:it,..}=v::<&raft::archive::Restored>(){let _:&String=it;}}}
+{fn f(){if let raft::archive::Restored{may_lack_revocations:it,..}=v::<&raft::archive::Restored>(){let _:&bool=it;}}}
+{fn f(){if let raft::archive::Restored{point:it,..}=v::<&raft::archive::Restored>(){let _:&protocol::client::archive::Point=it;}}}
+{fn f(){if let state_machine::state::Context{caller:it,..}=v::<&state_machine::state::Context>(){let _:&Option<String>=it;}}}
+{fn f(){let _:&&str=&protocol::compat::NOT_ALLOWED;}}
+{fn f(){let _:&&str=&raft::process::SCRATCH_VARIABLE;}}
+{fn f(){let _:&protocol::level::Level=&protocol::level::CALLERS;}}
+{fn f(){let _:&u64=&protocol::client::archive::BEHIND_MS;}}
+{fn f(){let _:&usize=&protocol::client::access::MAX_AUTHORITIES;}}
+{fn f(){let _:&usize=&protocol::client::access::MAX_AUTHORITY_BYTES;}}
+{fn f(){let _:&usize=&protocol::client::access::MAX_GRANTS;}}
+{fn f(){let _:&usize=&protocol::client::access::MAX_REVOKED;}}
+{fn f(){let _:(&str,&str,)=protocol::machine::tables::split_name(v::<&str>());}}
+{fn f(){let _:()=<protocol::client::access::Access>::fold(v::<&mut protocol::client::access::Access>(),v::<u64>(),v::<&protocol::client::access::Change>());}}
+{fn f(){let _:()=<protocol::compat::Capabilities>::announce_callers(v::<&mut String>());}}
+{fn f(){let _:()=<protocol::machine::entries::EntryBlobBuilder>::name_caller(v::<&mut protocol::machine::entries::EntryBlobBuilder>(),v::<&str>());}}
+{fn f(){let _:()=<raft::archive::Catalogue>::add(v::<&mut raft::archive::Catalogue>(),v::<raft::archive::Name>());}}
+{fn f(){let _:()=<raft::archive::Catalogue>::forget_before(v::<&mut raft::archive::Catalogue>(),v::<u64>());}}
+{fn f(){let _:()=<raft::archive::Collected>::begin_at(v::<&mut raft::archive::Collected>(),v::<u64>());}}
+{fn f(){let _:()=<raft::archive::Collected>::extend(v::<&mut raft::archive::Collected>(),v::<raft::archive::Collected>());}}
+{fn f(){let _:Option<&protocol::token::Limits>=<protocol::token::Token>::limits(v::<&protocol::token::Token>());}}
+{fn f(){let _:Option<&str>=<protocol::token::Token>::name(v::<&protocol::token::Token>());}}
+{fn f(){let _:Option<&str>=<raft::command::Command>::caller_of(v::<&[u8]>());}}
+{fn f(){let _:Option<&str>=<state_machine::machine::Callers>::of(v::<&state_machine::machine::Callers>(),v::<u64>());}}
+{fn f(){let _:Option<&str>=protocol::client::log::name_of(v::<&str>());}}
+{fn f(){let _:Option<String>=<protocol::client::archive::ArchiveNote>::warning(v::<&protocol::client::archive::ArchiveNote>(),v::<u64>());}}
+{fn f(){let _:Option<Vec<std::ffi::OsString>>=state_machine::needed_command(v::<&std::path::Path>());}}
+{fn f(){let _:Option<Vec<u8>>=<protocol::client::archive::Base64>::bytes(v::<&protocol::client::archive::Base64>());}}
+{fn f(){let _:Option<protocol::client::archive::Point>=<raft::archive::Catalogue>::newest_backup(v::<&raft::archive::Catalogue>());}}
+{fn f(){let _:Option<protocol::token::TokenId>=<protocol::token::TokenId>::parse(v::<&str>());}}
+{fn f(){let _:Option<protocol::wire::Grant>=<protocol::token::Token>::grant(v::<&protocol::token::Token>(),v::<&protocol::keys::ClusterKeys>());}}
+{fn f(){let _:Option<raft::archive::NewFile<'_>>=<raft::archive::Collected>::file(v::<&raft::archive::Collected>());}}
+{fn f(){let _:Option<u64>=<raft::archive::Catalogue>::end(v::<&raft::archive::Catalogue>());}}
+{fn f(){let _:Result<(),protocol::token::InvalidClaim>=<protocol::token::Limits>::check(v::<&protocol::token::Limits>(),v::<protocol::token::Role>());}}
+{fn f(){let _:Result<(),protocol::token::InvalidClaim>=protocol::token::check_name(v::<&str>());}}
+{fn f(){let _:Result<(),raft::archive::ArchiveError>=<raft::archive::Archive>::check_entries(v::<&raft::archive::Archive>(),v::<u64>());}}
+{fn f(){let _:Result<(),raft::archive::ArchiveError>=<raft::archive::Archive>::lines(v::<&raft::archive::Archive>(),v::<Option<protocol::client::log::Moment>>(),v::<&mut (dyn std::ops::FnMut(protocol::client::log::Line)->bool)>(),v::<&mut (dyn std::ops::FnMut(String))>());}}
+{fn f(){let _:Result<protocol::token::Token,protocol::token::InvalidClaim>=<protocol::token::Token>::named(v::<protocol::token::Token>(),v::<&protocol::keys::ClusterKeys>(),v::<&str>(),v::<protocol::token::Limits>());}}
+{fn f(){let _:Result<raft::archive::Archive,raft::archive::ArchiveError>=<raft::archive::Archive>::open(v::<&std::path::Path>());}}
+{fn f(){let _:Result<raft::archive::Catalogue,raft::archive::ArchiveError>=<raft::archive::Catalogue>::of(v::<&std::path::Path>());}}
+{fn f(){let _:Result<raft::archive::Collected,raft::archive::ArchiveError>=<raft::archive::Link>::entries(v::<&raft::archive::Link>(),v::<u64>());}}
+{fn f(){let _:Result<raft::archive::Link,raft::archive::ArchiveError>=<raft::archive::Link>::connect(v::<&protocol::wire::Endpoint>(),v::<Option<&protocol::wire::Credentials>>());}}
+{fn f(){let _:Result<raft::archive::NewFile<'static>,raft::archive::ArchiveError>=<raft::archive::Link>::version(v::<&raft::archive::Link>(),v::<&raft::archive::Origin>(),v::<protocol::machine::versions::Version>(),v::<u64>());}}
+{fn f(){let _:Result<raft::archive::Restored,raft::archive::ArchiveError>=<raft::archive::Archive>::restore(v::<&raft::archive::Archive>(),v::<Option<protocol::client::log::Moment>>(),v::<&std::path::Path>());}}
+{fn f(){let _:String=<protocol::client::archive::ArchiveNote>::line(v::<&protocol::client::archive::ArchiveNote>(),v::<u64>());}}
+{fn f(){let _:String=<protocol::token::Token>::caller(v::<&protocol::token::Token>());}}
+{fn f(){let _:String=protocol::client::log::utc(v::<u64>());}}
+{fn f(){let _:Vec<(protocol::client::archive::Point,protocol::client::archive::Point,)>=<raft::archive::Catalogue>::spans(v::<&raft::archive::Catalogue>());}}
+{fn f(){let _:Vec<String>=<protocol::client::schedules::Schedules>::archive_lines(v::<&protocol::client::schedules::Schedules>(),v::<u64>());}}
+{fn f(){let _:Vec<raft::archive::Name>=<raft::archive::Catalogue>::take_unneeded(v::<&mut raft::archive::Catalogue>(),v::<u64>());}}
+{fn f(){let _:_=<protocol::client::schedules::Schedules>::archives(v::<&protocol::client::schedules::Schedules>());}}
+{fn f(){let _:_=<protocol::keys::ClusterKeys>::retired(v::<&protocol::keys::ClusterKeys>());}}
+{fn f(){let _:_=<protocol::machine::entries::EntryBlob>::callers(v::<&protocol::machine::entries::EntryBlob>());}}
+{fn f(){let _:_=<raft::archive::Catalogue>::entries(v::<&raft::archive::Catalogue>());}}
+{fn f(){let _:bool=<protocol::client::QueryError>::is_not_allowed(v::<&protocol::client::QueryError>());}}
+{fn f(){let _:bool=<protocol::client::SubmitError>::is_not_allowed(v::<&protocol::client::SubmitError>());}}
+{fn f(){let _:bool=<protocol::client::WatchError>::is_not_allowed(v::<&protocol::client::WatchError>());}}
+{fn f(){let _:bool=<protocol::client::access::Access>::has_revoked(v::<&protocol::client::access::Access>(),v::<&protocol::token::Token>());}}
+{fn f(){let _:bool=<protocol::client::log::Filter>::is_empty(v::<&protocol::client::log::Filter>());}}
+{fn f(){let _:bool=<protocol::client::log::Filter>::selects(v::<&protocol::client::log::Filter>(),v::<&protocol::client::log::Line>());}}
+{fn f(){let _:bool=<protocol::kv::table::Command>::all_ranges(v::<&protocol::kv::table::Command>(),v::<&mut (dyn std::ops::FnMut(protocol::etcd::KeyRange)->bool)>());}}
+{fn f(){let _:bool=<protocol::token::Limits>::is_empty(v::<&protocol::token::Limits>());}}
+{fn f(){let _:bool=<protocol::token::TokenId>::has_expired_at(v::<protocol::token::TokenId>(),v::<u64>());}}
+{fn f(){let _:bool=<raft::archive::Archive>::is_at(v::<&std::path::Path>());}}
+{fn f(){let _:bool=<raft::archive::Archive>::is_of(v::<&raft::archive::Archive>(),v::<u128>());}}
+{fn f(){let _:bool=<raft::archive::Catalogue>::belongs_to(v::<&raft::archive::Catalogue>(),v::<&raft::archive::Origin>());}}
+{fn f(){let _:bool=<raft::archive::Catalogue>::has_recent_decisions(v::<&raft::archive::Catalogue>());}}
+{fn f(){let _:bool=<raft::archive::Catalogue>::is_empty(v::<&raft::archive::Catalogue>());}}
+{fn f(){let _:bool=<raft::archive::Collected>::outdate(v::<&raft::archive::Collected>(),v::<u64>());}}
+{fn f(){let _:bool=protocol::client::archive::stays_below(v::<&std::path::Path>());}}
+{fn f(){let _:bool=raft::membership::identity::has_started(v::<&std::path::Path>());}}
+{fn f(){let _:protocol::client::access::Rights=<protocol::client::access::Rights>::new(v::<protocol::token::Role>(),v::<protocol::token::Limits>());}}
+{fn f(){let _:protocol::client::archive::ArchiveNote=<raft::archive::Catalogue>::note(v::<&raft::archive::Catalogue>(),v::<protocol::client::archive::Point>());}}
+{fn f(){let _:protocol::client::archive::Base64=<protocol::client::archive::Base64>::of(v::<&[u8]>());}}
+{fn f(){let _:protocol::client::archive::Point=<protocol::client::archive::Point>::new(v::<u64>(),v::<u64>());}}
+{fn f(){let _:protocol::client::archive::Point=<raft::archive::Name>::point(v::<&raft::archive::Name>());}}
+{fn f(){let _:protocol::client::log::Line=<protocol::client::log::Line>::new(v::<protocol::client::CommittedEntry>(),v::<Option<String>>(),v::<Option<String>>(),v::<bool>());}}
+{fn f(){let _:protocol::compat::Worded<()>=<protocol::client::schedules::Schedules>::note_archive(v::<&mut protocol::client::schedules::Schedules>(),v::<&str>(),v::<protocol::client::archive::ArchiveNote>());}}
+{fn f(){let _:protocol::keys::ClusterKeys=<protocol::keys::ClusterKeys>::retiring(v::<&protocol::keys::ClusterKeys>(),v::<&protocol::keys::ClusterKeys>(),v::<std::time::Duration>());}}
+{fn f(){let _:protocol::token::TokenId=<protocol::token::Token>::id(v::<&protocol::token::Token>());}}
+{fn f(){let _:raft::archive::Catalogue=<raft::archive::Catalogue>::of_span(v::<&raft::archive::Origin>(),v::<(protocol::client::archive::Point,protocol::client::archive::Point,)>());}}
+{fn f(){let _:raft::pipeline::digest_entries::Signed=<raft::pipeline::digest_entries::Signed>::command(v::<std::sync::Arc<str>>(),v::<raft::pipeline::digest_entries::Submission>());}}
+{fn f(){let _:serde_json::Value=<protocol::client::log::Line>::to_json(v::<&protocol::client::log::Line>());}}
+{fn f(){let _:std::io::Result<Vec<String>>=protocol::wire::pem::certificates(v::<&std::path::Path>());}}
+{fn f(){let _:std::process::ExitCode=raft_client::command::main_with(v::<&[std::ffi::OsString]>(),v::<raft_client::command::ReadArchive>());}}
+{fn f(){let _:usize=<raft::archive::Collected>::bytes(v::<&raft::archive::Collected>());}}
+{fn f(){let _=protocol::client::access::Change::Grant(v::<String>(),v::<protocol::client::access::Rights>());}}
+{fn f(){let _=protocol::client::access::Change::RevokeName(v::<String>(),v::<u64>());}}
+{fn f(){let _=protocol::client::access::Change::RevokeToken(v::<protocol::token::TokenId>(),v::<u64>());}}
+{fn f(){let _=protocol::client::access::Change::Trust(v::<Vec<String>>());}}
+{fn f(){let _=protocol::client::log::Moment::Index(v::<u64>());}}
+{fn f(){let _=protocol::client::log::Moment::Time(v::<u64>());}}
+{fn f(){let _=protocol::client::log::NoMoment;}}
+{fn f(){let _=protocol::client::operator::Request::Access;}}
+{fn f(){let _=protocol::client::operator::Request::ChangeAccess{change:v::<protocol::client::access::Change>()};}}
+{fn f(){let _=protocol::client::operator::Request::Entries{from:v::<u64>()};}}
+{fn f(){let _=protocol::client::operator::Request::NoteArchive{schedule:v::<String>(),note:v::<Option<protocol::client::archive::ArchiveNote>>()};}}
+{fn f(){let _=protocol::client::operator::Request::ReadVersion{version:v::<protocol::machine::versions::Version>(),path:v::<std::path::PathBuf>(),offset:v::<u64>()};}}
+{fn f(){let _=protocol::client::operator::Request::VersionFiles{version:v::<protocol::machine::versions::Version>()};}}
+{fn f(){let _=protocol::token::InvalidClaim::Call(v::<String>());}}
+{fn f(){let _=protocol::token::InvalidClaim::EmptyPrefix;}}
+{fn f(){let _=protocol::token::InvalidClaim::LikeId(v::<String>());}}
+{fn f(){let _=protocol::token::InvalidClaim::Name(v::<String>());}}
+{fn f(){let _=protocol::token::InvalidClaim::Role(v::<protocol::token::Role>());}}
+{fn f(){let _=protocol::token::InvalidClaim::TooMuch;}}
+{fn f(){let _=raft::archive::ArchiveError::Damaged{file:v::<std::path::PathBuf>(),what:v::<String>()};}}
+{fn f(){let _=raft::archive::ArchiveError::Empty(v::<std::path::PathBuf>());}}
+{fn f(){let _=raft::archive::ArchiveError::Gap{from:v::<u64>(),spans:v::<String>()};}}
+{fn f(){let _=raft::archive::ArchiveError::Newer{file:v::<std::path::PathBuf>(),format:v::<u32>()};}}
+{fn f(){let _=raft::archive::ArchiveError::NoVersion(v::<protocol::machine::versions::Version>());}}
+{fn f(){let _=raft::archive::ArchiveError::Node(v::<protocol::client::operator::CallError>());}}
+{fn f(){let _=raft::archive::ArchiveError::Outside{wanted:v::<String>(),spans:v::<String>()};}}
+{fn f(){let _=raft::archive::ArchiveError::Rewritten(v::<u64>());}}
+{fn f(){let _=raft::archive::ArchiveError::TwoClusters(v::<String>(),v::<String>());}}
+{fn f(){let _=raft::archive::ArchiveError::Unlisted{directory:v::<std::path::PathBuf>(),source:v::<std::io::Error>()};}}
+{fn f(){let _=raft::archive::ArchiveError::Write{directory:v::<std::path::PathBuf>(),what:v::<String>()};}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::Access(v::<raft::pipeline::Reply<(std::sync::Arc<protocol::client::access::Access>,bool,)>>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::Signed(v::<raft::pipeline::digest_entries::Signed>());}}
+{fn f(){use protocol::client::log::Moment as It;match v::<protocol::client::log::Moment>(){It::Index{..}=>(),It::Time{..}=>(),}}}
+{fn f<'a>(){let _:Option<protocol::machine::versions::Version>=<raft::archive::NewFile<'a>>::version(v::<&raft::archive::NewFile<'a>>());}}
+{fn f<'a>(){let _:raft::archive::Name=<raft::archive::NewFile<'a>>::name(v::<&raft::archive::NewFile<'a>>());}}
+{fn f<'a>(){let _:std::io::Result<()>=<raft::archive::NewFile<'a>>::write(v::<raft::archive::NewFile<'a>>(),v::<&mut std::fs::File>());}}
+{fn f<'a>(){let _:std::io::Result<raft::archive::NewFile<'a>>=<raft::archive::NewFile<'a>>::of_backup(v::<&raft::archive::Origin>(),v::<&std::path::Path>());}}
+{fn f<This:state_machine::machine::Machine>(){let _:()=<This as state_machine::machine::Machine>::follow_callers(v::<&mut This>(),v::<&state_machine::machine::Callers>());}}
 }
