@@ -15,12 +15,14 @@ pub(super) async fn run(client: &Client, limit_mib: Option<u64>) -> Result<Repor
     let Retention { limit_bytes, bytes, first_revision, revision, .. } =
         leader.call(&request, client.options().timeout).await?;
     let limit_bytes = limit_bytes.unwrap_or(DEFAULT_HISTORY_BYTES);
-    let (size, limit) = (size_text(bytes), size_text(limit_bytes));
+    // The newest page does not count yet.
+    let size = if bytes == 0 { "only its newest changes".to_owned() } else { size_text(bytes) };
+    let limit = size_text(limit_bytes);
     let text = match (limit_mib, first_revision) {
         (Some(_), _) => format!("Success! The history keeps up to {limit}"),
         (None, 0) => format!("The history has not begun. It will keep up to {limit}"),
         (None, _) => format!(
-            "The history has {size} of at most {limit}, from revision {first_revision} to {revision}"
+            "The history has {size}, from revision {first_revision} to {revision}. Its limit is {limit}"
         ),
     };
     let json = json!({

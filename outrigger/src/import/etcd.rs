@@ -84,7 +84,11 @@ impl Etcd {
             handshake(tls.connect(ServerName::try_from(host.to_owned())?, stream).await?).await
         };
         let connection = runtime.block_on(async { timeout(CONNECT_TIMEOUT, connecting).await? });
-        let connection = connection.map_err(|error| anyhow!("cannot connect to {url}: {error}"))?;
+        let connection = connection.map_err(|error| {
+            let advice =
+                if error.to_string().contains("UnknownIssuer") { ". Check --cacert" } else { "" };
+            anyhow!("cannot connect to {url}: {error}{advice}")
+        })?;
         let mut etcd = Self { url, token: None, connection, runtime };
         if let Some(user) = &source.user {
             let (name, password) =
@@ -126,8 +130,7 @@ impl Etcd {
             stream.send_data(framed.into(), true)?;
             answer.await
         };
-        let advice =
-            "Check the scheme and the port. An etcd with --client-cert-auth needs --cert and --key";
+        let advice = "Check the scheme and the port, and that --cert and --key are of an authority that etcd trusts";
         let (head, mut body) =
             sending.await.map_err(|error| anyhow!("{error}. {advice}"))?.into_parts();
         let mut answer = Vec::new();
