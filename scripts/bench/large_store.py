@@ -80,9 +80,14 @@ class Bench:
         if not 1 < size / (self.keys * VALUE_BYTES) < 1.02:
             fail(f"the lists of {self.keys} keys have {size} bytes")
 
+    def lags(self, node: Node) -> bool:
+        committed = self.cluster.leader().await_status()["commit_index"]
+        return bool(node.await_status()["applied_index"] < committed)
+
     def await_keys(self, node: Node) -> None:
         deadline = time.monotonic() + 120 * max(1, self.run.given.gigabytes)
-        while self.count(node) != self.keys:
+        # Without a store of its own, the node would ask the leader.
+        while node.status().get("state_machine") != "attached" or self.lags(node) or self.count(node) != self.keys:
             if time.monotonic() > deadline:
                 fail(f"{node.name} lacks keys")
             time.sleep(0.5)

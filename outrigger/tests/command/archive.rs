@@ -229,20 +229,17 @@ fn slow_archive_of_format_1_restores_without_the_files_of_its_program() {
     let unpack =
         concat!("tar -xf ", env!("CARGO_MANIFEST_DIR"), "/tests/command/archive-format-1.tar");
     let log = "outrigger log --archive archive";
-    let at = |command| {
-        format!(
-            "outrigger as-of archive $({log} --key {command} | head -n 1 | cut -d ' ' -f 1) query"
-        )
-    };
+    // Each has the marks of the commands before it, because the Python of this machine can be another one.
+    let at = |entry: u64| format!("outrigger as-of archive {entry} query");
     expect_outputs(
         tempfile::tempdir().unwrap().path(),
         &[
             (&format!("{unpack}; {log} --caller ann"), "first"),
             (log, "the name bob get the role read for keys that begin with"),
             ("outrigger dev --detach --data new --load archive", "add -- python3 notes.py"),
-            (&at("first"), r#"["first by ann"]"#),
-            (&at("crash"), r#"["first by ann"]"#),
-            (&at("second"), r#""SECOND by None"]"#),
+            (&at(15), r#"["first by ann"]"#),
+            (&at(17), r#"["first by ann"]"#),
+            (&at(25), r#""SECOND by None"]"#),
         ],
     );
 }
