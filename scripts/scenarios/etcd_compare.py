@@ -28,7 +28,8 @@ FUTURE = 10**9
 TIMEOUT_S = 10
 TARGETS = {"VERSION": "version", "CREATE": "create_revision", "MOD": "mod_revision"}
 TARGETS |= {"VALUE": "value", "LEASE": "lease"}
-SECOND_FAULTS = {
+FAULTS_OF_STATE = {
+    "etcdserver: key not found",
     "etcdserver: requested lease not found",
     "etcdserver: mvcc: required revision has been compacted",
     "etcdserver: mvcc: required revision is a future revision",
@@ -130,7 +131,7 @@ class Requests:
         lease = {"ID": random.choice(LEASES)}
         calls: list[tuple[str, Json | str]] = [("kv/range", self.range()), random.choice(INVALID)]
         calls += [("lease/timetolive", lease | sometimes(0.7, keys=True)), ("lease/leases", {})]
-        calls += [("lease/keepalive", lease), ("kv/compaction", {"revision": self.revision()})]
+        calls += [("lease/keepalive", lease), ("kv/compaction", {"revision": self.revision() or -1})]
         return random.choices(calls, [30, 2, 2, 1, 1, 1])[0]
 
 
@@ -224,8 +225,7 @@ class Comparison:
         if is_foreign and etcd[0] == ours[0] and expected.get("code") in (None, found.get("code")):
             return True
         # The request has two faults.
-        errors = {expected.get("error"), found.get("error")}
-        if "etcdserver: key not found" in errors and errors & SECOND_FAULTS:
+        if len({expected.get("error"), found.get("error")} & FAULTS_OF_STATE) == 2:
             return True
         kind = f"{path}: {etcd[0]} {expected.get('error', '')} | {ours[0]} {found.get('error', '')}"
         if etcd[0] == ours[0] == 200:
