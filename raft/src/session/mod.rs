@@ -16,7 +16,7 @@
 //!
 //! A session expires when it is unused for longer than its time to live. Time is *log time*: the
 //! time stamp of the latest command. In an idle cluster, the leader writes an event for that.
-//! Another event takes out the time that [has not counted](Command::counted_until_ms).
+//! Another event takes out the time that has not counted.
 //!
 //! Snapshots contain the table as a [`SessionTable`].
 
