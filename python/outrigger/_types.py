@@ -17,12 +17,19 @@ import msgspec
 
 from ._helper import Refused
 
-encode = msgspec.json.Encoder().encode
+_encode = msgspec.json.Encoder().encode
 _SPECIAL: dict[Any, Callable[[Any], Any]] = {"int": int, "float": float, "base64": base64.b64decode}
 
 
 class InvalidValue(Refused):
     """SQL or JSON cannot hold this value, such as NaN, or an integer of more than 64 bits."""
+
+
+def encode(value: Any, order: Any = None) -> bytes:
+    try:
+        return msgspec.json.encode(value, order=order) if order else _encode(value)
+    except UnicodeEncodeError:
+        raise InvalidValue("a text has half of a surrogate pair") from None
 
 
 def check_finite(value: Any) -> None:
@@ -36,7 +43,7 @@ def check_finite(value: Any) -> None:
 
 
 def encode_exactly(value: Any, order: Any = None) -> bytes:
-    json = msgspec.json.encode(value, order=order) if order else encode(value)
+    json = encode(value, order)
     if b"null" in json:
         check_finite(value)
     return json
