@@ -1,0 +1,160 @@
+"""Runs the cases that the package for TypeScript passes, too. Needs `outrigger` on the path.
+
+A case is a list of steps in one sandbox. A step does one of `call`, `query`, `sql`, `advance` (ms),
+`finish` (the position of a waiting effect) and `upgrade`; or it lists the waiting `effects`. It ends
+with a value (`gives`), a refusal (`refused`, and a pattern for its `text`), or another exception
+(`throws`, a pattern). typescript/test/notes.js is the twin of the program here.
+"""
+
+import contextlib
+import json
+import math
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import outrigger
+from outrigger import App, Effect, Outcome, Reader, Refused, Sandbox, Transaction
+
+CASES = json.loads((Path(__file__).parents[1] / "typescript/test/cases.json").read_bytes())
+TABLES = """CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT UNIQUE);
+    CREATE TABLE timers (text TEXT PRIMARY KEY, id TEXT)"""
+
+app = App("notes", {"1": TABLES})
+next_version = App("notes", {"1": TABLES, "2": "CREATE TABLE added AS SELECT 7"})
+
+
+class SoldOut(Refused):
+    def __init__(self, item: str) -> None:
+        super().__init__(f"{item} is sold out")
+
+
+def add(tx: Transaction, text: object) -> int:
+    return tx.one(int, "INSERT INTO notes (text) VALUES (?) RETURNING id", text)
+
+
+@app.command
+def note(tx: Transaction, text: str, end: str = "") -> float | int:
+    number, wrong = add(tx, text), json.loads("7")
+    if end == "plan_and_refuse":
+        tx.after(timedelta(), note, "timer")
+        tx.effect(charge, 1)
+    match end:
+        case "refuse" | "plan_and_refuse": raise Refused("no")
+        case "sell_out": raise SoldOut("tea")
+        case "throw": raise ValueError("a bug")
+        case "repeat": add(tx, text)
+        case "miss": tx.one(int, "SELECT 1 WHERE 0")
+        case "misspell": tx.sql("SELEC")
+        case "bind_list": tx.sql("SELECT ?", [1])
+        case "bind_nan": tx.sql("SELECT ?", math.nan)
+        case "bind_half_a_pair": tx.sql("SELECT ?", "\ud83d")
+        case "plan_wrongly": tx.after(timedelta(), note, wrong)
+        case "plan_too_much": tx.after(timedelta(), note, "a" * 70_000)
+        case "catch":
+            with contextlib.suppress(outrigger.ConstraintFailed):
+                add(tx, text)
+    return math.nan if end == "return_nan" else number
+
+
+@app.effect(tries=3)
+async def charge(effect: Effect, cents: int) -> str:
+    return "never runs"
+
+
+@app.outcome(charge)
+def charged(tx: Transaction, outcome: Outcome[str], cents: int) -> None:
+    add(tx, f"{cents} has the receipt '{outcome.result}'" if outcome.error is None
+        else f"{cents} has failed: {outcome.error}")
+
+
+@app.every("0 4 1 7 *", zone="Europe/Berlin")
+def yearly(tx: Transaction) -> None:
+    add(tx, tx.now)
+
+
+@app.command
+def pay(tx: Transaction, cents: int) -> None:
+    tx.effect(charge, cents)
+
+
+@app.command
+def later(tx: Transaction, ms: int, text: str, end: str = "") -> None:
+    timer = tx.after(timedelta(milliseconds=ms), note, text, end)
+    tx.sql("INSERT INTO timers VALUES (?, ?)", text, timer)
+
+
+@app.command
+def cancel(tx: Transaction, text: str) -> bool:
+    return tx.cancel(tx.first(str, "SELECT id FROM timers WHERE text = ?", text))
+
+
+@app.command
+def context(tx: Transaction) -> dict[str, Any]:
+    [(now, index)] = tx.sql("SELECT ?, entry_index()", tx.now)
+    draws = len({it for it in (tx.random.random(), tx.random.random()) if 0 <= it < 1})
+    return {"now": now, "is_index_of_sql": index == tx.index, "caller": tx.caller, "draws": draws}
+
+
+@app.query
+def notes(db: Reader) -> list[str]:
+    return db.all(str, "SELECT text FROM notes ORDER BY id")
+
+
+@app.query
+def echo(db: Reader, value: Any) -> Any:
+    return value
+
+
+@app.query
+def half_a_pair(db: Reader) -> str:
+    return "\ud83d"
+
+
+@app.query
+def bind(db: Reader, value: Any) -> Any:
+    return db.sql("SELECT ?1, typeof(?1)", value)[0]
+
+
+@app.query
+def rebind(db: Reader, literal: str) -> bool:
+    [(value,)] = db.sql(f"SELECT {literal}")
+    return db.one(bool, f"SELECT ? IS {literal}", value)
+
+
+@app.query
+def rows(db: Reader, take: str, sql: str) -> Any:
+    return getattr(db, take)(dict, sql)
+
+
+def take(box: Sandbox, step: dict[str, Any]) -> Any:
+    box.caller, args = step.get("caller"), step.get("args", {})
+    match step:
+        case {"call": name, "key": key}: return box.with_key(key).call(globals()[name], **args)
+        case {"call": name}: return box.call(globals()[name], **args)
+        case {"query": name}: return box.query(globals()[name], **args)
+        case {"sql": sql}: return box.sql(sql)
+        case {"advance": ms}: box.advance(timedelta(milliseconds=ms))
+        case {"finish": at}: box.finish(box.effects[at], step.get("result"), step.get("error"))
+        case {"upgrade": True}: box.upgrade(next_version)
+        case _: return [[it.name, it.data] for it in box.effects]
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_case(name: str) -> None:
+    with Sandbox(app) as box:
+        for step in CASES[name]:
+            print(step)  # The last one has failed.
+            if "refused" not in step and "throws" not in step:
+                # As text, 1 is neither True nor 1.0.
+                expected = step.get("effects", step.get("gives"))
+                assert json.dumps(take(box, step)) == json.dumps(expected)
+                continue
+            with pytest.raises(Exception, match=step.get("text", step.get("throws"))) as raised:
+                take(box, step)
+            if "refused" in step:
+                assert raised.type is {**vars(outrigger), "SoldOut": SoldOut}[step["refused"]]
+            else:
+                assert not isinstance(raised.value, Refused)

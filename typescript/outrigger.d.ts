@@ -1,0 +1,354 @@
+/// <reference lib="es2020" />
+
+// ---- Values ----
+
+/** What SQL returns. An integer is a `number`, and from 2^53 on a `bigint`. */
+export type SqlValue = null | number | bigint | string | Uint8Array;
+
+/** What SQL takes. A boolean is stored as 1 or 0, and a `Date` as text in UTC. */
+export type SqlInput = SqlValue | boolean | Date;
+
+/** Milliseconds, or a sum such as `{ minutes: 1, seconds: 30 }`. */
+export type Duration =
+  | number
+  | { ms?: number; seconds?: number; minutes?: number; hours?: number; days?: number };
+
+type Row<T> = { [Column in keyof T]: SqlValue };
+type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
+type NotJson =
+  | Date
+  | Uint8Array
+  | ReadonlyMap<any, any>
+  | ReadonlySet<any>
+  | ((...all: any) => any);
+
+/** `T` if it can be a result. Otherwise a text, which the compiler shows in its error. */
+type Sendable<T> = unknown extends T
+  ? T
+  : T extends Json
+    ? T
+    : T extends PromiseLike<unknown>
+      ? { error: 'only an effect can be async' }
+      : T extends NotJson
+        ? { error: 'JSON has no such value: convert it' }
+        : { [Key in keyof T]: Sendable<T[Key]> };
+
+type Parsed<T> = unknown extends T
+  ? T
+  : T extends Json
+    ? T
+    : T extends bigint
+      ? number | bigint
+      : { [Key in keyof T]: Parsed<T[Key]> };
+
+/** A result as its receiver gets it: no result is `null`, and a small `bigint` is a `number`. */
+export type Received<T> = unknown extends T
+  ? T
+  : undefined extends T
+    ? Present<T> | null
+    : Parsed<T>;
+type Present<T> = Parsed<Exclude<T, void>>;
+
+// ---- Validators ----
+
+/** The part of Standard Schema that this package uses. Zod, Valibot and ArkType have it. */
+export interface StandardSchema<In = unknown, Out = In> {
+  readonly '~standard': {
+    readonly version: 1;
+    readonly validate: (value: unknown) => unknown;
+    readonly types?: { readonly input: In; readonly output: Out } | undefined;
+  };
+}
+
+/** A schema, or a function that returns the checked value or throws. It must not be async. */
+export type Validator<Out = unknown> = StandardSchema<unknown, Out> | ((value: any) => Out);
+
+type Output<V, Otherwise = never> =
+  V extends StandardSchema<unknown, infer Out>
+    ? Out
+    : V extends (value: any) => infer Out
+      ? Out
+      : Otherwise;
+type Input<V, Otherwise> = V extends StandardSchema<infer In, unknown> ? In : Output<V, Otherwise>;
+
+export interface Options<V, R> {
+  /** Checks the arguments, which are one object. Without it, nothing checks them at run time. */
+  args?: V;
+  /** Checks the result. The receiver gets what it returns. */
+  result?: Validator<R>;
+}
+
+/** For `/v1/openapi.json`. A validator with Standard JSON Schema needs no schemas here. */
+export interface Description {
+  description?: string;
+  argsSchema?: object;
+  resultSchema?: object;
+}
+
+export interface Retries {
+  /** By default, an effect is tried for ever. */
+  tries?: number;
+  giveUpAfter?: Duration;
+}
+
+// ---- Programs ----
+
+type NoArgs = Record<string, never>;
+
+/** A function of an app. */
+interface Handle<Kind, A, R> {
+  readonly kind: Kind;
+  readonly name: string;
+  /** Only for the compiler. */
+  readonly types?: (args: A) => R;
+}
+export interface Command<A, R> extends Handle<'command', A, R> {}
+export interface Query<A, R> extends Handle<'query', A, R> {}
+export interface Timer<A> extends Handle<'timer', A, void> {}
+export interface Effect<A, R, Checked = A> extends Handle<'effect', A, R> {
+  /** Only for the compiler. */
+  readonly checked?: Checked;
+}
+
+/** The tables as they are at one moment. Each method runs one statement, with a value for each `?`. */
+export interface Reader {
+  /** The cluster's time. Use it in place of the clock. */
+  readonly now: Date;
+  /** Returns the rows as arrays. */
+  sql(statement: string, ...values: SqlInput[]): SqlValue[][];
+  /** Returns the rows as objects. Only a validator checks them; `T` is your promise. */
+  all<T extends Row<T> = Record<string, SqlValue>>(statement: string, ...values: SqlInput[]): T[];
+  all<V extends Validator>(row: V, statement: string, ...values: SqlInput[]): Output<V>[];
+  /** Returns the first row, or `null`. */
+  first<T extends Row<T> = Record<string, SqlValue>>(
+    statement: string,
+    ...values: SqlInput[]
+  ): T | null;
+  first<V extends Validator>(row: V, statement: string, ...values: SqlInput[]): Output<V> | null;
+  /** Returns the only row. Without one, it refuses with `NotFound`. */
+  one<T extends Row<T> = Record<string, SqlValue>>(statement: string, ...values: SqlInput[]): T;
+  one<V extends Validator>(row: V, statement: string, ...values: SqlInput[]): Output<V>;
+}
+
+/** One command. Any exception undoes its statements, timers and effects. */
+export interface Transaction extends Reader {
+  /** Of its entry in the log. */
+  readonly index: number;
+  /** The name in the client's token or certificate. */
+  readonly caller: string | null;
+  /** Like `Math.random`, but the same on all nodes. Clients can predict it: not for secrets. */
+  random(): number;
+  /** Calls a timer or a command of the app after this time, once. Returns an id. */
+  after<A>(delay: Duration, timer: Timer<A> | Command<A, unknown>, args: NoInfer<A>): string;
+  after(delay: Duration, timer: Timer<NoArgs> | Command<NoArgs, unknown>): string;
+  /** Cancels a timer, also one that has failed. Returns whether there was one. */
+  cancel(timer: string | null): boolean;
+  /** Asks for an effect of the app. It runs after the commit, at least once. Returns its id. */
+  effect<A>(effect: Effect<A, unknown, unknown>, args: NoInfer<A>): string;
+  effect(effect: Effect<NoArgs, unknown, unknown>): string;
+}
+
+/** One try of an effect. */
+export interface Attempt {
+  /** The same in each try. Give it to the receiver, so that it can drop repetitions. */
+  readonly id: string;
+  /** 1, 2, … on this leader. */
+  readonly attempt: number;
+  /** When the command asked for the effect. */
+  readonly time: Date;
+}
+
+/** How an effect has ended. If it was given up, `error` says why. */
+export type Outcome<R> =
+  | { readonly id: string; readonly result: R; readonly error: null }
+  | { readonly id: string; readonly result: null; readonly error: string };
+
+export interface AppOptions {
+  /**
+   * A directory with files such as `001_tables.sql`, beside your `package.json`. Or SQL by name, in
+   * order.
+   */
+  migrations: string | Readonly<Record<string, string>> | ReadonlyMap<string, string>;
+  /** Your subclasses of `Refused`. Clients get these classes, with only their `message`. */
+  refusals?: readonly (new (
+    ...all: any
+  ) => Refused)[];
+}
+
+/**
+ * A program whose data is in tables of the node.
+ *
+ * All nodes run each command, timer and outcome. These must depend only on their arguments and the
+ * tables: no clock, no files, no network, no variable that an earlier call has changed.
+ */
+export class App {
+  constructor(name: string, options: AppOptions);
+  readonly name: string;
+
+  /** Adds a function that changes the tables. Clients call it by its name. */
+  command<R, A extends object = NoArgs>(
+    name: string,
+    run: (tx: Transaction, args: A) => R & Sendable<R>,
+  ): Command<A, Received<R>>;
+  command<R, A extends object = NoArgs, V extends Validator<object> = (value: any) => A>(
+    name: string,
+    options: Options<V, R> & Description,
+    run: (tx: Transaction, args: Output<V, A>) => R & Sendable<R>,
+  ): Command<Input<V, A>, Received<R>>;
+
+  /** Adds a function that reads. It runs beside the commands. */
+  query<R, A extends object = NoArgs>(
+    name: string,
+    run: (db: Reader, args: A) => R & Sendable<R>,
+  ): Query<A, Received<R>>;
+  query<R, A extends object = NoArgs, V extends Validator<object> = (value: any) => A>(
+    name: string,
+    options: Options<V, R> & Description,
+    run: (db: Reader, args: Output<V, A>) => R & Sendable<R>,
+  ): Query<Input<V, A>, Received<R>>;
+
+  /** Adds a function for `tx.after`. No client can call it. */
+  timer<A extends object = NoArgs>(name: string, run: (tx: Transaction, args: A) => void): Timer<A>;
+  timer<V extends Validator<object>>(
+    name: string,
+    options: { args: V },
+    run: (tx: Transaction, args: Output<V>) => void,
+  ): Timer<Input<V, never>>;
+
+  /** Adds a timer that runs at the times of `cron`, such as `0 3 * * *`. The default zone is UTC. */
+  every(
+    name: string,
+    schedule: { cron: string; zone?: string },
+    run: (tx: Transaction) => void,
+  ): Timer<NoArgs>;
+
+  /**
+   * Adds a function that acts outside, on the leader's node. It can be async. After an exception, it
+   * is tried again. `Refused` gives it up.
+   */
+  effect<R, A extends object = NoArgs>(
+    name: string,
+    run: (effect: Attempt, args: A) => R | PromiseLike<R>,
+  ): Effect<A, Received<R>>;
+  effect<R, A extends object = NoArgs, V extends Validator<object> = (value: any) => A>(
+    name: string,
+    options: Options<V, R> & Retries,
+    run: (effect: Attempt, args: Output<V, A>) => R | PromiseLike<R>,
+  ): Effect<Input<V, A>, Received<R>, Output<V, A>>;
+
+  /** Adds a function that runs once when this effect has ended, with the effect's arguments. */
+  outcome<R, Checked>(
+    name: string,
+    effect: Effect<never, R, Checked>,
+    run: (tx: Transaction, outcome: Outcome<R>, args: Checked) => void,
+  ): void;
+
+  /** Answers Outrigger until standard input ends. From now on, standard output goes to its log. */
+  run(): void;
+}
+
+/** `if (isMain(import.meta)) app.run()` lets tests and clients import the program. */
+export function isMain(meta: object): boolean;
+
+// ---- Clients ----
+
+export interface ClientOptions {
+  /** For how long a request is repeated; by default 30,000. One try gets a quarter of it. */
+  timeoutMs?: number | undefined;
+  /** From `outrigger token`. Nodes on other machines need it, and HTTPS. */
+  token?: string | undefined;
+  /** The certificates to trust, as PEM. With it, an endpoint `host:port` means HTTPS. */
+  ca?: string | Uint8Array | undefined;
+  /** A client certificate and its key, as PEM, in place of a token. */
+  cert?: string | Uint8Array | undefined;
+  key?: string | Uint8Array | undefined;
+}
+
+export interface CallOptions {
+  /** For a day, the same command with this key gets its first answer again. */
+  idempotencyKey?: string | undefined;
+}
+
+/**
+ * Calls the functions of an app. Create one client and keep it. It repeats a request until it has an
+ * answer, and a command is applied once. Requests that are in progress together have no order.
+ */
+export class AppClient {
+  /** An endpoint is `host:port` or a URL; one text can have several, with commas. */
+  constructor(endpoints?: string | readonly string[], options?: ClientOptions);
+  /** Rejects with the program's `Refused`, or with `Unavailable`, `Committed` or `Unknown`. */
+  call<A, R>(command: Command<A, R>, args: NoInfer<A>, options?: CallOptions): Promise<R>;
+  call<R>(command: Command<NoArgs, R>): Promise<R>;
+  /** Rejects with the program's `Refused`, or with `QueryFailed` or `Unavailable`. */
+  query<A, R>(query: Query<A, R>, args: NoInfer<A>): Promise<R>;
+  query<R>(query: Query<NoArgs, R>): Promise<R>;
+  /** Waits for the requests in progress. Then it closes the session and the connections. */
+  close(): Promise<void>;
+}
+
+// ---- Tests ----
+
+/** An effect that waits in a sandbox. */
+export interface Waiting<Checked = unknown, R = unknown> {
+  readonly id: string;
+  readonly name: string;
+  readonly args: Checked;
+  /** Only for the compiler. */
+  readonly result?: R;
+}
+
+/**
+ * Runs an app on empty tables, with the node's own code. It needs `outrigger` on the PATH. Time
+ * passes only in `advance`, and no effect runs. The test gets all exceptions, also those of timers.
+ */
+export class Sandbox {
+  /** By default, the time begins on 1 January 2026. */
+  constructor(app: App, options?: { now?: Date });
+  readonly now: Date;
+  call<A, R>(
+    command: Command<A, R>,
+    args: NoInfer<A>,
+    options?: CallOptions & { caller?: string | undefined },
+  ): R;
+  call<R>(command: Command<NoArgs, R>): R;
+  query<A, R>(query: Query<A, R>, args: NoInfer<A>): R;
+  query<R>(query: Query<NoArgs, R>): R;
+  /** Reads, as `outrigger sql` does. */
+  sql(statement: string, ...values: SqlInput[]): SqlValue[][];
+  /** Lets time pass. Each timer fires at its own time. */
+  advance(time: Duration): void;
+  /** Returns the effects that wait, the oldest first: all, or those of one function. */
+  effects(): Waiting[];
+  effects<R, Checked>(effect: Effect<never, R, Checked>): Waiting<Checked, R>[];
+  /** Ends an effect, as if it had returned `result`, or was given up with `error`. */
+  finish<W extends Waiting>(effect: W, end?: { result: W['result'] } | { error: string }): void;
+  /** Goes on with another version of the app, and runs its new migrations. */
+  upgrade(app: App): void;
+  /** Deletes the tables. */
+  close(): void;
+}
+
+// ---- Errors ----
+
+/** The command was not applied, and will not be. A program throws it for a request that it declines. */
+export class Refused extends Error {}
+/** A statement would break UNIQUE, CHECK, NOT NULL or a foreign key, or a trigger refuses it. */
+export class ConstraintFailed extends Refused {}
+/** `one` has found no row. */
+export class NotFound extends Refused {}
+/** The validator has not accepted the arguments. */
+export class InvalidArguments extends Refused {}
+/** SQL or JSON cannot hold this value, such as NaN, or an integer of more than 64 bits. */
+export class InvalidValue extends Refused {}
+/** The idempotency key belongs to another command. */
+export class KeyReused extends Refused {}
+/** The query has thrown an exception, or has taken too long. */
+export class QueryFailed extends Refused {}
+/** No node took the request in time. It was not applied, and may work later. */
+export class Unavailable extends Refused {}
+/** The command is in the log, but its result is not available. Do not send it again. */
+export class Committed extends Error {}
+/** The command may have been applied, or may be applied later. */
+export class Unknown extends Error {}
+/** The statement is wrong, or not allowed. */
+export class SqlError extends Error {}

@@ -1,0 +1,158 @@
+// Collects the functions of a program, and checks what the compiler does not check in JavaScript.
+
+const { resolve } = require('node:path');
+const { isAsyncFunction, isGeneratorFunction, isMap } = require('node:util').types;
+const { Refused } = require('./errors.js');
+const { directoryOfCaller } = require('./files.js');
+const { Handle } = require('./handle.js');
+const { isPlainObject, typeOf } = require('./json.js');
+const { Program } = require('./program.js');
+const { serve } = require('./serve.js');
+const { isValidator } = require('./validators.js');
+const { toMs } = require('./values.js');
+
+const NAME = /^\w{1,100}$/;
+const ROUTE_OPTIONS = ['args', 'result', 'description', 'argsSchema', 'resultSchema'];
+/** @type {WeakMap<object, Program>} */
+const programs = new WeakMap();
+
+class App {
+  #program;
+
+  /** @param {string} name @param {import('../outrigger.js').AppOptions} options */
+  constructor(name, options) {
+    if (typeof name !== 'string') throw new TypeError('write new App(NAME, { migrations })');
+    checkOptions(`the app ${name}`, options, ['migrations', 'refusals']);
+    const { migrations, refusals = [] } = options;
+    for (const it of refusals) {
+      if (!(it?.prototype instanceof Refused) || !NAME.test(it.name)) {
+        throw new TypeError(
+          'each of the refusals must extend Refused, and have a name of letters, digits and _',
+        );
+      }
+    }
+    const declared =
+      typeof migrations === 'string'
+        ? { directory: resolve(directoryOfCaller(new.target), migrations) }
+        : { migrations: listMigrations(migrations) };
+    this.name = name;
+    this.#program = new Program(declared, refusals);
+    programs.set(this, this.#program);
+  }
+
+  /** @param {string} name @param {any[]} rest */
+  command(name, ...rest) {
+    return this.#add('command', name, rest, ROUTE_OPTIONS);
+  }
+
+  /** @param {string} name @param {any[]} rest */
+  query(name, ...rest) {
+    return this.#add('query', name, rest, ROUTE_OPTIONS);
+  }
+
+  /** @param {string} name @param {any[]} rest */
+  timer(name, ...rest) {
+    return this.#add('timer', name, rest, ['args']);
+  }
+
+  /** @param {string} name @param {any} schedule @param {unknown} run */
+  every(name, schedule, run) {
+    if (typeof schedule?.cron !== 'string' || !schedule.cron) {
+      throw new TypeError("write app.every(NAME, { cron: '0 3 * * *' }, FUNCTION)");
+    }
+    return this.#add('timer', name, [schedule, run], ['cron', 'zone']);
+  }
+
+  /** @param {string} name @param {any[]} rest */
+  effect(name, ...rest) {
+    const it = this.#add('effect', name, rest, ['args', 'result', 'tries', 'giveUpAfter']);
+    const { tries, giveUpAfter } = it.options;
+    if (tries !== undefined && !(Number.isInteger(tries) && tries >= 1 && tries < 2 ** 32)) {
+      throw new RangeError(
+        `${name}: tries must be a whole number, 1 or more; leave it out for no limit`,
+      );
+    }
+    it.plan = {
+      tries,
+      give_up_after_ms: giveUpAfter === undefined ? undefined : toMs(giveUpAfter),
+    };
+    return it;
+  }
+
+  /** @param {string} name @param {unknown} effect @param {unknown} run */
+  outcome(name, effect, run) {
+    const it = Handle.expect(effect, 'effect');
+    if (it.program !== this.#program) throw new TypeError(`${it.name} belongs to another app`);
+    if (it.outcome)
+      throw new TypeError(`the effect ${it.name} already has the outcome ${it.outcome}`);
+    this.#add('outcome', name, [run], []).effect = it;
+    it.outcome = name;
+  }
+
+  run() {
+    serve(this.name, this.#program);
+  }
+
+  /** @param {string} kind @param {string} name @param {any[]} rest @param {string[]} known options */
+  #add(kind, name, rest, known) {
+    if (typeof name !== 'string' || !NAME.test(name)) {
+      const found = typeof name === 'string' ? `"${name}"` : typeOf(name);
+      throw new TypeError(
+        `app.${kind}() first needs a name of 1 to 100 letters, digits and _, not ${found}`,
+      );
+    }
+    const [options, run] = rest.length > 1 ? rest : [{}, ...rest];
+    checkOptions(name, options, known);
+    if (typeof run !== 'function')
+      throw new TypeError(`${name} needs a function, as the last argument`);
+    if (isGeneratorFunction(run) || (kind !== 'effect' && isAsyncFunction(run))) {
+      throw new TypeError(`${name} must not use yield, and only an effect can be async`);
+    }
+    for (const option of ['args', 'result']) {
+      if (option in options && !isValidator(options[option])) {
+        throw new TypeError(`${name}: ${option} must be a Standard Schema or a function`);
+      }
+    }
+    const { functions } = this.#program;
+    if (functions.has(name)) throw new TypeError(`the app has two functions with the name ${name}`);
+    const it = new Handle(this.#program, kind, name, options, run);
+    functions.set(name, it);
+    return it;
+  }
+}
+
+/** @param {string} owner @param {any} options @param {string[]} known */
+function checkOptions(owner, options, known) {
+  const isOptions = isPlainObject(options) && !isValidator(options);
+  const unknown = isOptions && Object.keys(options).find((it) => !known.includes(it));
+  if (isOptions && !unknown) return;
+  const problem = unknown ? `has no option ${unknown}` : 'needs an object of options';
+  throw new TypeError(`${owner} ${problem}; it takes { ${known.join(', ')} }`);
+}
+
+/** @param {any} migrations */
+function listMigrations(migrations) {
+  const isList = isMap(migrations) || isPlainObject(migrations);
+  const all = isMap(migrations) ? [...migrations] : Object.entries(migrations ?? {});
+  if (!isList || !all.flat().every((it) => typeof it === 'string')) {
+    throw new TypeError(
+      'migrations must be the path of a directory, or an object with SQL by name',
+    );
+  }
+  const numbers = all.filter(([name]) => /^(0|[1-9]\d*)$/.test(`${name}`));
+  if (!isMap(migrations) && numbers.length > 0 && numbers.length < all.length) {
+    throw new TypeError(
+      `JavaScript moves the migration "${numbers[0][0]}" before those with other names: use only numbers, or a Map`,
+    );
+  }
+  return all.map(([name, sql]) => ({ name, sql }));
+}
+
+/** @param {any} app */
+function programOf(app) {
+  const program = programs.get(app);
+  if (!program) throw new TypeError(`this needs an App, not ${typeOf(app)}`);
+  return program;
+}
+
+module.exports = { App, checkOptions, programOf };

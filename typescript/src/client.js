@@ -1,0 +1,198 @@
+// Repeats a request until its answer is final. A session makes sure that a command is applied once.
+
+const { setTimeout: sleep } = require('node:timers/promises');
+const { checkOptions } = require('./app.js');
+const { Endpoint } = require('./endpoint.js');
+const { Committed, Refused, Unavailable, Unknown, objectIn, refusal } = require('./errors.js');
+const { Handle } = require('./handle.js');
+const { parse } = require('./json.js');
+const { Session } = require('./session.js');
+
+/** @typedef {import('./endpoint.js').Reply} Reply */
+
+const CLOSE_MS = 1000;
+
+class AppClient {
+  #endpoints;
+  #timeoutMs;
+  /** @type {Record<string, string>} */
+  #headers = {};
+  /** Counts up when an endpoint does not answer. */
+  #turn = 0;
+  /** For new commands. @type {Session | undefined} */
+  #session;
+  /** @type {Promise<Reply> | undefined} */
+  #opening;
+  /** @type {Set<Promise<unknown>>} */
+  #inProgress = new Set();
+
+  /** @param {string | readonly string[]} endpoints @param {import('../outrigger.js').ClientOptions} options */
+  constructor(endpoints = '127.0.0.1:6003', options = {}) {
+    checkOptions('a client', options, ['timeoutMs', 'token', 'ca', 'cert', 'key']);
+    const { timeoutMs = 30_000, token, ...pems } = options;
+    if (!(Number.isFinite(timeoutMs) && timeoutMs > 0 && timeoutMs < 2 ** 31)) {
+      throw new RangeError('timeoutMs must be a number above 0, and below 2^31');
+    }
+    this.#timeoutMs = timeoutMs;
+    if (token !== undefined) {
+      if (typeof token !== 'string' || !/^[!-~]+$/.test(token.trim())) {
+        throw new TypeError('token must be the one line that `outrigger token` prints');
+      }
+      this.#headers.Authorization = `Bearer ${token.trim()}`;
+    }
+    const tls = Object.fromEntries(
+      Object.entries(pems).map(([name, it]) => [name, toPem(name, it)]),
+    );
+    const texts = [endpoints]
+      .flat()
+      .flatMap((it) => `${it}`.split(','))
+      .map((it) => it.trim());
+    this.#endpoints = texts.filter(Boolean).map((it) => new Endpoint(it, tls));
+    if (!this.#endpoints.length) throw new TypeError('name at least one endpoint, as host:port');
+  }
+
+  /** @param {unknown} command @param {unknown} [args] @param {any} options */
+  async call(command, args, options = {}) {
+    checkOptions('call', options, ['idempotencyKey']);
+    const it = Handle.expect(command, 'command');
+    return resultOf(
+      it,
+      await this.#track(this.#submit(it.invocation(args, options.idempotencyKey))),
+    );
+  }
+
+  /** @param {unknown} query @param {unknown} [args] */
+  async query(query, args) {
+    const it = Handle.expect(query, 'query');
+    const request = { route: 'query', body: it.invocation(args) };
+    const reply = await this.#track(this.#send(request, performance.now() + this.#timeoutMs));
+    // A query changes nothing, so nothing about it is unknown.
+    if (reply.outcome === 'unknown' || reply.outcome === 'committed')
+      throw new Unavailable(reply.text);
+    return resultOf(it, reply);
+  }
+
+  async close() {
+    await Promise.allSettled(this.#inProgress);
+    const session = this.#session;
+    this.#session = undefined;
+    if (session?.isUsable) {
+      // One attempt is enough: the session also expires.
+      const request = { method: 'DELETE', route: `sessions/${session.id}`, headers: this.#headers };
+      await this.#endpoints[this.#turn % this.#endpoints.length].send(request, CLOSE_MS, false);
+    }
+    for (const it of this.#endpoints) it.close();
+  }
+
+  /** @param {Promise<Reply>} request */
+  #track(request) {
+    this.#inProgress.add(request);
+    return request.finally(() => this.#inProgress.delete(request));
+  }
+
+  /** @param {string} body @returns {Promise<Reply>} */
+  async #submit(body) {
+    const deadline = performance.now() + this.#timeoutMs;
+    for (;;) {
+      const session = await this.#currentSession(deadline);
+      const sequence = await session.begin();
+      try {
+        if (performance.now() > deadline)
+          throw new Unavailable('not sent: its turn has not come in time');
+        const headers = {
+          'Outrigger-Session': session.id,
+          'Outrigger-Sequence': `${sequence}`,
+          'Outrigger-Acked-Below': `${session.ackedBelow}`,
+        };
+        const reply = await this.#send({ route: 'submit', body, headers }, deadline);
+        // Commands in progress stay in their session: in another one, they could be applied twice.
+        if (reply.outcome === 'unknown' || [409, 410].includes(reply.status ?? 0))
+          session.isRetired = true;
+        else session.usedAt = Date.now();
+        if (!(reply.status === 410 && reply.outcome === 'refused')) return reply;
+      } finally {
+        session.end(sequence);
+      }
+    }
+  }
+
+  /** All commands share one session, and also the request that opens it. @param {number} deadline */
+  async #currentSession(deadline) {
+    while (!this.#session?.isUsable) {
+      const isOwn = !this.#opening;
+      this.#opening ??= this.#openSession(deadline);
+      const { outcome, isFinal, text } = await this.#opening;
+      // The request of an earlier command had an earlier deadline.
+      const hasTime = !isOwn && performance.now() + this.#timeoutMs / 4 < deadline;
+      if (outcome !== 'applied' && (isFinal || !hasTime)) {
+        throw new (isFinal ? Refused : Unavailable)(`not sent, no session was opened: ${text}`);
+      }
+    }
+    return this.#session;
+  }
+
+  /** @param {number} deadline @returns {Promise<Reply>} */
+  async #openSession(deadline) {
+    const reply = await this.#send({ route: 'sessions' }, deadline).finally(() => {
+      this.#opening = undefined;
+    });
+    if (reply.outcome !== 'applied') return reply;
+    const { session, ttl_ms } = objectIn(reply.text);
+    if (!(session && ttl_ms > 0))
+      return { outcome: 'refused', isFinal: true, text: 'this is no node of Outrigger' };
+    this.#session = new Session(session, ttl_ms);
+    return reply;
+  }
+
+  /**
+   * Sends a request to one endpoint after another. The outcome of the reply holds for all attempts.
+   * @param {import('./endpoint.js').Request} request
+   * @param {number} deadline
+   * @returns {Promise<Reply>}
+   */
+  async #send(request, deadline) {
+    const signed = { ...request, headers: { ...this.#headers, ...request.headers } };
+    const limitMs = Math.ceil(this.#timeoutMs / 4); // So that a silent node does not use it all.
+    /** The attempt that may have had an effect. @type {Reply | undefined} */
+    let doubt;
+    const rejecting = new Set();
+    for (let attempt = 0; ; attempt++) {
+      const turn = this.#turn;
+      const endpoint = this.#endpoints[turn % this.#endpoints.length];
+      const reply = await endpoint.send(signed, limitMs, attempt > 0);
+      // These hold for earlier attempts, too.
+      if (reply.outcome === 'applied' || [204, 413, 422].includes(reply.status ?? 0)) return reply;
+      // The node cannot know that this was the first attempt to reach the session.
+      if (reply.status === 410 && !doubt) return { ...reply, outcome: 'refused' };
+      if (reply.outcome !== 'refused' && doubt?.outcome !== 'committed') doubt = reply;
+      if (reply.isRejected) rejecting.add(endpoint);
+      if (reply.isFinal || rejecting.size === this.#endpoints.length) {
+        const { outcome } = (request.route === 'submit' && doubt) || reply;
+        return { ...reply, isFinal: true, outcome };
+      }
+      if (this.#turn === turn) this.#turn++;
+      const pauseMs = Math.min(25 * 2 ** attempt, 500);
+      if (performance.now() + pauseMs + limitMs > deadline) return doubt ?? reply;
+      await sleep(pauseMs);
+    }
+  }
+}
+
+/** @param {Handle} it @param {Reply} reply */
+function resultOf(it, { outcome, text, isFinal }) {
+  if (outcome === 'applied') return parse(text);
+  if (outcome === 'refused')
+    throw isFinal ? refusal(text, it.program.refusals) : new Unavailable(text);
+  throw new (outcome === 'committed' ? Committed : Unknown)(text);
+}
+
+/** @param {string} name @param {string | Uint8Array | undefined} value */
+function toPem(name, value) {
+  const text = typeof value === 'object' ? Buffer.from(value).toString() : value;
+  if (text === undefined || `${text}`.includes('-----BEGIN ')) return text;
+  throw new TypeError(
+    `${name} must be the content of a PEM file, not its path: use readFileSync()`,
+  );
+}
+
+module.exports = { AppClient };

@@ -1,0 +1,153 @@
+// One attempt at one address, and what it tells about the command; see docs/http.md.
+
+const http = require('node:http');
+const https = require('node:https');
+const { objectIn } = require('./errors.js');
+
+/** The address of a pod that has gone does not even refuse a connection. */
+const CONNECT_MS = 2000;
+/** And all statuses from 500. */
+const TRY_AGAIN = [202, 408, 421, 429];
+/** Other statuses of a proxy, such as 404, can be its error page for a node that has failed. */
+const NOT_FORWARDED = [401, 407, 413, 429];
+
+/**
+ * @typedef {object} Reply
+ * @property {'applied' | 'refused' | 'committed' | 'unknown'} outcome of this attempt alone
+ * @property {string} text the result, or what has gone wrong
+ * @property {number} [status] only if a node has answered
+ * @property {boolean} [isFinal] another attempt would get the same
+ * @property {boolean} [isRejected] the same, but only at this endpoint
+ * @typedef {{ method?: string, route: string, body?: string, headers?: Record<string, string> }} Request
+ */
+
+class Endpoint {
+  #url;
+  #mayBeProxy;
+  #agents;
+
+  /** @param {string} text @param {import('node:https').AgentOptions} tls */
+  constructor(text, tls) {
+    const hasTls = Boolean(tls.ca || tls.cert);
+    this.#mayBeProxy = text.includes('://');
+    this.#url = parseUrl(this.#mayBeProxy ? text : `${hasTls ? 'https' : 'http'}://${text}`);
+    const isSecure = this.#url.protocol === 'https:';
+    if (hasTls && !isSecure)
+      throw new TypeError(`${this.#url.origin} does not use ca and cert: write https://`);
+    // Unlike the global agents, these never use a proxy of the environment.
+    const Agent = isSecure ? https.Agent : http.Agent;
+    const options = { ...tls, maxSockets: 128, timeout: 20_000 };
+    this.#agents = { kept: new Agent({ ...options, keepAlive: true }), fresh: new Agent(options) };
+  }
+
+  /**
+   * @param {Request} request
+   * @param {number} limitMs
+   * @param {boolean} isRetry then it connects anew: behind one address, that can reach another node
+   * @returns {Promise<Reply>}
+   */
+  send({ method = 'POST', route, body = '', headers }, limitMs, isRetry) {
+    const url = new URL(this.#url.href);
+    url.pathname = `${url.pathname.replace(/\/+$/, '')}/v1/${route}`;
+    // The node stops a little earlier, so that its answer still arrives.
+    url.search = `timeout_ms=${Math.ceil(limitMs * 0.9)}`;
+    const agent = isRetry ? this.#agents.fresh : this.#agents.kept;
+    const request = (url.protocol === 'https:' ? https : http).request(url, {
+      method,
+      headers,
+      agent,
+    });
+    /** @type {NodeJS.Timeout[]} */
+    const timers = [];
+    /** @type {Promise<Reply>} */
+    const reply = new Promise((resolve) => {
+      let isConnected = false;
+      /** @param {{ message: string, code?: string }} error */
+      const fail = ({ message, code }) => {
+        const isRejected =
+          !isConnected && Boolean(/** @type {any} */ (request.socket)?.authorizationError);
+        const advice = isRejected ? '; check the option ca, and the names in the certificate' : '';
+        const text = `no answer from ${url.origin}: ${message || code}${advice}`;
+        resolve({ outcome: isConnected ? 'unknown' : 'refused', text, isRejected });
+        request.destroy();
+      };
+      timers.push(setTimeout(fail, limitMs, { message: `timeout after ${limitMs} ms` }));
+      request.on('error', fail).on('socket', (socket) => {
+        isConnected = !socket.connecting;
+        if (isConnected) return;
+        socket.once(url.protocol === 'https:' ? 'secureConnect' : 'connect', () => {
+          isConnected = true;
+        });
+        if (!isRetry)
+          timers.push(
+            setTimeout(() => isConnected || fail({ message: 'no connection' }), CONNECT_MS),
+          );
+      });
+      request.on('response', (response) => {
+        const status = response.statusCode ?? 0;
+        // The next request must not come to this node again, only because it has a connection.
+        if (status >= 500) request.shouldKeepAlive = false;
+        /** @type {Buffer[]} */
+        const chunks = [];
+        response.on('error', fail).on('data', (chunk) => chunks.push(chunk));
+        response.on('end', () =>
+          resolve(this.#judge(route, status, Buffer.concat(chunks).toString())),
+        );
+      });
+      request.end(body);
+    });
+    return reply.finally(() => timers.forEach(clearTimeout));
+  }
+
+  /** @param {string} route @param {number} status @param {string} text @returns {Reply} */
+  #judge(route, status, text) {
+    const isFinal = status < 500 && !TRY_AGAIN.includes(status);
+    if ([200, 201].includes(status) && isJson(text))
+      return { status, isFinal, outcome: 'applied', text };
+    if (status === 204)
+      return { status, isFinal, outcome: 'committed', text: 'the result is no longer kept' };
+    const { outcome, detail, index } = objectIn(text);
+    if (['refused', 'committed', 'unknown'].includes(outcome)) {
+      if (status === 424 && index) return { status, isFinal, outcome: 'committed', text: detail };
+      // With these, `unknown` only means an earlier attempt. But a proxy can have made one.
+      const isRefused = [408, 421, 503].includes(status) && !this.#mayBeProxy;
+      return { status, isFinal, outcome: isRefused ? 'refused' : outcome, text: detail };
+    }
+    const isRefused = route === 'submit' ? NOT_FORWARDED.includes(status) : isFinal;
+    return {
+      isRejected: isFinal && isRefused,
+      outcome: isRefused ? 'refused' : 'unknown',
+      text: `${this.#url.origin} has answered with status ${status}, but not as a program with tables does`,
+    };
+  }
+
+  close() {
+    for (const agent of Object.values(this.#agents)) agent.destroy();
+  }
+}
+
+/** @param {string} text */
+function parseUrl(text) {
+  try {
+    const url = new URL(text);
+    if (/^https?:$/.test(url.protocol) && !url.search && !url.hash && !url.pathname.includes('@'))
+      return url;
+  } catch {
+    // This error would show a password.
+  }
+  throw new TypeError(
+    `invalid endpoint "${text.split('@').pop()}": use host:port, or a URL with http or https`,
+  );
+}
+
+/** @param {string} text */
+function isJson(text) {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+module.exports = { Endpoint };

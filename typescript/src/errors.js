@@ -1,0 +1,68 @@
+// outrigger.d.ts says what each error means.
+
+class Named extends Error {
+  name = this.constructor.name;
+}
+
+class Refused extends Named {}
+class ConstraintFailed extends Refused {}
+class InvalidArguments extends Refused {}
+class InvalidValue extends Refused {}
+class KeyReused extends Refused {}
+class NotFound extends Refused {}
+class QueryFailed extends Refused {}
+class Unavailable extends Refused {}
+class Committed extends Named {}
+class Unknown extends Named {}
+class SqlError extends Named {}
+
+/** The refusals that each client knows. @type {Function[]} */
+const REFUSALS = [
+  Refused,
+  ConstraintFailed,
+  InvalidArguments,
+  InvalidValue,
+  KeyReused,
+  NotFound,
+  QueryFailed,
+];
+
+/**
+ * Returns a refusal as the class that the program has thrown.
+ * @param {string} reason as the node gives it
+ * @param {readonly Function[]} own the classes of the program
+ * @returns {Refused}
+ */
+function refusal(reason, own) {
+  const { error: name, detail } = objectIn(reason);
+  if (typeof name !== 'string' || typeof detail !== 'string') return new Refused(reason);
+  const kind = [...own, ...REFUSALS].find((it) => it.name === name) ?? Refused;
+  // The constructor of the class can have other parameters.
+  return Object.assign(Reflect.construct(Error, [detail], kind), { name });
+}
+
+/** Returns an empty object for a text that is not JSON. @param {string} text */
+function objectIn(text) {
+  try {
+    return JSON.parse(text) ?? {};
+  } catch {
+    return {};
+  }
+}
+
+module.exports = {
+  Committed,
+  ConstraintFailed,
+  InvalidArguments,
+  InvalidValue,
+  KeyReused,
+  NotFound,
+  QueryFailed,
+  REFUSALS,
+  Refused,
+  SqlError,
+  Unavailable,
+  Unknown,
+  objectIn,
+  refusal,
+};

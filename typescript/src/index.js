@@ -1,0 +1,40 @@
+const { App } = require('./app.js');
+const { AppClient } = require('./client.js');
+const {
+  Committed,
+  ConstraintFailed,
+  InvalidArguments,
+  InvalidValue,
+  KeyReused,
+  NotFound,
+  QueryFailed,
+  Refused,
+  SqlError,
+  Unavailable,
+  Unknown,
+} = require('./errors.js');
+const { isMain } = require('./files.js');
+const { Sandbox } = require('./sandbox.js');
+
+// `import` finds the names only in this form.
+module.exports = {
+  App,
+  AppClient,
+  Committed,
+  ConstraintFailed,
+  InvalidArguments,
+  InvalidValue,
+  KeyReused,
+  NotFound,
+  QueryFailed,
+  Refused,
+  Sandbox,
+  SqlError,
+  Unavailable,
+  Unknown,
+  isMain,
+};
+
+// The compiler checks here that the code has what the declarations promise.
+/** @template {typeof import('../outrigger.js')} T @typedef {T} Declared */
+/** @typedef {Declared<typeof import('./index.js')>} Checked */

@@ -1,0 +1,173 @@
+// Tests without a cluster. The node's own code runs as a subprocess: `outrigger simulate-tables`.
+
+const { execFileSync, spawn } = require('node:child_process');
+const fs = require('node:fs');
+const { tmpdir } = require('node:os');
+const { join } = require('node:path');
+const { checkOptions, programOf } = require('./app.js');
+const { REFUSALS, refusal } = require('./errors.js');
+const { Handle } = require('./handle.js');
+const { parse, stringify } = require('./json.js');
+const { Pipe } = require('./pipe.js');
+const { fromSql, statement, toMs } = require('./values.js');
+
+class Sandbox {
+  #program;
+  /** @type {ReturnType<typeof startNode> | undefined} */
+  #node;
+  /** The node's report after the last order. @type {{ time_ms: number, effects: any[], failed: any[] }} */
+  #last = { time_ms: 0, effects: [], failed: [] };
+
+  /** @param {unknown} app @param {{ now?: Date }} options */
+  constructor(app, options = {}) {
+    checkOptions('a sandbox', options, ['now']);
+    const timeMs = (options.now ?? new Date('2026-01-01Z')).getTime?.();
+    if (!(timeMs >= 0)) throw new TypeError('now must be a Date from 1970 on');
+    this.#program = programOf(app);
+    this.#node = startNode();
+    try {
+      this.#order({ start: [this.#program.declare(), timeMs] });
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  get now() {
+    return new Date(this.#last.time_ms);
+  }
+
+  /** @param {unknown} command @param {unknown} [args] @param {any} options */
+  call(command, args, options = {}) {
+    checkOptions('call', options, ['idempotencyKey', 'caller']);
+    const text = Handle.expect(command, 'command').invocation(args, options.idempotencyKey);
+    return parse(
+      this.#order(options.caller ? { signed: [text, options.caller] } : { submit: text }),
+    );
+  }
+
+  /** @param {unknown} query @param {unknown} [args] */
+  query(query, args) {
+    return parse(this.#order({ query: Handle.expect(query, 'query').invocation(args) }));
+  }
+
+  /** @param {string} sql @param {unknown[]} values */
+  sql(sql, ...values) {
+    return JSON.parse(this.#order({ query: `outrigger.sql ${statement(sql, values)}` })).rows.map(
+      fromSql,
+    );
+  }
+
+  /** @param {unknown} time */
+  advance(time) {
+    this.#order({ advance: toMs(time) });
+  }
+
+  /** @param {unknown} [effect] */
+  effects(effect) {
+    const only = effect === undefined ? undefined : Handle.expect(effect, 'effect').name;
+    return this.#last.effects
+      .filter(({ name }) => name === (only ?? name))
+      .map(({ id, name, args }) => ({
+        id,
+        name,
+        args: this.#program.find(name, 'effect').checkArgs(parse(args)),
+      }));
+  }
+
+  /** @param {{ id: string }} effect @param {{ result?: unknown, error?: string }} end */
+  finish(effect, end = {}) {
+    checkOptions('finish', end, ['result', 'error']);
+    const { id, name } = this.#last.effects.find(({ id }) => id === effect?.id) ?? {};
+    if (!id) throw new TypeError('this effect does not wait: take one from effects()');
+    const result =
+      end.error === undefined
+        ? this.#program.find(name, 'effect').writeResult(end.result)
+        : undefined;
+    this.#order({ finish: { effect: id, result, error: end.error } });
+  }
+
+  /** @param {unknown} app */
+  upgrade(app) {
+    const program = programOf(app);
+    this.#order({ start: [program.declare(), 0] });
+    this.#program = program;
+  }
+
+  close() {
+    this.#node?.stop();
+    this.#node = undefined;
+  }
+
+  /** Returns the JSON of the result. @param {object} order @returns {string} */
+  #order(order) {
+    if (!this.#node) throw new Error('the sandbox is closed');
+    const [program, { pipe }] = [this.#program, this.#node];
+    /** @type {unknown[]} */
+    const errors = [];
+    /** @param {unknown} error */
+    const report = (error) => {
+      errors.push(error);
+      return error instanceof Error ? `${error}` : 'it has thrown a value that is no Error';
+    };
+    /** @param {Error} refused */
+    const notice = ({ constructor: kind }) => {
+      if ([...program.refusals, ...REFUSALS].includes(kind)) return;
+      report(
+        new TypeError(
+          `clients cannot get the class ${kind.name}: add it to the refusals of the App`,
+        ),
+      );
+    };
+    pipe.send(stringify(order, 'the order for the sandbox'));
+    let message = parse(pipe.receive());
+    for (; !message.done; message = parse(pipe.receive()))
+      program.run(message, pipe, report, notice);
+
+    const { done } = message;
+    if (done.error !== undefined) throw errors.length ? errors[0] : new Error(done.error);
+    const known = new Set(this.#last.failed.map(({ id }) => id));
+    this.#last = done;
+    if (errors.length) throw errors[0];
+    const failed = this.#last.failed.find(({ id }) => !known.has(id));
+    if (failed) throw new Error(failed.error);
+    if (done.refused !== undefined) throw refusal(done.refused, program.refusals);
+    return done.value;
+  }
+}
+
+/** The pipes that `spawn` makes cannot block, so these are named pipes. */
+function startNode() {
+  const directory = fs.mkdtempSync(join(tmpdir(), 'outrigger-'));
+  const [orders, requests, tables] = ['orders', 'requests', 'tables'].map((it) =>
+    join(directory, it),
+  );
+  execFileSync('mkfifo', [orders, requests]);
+  fs.mkdirSync(tables);
+  const [[itsInput, output], [input, itsOutput]] = [openEnds(orders), openEnds(requests)];
+  const child = spawn('outrigger', ['simulate-tables', tables], {
+    stdio: [itsInput, itsOutput, 'inherit'],
+  });
+  child.on('error', () => {}).unref(); // The missing pid tells it earlier.
+  for (const it of [itsInput, itsOutput]) fs.closeSync(it);
+
+  function stop() {
+    fs.closeSync(output);
+    fs.readFileSync(input); // Returns when the process has ended.
+    fs.closeSync(input);
+    fs.rmSync(directory, { recursive: true });
+  }
+  if (child.pid) return { pipe: new Pipe(input, output), stop };
+  stop();
+  throw new Error('cannot start the command outrigger: install it, and put it on the PATH');
+}
+
+/** Returns the ends for reading and for writing. @param {string} fifo */
+function openEnds(fifo) {
+  const both = fs.openSync(fifo, 'r+'); // Without it, each end would wait for the other one.
+  const ends = [fs.openSync(fifo, 'r'), fs.openSync(fifo, 'w')];
+  fs.closeSync(both);
+  return ends;
+}
+
+module.exports = { Sandbox };

@@ -1,0 +1,81 @@
+// The program's side of the pipe; see docs/machine-protocol.md.
+
+const fs = require('node:fs');
+const { inspect } = require('node:util');
+const { describeFiles } = require('./files.js');
+const { parse } = require('./json.js');
+const { Pipe } = require('./pipe.js');
+
+const SHORTAGES = ['EIO', 'EMFILE', 'ENFILE', 'ENOMEM', 'ENOSPC'];
+
+/** @param {string} name @param {import('./program.js').Program} program */
+function serve(name, program) {
+  if (process.stdin.isTTY) {
+    console.error(`Start this program with: outrigger dev -- node ${process.argv[1]}`);
+    process.exit(1);
+  }
+  const pipe = new Pipe(0, takeOverOutput());
+
+  /** @param {any} request */
+  async function answer(request) {
+    if (request.op === 'perform') return program.perform(request, report);
+    if (request.op !== 'hello')
+      return { error: 'a program with tables needs Outrigger 0.1.5 or later' };
+    program.cluster = request.cluster;
+    return { name, can: ['tables'], tables: program.declare(), ...describeFiles() };
+  }
+
+  /** @param {import('./program.js').Run} request */
+  function run(request) {
+    setBlocking(process.stdin, true);
+    program.run(request, pipe, (error) => {
+      // The program restarts, and runs it again. About a command, a majority decides.
+      if (request.work && SHORTAGES.includes(/** @type {any} */ (error)?.code)) throw error;
+      return report(error);
+    });
+    setBlocking(process.stdin, false);
+  }
+
+  // Between requests, the event loop runs: the connections of effects need that.
+  process.stdin.on('data', (bytes) => {
+    pipe.add(bytes);
+    while (pipe.hasLine) {
+      const request = parse(pipe.receive());
+      if (request.op === 'run') run(request);
+      else answer(request).then((it) => pipe.send(JSON.stringify({ id: request.id, ...it })));
+    }
+  });
+  process.stdin.on('end', () => process.exit());
+}
+
+/** Sends all other output to standard error. Returns the file descriptor for answers. */
+function takeOverOutput() {
+  setBlocking(process.stdout, true);
+  process.stdout.write = process.stderr.write.bind(process.stderr);
+  // Some loggers, and child processes, write to descriptor 1 directly. Node.js has no dup2.
+  let answers;
+  try {
+    fs.closeSync(fs.openSync('/proc/self/fd/2', 'a'));
+    answers = fs.openSync('/proc/self/fd/1', 'a');
+  } catch {
+    return 1; // They are sockets, or belong to another user.
+  }
+  fs.closeSync(1);
+  fs.openSync('/proc/self/fd/2', 'a'); // It gets the lowest free number.
+  return answers;
+}
+
+/** Node.js has no public way to do that. `Pipe` also works without it. @param {any} stream @param {boolean} isOn */
+function setBlocking(stream, isOn) {
+  stream._handle?.setBlocking?.(isOn);
+}
+
+/** Logs an exception, and returns its short text. @param {unknown} error */
+function report(error) {
+  console.error(error);
+  if (!(error instanceof Error)) return inspect(error);
+  // `fetch` says only "fetch failed".
+  return error.cause instanceof Error ? `${error}: ${error.cause}` : `${error}`;
+}
+
+module.exports = { serve };

@@ -1,0 +1,205 @@
+// What only JavaScript has. cases.json has what it shares with Python.
+
+const assert = require('node:assert/strict');
+const { test } = require('node:test');
+const { App, InvalidArguments, InvalidValue, Refused, Sandbox } = require('outrigger');
+const { Project } = require('./project.js');
+
+const newApp = (options) =>
+  new App('test', { migrations: { 1: 'CREATE TABLE t (v)' }, ...options });
+
+function open(t, app) {
+  const box = new Sandbox(app);
+  t.after(() => box.close());
+  return box;
+}
+
+/** Returns a function that runs its argument as a command. */
+function runner(t) {
+  let rules;
+  const app = newApp();
+  const command = app.command('run', (tx) => rules(tx));
+  const box = open(t, app);
+  return (it) => {
+    rules = it;
+    return box.call(command);
+  };
+}
+
+test('result that JSON would change is an error that names its place', (t) => {
+  const run = runner(t);
+  const cycle = {};
+  cycle.next = cycle;
+  for (const [value, kind, message] of [
+    [{ at: new Date() }, TypeError, /result\.at: JSON has no Date; use toISOString/],
+    [[Buffer.of(1)], TypeError, /result\[0\]: JSON has no Buffer/],
+    [[undefined], TypeError, /no undefined; use null/],
+    [Array(1), TypeError, /no undefined/],
+    [new Map(), TypeError, /no Map/],
+    [new (class Seat {})(), TypeError, /no Seat; use a plain object/],
+    [{ a: () => 1 }, TypeError, /no function/],
+    [{ '\udc00': 1 }, InvalidValue, /a key of run: result has half/],
+    [cycle, InvalidValue, /contains itself/],
+  ]) {
+    assert.throws(() => run(() => value), { name: kind.name, message });
+  }
+  assert.deepEqual(
+    run(() => ({ none: undefined, small: 5n, float: 2 ** 60 })),
+    { small: 5, float: 2 ** 60 },
+  );
+});
+
+test('SQL takes bytes and dates, and no undefined', (t) => {
+  const run = runner(t);
+  run((tx) => {
+    const [[bytes, at]] = tx.sql('SELECT ?, ?', Buffer.from('abc').subarray(1), new Date(7));
+    assert.deepEqual([bytes, new Date(at)], [Uint8Array.of(98, 99), new Date(7)]);
+  });
+  assert.throws(
+    () => run((tx) => tx.sql('SELECT ?', undefined)),
+    /value 1 of "SELECT \?": SQL has no undefined/,
+  );
+  assert.throws(() => run((tx) => tx.sql('SELECT ?', new Date('no'))), InvalidValue);
+});
+
+test('long lines keep their characters', (t) => {
+  const text = '€"'.repeat(200_000);
+  assert.deepEqual(
+    runner(t)((tx) => tx.sql('SELECT ?, 9007199254740993', text)),
+    [[text, 9007199254740993n]],
+  );
+});
+
+test('command that returns a promise fails, and cannot go on later', async (t) => {
+  const run = runner(t);
+  let promise;
+  const late = (tx) => {
+    tx.sql('INSERT INTO t VALUES (1)');
+    promise = Promise.resolve().then(() => tx.sql('INSERT INTO t VALUES (2)'));
+    return promise;
+  };
+  assert.throws(() => run(late), /run has returned a promise: only an effect can be async/);
+  await assert.rejects(promise, /run has ended/);
+  assert.deepEqual(
+    run((tx) => tx.sql('SELECT * FROM t')),
+    [],
+  );
+});
+
+test('random numbers depend only on the entry', (t) => {
+  const run = runner(t);
+  const [first, second] = [run((tx) => tx.random()), run((tx) => tx.random())];
+  assert.notEqual(first, second);
+  assert.equal(first, 0.4236773885038012, 'a replay needs the numbers of earlier releases');
+});
+
+test('validators convert and refuse arguments, results and rows', (t) => {
+  class Odd extends Refused {}
+  const validate = ({ n }) =>
+    Number(n) > 0
+      ? { value: { n: Number(n) } }
+      : { issues: [{ message: 'too low', path: [{ key: 'n' }, 0] }] };
+  const schema = Object.assign(() => assert.fail('called as a function'), {
+    '~standard': { version: 1, validate },
+  });
+  const refuse = () => {
+    throw new Odd('odd');
+  };
+  const app = newApp({ refusals: [Odd] });
+  const lower = app.query('lower', { args: schema, result: schema }, (_, { n }) => ({ n: n - 1 }));
+  const row = app.query('row', (db, { n }) => db.one(schema, 'SELECT ? AS n', n));
+  const odd = app.query('odd', { args: refuse }, () => 1);
+  const slow = app.query('slow', { args: async () => ({}) }, () => 1);
+  const box = open(t, app);
+  assert.deepEqual(
+    [box.query(lower, { n: '3' }), box.query(row, { n: '3' })],
+    [{ n: 2 }, { n: 3 }],
+  );
+  assert.throws(() => box.query(lower, { n: 0 }), new InvalidArguments('lower: n.0: too low'));
+  assert.throws(
+    () => box.query(lower, { n: 1 }),
+    new TypeError('the result of lower is invalid: n.0: too low'),
+  );
+  assert.throws(() => box.query(row, { n: 0 }), /TypeError: a row of "SELECT \? AS n" is invalid/);
+  assert.throws(() => box.query(odd), Odd);
+  assert.throws(() => box.query(slow), /a validator must not be async/);
+});
+
+test('sandbox names a refusal whose class clients would not get', (t) => {
+  class Forgotten extends Refused {}
+  const refuse = () => {
+    throw new Forgotten('no');
+  };
+  assert.throws(() => runner(t)(refuse), /class Forgotten: add it to the refusals/);
+});
+
+test('outcome gets an error for the empty result of a trial', async (t) => {
+  const project = new Project(t);
+  project.install('.');
+  const run = {
+    op: 'run',
+    id: 1,
+    kind: 'outcome',
+    name: 'ended',
+    args: {},
+    work: '1-0',
+    outcome: { result: '' },
+  };
+  project.write({
+    requests: `${JSON.stringify(run)}\n`,
+    'main.js': `const { App, Refused } = require('outrigger');
+      const app = new App('test', { migrations: {} });
+      app.outcome('ended', app.effect('mail', () => 1), (tx, { error }) => { throw new Refused(error); });
+      app.run();`,
+  });
+  assert.equal(
+    JSON.parse(await project.sh('node main.js <requests')).refused,
+    'the effect has no result',
+  );
+});
+
+test('mistake in the use of the package says what to do', (t) => {
+  const app = newApp();
+  const [nothing, schema] = [() => {}, { '~standard': { validate: () => ({}) } }];
+  const query = app.query('taken', nothing);
+  const box = open(t, app);
+  for (const [mistake, message] of [
+    [() => new App('a'), /needs an object of options; it takes \{ migrations, refusals \}/],
+    [() => newApp({ migrations: { first: '', 2: '' } }), /moves the migration "2"/],
+    [() => newApp({ migrations: ['CREATE TABLE t (v)'] }), /migrations must be/],
+    [() => newApp({ refusals: [Error] }), /must extend Refused/],
+    [
+      () => new Sandbox(newApp({ migrations: 'missing' })),
+      /cannot read the migrations in .*missing/,
+    ],
+    [() => app.command('taken', nothing), /two functions with the name taken/],
+    [() => app.command('a-b', nothing), /letters, digits and _, not "a-b"/],
+    [() => app.command('a', async () => {}), /only an effect can be async/],
+    [() => app.command('a', schema, nothing), /it takes \{ args,/],
+    [() => app.command('a', { arg: schema }, nothing), /has no option arg;/],
+    [
+      () => app.command('a', { args: undefined }, nothing),
+      /args must be a Standard Schema or a function/,
+    ],
+    [() => app.effect('a', { tries: 0 }, nothing), /1 or more/],
+    [() => app.every('b', '* * * * *', nothing), /write app.every/],
+    [() => app.outcome('b', query, nothing), /app.effect\(\) returns, not the query taken/],
+    [() => box.call('taken'), /app.command\(\) returns, not string/],
+    [() => box.query(query, 7), /one plain object, not number/],
+    [() => box.advance('5m'), /a duration is/],
+    [() => box.finish({ id: '1-0' }), /does not wait/],
+  ]) {
+    assert.throws(mistake, message);
+  }
+});
+
+test('sandbox says that outrigger is missing', async (t) => {
+  const project = new Project(t);
+  project.install('.');
+  project.write({
+    'main.js':
+      "const it = require('outrigger'); new it.Sandbox(new it.App('a', { migrations: {} }));",
+  });
+  const script = `mkdir bin; ln -s "$(command -v mkfifo)" bin; PATH=$PWD/bin ${process.execPath} main.js`;
+  await assert.rejects(project.sh(script), /cannot start the command outrigger/);
+});

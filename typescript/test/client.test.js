@@ -1,0 +1,115 @@
+// The client, against a server that gives the answers of a script.
+
+const assert = require('node:assert/strict');
+const { once } = require('node:events');
+const { createServer } = require('node:http');
+const { test } = require('node:test');
+const { AppClient } = require('outrigger');
+const { SoldOut, note, notes } = require('./notes.js');
+
+const ANSWERS = {
+  ok: [200, 7],
+  no_leader: [503, { outcome: 'unknown', detail: 'no leader' }],
+  late: [504, { outcome: 'unknown', detail: 'not in time' }],
+  slow: [202, { outcome: 'committed', detail: 'not applied yet' }],
+  not_kept: [204, {}],
+  expired: [410, { outcome: 'unknown', detail: 'the session has expired' }],
+  denied: [401, { outcome: 'refused', detail: 'no token' }],
+  sold_out: [422, { outcome: 'refused', detail: '{"error": "SoldOut", "detail": "no tea"}' }],
+  proxy_error: [502, 'Bad Gateway'],
+};
+
+/** The last answer is repeated. `seen` gets the requests, except those for sessions. */
+async function serve(t, script, { timeoutMs = 30_000, scheme = '' } = {}) {
+  const seen = [];
+  let sessions = 0;
+  const server = createServer(({ url, headers, socket }, response) => {
+    if (url.startsWith('/v1/sessions')) {
+      return response
+        .writeHead(201)
+        .end(JSON.stringify({ session: `s${++sessions}`, ttl_ms: 60_000 }));
+    }
+    const step = script[Math.min(seen.length, script.length - 1)];
+    seen.push({ id: `${headers['outrigger-session']}/${headers['outrigger-sequence']}`, socket });
+    if (step === 'reset') socket.destroy();
+    else response.writeHead(ANSWERS[step][0]).end(JSON.stringify(ANSWERS[step][1]));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const client = new AppClient(`${scheme}127.0.0.1:${server.address().port}`, { timeoutMs });
+  t.after(() => client.close().then(() => server.close()));
+  return { client, seen, server, call: () => client.call(note, { text: 'a' }) };
+}
+
+test('each retry has the same sequence number, and a new connection', async (t) => {
+  const { call, seen } = await serve(t, [
+    'no_leader',
+    'reset',
+    'proxy_error',
+    'late',
+    'slow',
+    'ok',
+  ]);
+  assert.deepEqual([await call(), await call()], [7, 7]);
+  assert.deepEqual(
+    seen.map((it) => it.id),
+    [...Array(6).fill('s1/1'), 's1/2'],
+  );
+  assert.equal(new Set(seen.map((it) => it.socket)).size, 7);
+});
+
+test('command that finds its session expired gets a new one', async (t) => {
+  const { call, seen } = await serve(t, ['expired', 'ok']);
+  assert.equal(await call(), 7);
+  assert.deepEqual(
+    seen.map((it) => it.id),
+    ['s1/1', 's2/1'],
+  );
+});
+
+test('error holds for all attempts', { concurrency: true }, async (t) => {
+  const cases = [
+    [['no_leader'], 'Unavailable'],
+    [['no_leader'], 'Unknown', 'http://'],
+    [['reset', 'no_leader'], 'Unknown'],
+    [['reset', 'expired'], 'Unknown'],
+    [['reset', 'denied'], 'Unknown'],
+    [['proxy_error'], 'Unknown'],
+    [['denied'], 'Refused'],
+    [['slow', 'reset'], 'Committed'],
+    [['reset', 'not_kept'], 'Committed'],
+  ];
+  await Promise.all(
+    cases.map(async ([script, name, scheme]) => {
+      const { call } = await serve(t, script, { timeoutMs: 4000, scheme });
+      await assert.rejects(call(), { name }, `${script}`);
+    }),
+  );
+});
+
+test('refusal has the class of the program, also after an attempt without an answer', async (t) => {
+  const { call } = await serve(t, ['reset', 'sold_out']);
+  await assert.rejects(call(), (it) => it instanceof SoldOut && it.message === 'no tea');
+});
+
+test('query without an answer, and a command without a connection, are unavailable', async (t) => {
+  const { client, call, server } = await serve(t, ['reset'], { timeoutMs: 400 });
+  await assert.rejects(client.query(notes), { name: 'Unavailable' });
+  server.close();
+  await assert.rejects(call(), { name: 'Unavailable', message: /ECONNREFUSED/ });
+});
+
+test('more commands than the window of a session wait for their turn', async (t) => {
+  const { call, seen } = await serve(t, ['ok']);
+  await Promise.all(Array.from({ length: 1100 }, call));
+  assert.equal(new Set(seen.map((it) => it.id)).size, 1100);
+});
+
+test('bad options are named, and a password is not', () => {
+  const ca = '-----BEGIN CERTIFICATE-----';
+  assert.throws(() => new AppClient(' , '), /at least one endpoint/);
+  assert.throws(() => new AppClient('ftp://ann:secret@host'), /invalid endpoint "host":/);
+  assert.throws(() => new AppClient('host:1', { ca: 'ca.pem' }), /not its path/);
+  assert.throws(() => new AppClient('http://host:1', { ca }), /write https:/);
+  assert.throws(() => new AppClient('host:1', { timeout: 1 }), /has no option timeout;/);
+  assert.throws(() => new AppClient('host:1', { token: '' }), /token must be/);
+});

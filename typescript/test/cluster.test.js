@@ -1,0 +1,148 @@
+// One real cluster. Its program is installed as in an image: read-only, and far from the data.
+
+const assert = require('node:assert/strict');
+const { once } = require('node:events');
+const fs = require('node:fs');
+const net = require('node:net');
+const { join } = require('node:path');
+const { test } = require('node:test');
+const { AppClient } = require('outrigger');
+const counter = require('./counter.js');
+const { PORT_BASE, Project, until } = require('./project.js');
+
+const BASE = PORT_BASE + 50; // manual.test.js has the ports below.
+const PORTS = [BASE + 3, BASE + 13, BASE + 23];
+const SOURCE = fs.readFileSync(`${__dirname}/counter.js`, 'utf8');
+const TABLES = `CREATE TABLE counter (n INTEGER); INSERT INTO counter VALUES (0);
+  CREATE TABLE mails (address TEXT PRIMARY KEY, outcome)`;
+const CERTIFICATE = `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 \
+  -subj /CN=test -addext subjectAltName=IP:127.0.0.1 -keyout node.key -out node.pem`;
+
+/** Like a Service of Kubernetes: each connection goes to the next node, even if that is down. */
+async function startService(t) {
+  let turn = 0;
+  const server = net.createServer((client) => {
+    const node = net.connect(PORTS[turn++ % PORTS.length], '127.0.0.1');
+    client.on('error', () => node.destroy()).pipe(node);
+    node.on('error', () => client.destroy()).pipe(client);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close());
+  return `127.0.0.1:${server.address().port}`;
+}
+
+test('program on a cluster', async (t) => {
+  const project = new Project(t);
+  const outrigger = (words) => project.sh(`outrigger ${words} --data data`);
+  async function installImage(files) {
+    await project.sh('mkdir -p app; chmod -R u+w app; rm -r app');
+    project.write({ 'app/package.json': '{}', 'app/migrations/1.sql': TABLES, ...files });
+    project.install('app');
+    await project.sh('chmod -R a-w app');
+  }
+  await installImage({ 'app/dist/main.js': SOURCE });
+  await project.sh(`${CERTIFICATE}
+    outrigger dev --detach --data data --port-base ${BASE} \
+      --raft-flags="--http-certificate $PWD/node.pem --http-certificate-key $PWD/node.key" -- node app/dist/main.js`);
+  const service = await startService(t);
+  const token = await outrigger('token write --name kiosk');
+  const ca = fs.readFileSync(join(project.root, 'node.pem'));
+  const client = new AppClient(service, { token, ca });
+  t.after(() => client.close());
+
+  await t.test('client has its name, and output does not reach the pipe', async () => {
+    assert.deepEqual(await client.call(counter.about), {
+      rules: 'old',
+      columns: ['n'],
+      caller: 'kiosk',
+    });
+  });
+
+  await t.test(
+    'unknown certificate, a bad token and a large command are refused at once',
+    async () => {
+      const refused = (message) => ({ name: 'Refused', message });
+      await assert.rejects(
+        new AppClient(`https://${service}`).call(counter.about),
+        refused(/check the option ca/),
+      );
+      await assert.rejects(
+        new AppClient(service, { ca, token: 'bad' }).query(counter.file),
+        refused(/token/),
+      );
+      await assert.rejects(
+        client.call(counter.send, { to: 'a'.repeat(2 << 20) }),
+        refused(/large/),
+      );
+    },
+  );
+
+  await t.test('effect is tried again, or given up', async () => {
+    for (const to of ['ann', 'nobody', 'down', 'date']) await client.call(counter.send, { to });
+    await until(
+      'four outcomes',
+      async () => Object.keys(await client.query(counter.mails)).length === 4,
+    );
+    const { ann, nobody, down, date } = await client.query(counter.mails);
+    assert.deepEqual([ann, nobody], [2, 'no such address']);
+    assert.match(down, /no connection/);
+    assert.match(date, /^done, but .*JSON has no Date/);
+  });
+
+  await t.test('OpenAPI has the schemas, with references from its root', async () => {
+    const { paths, components } = await (await fetch(`http://${service}/v1/openapi.json`)).json();
+    const $ref = '#/components/schemas/add_arguments';
+    assert.deepEqual(paths['/v1/call/add'].post.requestBody.content['application/json'].schema, {
+      $ref,
+    });
+    assert.deepEqual(components.schemas.add_arguments.properties.n, { $ref: `${$ref}/$defs/n` });
+    assert.deepEqual(components.schemas.add_result, { type: 'integer' });
+  });
+
+  await t.test(
+    'changed package is no new version, and no command fails in the rolling restart',
+    async () => {
+      await installImage({ 'app/dist/main.js': SOURCE });
+      await project.sh('chmod -R u+w app; echo // >>app/node_modules/outrigger/src/index.js');
+      const counts = [];
+      let hasEnded = false;
+      const restart = outrigger('upgrade').finally(() => {
+        hasEnded = true;
+      });
+      async function count() {
+        while (!hasEnded) counts.push(await client.call(counter.add, { n: 1 }));
+      }
+      const [output] = await Promise.all([restart, count(), count()]);
+      assert.doesNotMatch(output, /new version/);
+      assert.deepEqual(
+        counts.sort((a, b) => a - b),
+        counts.map((_, at) => at + 1),
+      );
+      assert.equal(await client.call(counter.add, { n: 0 }), counts.length);
+    },
+  );
+
+  await t.test('copy of the old version runs beside new files, until the upgrade', async () => {
+    await installImage({
+      'app/dist/main.js': SOURCE.replace("'old'", "'new'"),
+      'app/migrations/2.sql': 'ALTER TABLE counter ADD COLUMN added',
+    });
+    await outrigger('stop 2');
+    await outrigger('start 2');
+    const ownAnswer = `curl -s -d '' '127.0.0.1:${PORTS[1]}/v1/query/file?max_stale_ms=60000' || true`;
+    await until('an answer from the copy of node 2', async () =>
+      (await project.sh(ownAnswer)).includes('data/node2/machine/versions/'),
+    );
+    assert.deepEqual(await client.call(counter.about), {
+      rules: 'old',
+      columns: ['n'],
+      caller: 'kiosk',
+    });
+    await outrigger('upgrade');
+    assert.deepEqual(await client.call(counter.about), {
+      rules: 'new',
+      columns: ['n', 'added'],
+      caller: 'kiosk',
+    });
+  });
+});

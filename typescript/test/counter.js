@@ -1,0 +1,39 @@
+// The program of cluster.test.js. Its migrations are in the directory of its package.
+
+const { writeSync } = require('node:fs');
+const { App, Refused } = require('outrigger');
+
+const app = new App('counter', { migrations: 'migrations' });
+
+const jsonSchema = {
+  input: () => ({ $defs: { n: { type: 'integer' } }, properties: { n: { $ref: '#/$defs/n' } } }),
+};
+const args = { '~standard': { version: 1, validate: (value) => ({ value }), jsonSchema } };
+
+exports.add = app.command('add', { args, resultSchema: { type: 'integer' } }, (tx, { n }) => {
+  return tx.one('UPDATE counter SET n = n + ? RETURNING n', n).n;
+});
+
+exports.about = app.command('about', (tx) => {
+  console.log('{"id": 1, "value": "from console.log"}');
+  writeSync(1, '{"id": 1, "value": "from a logger"}\n');
+  return { rules: 'old', columns: Object.keys(tx.one('SELECT * FROM counter')), caller: tx.caller };
+});
+
+exports.file = app.query('file', () => __filename);
+
+const mail = app.effect('mail', { tries: 2 }, async ({ attempt }, { to }) => {
+  await new Promise(setImmediate);
+  if (to === 'nobody') throw new Refused('no such address');
+  if (to === 'down' || attempt === 1) throw new Error('no connection');
+  return to === 'date' ? new Date() : attempt;
+});
+
+app.outcome('mailed', mail, (tx, { result, error }, { to }) => {
+  tx.sql('INSERT INTO mails VALUES (?, ?)', to, result ?? error);
+});
+
+exports.send = app.command('send', (tx, { to }) => tx.effect(mail, { to }));
+exports.mails = app.query('mails', (db) => Object.fromEntries(db.sql('SELECT * FROM mails')));
+
+if (require.main === module) app.run();

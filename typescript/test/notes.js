@@ -1,0 +1,98 @@
+// The program of cases.json. python/test_cases.py has its twin.
+
+const { App, ConstraintFailed, Refused } = require('outrigger');
+
+const TABLES = `CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT UNIQUE);
+  CREATE TABLE timers (text TEXT PRIMARY KEY, id TEXT)`;
+
+class SoldOut extends Refused {
+  constructor(item) {
+    super(`${item} is sold out`);
+  }
+}
+
+const app = new App('notes', { migrations: { 1: TABLES }, refusals: [SoldOut] });
+const nextVersion = new App('notes', {
+  migrations: { 1: TABLES, 2: 'CREATE TABLE added AS SELECT 7' },
+});
+
+const add = (tx, text) => tx.one('INSERT INTO notes (text) VALUES (?) RETURNING id', text).id;
+
+function noteArgs({ text, end = '' }) {
+  if (typeof text !== 'string') throw new Error('text must be a string');
+  return { text, end };
+}
+
+const note = app.command('note', { args: noteArgs }, (tx, { text, end }) => {
+  const id = add(tx, text);
+  if (end === 'plan_and_refuse') {
+    tx.after(0, note, { text: 'timer' });
+    tx.effect(charge, { cents: 1 });
+  }
+  if (end.endsWith('refuse')) throw new Refused('no');
+  if (end === 'sell_out') throw new SoldOut('tea');
+  if (end === 'throw') throw new Error('a bug');
+  if (end === 'repeat') add(tx, text);
+  if (end === 'miss') tx.one('SELECT 1 WHERE 0');
+  if (end === 'misspell') tx.sql('SELEC');
+  if (end === 'bind_list') tx.sql('SELECT ?', [1]);
+  if (end === 'bind_nan') tx.sql('SELECT ?', Number.NaN);
+  if (end === 'bind_half_a_pair') tx.sql('SELECT ?', '\ud83d');
+  if (end === 'plan_wrongly') tx.after(0, note, { text: 7 });
+  if (end === 'plan_too_much') tx.after(0, note, { text: 'a'.repeat(70_000) });
+  if (end === 'catch') {
+    try {
+      add(tx, text);
+    } catch (error) {
+      if (!(error instanceof ConstraintFailed)) throw error;
+    }
+  }
+  return end === 'return_nan' ? Number.NaN : id;
+});
+
+const charge = app.effect('charge', { tries: 3 }, async () => 'never runs');
+
+app.outcome('charged', charge, (tx, { result, error }, { cents }) => {
+  add(
+    tx,
+    error === null ? `${cents} has the receipt '${result}'` : `${cents} has failed: ${error}`,
+  );
+});
+
+app.every('yearly', { cron: '0 4 1 7 *', zone: 'Europe/Berlin' }, (tx) => add(tx, tx.now));
+
+const functions = [
+  note,
+  app.command('pay', (tx, { cents }) => {
+    tx.effect(charge, { cents });
+  }),
+  app.command('later', (tx, { ms, text, end }) => {
+    tx.sql('INSERT INTO timers VALUES (?, ?)', text, tx.after(ms, note, { text, end }));
+  }),
+  app.command('cancel', (tx, { text }) =>
+    tx.cancel(tx.first('SELECT id FROM timers WHERE text = ?', text)?.id ?? null),
+  ),
+  app.command('context', (tx) => {
+    const [[now, index]] = tx.sql('SELECT ?, entry_index()', tx.now);
+    const draws = new Set([tx.random(), tx.random()].filter((it) => it >= 0 && it < 1)).size;
+    return { now, is_index_of_sql: index === tx.index, caller: tx.caller, draws };
+  }),
+  app.query('notes', (db) => db.all('SELECT text FROM notes ORDER BY id').map((it) => it.text)),
+  app.query('echo', (_, { value }) => value),
+  app.query('half_a_pair', () => '\ud83d'),
+  app.query('bind', (db, { value }) => db.sql('SELECT ?1, typeof(?1)', value)[0]),
+  app.query('rebind', (db, { literal }) => {
+    const [[value]] = db.sql(`SELECT ${literal}`);
+    return db.sql(`SELECT ? IS ${literal}`, value)[0][0] === 1;
+  }),
+  app.query('rows', (db, { take, sql }) => db[take](sql)),
+];
+
+module.exports = {
+  SoldOut,
+  app,
+  nextVersion,
+  ...Object.fromEntries(functions.map((it) => [it.name, it])),
+};
+
+if (require.main === module) app.run();

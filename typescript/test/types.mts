@@ -1,0 +1,114 @@
+// Only compiled. The compiler fails if a line after @ts-expect-error has no error.
+
+import { App, AppClient, Refused, Sandbox, type StandardSchema } from 'outrigger';
+
+type Same<A, B> =
+  (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
+/** `is<T>()(value)` compiles only if the value has exactly this type. */
+declare function is<T>(): <U>(value: U, ...wrong: Same<T, U> extends true ? [] : [never]) => void;
+
+interface Hold {
+  seat: number;
+  guest: string | null;
+}
+declare const schema: StandardSchema<
+  { seat: string; guest?: string },
+  { seat: number; guest: string }
+>;
+declare const callableSchema: StandardSchema<{ seat: number }> & ((value: unknown) => Error);
+declare const holdSchema: StandardSchema<Hold>;
+class Taken extends Refused {
+  constructor(readonly seat: number) {
+    super(`${seat} is taken`);
+  }
+}
+
+const app = new App('types', { migrations: 'migrations', refusals: [Taken] });
+const [client, box] = [new AppClient(), new Sandbox(app)];
+
+// Callers give the input of a schema, and the command gets its output.
+const hold = app.command('hold', { args: schema }, (tx, args) => {
+  is<{ seat: number; guest: string }>()(args);
+  return tx.one<Hold>('', args.seat, tx.now, 1n, true, new Uint8Array());
+});
+is<Hold>()(await client.call(hold, { seat: '7' }, { idempotencyKey: 'k' }));
+is<Hold>()(box.call(hold, { seat: '7' }, { caller: 'kiosk' }));
+// @ts-expect-error
+client.call(hold, { seat: 7 });
+// @ts-expect-error
+client.call(hold, { seat: '7', gust: 'ann' });
+// @ts-expect-error
+client.call(hold);
+// @ts-expect-error
+client.query(hold, { seat: '7' });
+
+// Other ways to give the arguments a type.
+const byFunction = app.query('a', { args: (it) => ({ n: Number(it.n) }) }, (_, { n }) => n);
+const byCallable = app.query('b', { args: callableSchema }, (_, { seat }) => seat);
+const byAnnotation = app.query('c', (_, args: Hold) => args.guest);
+const described = app.query('d', { description: 'd' }, (_, args: { n?: number }) => [args.n ?? 0]);
+const without = app.query('e', (db) => db.first(holdSchema, ''));
+is<number>()(box.query(byFunction, { n: 1 }));
+is<number>()(box.query(byCallable, { seat: 1 }));
+is<string | null>()(box.query(byAnnotation, { seat: 1, guest: null }));
+is<number[]>()(box.query(described));
+is<Hold | null>()(box.query(without));
+// @ts-expect-error
+box.query(byFunction, { n: '1' });
+// @ts-expect-error
+box.query(described, { n: '1' });
+// @ts-expect-error
+box.query(without, { n: 1 });
+
+// Results have the type in which they arrive.
+is<null>()(box.call(app.command('f', () => {})));
+is<{ id: number | bigint }>()(box.call(app.command('g', () => ({ id: 1n }))));
+is<string | null>()(box.call(app.command('h', (): string | undefined => undefined)));
+is<Hold>()(box.call(app.command('i', { result: holdSchema }, (tx) => tx.one<Hold>(''))));
+is<boolean>()(box.call(app.command('j', (tx) => tx.cancel(null))));
+is<unknown>()(box.call(app.command('k', (): unknown => 1)));
+// @ts-expect-error
+app.command('l', async () => 1);
+// @ts-expect-error
+app.command('m', { args: schema }, (tx) => ({ at: [tx.now] }));
+// @ts-expect-error
+app.command('n', { result: holdSchema }, () => 'a text');
+// @ts-expect-error
+app.query('o', (db) => db.all<{ isSold: boolean }>(''));
+// @ts-expect-error
+app.query('p', (db) => db.sql('', undefined).length);
+// @ts-expect-error
+app.query('q', (db) => db.after(1, hold, { seat: '7' }));
+
+// Timers, effects and outcomes.
+const tick = app.timer('tick', (tx, { n }: { n: number }) => {
+  tx.after({ minutes: 5 }, tick, { n: n + 1 });
+});
+const mail = app.effect(
+  'mail',
+  { args: schema, tries: 3 },
+  async (effect, { seat }) => effect.id + seat,
+);
+app.outcome('mailed', mail, (_, outcome, args) => {
+  is<number>()(args.seat);
+  if (outcome.error === null) is<string>()(outcome.result);
+});
+app.every('daily', { cron: '0 3 * * *' }, (tx) => {
+  tx.after(1000, hold, { seat: '7' });
+  tx.effect(mail, { seat: '7' });
+  // @ts-expect-error
+  tx.after(1000, tick, { n: '1' });
+  // @ts-expect-error
+  tx.after({ minute: 1 }, tick, { n: 1 });
+  // @ts-expect-error
+  tx.after(1000, mail, { seat: '7' });
+  // @ts-expect-error
+  tx.effect(mail);
+});
+// @ts-expect-error
+client.call(tick, { n: 1 });
+const [waiting] = box.effects(mail);
+is<string>()(waiting.args.guest);
+box.finish(waiting, { result: 'sent' });
+// @ts-expect-error
+box.finish(waiting, { result: 7 });
