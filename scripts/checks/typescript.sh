@@ -59,4 +59,4 @@ if ! lacks tsc "types and manual of TypeScript"; then
   fi
 fi
 # They mostly wait.
-node --test --test-concurrency=3 --test-reporter=spec "${tests[@]}"
+node --test --test-concurrency=5 --test-reporter=spec "${tests[@]}"

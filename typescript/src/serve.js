@@ -51,6 +51,7 @@ function serve(name, program) {
 /** Sends all other output to standard error. Returns the file descriptor for answers. */
 function takeOverOutput() {
   setBlocking(process.stdout, true);
+  if (process.stdout.bytesWritten) process.stdout.write('\n'); // Its last line may not have ended.
   process.stdout.write = process.stderr.write.bind(process.stderr);
   // Some loggers, and child processes, write to descriptor 1 directly. Node.js has no dup2.
   let answers;

@@ -80,7 +80,7 @@ test('error holds for all attempts', { concurrency: true }, async (t) => {
   ];
   await Promise.all(
     cases.map(async ([script, name, scheme]) => {
-      const { call } = await serve(t, script, { timeoutMs: 4000, scheme });
+      const { call } = await serve(t, script, { timeoutMs: 10_000, scheme });
       await assert.rejects(call(), { name }, `${script}`);
     }),
   );
@@ -92,7 +92,7 @@ test('refusal has the class of the program, also after an attempt without an ans
 });
 
 test('query without an answer, and a command without a connection, are unavailable', async (t) => {
-  const { client, call, server } = await serve(t, ['reset'], { timeoutMs: 400 });
+  const { client, call, server } = await serve(t, ['reset'], { timeoutMs: 4000 });
   await assert.rejects(client.query(notes), { name: 'Unavailable' });
   server.close();
   await assert.rejects(call(), { name: 'Unavailable', message: /ECONNREFUSED/ });

@@ -36,4 +36,7 @@ app.outcome('mailed', mail, (tx, { result, error }, { to }) => {
 exports.send = app.command('send', (tx, { to }) => tx.effect(mail, { to }));
 exports.mails = app.query('mails', (db) => Object.fromEntries(db.sql('SELECT * FROM mails')));
 
-if (require.main === module) app.run();
+if (require.main === module) {
+  process.stdout.write('a line without an end');
+  app.run();
+}
