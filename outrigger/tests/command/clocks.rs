@@ -91,8 +91,9 @@ async fn time_that_is_a_year_ahead_comes_back_also_from_a_backup() {
 async fn step_of_the_clocks_counts_against_no_key_and_no_session() {
     let mut cluster = Cluster::new();
     let Some(variables) = fake_clock(&cluster) else { return };
-    cluster.define(1).launch_with(&["--bootstrap", "now"], &variables);
-    cluster.until_voters(1, 1).await;
+    cluster.member(1).launch_with(&[], &variables);
+    // A time to live needs a lower level than a step does.
+    cluster.founder_has_its_level().await;
     cluster.succeed(1, &["put", "--ttl", "600s", "leader", "pg1"]);
     let opened = ask(&cluster, 1, "POST /v1/sessions", &[], "").body;
     let session = serde_json::from_str::<Value>(&opened).unwrap()["session"].take();

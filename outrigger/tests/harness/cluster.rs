@@ -71,7 +71,7 @@ impl Cluster {
     }
 
     /// A node that joins and is killed before that would hold back the level, and cause a warning.
-    async fn founder_has_its_level(&self) {
+    pub(crate) async fn founder_has_its_level(&self) {
         let (endpoint, credentials) = (self.endpoint(1), credentials());
         eventually("the level of the founder", async || {
             let node = connect_monitor(&endpoint, Some(&credentials), STATUS_TIMEOUT).await.ok()?;
