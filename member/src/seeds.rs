@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use protocol::member::{MAX_ADDRESS_BYTES, MAX_SEEDS};
-use protocol::wire::net::lookup_host;
+use protocol::wire::net;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::{info, warn};
@@ -138,8 +138,8 @@ impl Resolver {
 
 async fn resolve(seed: &Seed) -> io::Result<Vec<SocketAddr>> {
     let late = |_| io::Error::other(format!("no answer within {} s", RESOLVE_TIMEOUT.as_secs()));
-    let addresses = timeout(RESOLVE_TIMEOUT, lookup_host(&seed.0)).await.map_err(late)??;
-    Ok(addresses.take(MAX_ADDRESSES).collect())
+    let addresses = timeout(RESOLVE_TIMEOUT, net::resolve(&seed.0)).await.map_err(late)??;
+    Ok(addresses.into_iter().take(MAX_ADDRESSES).collect())
 }
 
 #[cfg(test)]

@@ -24,7 +24,8 @@ use crate::import::{self, Import};
 use crate::level::{self, Level};
 use crate::maintenance::{self, Upgrade};
 use crate::node::{self, Node};
-use crate::past::{self, AsOf, BringBack};
+use crate::past::{self, AsOf, BringBack, Unpack};
+use crate::provision::{self, NewKey};
 use crate::save::{self, Save};
 use crate::supervisor::this_executable;
 use crate::variables;
@@ -96,6 +97,10 @@ enum Verb {
     /// Example: outrigger bring-back /backups/shop 10m team-a/. It deletes nothing, and leaves out keys
     /// that had a lease or a time to live.
     BringBack(BringBack),
+    /// Write a moment of an archive to a new directory, from which --load begins a cluster
+    ///
+    /// For a node that cannot read the archive itself. It deletes the directory when it has loaded it.
+    Unpack(Unpack),
     /// Write the keys and leases of a running etcd to a file, from which --load begins a cluster
     ///
     /// Stop the programs that write first. Keys keep their revisions and versions. Users, roles and past
@@ -103,6 +108,10 @@ enum Verb {
     ImportEtcd(Import),
     /// Test whether all copies of your program compute the same
     Check(Check),
+    /// Print a new cluster key, for a key file or a Secret
+    NewKey(NewKey),
+    /// Copy this program to a file or directory, such as a volume that another container mounts
+    CopySelf { file: PathBuf },
     /// Print completions for a shell
     Completions { shell: clap_complete::Shell },
     /// Write man pages to a directory
@@ -206,6 +215,9 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
         Verb::Save(save) => save::run(*save),
         Verb::AsOf(question) => past::as_of(question),
         Verb::BringBack(keys) => past::bring_back(&keys),
+        Verb::Unpack(moment) => past::unpack(&moment),
+        Verb::NewKey(key) => provision::new_key(&key),
+        Verb::CopySelf { file } => provision::copy_self(&file),
         Verb::ImportEtcd(import) => import::run(&import),
         Verb::Check(check) => check::run(&check),
         Verb::Completions { shell } => {

@@ -10,11 +10,12 @@
 //! | [`variables`] | finds misspelt environment variables |
 //! | [`dev`], [`cluster`] | a cluster on this machine |
 //! | [`node`] | a node of a cluster on several machines |
+//! | [`provision`] | `new-key` and `copy-self` |
 //! | [`supervisor`] | starts, restarts and stops the processes of nodes |
 //! | [`control`] | requests from the other commands to a supervisor |
 //! | [`commands`] | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
 //! | [`save`], [`maintenance`], [`level`] | `save`, `upgrade`, `level` |
-//! | [`past`], [`scratch`] | `as-of` and `bring-back`; a node with a past state from an archive |
+//! | [`past`], [`scratch`] | `as-of`, `bring-back` and `unpack`; a node with a past state from an archive |
 //! | [`import`] | makes a backup from the keys of an etcd |
 //! | [`check`] | finds programs whose copies differ |
 //! | [`readiness`] | checks whether a cluster is ready, and why not |
@@ -36,6 +37,7 @@ mod node;
 mod notify;
 mod past;
 mod ports;
+mod provision;
 mod readiness;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]

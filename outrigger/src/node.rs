@@ -1,6 +1,9 @@
 //! `outrigger node`: one node of a cluster on several machines.
 
 mod config;
+mod founding;
+mod key_source;
+mod others;
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
@@ -10,6 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
+use protocol::keys;
 use protocol::settings::{Common, log};
 use raft::membership::identity;
 use serde::Serialize;
@@ -49,8 +53,8 @@ pub(crate) struct Node {
     join_token: Option<String>,
     /// Create a new cluster with saved data: a file from `outrigger save`, an archive, or the directory
     /// of a stopped node. Remove this flag after the first start. Otherwise, the node creates another
-    /// cluster if its disk is empty
-    #[arg(long, value_name = "PATH", conflicts_with_all = ["join", "join_token"])]
+    /// cluster if its disk is empty. With --bootstrap if-all-new, it can stay
+    #[arg(long, value_name = "PATH", conflicts_with = "join_token")]
     load: Option<PathBuf>,
     /// With an archive: begin at this entry or time, such as 10m for ten minutes ago, or
     /// 2026-05-04T14:30:00Z [default: its end]
@@ -75,6 +79,10 @@ pub(crate) struct Node {
     /// File with the cluster key [default: cluster.key in DIR]
     #[arg(long, value_name = "FILE", env = "OUTRIGGER_KEY_FILE")]
     key_file: Option<PathBuf>,
+    /// File that something else manages, such as a Kubernetes Secret. The key file follows it: if it gets
+    /// another key, the nodes of --join change over without a pause
+    #[arg(long, value_name = "FILE", conflicts_with = "join_token")]
+    key_source: Option<PathBuf>,
     /// When to create a cluster, if this node does not belong to one yet
     /// [default: if-none; with --join or --join-token: never]
     #[arg(long, value_name = "WHEN", value_enum)]
@@ -148,6 +156,15 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
     if let Some(used) = etcd_port.and_then(|port| ports::find_used_tcp(port, node.bind)) {
         bail!("{used}. Stop it, or use another port: --raft-flags='--etcd-port N'");
     }
+    if let Some(source) = &given.key_source {
+        key_source::follow(source, node.key_file(), node.others())?;
+        node.variables.push((keys::SOURCE_VARIABLE, source.into()));
+    }
+    let has_load = node.load.is_some();
+    if node.bootstrap == Bootstrap::IfAllNew {
+        founding::decide(&mut node)?;
+        check_load(node.load.as_deref())?;
+    }
     let has_begun = identity::has_started(&directory.join("raft"));
     match &mut node.load {
         Some(source) => {
@@ -158,6 +175,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
                 has_begun,
             )?;
         }
+        None if has_load => {}
         None if given.until.is_some() && !has_begun => bail!(usage("--until needs --load ARCHIVE")),
         None if given.first_index.is_some() && !has_begun => {
             bail!(usage("--first-index needs --load"))
@@ -176,11 +194,17 @@ fn check_arguments(node: &NodeSettings) -> Result<()> {
             "{path} is a file, not a directory. Name the directory of the node first: node DIR -- PROGRAM"
         )));
     }
+    let may_join = node.bootstrap == Bootstrap::IfAllNew;
+    if node.load.is_some() && !node.seeds.is_empty() && !may_join {
+        bail!(usage(
+            "--load creates a cluster, so it cannot be used with --join. Remove one of them"
+        ));
+    }
     // Only at the first start. Later, the node can vote even if its program is missing.
     let is_new = !node.dir.join("raft").exists();
     if is_new {
         node.programs.check()?;
-        check_load(node.load.as_deref())?;
+        check_load(node.load.as_deref().filter(|_| !may_join))?;
     }
     let bind = node.bind.unwrap_or(Ipv4Addr::LOCALHOST.into());
     UdpSocket::bind((bind, 0))

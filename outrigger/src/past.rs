@@ -1,7 +1,8 @@
-//! `as-of`, `bring-back` and `log --archive`: questions to an archive.
+//! `as-of`, `bring-back`, `unpack` and `log --archive`: questions to an archive.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -18,7 +19,7 @@ use tokio::task::JoinSet;
 
 use crate::commands::{eprint_line, print_line, runtime, usage};
 use crate::save::SourceArgs;
-use crate::scratch::Scratch;
+use crate::scratch::{self, Scratch};
 use crate::supervisor::Programs;
 
 const QUESTIONS: [&str; 4] = ["get", "list", "query", "sql"];
@@ -77,6 +78,35 @@ pub(crate) struct BringBack {
     overwrite: bool,
     #[command(flatten)]
     cluster: SourceArgs,
+}
+
+/// Arguments of `outrigger unpack`.
+#[derive(Args, Debug)]
+pub(crate) struct Unpack {
+    /// Directory of `outrigger save --archive`
+    archive: PathBuf,
+    /// The new directory
+    directory: PathBuf,
+    /// The index of an entry, a time ago such as 10m, or a time such as 2026-05-04T14:30:00Z [default: the
+    /// end of the archive]
+    #[arg(long, value_name = "WHEN")]
+    until: Option<Moment>,
+}
+
+/// The directory gets its name only when it is whole: `--load` would take a part for all.
+pub(crate) fn unpack(Unpack { archive, directory, until }: &Unpack) -> Result<ExitCode> {
+    let directory = std::path::absolute(directory)?;
+    let failed = |error| anyhow!("cannot write {}: {error}", directory.display());
+    let Some(parent) = directory.parent().filter(|_| !directory.exists()) else {
+        bail!(usage(format!("{} exists already. Name a new directory", directory.display())));
+    };
+    let archive = Archive::open(archive).map_err(usage)?;
+    let new = tempfile::Builder::new().prefix(".unpack").tempdir_in(parent).map_err(failed)?;
+    let restored = archive.restore(*until, new.path())?;
+    fs::rename(new.path(), &directory).map_err(failed)?;
+    File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)?;
+    scratch::tell("Unpacked", &restored, *until);
+    Ok(ExitCode::SUCCESS)
 }
 
 pub(crate) fn read_archive(

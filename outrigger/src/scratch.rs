@@ -60,13 +60,18 @@ pub(crate) fn source_of_load(
     drop(fs::remove_dir_all(&restored));
     let moment = restore(source, until, programs, &restored)
         .inspect_err(|_| drop(fs::remove_dir_all(&restored)))?;
-    eprint_line(&format!("Loading {}.", in_words(&moment, until)));
+    tell("Loading", &moment, until);
+    Ok(restored)
+}
+
+/// Says which state was taken from an archive.
+pub(crate) fn tell(verb: &str, moment: &Restored, wanted: Option<Moment>) {
+    eprint_line(&format!("{verb} {}.", in_words(moment, wanted)));
     if moment.may_lack_revocations {
         eprint_line(
             "warning: the archive lacks entries after its last backup. Repeat the revocations of that time",
         );
     }
-    Ok(restored)
 }
 
 fn restore(

@@ -44,6 +44,7 @@ mod command {
     mod determinism;
     mod dev;
     mod effects;
+    mod equal_nodes;
     mod etcd;
     mod etcd_history;
     mod etcd_port;
@@ -61,6 +62,7 @@ mod command {
     mod repair;
     mod restore;
     mod results;
+    mod rollout;
     mod room;
     mod seeing;
     mod sellers;

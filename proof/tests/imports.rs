@@ -36,7 +36,7 @@ const LAYERS: [(&str, &str); 7] = [
     (
         "outrigger",
         "logs notify ports signals variables control commands client level readiness supervisor \
-         sweeper maintenance check scratch save import past node cluster=dev cli main",
+         sweeper maintenance check scratch save import past provision node cluster=dev cli main",
     ),
 ];
 

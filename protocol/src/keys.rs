@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use ring::hmac;
 use ring::rand::{SystemRandom, generate};
+use rustix::fs::{StatVfsMountFlags, statvfs};
 use tempfile::NamedTempFile;
 use tokio::time::{Instant, sleep};
 
@@ -29,6 +30,9 @@ use crate::text_file;
 
 /// Name of the key file in the data directory of a node.
 pub const KEY_FILE: &str = "cluster.key";
+/// For `raft`: the file that the key file of its node follows.
+#[doc(hidden)]
+pub const SOURCE_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_KEY_SOURCE";
 /// Maximum number of keys in a file.
 pub const MAX_KEYS: usize = 8;
 const MAX_RETIRED: usize = 64;
@@ -213,7 +217,10 @@ impl KeyFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             text => text.map_err(|source| self.error(source))?,
         };
-        if fs::metadata(&self.0).is_ok_and(|file| file.mode() & 0o077 != 0) {
+        // Nobody can change the mode of a mounted secret.
+        let is_fixed =
+            || statvfs(&self.0).is_ok_and(|it| it.f_flag.contains(StatVfsMountFlags::RDONLY));
+        if fs::metadata(&self.0).is_ok_and(|file| file.mode() & 0o077 != 0) && !is_fixed() {
             let path = self.0.display();
             tracing::warn!(%path, "other users can read the cluster key: run `chmod 600` on the file");
         }

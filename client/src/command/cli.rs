@@ -153,6 +153,9 @@ pub(crate) enum Verb {
         /// Remove a dead voter even if only two are left. Writes then need both of them
         #[arg(long, requires = "node")]
         force: bool,
+        /// Remove all members except those with these names, one after the other
+        #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "node")]
+        all_but: Vec<String>,
     },
     /// Take a snapshot of NODE's state machine now, and compact its log
     Snapshot {
@@ -222,7 +225,7 @@ pub(crate) enum Verb {
     },
     /// Check that writes through one node work, and its three processes
     ///
-    /// Exits with 0 if they do, otherwise with 1. Asks no other node, and takes 2 s at most.
+    /// Exits with 0 if they do, otherwise with 1. Asks no other node. A check takes 2 s at most.
     Health {
         /// Raft address of the node [default: the first of --endpoints]
         #[arg(long, value_name = "ENDPOINT", value_parser = crate::endpoints::parse_one)]
@@ -231,6 +234,13 @@ pub(crate) enum Verb {
         /// nodes from starting
         #[arg(long)]
         local: bool,
+        /// Check that the next node may be restarted: this one votes or is not needed, has caught up, and
+        /// runs its program. Changed files must have passed their trial
+        #[arg(long, conflicts_with = "local")]
+        rollout: bool,
+        /// Repeat the check until it passes, for at most this time, such as 5m
+        #[arg(long, value_name = "TIME", value_parser = super::common::duration)]
+        wait: Option<std::time::Duration>,
     },
     /// Generate load with many clients and measure it
     #[command(after_help = AFTER_BENCH_HELP)]

@@ -7,17 +7,19 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use protocol::client::effects::EffectsStatus;
 use protocol::client::health::{self as contract, Health, Topic};
+use protocol::client::operator::{Operator, Request};
 use protocol::client::schedules::Schedules;
 use protocol::compat::MachineState;
 use protocol::level::LevelStatus;
 use protocol::machine::versions::ProgramStatus;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::{Client, Endpoint, Error, NodeStatus, Options};
 
 /// Time limit. Must be shorter than the timeout of the container health check (3 s). Otherwise the
 /// reason is not printed.
 const LIMIT: Duration = Duration::from_secs(2);
+const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Said of a node that tells its status, but not its health.
 pub(crate) const UNKNOWN: &str =
@@ -63,6 +65,34 @@ pub(crate) async fn probe(client: &Client, is_local: bool) -> Result<()> {
     let left = options.timeout.saturating_sub(began.elapsed());
     let details = timeout(left, ask(options, &options.endpoints, status)).await;
     details.unwrap_or_default().health.context(UNKNOWN)?.failure.map_or(Ok(()), |it| bail!(it))
+}
+
+/// Checks that a rollout may go on from this node to the next one.
+///
+/// # Errors
+/// What it must wait for.
+pub(crate) async fn for_rollout(client: &Client) -> Result<()> {
+    let Options { endpoints, credentials, timeout: limit, .. } = client.options();
+    let ask = async {
+        let node = Operator::connect(&endpoints[0], credentials.as_ref(), 0, *limit).await?;
+        node.call::<Option<String>>(&Request::Rollout, *limit).await
+    };
+    let obstacle = timeout(*limit, ask).await.context("the node does not answer")??;
+    obstacle.map_or(Ok(()), |it| bail!(it))
+}
+
+/// Repeats a check until it passes, or the time is over.
+///
+/// # Errors
+/// That of the last check.
+pub(crate) async fn repeat(check: impl AsyncFn() -> Result<()>, limit: Duration) -> Result<()> {
+    let began = Instant::now();
+    loop {
+        match check().await {
+            Err(_) if began.elapsed() < limit => sleep(INTERVAL).await,
+            outcome => return outcome,
+        }
+    }
 }
 
 /// Gets an answer also from a node that accepts no more clients.

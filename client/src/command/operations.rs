@@ -61,6 +61,35 @@ pub(super) async fn leave(
     Ok(Report::new(lines.join("\n"), json!({ "left": id, "name": name, "demoted": demoted })))
 }
 
+/// Removes all members but those with these names. It can be repeated.
+pub(super) async fn shrink(
+    client: &Client,
+    kept: &[String],
+    common: &Common,
+) -> Result<Report, CliError> {
+    let mut members = client.members().await?;
+    members.retain(|member| member.seat() != Seat::None);
+    let is_kept = |member: &&MemberStatus| {
+        kept.iter().any(|name| name.trim().eq_ignore_ascii_case(&member.name))
+    };
+    let (staying, mut surplus): (Vec<_>, Vec<_>) = members.iter().partition(is_kept);
+    if staying.is_empty() && !surplus.is_empty() {
+        return Err(CliError::usage(
+            "no member has one of these names; `outrigger members` lists them",
+        ));
+    }
+    // A learner that goes anyway must not replace a voter.
+    surplus.sort_by_key(|member| member.seat() == Seat::Voter);
+    let (mut lines, mut left) = (Vec::new(), Vec::new());
+    for MemberStatus { name, id, .. } in surplus {
+        client.leave(naming::parse_id(id)?, common.timeout_or(DEFAULT_LEAVE_TIMEOUT)).await?;
+        lines.push(format!("{name} ({id}) has left"));
+        left.push(id);
+    }
+    lines.push(format!("Success! Members that stay: {}", staying.len()));
+    Ok(Report::new(lines.join("\n"), json!({ "left": left })))
+}
+
 pub(super) async fn snapshot(
     client: &Client,
     name: Option<String>,

@@ -152,13 +152,23 @@ async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, Cli
             let file = key_file(common);
             rotation::rotate(client, &file, existing_keys(&file)?, &without, grace).await
         }
-        Verb::Health { local, .. } => {
-            health::probe(client, local).await.map_err(CliError::Unhealthy)?;
+        Verb::Health { local, rollout, wait, .. } => {
+            let check = async || {
+                if rollout {
+                    health::for_rollout(client).await
+                } else {
+                    health::probe(client, local).await
+                }
+            };
+            health::repeat(check, wait.unwrap_or_default()).await.map_err(CliError::Unhealthy)?;
             Ok(Report::new("healthy", json!({ "healthy": true })))
         }
         Verb::Transfer { node } => operations::transfer(client, node).await,
         Verb::Campaign { node } => operations::campaign(client, node).await,
-        Verb::Leave { node, force } => operations::leave(client, node, force, common).await,
+        Verb::Leave { all_but, .. } if !all_but.is_empty() => {
+            operations::shrink(client, &all_but, common).await
+        }
+        Verb::Leave { node, force, .. } => operations::leave(client, node, force, common).await,
         Verb::Snapshot { node } => operations::snapshot(client, node, common).await,
         Verb::Compare => program::compare(client, common).await,
         Verb::Recompute { unchecked } => program::recompute(client, unchecked, common).await,

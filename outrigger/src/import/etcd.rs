@@ -75,10 +75,12 @@ impl Etcd {
         else {
             return Err(wrong());
         };
-        let (url, host) = (format!("{scheme}://{host}:{port}"), host.trim_matches(['[', ']']));
+        let address = format!("{host}:{port}");
+        let (url, host) = (format!("{scheme}://{address}"), host.trim_matches(['[', ']']));
         let (tls, runtime) = ((scheme == "https").then(|| tls(source)).transpose()?, runtime()?);
         let connecting = async {
-            let stream = TcpStream::connect((host, port)).await?;
+            let stream =
+                TcpStream::connect(&protocol::wire::net::resolve(&address).await?[..]).await?;
             stream.set_nodelay(true)?;
             let Some(tls) = tls else { return handshake(stream).await };
             handshake(tls.connect(ServerName::try_from(host.to_owned())?, stream).await?).await

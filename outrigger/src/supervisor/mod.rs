@@ -16,7 +16,6 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
-use protocol::keys::KEY_FILE;
 use protocol::settings::Program;
 use protocol::shortage;
 use raft::membership::start_over;
@@ -444,8 +443,7 @@ impl Node {
     }
 
     fn describe(&self) -> NodeDescription {
-        let NodeSettings { name, dir, bind, port_base, key_file, .. } = &self.settings;
-        let key_file = key_file.clone().unwrap_or_else(|| dir.join(KEY_FILE));
+        let NodeSettings { name, dir, bind, port_base, .. } = &self.settings;
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         NodeDescription {
             name: name.clone(),
@@ -455,7 +453,7 @@ impl Node {
                 .unwrap_or(Ipv4Addr::LOCALHOST.into()),
             port_base: *port_base,
             raft_port: self.settings.raft_port,
-            key_file: absolute(&key_file),
+            key_file: absolute(self.settings.key_file().path()),
             program: self.settings.programs.program.clone(),
             executable: self.settings.programs.executable.clone(),
             working_directory: std::env::current_dir().ok().filter(|it| it.to_str().is_some()),

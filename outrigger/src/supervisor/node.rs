@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -11,6 +11,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Result, bail};
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
+use protocol::keys::{KEY_FILE, KeyFile};
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::wal::{Disk, RealDisk};
 use serde::{Deserialize, Serialize};
@@ -166,6 +167,9 @@ pub(crate) enum Bootstrap {
     /// If it finds no existing cluster
     #[value(alias = "window")]
     IfNone,
+    /// If this node is the first of --join, and all others there say that they belong to no cluster.
+    /// All nodes can then have the same settings. They need the key beforehand
+    IfAllNew,
     /// At once. Only safe if the directories of all nodes are new
     Now,
 }
@@ -200,6 +204,35 @@ impl NodeSettings {
     /// File to which a process writes its addresses when it is ready.
     pub(crate) fn ready_file(&self, program: Program) -> PathBuf {
         self.dir.join("run").join(format!("{program}.json"))
+    }
+
+    pub(crate) fn key_file(&self) -> KeyFile {
+        KeyFile::new(self.key_file.clone().unwrap_or_else(|| self.dir.join(KEY_FILE)))
+    }
+
+    /// Whether this node announces this gossip address.
+    pub(crate) fn is_at(&self, gossip: &str) -> bool {
+        let bind = self.bind.unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let own = match &self.advertise {
+            Some(host) => host.trim().to_owned(),
+            None if bind.is_unspecified() => {
+                rustix::system::uname().nodename().to_string_lossy().into_owned()
+            }
+            None => bind.to_string(),
+        };
+        let bare = |host: &str| host.trim_matches(['[', ']']).to_ascii_lowercase();
+        gossip.rsplit_once(':').is_some_and(|(host, port)| {
+            bare(host) == bare(&own) && port.parse() == Ok(self.port_base)
+        })
+    }
+
+    /// Returns the raft addresses of the other nodes among the seeds.
+    pub(crate) fn others(&self) -> Vec<String> {
+        self.seeds
+            .iter()
+            .filter(|seed| !self.is_at(seed))
+            .filter_map(|seed| raft_address(seed))
+            .collect()
     }
 
     /// Writes the process id to `run/PROCESS.pid`, for scripts.
@@ -319,7 +352,7 @@ impl NodeSettings {
     fn add_raft_flags(&self, command: &mut Command) {
         self.add_addresses(command);
         match self.bootstrap {
-            Bootstrap::Never => {}
+            Bootstrap::Never | Bootstrap::IfAllNew => {}
             Bootstrap::IfNone => drop(command.arg("--bootstrap")),
             Bootstrap::Now => drop(command.arg("--bootstrap=now")),
         }

@@ -184,3 +184,15 @@ fn rolling_restart_with_another_package_changes_no_timer_and_ends() {
     look();
     cluster.until_told(&["compare"], "All 3 copies");
 }
+
+#[test]
+fn rollout_stops_at_a_node_whose_package_gives_other_results_also_after_its_repair() {
+    let Some(cluster) = start_with_steady_leader() else { return };
+    install(&cluster, &[3], 7);
+    crash_program(&cluster, 3);
+    cluster.client(&["submit", "another"]);
+    super::rollout::until_held(&cluster, 3, "with other packages: entry");
+    install(&cluster, &[3], 19);
+    crash_program(&cluster, 3);
+    cluster.succeed(3, &["health", "--rollout", "--wait", "1m"]);
+}

@@ -48,7 +48,8 @@ impl Node {
         self.launch_with(flags, &[]);
     }
 
-    pub(crate) fn launch_with(&mut self, flags: &[&str], variables: &[(&str, PathBuf)]) {
+    /// Starts `outrigger node`, which may wait for other nodes before it becomes a supervisor.
+    pub(crate) fn spawn(&mut self, flags: &[&str], variables: &[(&str, PathBuf)]) {
         let mut command = Command::new(&self.executable);
         command.env_clear().stdin(Stdio::null());
         command.arg("node").arg(&self.dir).arg("--name").args(self.dir.file_name());
@@ -57,7 +58,16 @@ impl Node {
         command.env("PATH", search_path()).envs(std::env::var_os("HOME").map(|it| ("HOME", it)));
         command.envs(variables.iter().cloned());
         let log = self.dir.with_extension("log");
-        let supervisor = self.supervisor.insert(Process::spawn(&mut command, &log));
+        self.supervisor = Some(Process::spawn(&mut command, &log));
+    }
+
+    pub(crate) fn launch_with(&mut self, flags: &[&str], variables: &[(&str, PathBuf)]) {
+        self.spawn(flags, variables);
+        self.until_supervised();
+    }
+
+    pub(crate) fn until_supervised(&mut self) {
+        let supervisor = self.supervisor.as_mut().expect("it was spawned");
         let prefix = format!("outrigger/{}-", supervisor.0.id());
         wait_until("the supervisor listens", || {
             let sockets = fs::read_to_string("/proc/self/net/unix").expect("Linux has it");

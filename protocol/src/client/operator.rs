@@ -30,7 +30,7 @@ pub trait OperatorService {
     async fn call(request: String) -> Worded<String>;
 }
 
-/// A call. All except `Describe`, `Timers` and `History` without a limit need the rights of an operator.
+/// A call. All except `Describe`, `Timers`, `Rollout` and `History` without a limit need the rights of an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "call", rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -75,6 +75,8 @@ pub enum Request {
     NoteArchive { schedule: String, note: Option<ArchiveNote> },
     /// Returns how much history the store keeps. With a limit, the leader sets that first.
     History { limit_mib: Option<u64> },
+    /// Returns what a rollout must wait for at this node, if anything.
+    Rollout,
 }
 
 /// What a node whose results differ asks of the leader. It repeats that as long as it is due.

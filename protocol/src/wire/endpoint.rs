@@ -97,7 +97,7 @@ impl Endpoint {
         let connecting = async {
             match self {
                 Self::Tcp(address) => {
-                    let stream = TcpStream::connect(address).await?;
+                    let stream = TcpStream::connect(&net::resolve(address).await?[..]).await?;
                     net::prepare(&stream)?;
                     match credentials {
                         Some(credentials) => credentials.connect(stream).await,
@@ -140,10 +140,8 @@ impl Listener {
     /// # Errors
     /// Names the address; most often it is in use.
     pub async fn tcp(address: &str) -> io::Result<Self> {
-        TcpListener::bind(address)
-            .await
-            .map(Self::Tcp)
-            .map_err(|error| cannot_listen(address, error))
+        let bind = async { TcpListener::bind(&net::resolve(address).await?[..]).await };
+        bind.await.map(Self::Tcp).map_err(|error| cannot_listen(address, error))
     }
 
     /// Listens on a Unix socket. Replaces a socket file that no process listens on.

@@ -14,8 +14,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::net::lookup_host;
-use super::{ConnectError, Endpoint};
+use super::{ConnectError, Endpoint, net};
 use crate::{shortage, text_file};
 
 const FILE: &str = "hosts";
@@ -111,11 +110,13 @@ impl Hosts {
     }
 
     async fn ask(self, name: String, reason: watch::Sender<String>) {
-        let found = lookup_host(&name).await.map(|found| found.take(MAX_ADDRESSES).collect());
+        let found = net::resolve(&name).await;
         let mut state = lock(&self.state);
         state.lookups.remove(&name);
         match found {
-            Ok(addresses) => state.remember(name, addresses),
+            Ok(addresses) => {
+                state.remember(name, addresses.into_iter().take(MAX_ADDRESSES).collect());
+            }
             Err(error) => {
                 state.note_failure(&name, &error);
                 reason.send_replace(error.to_string());

@@ -35,6 +35,8 @@ mod io;
 pub mod net;
 #[doc(hidden)]
 pub mod pem;
+#[cfg(feature = "resolver")]
+mod resolver;
 mod tls;
 
 pub use codec::{

@@ -16,6 +16,19 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// the system uses that limit instead.
 const KEEPALIVE_PROBES: u32 = 3;
 
+/// Returns the addresses of `host:port`. Give a socket these, and never a host name: the static file
+/// must not ask the C library.
+///
+/// # Errors
+/// The name has no address, or the name server fails.
+#[doc(hidden)]
+pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+    #[cfg(feature = "resolver")]
+    return super::resolver::resolve(address).await;
+    #[cfg(not(feature = "resolver"))]
+    Ok(lookup_host(address).await?.collect())
+}
+
 /// Disables Nagle's algorithm and enables TCP keepalive.
 ///
 /// # Errors

@@ -166,12 +166,18 @@ impl Results {
         true
     }
 
+    /// Returns the last difference, while this copy and the leader have the different surroundings of then.
+    pub(super) fn foreign_difference(&self, view: &View<'_>) -> Option<&str> {
+        let (finding, _, then) = self.last.as_ref()?;
+        let [logged, own] = surroundings(view);
+        (*then == [logged, own] && logged.is_some() && logged != own).then_some(finding)
+    }
+
     fn plea_for_repair(&mut self, view: &View<'_>) -> Option<Plea> {
         let (difference, now_ms) = (view.copy.checks.difference, view.now_ms());
         let was_stopped = std::mem::replace(&mut self.is_stopped, difference.is_some());
         let Difference { finding, repair_from, .. } = difference?;
-        let logged = view.copy.checks.last_mark.map(|(_, surroundings)| surroundings);
-        let known = [logged, Some(view.copy.checks.surroundings.1)];
+        let known = surroundings(view);
         // With other surroundings here or on the leader, the cause may be gone.
         let is_again = self
             .last
@@ -245,6 +251,12 @@ impl Results {
             moved_at: named_at.filter(|at| !checks.is_durable && is_unsaved(at)),
         }
     }
+}
+
+/// Returns the checksums of the surroundings: in the last mark, and of this copy.
+fn surroundings(view: &View<'_>) -> [Option<u32>; 2] {
+    let checks = &view.copy.checks;
+    [checks.last_mark.map(|(_, surroundings)| surroundings), Some(checks.surroundings.1)]
 }
 
 fn newest_version(view: &View<'_>) -> Option<Version> {

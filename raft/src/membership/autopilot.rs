@@ -13,7 +13,7 @@ mod change;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use self::change::{Situation, next_change};
+use self::change::{Situation, largest_odd, next_change};
 use crate::consensus::{Index, Membership, NodeId, NodeInfo, RoleName, Status};
 
 /// Default time for which a learner must be caught up and alive before it becomes a voter, in ms.
@@ -186,6 +186,11 @@ impl Autopilot {
         };
         self.leave_requests.entry(node).and_modify(|request| request.is_refused = true);
         LeaveAnswer::Refused { reason }
+    }
+
+    /// Returns how many of these members vote when all of them are well.
+    pub(crate) fn wanted_voters(&self, membership: &Membership) -> usize {
+        largest_odd(membership.nodes.len().min(self.policy.target_voters))
     }
 
     /// Whether the leader no longer waits for this member. `now` is in ticks.

@@ -336,6 +336,12 @@ pub fn has_started(directory: &Path) -> bool {
     bytes.is_ok_and(|bytes| !parse(&file, &bytes).is_ok_and(|identity| identity.boot == 0))
 }
 
+/// Whether the node in this directory has started in a cluster. A damaged identity counts as that.
+#[doc(hidden)]
+pub fn has_cluster(directory: &Path) -> bool {
+    has_started(directory) && !waits_for_cluster(directory)
+}
+
 /// Whether the node in this directory has started before, but belongs to no cluster.
 pub(crate) fn waits_for_cluster(directory: &Path) -> bool {
     let file = directory.join("identity");

@@ -1,8 +1,9 @@
 //! A program as a child process: its start and its end.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -63,6 +64,27 @@ pub(super) struct ChildProcess {
     is_reaped: bool,
 }
 
+/// Splits `env NAME=VALUE… PROGRAM…`, with which the copy of a version can begin. An image need not
+/// have `env`.
+fn without_env(command: &[OsString]) -> (Vec<(&OsStr, &OsStr)>, &[OsString]) {
+    fn variable(word: &OsString) -> Option<(&OsStr, &OsStr)> {
+        let (name, value) =
+            word.as_bytes().split_at(word.as_bytes().iter().position(|it| *it == b'=')?);
+        let is_name = name.first().is_some_and(|first| *first != b'-');
+        is_name.then(|| (OsStr::from_bytes(name), OsStr::from_bytes(&value[1..])))
+    }
+    if let [env, words @ ..] = command
+        && env == "env"
+    {
+        let variables: Vec<_> = words.iter().map_while(variable).collect();
+        let rest = &words[variables.len()..];
+        if rest.first().is_some_and(|program| !program.as_bytes().starts_with(b"-")) {
+            return (variables, rest);
+        }
+    }
+    (Vec::new(), command)
+}
+
 impl ChildProcess {
     /// Starts the program, and logs its standard error.
     pub(super) fn start(
@@ -70,6 +92,7 @@ impl ChildProcess {
         socket: Option<&Path>,
         mark: Option<String>,
     ) -> Result<ChildProcess, ProgramError> {
+        let (variables, command) = without_env(command);
         let (program, arguments) = command.split_first().expect("the settings require a program");
         let cannot_start = |source| ProgramError::CannotStart {
             program: program.to_string_lossy().into_owned(),
@@ -86,6 +109,7 @@ impl ChildProcess {
             // Sets have the same order on all nodes. The helper file would start Python again for it.
             .env("PYTHONHASHSEED", std::env::var_os("PYTHONHASHSEED").unwrap_or_else(|| "0".into()))
             .env_remove(SUPERVISOR_VARIABLE)
+            .envs(variables)
             .stdin(if socket.is_some() { Stdio::null() } else { Stdio::piped() })
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -165,5 +189,26 @@ impl Drop for ChildProcess {
         self.has_ended(STOP_GRACE);
         self.kill();
         drop(self.child.wait());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn env_is_needed_only_for_its_options() {
+        for (line, variables, program) in [
+            ("env A=1 B=c=d python3 x=y", 2, "python3"),
+            ("env A=1 env -i python3", 1, "env"),
+            ("env --unset=A python3", 0, "env"),
+            ("env A=1", 0, "env"),
+            ("python3 A=1", 0, "python3"),
+        ] {
+            let command: Vec<_> = line.split(' ').map(OsString::from).collect();
+            let (set, rest) = without_env(&command);
+            assert_eq!((set.len(), rest[0].to_str()), (variables, Some(program)), "{line}");
+            assert!(set.get(1).is_none_or(|(name, value)| *name == "B" && *value == "c=d"));
+        }
     }
 }

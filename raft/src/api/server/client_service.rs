@@ -14,7 +14,7 @@ use protocol::client::{
     Watch, WatchError, WatchResponse,
 };
 use protocol::compat::Worded;
-use protocol::keys::{ClusterKeys, KeyError};
+use protocol::keys::{ClusterKeys, KeyError, SOURCE_VARIABLE};
 use protocol::member::MAX_SEEDS;
 use protocol::settings::log;
 use protocol::token::{Denied, Role};
@@ -25,6 +25,7 @@ use tokio::time::timeout_at;
 
 use super::audit;
 use super::backups::Download;
+use super::error::CallError;
 use super::shared::Shared;
 use crate::api::identity::Identity;
 use crate::consensus::{Index, Membership, NodeId, Status};
@@ -344,6 +345,9 @@ impl ClientService for ClientServer {
     async fn set_keys(self, _: Context, keys: String) -> Worded<()> {
         self.check_key_holder().await.map_err(|denied| denied.to_string())?;
         let keys: ClusterKeys = keys.parse().map_err(|error: KeyError| error.to_string())?;
+        if let Some(source) = std::env::var_os(SOURCE_VARIABLE) {
+            return Err(CallError::KeySource(source.into()).into());
+        }
         self.note_operation(format!("other cluster keys on {}", self.shared.node.name)).await;
         self.shared.key_file.write(&keys).map_err(|error| error.to_string())?;
         tracing::info!(client = self.who(), "cluster key replaced");

@@ -1,6 +1,7 @@
 //! Errors of the calls of operators. The released services send them as sentences.
 
 use std::io;
+use std::path::PathBuf;
 
 use protocol::client::WatchError;
 use protocol::client::access::{MAX_AUTHORITIES, MAX_AUTHORITY_BYTES, MAX_GRANTS, MAX_REVOKED};
@@ -32,6 +33,12 @@ pub(crate) enum CallError {
     NoCluster,
     #[error("cannot read its copy of version {0} of the program: {1}")]
     NoCopy(Version, io::Error),
+    #[error(
+        "it takes its key from {} (--key-source). Put the output of `outrigger new-key` there, and \
+         the nodes change over by themselves",
+        .0.display()
+    )]
+    KeySource(PathBuf),
     #[error("cannot write {0}: {1}")]
     Write(&'static str, io::Error),
     /// The reason came as a sentence, from a released function.

@@ -32,6 +32,7 @@ impl OperatorService for ClientServer {
             request,
             Request::Describe { .. }
                 | Request::Timers { .. }
+                | Request::Rollout
                 | Request::History { limit_mib: None }
         );
         let needed = if only_reads { Role::Read } else { Role::Admin };
@@ -89,6 +90,7 @@ impl ClientServer {
                 json!(self.remember_archive(&schedule, note).await?)
             }
             Request::History { limit_mib } => json!(self.operate_history(due, limit_mib).await?),
+            Request::Rollout => json!(self.rollout_obstacle().await?),
             _ => return Err(CallError::Refused(UNKNOWN.to_owned())),
         })
     }

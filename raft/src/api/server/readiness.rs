@@ -7,6 +7,7 @@
 //! leader watches its commit index and what each voter stores, and greetings carry its verdict.
 
 use std::fmt::Write;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use protocol::wall_clock_ms;
 use tarpc::context::{self, Context};
 
 use super::client_service::{ClientServer, answer_deadline};
+use super::error::CallError;
 use super::overview::without_data;
 use crate::pipeline::ask;
 use crate::pipeline::digest_entries::{Condition, ExtraEvent, Verdicts};
@@ -76,6 +78,21 @@ impl ClientServer {
             return warnings;
         };
         ask(orders, ExtraEvent::ClockStep).await.flatten().map_or(warnings, |step| vec![step])
+    }
+
+    /// Returns what a rollout must wait for at this node. A full disk or quota does not hold it up: it may
+    /// bring the cure.
+    pub(super) async fn rollout_obstacle(&self) -> Result<Option<String>, CallError> {
+        let readiness = self.readiness().await.ok_or(CallError::Stopping)?;
+        if !readiness.is_ready_without_quota {
+            return Ok(readiness.health.failure);
+        }
+        let machine = Arc::clone(&self.shared.commits.borrow().machine);
+        if !MachineState::of(&machine).runs() {
+            return Ok(Some(format!("state-machine: {machine}")));
+        }
+        let orders = self.shared.leaving.orders().ok_or(CallError::Stopping)?;
+        ask(orders, ExtraEvent::Rollout).await.ok_or(CallError::Stopping)
     }
 
     /// Runs the checks. `None` if the first stage has ended.

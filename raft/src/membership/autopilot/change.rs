@@ -176,6 +176,6 @@ impl Situation<'_> {
 
 /// Rounds down to an odd number; 0 stays 0. With one more voter, the cluster would not tolerate
 /// more failures.
-fn largest_odd(most: usize) -> usize {
+pub(super) fn largest_odd(most: usize) -> usize {
     if most.is_multiple_of(2) { most.saturating_sub(1) } else { most }
 }

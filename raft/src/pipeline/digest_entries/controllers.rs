@@ -82,6 +82,11 @@ impl DigestEntries {
             }
             ExtraEvent::Signed(entry) => self.signed.push(entry),
             ExtraEvent::ClockStep(reply) => drop(reply.send(control::clock_step(&self.view().1))),
+            ExtraEvent::Rollout(reply) => {
+                let age_ms = self.copy_age().reached.map(|mark| mark.age_ms);
+                let (controllers, view) = self.view();
+                drop(reply.send(control::obstacle(controllers, &view, age_ms)));
+            }
             ExtraEvent::Access(reply) => {
                 let view = self.view().1;
                 drop(reply.send((Arc::clone(view.sessions.access()), view.is_in_charge())));

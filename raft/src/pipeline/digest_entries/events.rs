@@ -241,6 +241,8 @@ pub enum ExtraEvent {
     FinishEffects(watch::Sender<bool>),
     /// Asks for a sentence, if the clocks of a majority have stepped.
     ClockStep(oneshot::Sender<Option<String>>),
+    /// Asks what a rollout must wait for at this node.
+    Rollout(oneshot::Sender<Option<String>>),
     /// The surroundings of the state machine that attaches next, and whether its state is durable.
     Machine(Arc<Surroundings>, bool),
     /// They must come before the results of their entries.

@@ -1,0 +1,109 @@
+//! `health --rollout` and `leave --all-but`, with which an orchestrator replaces and removes nodes.
+
+use std::fs;
+
+use crate::harness::cluster::Cluster;
+use crate::harness::command::is_installed;
+use crate::harness::settings::{LOYAL, SMALL};
+use crate::harness::wait::wait_until;
+
+const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_library.py");
+const DIRECTORY: &str = r#"
+import os
+TABLES["directory"] = os.path.join(os.path.dirname(os.path.abspath(__file__)), "migrations")
+while line :="#;
+
+fn until_passes(cluster: &Cluster, node: usize) {
+    cluster.succeed(node, &["health", "--rollout", "--wait", "1m"]);
+}
+
+pub(super) fn until_held(cluster: &Cluster, node: usize, reason: &str) {
+    wait_until(reason, || {
+        let (passes, text) = cluster.ask(node, &["health", "--rollout"]);
+        !passes && text.contains(reason)
+    });
+}
+
+#[tokio::test]
+async fn learner_passes_only_while_the_cluster_does_not_need_it() {
+    let mut cluster = Cluster::form(3, LOYAL).await;
+    cluster.add_node().await;
+    (1..=4).for_each(|node| until_passes(&cluster, node));
+    cluster.node(2).shut_down();
+    until_held(&cluster, 4, "does not vote yet");
+    wait_until("writes through it work", || cluster.ask(4, &["health"]).0);
+    cluster.node(2).launch(&[]);
+    (1..=4).for_each(|node| until_passes(&cluster, node));
+}
+
+#[tokio::test]
+async fn all_but_the_named_nodes_leave_also_if_one_of_them_is_down() {
+    let mut cluster = Cluster::form(5, LOYAL).await.that_may_crash();
+    cluster.node(5).shut_down();
+    assert!(cluster.ask(1, &["leave", "--all-but", "nod1"]).1.contains("no member has"));
+    let shrink = ["leave", "--all-but", "node1,node2,node3,node7"];
+    assert_eq!(cluster.succeed(1, &shrink).matches("has left").count(), 2);
+    cluster.until_voters(1, 3).await;
+    assert!(cluster.answer(1).await.learners.is_empty());
+    assert_eq!(cluster.succeed(1, &shrink), "Success! Members that stay: 3");
+    assert!(cluster.ask(1, &["leave", "--all-but", "node1,node2"]).1.contains("at least 3 voters"));
+}
+
+/// Restarts a node with its own files, which have this second migration.
+fn deploy(cluster: &mut Cluster, node: usize, migration: &str, beginning: &str) {
+    cluster.node(node).shut_down();
+    install(cluster, node, migration, beginning);
+    cluster.node(node).launch(&[]);
+}
+
+fn install(cluster: &Cluster, node: usize, migration: &str, beginning: &str) {
+    let file = |name| cluster.path(&format!("app{node}/{name}"));
+    drop(fs::remove_dir_all(file("")));
+    fs::create_dir_all(file("migrations")).unwrap();
+    fs::write(
+        file("counts.py"),
+        beginning.to_owned() + &EXAMPLE.replace("\nwhile line :=", DIRECTORY),
+    )
+    .unwrap();
+    fs::write(file("migrations/1.sql"), "CREATE TABLE counts (name TEXT PRIMARY KEY, count)")
+        .unwrap();
+    if !migration.is_empty() {
+        fs::write(file("migrations/2.sql"), migration).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn slow_rollout_stops_at_files_that_cannot_start_or_migrate_and_ends_in_the_switch() {
+    if !is_installed("python3") {
+        return;
+    }
+    let mut cluster = Cluster::with(&[SMALL]).that_may_crash();
+    for node in 1..=3 {
+        install(&cluster, node, "", "");
+        let program =
+            format!("program = ['python3', '{}']", cluster.path(&format!("app{node}/counts.py")));
+        cluster.member(node).set(&program).launch(&[]);
+    }
+    cluster.all_vote().await;
+    for name in ["tea", "milk"] {
+        cluster.succeed(1, &["submit", &format!(r#"add {{"name": "{name}"}}"#)]);
+    }
+    // The migration fails only on the real data.
+    for (migration, beginning, reason) in [
+        ("", "import no_such_package\n", "no_such_package"),
+        ("CREATE UNIQUE INDEX once ON counts (count)", "", "UNIQUE constraint failed"),
+    ] {
+        deploy(&mut cluster, 3, migration, beginning);
+        until_held(&cluster, 3, reason);
+        for node in [1, 2] {
+            until_passes(&cluster, node);
+        }
+        assert_eq!(cluster.succeed(3, &["query", r#"count {"name": "tea"}"#]), "1");
+    }
+    for node in [3, 2, 1] {
+        assert!(!cluster.ask(2, &["sql", "SELECT color FROM counts"]).0);
+        deploy(&mut cluster, node, "ALTER TABLE counts ADD color", "");
+        until_passes(&cluster, node);
+    }
+    cluster.succeed(1, &["sql", "SELECT color FROM counts"]);
+}
