@@ -1,4 +1,5 @@
-# Image for all nodes. `outrigger` contains all programs; links give it their names.
+# Image for all nodes. `outrigger` contains all programs; links give it their names. It is a static
+# file, so the chart can copy it into any other image.
 #
 # Works with the classic builder and with BuildKit: no syntax line, --mount, --chmod or heredoc.
 ARG RUST_IMAGE=rust:1.95-slim-bookworm
@@ -18,13 +19,13 @@ RUN set -eu; \
 FROM ${RUST_IMAGE} AS build
 WORKDIR /src
 COPY --from=plan /plan ./
-RUN cargo build --profile dist --locked -p outrigger
+RUN cargo build --profile dist --locked -p outrigger --features static
 COPY . .
 # For `outrigger --version`, because .git is not copied: --build-arg OUTRIGGER_COMMIT=$(git rev-parse HEAD)
 ARG OUTRIGGER_COMMIT=
 # COPY keeps the file times. Without touch, cargo would consider the empty roots as newer.
 RUN find . -name '*.rs' -not -path './target/*' -exec touch {} + \
- && cargo build --profile dist --locked -p outrigger \
+ && scripts/static.sh \
  && mkdir /out && cp target/dist/outrigger /out/ \
  && for name in member raft raft-client state-machine; do ln -s outrigger "/out/$name"; done
 
@@ -33,7 +34,8 @@ RUN useradd --uid 10001 --home-dir /data --no-create-home --shell /usr/sbin/nolo
  && mkdir /data /key && chown outrigger /data /key
 COPY --from=build /out/ /usr/local/bin/
 COPY docker/start.sh /usr/local/lib/outrigger/
-USER outrigger
+# A number, so that Kubernetes can see that it is not root.
+USER 10001
 WORKDIR /data
 VOLUME /data
 # 6000/udp: gossip, 6001/udp: joins, 6003: HTTP, 6004: raft and clients

@@ -10,6 +10,11 @@ x-node: &node
   image: ${OUTRIGGER_IMAGE:-outrigger}
   init: true
   restart: unless-stopped
+  # A node writes only to its volumes and /tmp, and needs no rights.
+  read_only: true
+  tmpfs: ["/tmp:exec,mode=1777"]
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
   # More than a node needs to stop: 20 s, then its processes are killed.
   stop_grace_period: 30s
   logging:
@@ -42,7 +47,7 @@ services:
     ports:
       - "${OUTRIGGER_PUBLISH_HTTP:-127.0.0.1:6003}:6003"
       - "${OUTRIGGER_PUBLISH_RAFT:-127.0.0.1:6004}:6004"
-    healthcheck: {test: ["CMD", "outrigger", "health"], interval: 1s, timeout: 3s, retries: 3, start_period: 10s}
+    healthcheck: {test: ["CMD", "outrigger", "health", "--rollout"], interval: 1s, timeout: 3s, retries: 3, start_period: 10s}
 
   # Any number of nodes. They leave the cluster when they stop, and rejoin when they start.
   worker:
@@ -58,7 +63,8 @@ services:
     depends_on: [introducer]
     # All workers share this volume. Each has its own directory; see docker/start.sh.
     volumes: ["worker-data:/data", "cluster-key:/key"]
-    healthcheck: {test: ["CMD", "outrigger", "health"], interval: 5s, timeout: 3s, retries: 3, start_period: 10s}
+    # Healthy means that the next container may be replaced.
+    healthcheck: {test: ["CMD", "outrigger", "health", "--rollout"], interval: 5s, timeout: 3s, retries: 3, start_period: 10s}
 
 volumes:
   introducer-data: {}

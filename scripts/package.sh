@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes packages for machines without a Rust toolchain: a tar archive, a Debian package and a Python
-# wheel, with their checksums.
+# Makes packages for machines without a Rust toolchain: a tar archive, a Debian package, a Python
+# wheel and, with npm, the package for TypeScript. Also their checksums.
 #
 #   package.sh [DIRECTORY]       [target/packages]
 #
@@ -38,7 +38,7 @@ gzip -9n "$usr"/share/man/man1/*
 "$program" completions zsh >"$usr/share/zsh/vendor-completions/_outrigger"
 "$program" completions fish >"$usr/share/fish/vendor_completions.d/outrigger.fish"
 mkdir -p "$usr/share/outrigger"
-cp -r examples packaging/alerts.yml scripts/etcd_copy.py "$usr/share/outrigger/"
+cp -rL examples packaging/{alerts.yml,chart} scripts/etcd_copy.py "$usr/share/outrigger/"
 rm -rf "$usr"/share/outrigger/examples/{rust,*/__pycache__}
 install -Dm644 -t "$usr/share/doc/outrigger" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT
 install -Dm644 -t "$usr/share/doc/outrigger/docs" docs/*.md
@@ -52,11 +52,11 @@ tar --create --gzip --file "$out/$archive.tar.gz" --owner=0 --group=0 --transfor
 deb=$work/deb
 mkdir -p "$deb/DEBIAN"
 cp -r "$usr" "$deb/usr"
-install -Dm644 packaging/outrigger.service "$deb/lib/systemd/system/outrigger.service"
+install -Dm644 -t "$deb/lib/systemd/system" packaging/outrigger{,@}.service
 install -Dm600 packaging/default "$deb/etc/default/outrigger"
 echo /etc/default/outrigger >"$deb/DEBIAN/conffiles"
-# The newest version of glibc whose symbols the program uses.
-glibc=$(grep -aoE 'GLIBC_2\.[0-9]+' "$program" | sort -uV | tail -n 1)
+# The newest version of glibc whose symbols the program uses. The static file uses none.
+glibc=$({ echo GLIBC_2.17 && grep -aoE 'GLIBC_2\.[0-9]+' "$program" || true; } | sort -uV | tail -n 1)
 cat >"$deb/DEBIAN/control" <<END
 Package: outrigger
 Version: $version
@@ -76,6 +76,10 @@ dpkg-deb --build --root-owner-group "$deb" "$out/outrigger_${version}_$(dpkg --p
 # --- Python wheel ---------------------------------------------------------------------------------
 
 python3 packaging/wheel.py "$usr/bin/outrigger" "$version" "$out"
+
+# --- Package for TypeScript -----------------------------------------------------------------------
+
+! command -v npm >/dev/null || npm pack --silent --offline --cache "$work/npm" ./typescript --pack-destination "$out" >/dev/null
 
 (cd "$out" && sha256sum outrigger* >SHA256SUMS)
 ls -l "$out"

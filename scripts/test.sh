@@ -150,6 +150,11 @@ scenario() { # NAME ARGUMENTS…
   "scripts/scenarios/$1.py" "${@:2}" --outrigger "$packaged/outrigger"
 }
 
+# No library can be loaded into the static file, so its clock cannot be wrong.
+scenario_with_clocks() { # NAME ARGUMENTS…
+  packaged=$bin scenario "$@"
+}
+
 web_service() {
   lacks nginx web-service || lacks gunicorn web-service || scenario web_service
 }
@@ -177,6 +182,11 @@ kubernetes() {
   lacks kube-apiserver kubernetes || lacks kubeadm kubernetes || scenario kubernetes
 }
 
+chart() {
+  lacks helm "lints of the chart" || helm lint --strict --quiet packaging/chart --set image=outrigger || return 1
+  lacks_module msgspec chart || "$python" scripts/scenarios/chart.py --short --outrigger "$packaged/outrigger"
+}
+
 # The Dockerfile would build the same program again.
 containers() {
   local code
@@ -192,13 +202,14 @@ examples() {
   stage doc-tests linted test --doc --quiet
   stage smoke env BIN="$bin" scripts/scenarios/smoke.sh
   stage python-package python_package
+  stage typescript env BIN="$bin" scripts/checks/typescript.sh
   stage examples env BIN="$bin" scripts/scenarios/examples.sh
 }
 
-# The program of packages and images.
+# The program of images. That of packages differs only in how it is linked, and resolves names.
 release_build() {
   renice -n 10 -p "$BASHPID" >/dev/null # Tests have deadlines, and this has none.
-  stage release-build cargo build --profile dist --locked -p outrigger
+  stage release-build scripts/static.sh
   ln -sf outrigger "$packaged/raft-client"
 }
 
@@ -211,10 +222,11 @@ computations() {
   stage documentation env RUSTDOCFLAGS="-D warnings --cfg clippy" cargo doc --workspace --locked --no-deps
   stage dependencies dependencies
   stage outside outside
+  stage resolver cargo clippy --locked -p protocol --features resolver -- -D warnings
 }
 
 scenarios_of_operators() {
-  stage mishaps scenario mishaps 0
+  stage mishaps scenario_with_clocks mishaps 0
   stage full-disk scenario full_disk
   stage web-service web_service
   stage shop shop
@@ -242,9 +254,10 @@ if [[ -n $all ]]; then
   meanwhile scenarios_of_operators
   stage release env BIN="$packaged" scripts/scenarios/smoke.sh
   stage upgrades scenario upgrades 4
-  stage effects scenario effects 600
+  stage effects scenario_with_clocks effects 600
   stage archive scenario archive 2 --seconds 3
   stage containers containers
+  stage chart chart
   wait_for scenarios_of_operators
   # These judge by the clock, and make little load.
   meanwhile scenario_of_alerts

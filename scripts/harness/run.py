@@ -29,13 +29,13 @@ def fail(why: str) -> NoReturn:
     sys.exit(f"FAILED: {why}")
 
 
-def until(what: str, find: Callable[[], T | None]) -> T:
+def until(what: str, find: Callable[[], T | None], limit_s: int = PATIENCE_S, pause_s: float = 0.05) -> T:
     """Returns the first result of `find` that is not false or empty."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + limit_s
     while not (found := find()):
         if time.monotonic() > deadline:
-            fail(f"not within {PATIENCE_S} s: {what}")
-        time.sleep(0.05)
+            fail(f"not within {limit_s} s: {what}")
+        time.sleep(pause_s)
     return found
 
 

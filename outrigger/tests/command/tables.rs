@@ -319,3 +319,13 @@ fn tables_of_each_release_open_with_their_keys_also_from_the_snapshot() {
     }
     assert!(opened > 0);
 }
+
+#[test]
+fn example_in_rust_sells_a_seat_once() {
+    let program = crate::harness::process::binaries().join("examples/rust_with_tables");
+    let cluster = Cluster::started(&["--nodes", "1", "--", program.to_str().unwrap()]);
+    cluster.control(&["submit", r#"book {"seat": 7, "guest": "ann"}"#]);
+    cluster.refuses(&["submit", r#"book {"seat": 7, "guest": "bob"}"#], "this seat is taken");
+    cluster.refuses(&["submit", r#"book {"seat": 8}"#], "missing field");
+    assert_eq!(cluster.client(&["query", "guests"]).trim(), r#"["ann"]"#);
+}

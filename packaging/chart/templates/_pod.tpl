@@ -1,0 +1,83 @@
+{{/* What all pods have. Each list that ends a template here can be continued. */}}
+
+{{/* Takes the root and a component. Ends with the annotations. */}}
+{{- define "outrigger.podMetadata" -}}
+labels:
+  {{- merge (include "outrigger.selector" . | fromYaml) (first .).Values.podLabels | toYaml | nindent 2 }}
+annotations:
+  {{- range $name, $text := (first .).Values.podAnnotations }}
+  {{ quote $name }}: {{ quote $text }}
+  {{- end }}
+{{- end }}
+
+{{/* Ends with the volumes. */}}
+{{- define "outrigger.pod" -}}
+enableServiceLinks: false
+automountServiceAccountToken: {{ ne .Values.serviceAccountName "" }}
+{{- range $name := list "serviceAccountName" "priorityClassName" "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- with get $.Values $name }}
+{{ $name }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+securityContext: {{ toJson .Values.podSecurityContext }}
+volumes:
+  {{- range .Values.volumes }}
+  - {{ toJson . }}
+  {{- end }}
+  - {name: outrigger, emptyDir: {}}
+  - {name: tmp, emptyDir: {}}
+  - {name: key, secret: {secretName: {{ include "outrigger.keySecret" . | quote }}, defaultMode: 288}} # 0440
+{{- end }}
+
+{{- define "outrigger.limits" -}}
+imagePullPolicy: {{ .Values.imagePullPolicy }}
+resources: {{ toJson .Values.resources }}
+securityContext: {{ toJson .Values.securityContext }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* A container of Outrigger's image. Ends with its mounts. */}}
+{{- define "outrigger.ownContainer" -}}
+image: {{ required "set `image` to Outrigger's image in your registry; see docs/helm.md" .Values.image | quote }}
+{{ include "outrigger.limits" . }}
+volumeMounts:
+  - {name: tmp, mountPath: /tmp}
+  - {name: key, mountPath: /etc/outrigger/key, readOnly: true}
+{{- end }}
+
+{{/* The init container for the next template. */}}
+{{- define "outrigger.copy" -}}
+- name: copy
+  command: [outrigger, copy-self, /shared/outrigger]
+  {{- include "outrigger.ownContainer" . | nindent 2 }}
+    - {name: outrigger, mountPath: /shared}
+{{- end }}
+
+{{/* A container of the program's image, with `outrigger` on its path. Ends with its mounts. */}}
+{{- define "outrigger.programContainer" -}}
+image: {{ .Values.program.image | default .Values.image | quote }}
+{{ include "outrigger.limits" . }}
+envFrom: {{ toJson .Values.program.envFrom }}
+env:
+  - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+  {{- range .Values.program.env }}
+  - {{ toJson . }}
+  {{- end }}
+volumeMounts:
+  {{- range .Values.volumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+  - {name: outrigger, mountPath: /usr/local/bin/outrigger, subPath: outrigger, readOnly: true}
+  - {name: tmp, mountPath: /tmp}
+  - {name: key, mountPath: /etc/outrigger/key, readOnly: true}
+{{- end }}
+
+{{/* The end of a command. */}}
+{{- define "outrigger.program" -}}
+{{- with .Values.program.command -}}
+- --
+{{- range . }}
+- {{ quote . }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,124 @@
+{{- /* All that does not depend on `replicas`. So another number restarts no pod. */ -}}
+{{- define "outrigger.settings" -}}
+{{- $own := dict "data_dir" "/data/node" "bootstrap" "if-all-new" "key_source" "/etc/outrigger/key/cluster.key" "http_certificate" "/etc/outrigger/tls/tls.crt" "http_certificate_key" "/etc/outrigger/tls/tls.key" -}}
+{{- range $name := concat (keys $own) (list "program" "join" "advertise" "name" "key_file" "load" "until" "port_base" "raft_port" "http_port" "etcd_port" "leave_on_terminate") -}}
+{{- if hasKey $.Values.settings $name }}{{ fail (printf "settings.%s: the chart decides that. Remove it" $name) }}{{ end -}}
+{{- end -}}
+{{- $hosts := concat (include "outrigger.serviceNames" . | splitList ",") (.Values.settings.http_host | default list) -}}
+{{- range $name, $value := mergeOverwrite (dict "bind" "0.0.0.0") .Values.settings $own (dict "http_host" $hosts) }}
+{{ $name }} = {{ toRawJson $value }}
+{{- end -}}
+{{- end -}}
+
+{{- define "outrigger.nodePod" -}}
+metadata:
+  {{- include "outrigger.podMetadata" (list . "node") | nindent 2 }}
+    kubectl.kubernetes.io/default-container: node
+    outrigger/settings: {{ include "outrigger.settings" . | sha256sum | quote }}
+spec:
+  {{- include "outrigger.pod" . | nindent 2 }}
+    - {name: settings, configMap: {name: {{ .Release.Name }}-settings}}
+    - {name: tls, secret: {secretName: {{ include "outrigger.tlsSecret" . | quote }}, defaultMode: 288}} # 0440
+  # The pause below, the node's time to stop, and a reserve.
+  terminationGracePeriodSeconds: {{ add (.Values.settings.stop_grace_s | default 20) 10 }}
+  {{- $nodes := include "outrigger.selector" (list . "node") | fromYaml | toJson }}
+  {{- if .Values.separateMachines }}
+  affinity:
+    podAntiAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {{ $nodes }}}}
+  {{- end }}
+  topologySpreadConstraints:
+    - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {{ $nodes }}}}
+  initContainers:
+    {{- include "outrigger.copy" . | nindent 4 }}
+  containers:
+    - name: node
+      command:
+        - /usr/local/bin/outrigger
+        - node
+        - --config=/etc/outrigger/settings/node.toml
+        - --advertise=$(POD_NAME).{{ include "outrigger.domain" . }}
+        {{- include "outrigger.program" . | nindent 8 }}
+      {{- include "outrigger.programContainer" . | nindent 6 }}
+        - {name: data, mountPath: /data}
+        - {name: settings, mountPath: /etc/outrigger/settings, readOnly: true}
+        - {name: tls, mountPath: /etc/outrigger/tls, readOnly: true}
+      ports:
+        - {name: http, containerPort: 6003}
+        - {name: raft, containerPort: 6004}
+      # The first pod may wait for the others, or load a large state. A restart helps neither.
+      startupProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 86400}
+      livenessProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+      # A command, so that `kubectl describe` shows the reason. An election or a switch fails it on all pods, briefly.
+      readinessProbe:
+        exec: {command: [/usr/local/bin/outrigger, health, --rollout]}
+        periodSeconds: 2
+        timeoutSeconds: 5
+        failureThreshold: 5
+      # Until the service has forgotten this pod. It stays a member.
+      lifecycle: {preStop: {sleep: {seconds: 5}}}
+{{- end -}}
+
+{{- $pod := include "outrigger.nodePod" . -}}
+{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
+{{- $before := dig "spec" "replicas" 0 $present | int -}}
+{{- $after := int .Values.replicas -}}
+{{- if and (gt $before 1) (eq $after 1) -}}
+{{- fail "a cluster keeps at least 3 nodes. For a single one, restore the archive in a new release" -}}
+{{- end -}}
+{{- if and $before (gt $after $before) (ne (dig "metadata" "annotations" "outrigger/pod" "" $present) (sha256sum $pod)) -}}
+{{- fail "raise `replicas` in an upgrade of its own: a new pod needs the image that the cluster runs" -}}
+{{- end -}}
+{{- if and .Values.program.image (not .Values.program.command) (not .Values.settings.executable) -}}
+{{- fail "set program.command, such as {python3,/app/shop.py}: the chart does not use the command of the image" -}}
+{{- end -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" .Release.Name) -}}
+{{- fail "the name of the release becomes a host name: begin with a letter, and use at most 52 letters, digits and -" -}}
+{{- end -}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "outrigger.metadata" (list . (print .Release.Name "-settings")) | nindent 2 }}
+data:
+  node.toml: |
+    join = {{ include "outrigger.pods" (list . (print "." (include "outrigger.domain" .))) | splitList "," | toJson }}
+    {{- if .Values.restore.from }}
+    load = "/data/restored"
+    {{- end }}
+    {{- include "outrigger.settings" . | indent 4 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "outrigger.metadata" (list . .Release.Name) | nindent 2 }}
+  annotations:
+    outrigger/pod: {{ sha256sum $pod | quote }}
+spec:
+  serviceName: {{ .Release.Name }}-pods
+  replicas: {{ $after }}
+  # No pod is ready without a majority.
+  podManagementPolicy: Parallel
+  # Time in which a new pod can show that its results differ.
+  minReadySeconds: 10
+  selector:
+    matchLabels:
+      {{- include "outrigger.selector" (list . "node") | nindent 6 }}
+  template:
+    {{- $pod | nindent 4 }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
+      spec:
+        {{- include "outrigger.claim" .Values.storage | nindent 8 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  {{- include "outrigger.metadata" (list . .Release.Name) | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- include "outrigger.selector" (list . "node") | nindent 6 }}

@@ -1,0 +1,79 @@
+{{- /*
+Only one machine can mount the archive, but all pods have the same volumes. So a job writes the state
+into the volume of the first pod, which loads it from there.
+*/ -}}
+{{- if and .Values.restore.until (not .Values.restore.from) -}}
+{{- fail "restore.until needs restore.from: the name of the archive" -}}
+{{- end -}}
+{{- if .Values.restore.from -}}
+{{- $archive := include "outrigger.archiveClaim" . -}}
+{{- if and .Values.archive.enabled (eq .Values.restore.from .Values.archive.name) -}}
+{{- fail "a restored cluster needs an archive of its own: set archive.name to a new name" -}}
+{{- end -}}
+{{- $restore := printf "%s@%s" .Values.restore.from (toJson .Values.restore.until) | sha256sum -}}
+{{- if .Release.IsUpgrade -}}
+{{- $first := lookup "v1" "ConfigMap" .Release.Namespace (print .Release.Name "-restore") -}}
+{{- if ne (dig "data" "restore" "" $first) $restore -}}
+{{- fail "only `helm install` restores. Uninstall and delete the volumes of the nodes first, or install under another name with archive.claim" -}}
+{{- end -}}
+{{- else -}}
+{{- if not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $archive) -}}
+{{- fail (printf "restore.from: there is no claim %s. Name that of the archive in archive.claim" $archive) -}}
+{{- end -}}
+{{- range $number := until 9 -}}
+{{- $old := printf "data-%s-%d" $.Release.Name $number -}}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $old -}}
+{{- fail (printf "restore.from: the claim %s still exists. Delete those of the nodes, or install under another name with archive.claim" $old) -}}
+{{- end -}}
+{{- end -}}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-{{ .Release.Name }}-0
+  namespace: {{ quote .Release.Namespace }}
+  labels:
+    {{- include "outrigger.selector" (list . "node") | nindent 4 }}
+  {{- include "outrigger.kept" . | nindent 2 }}
+spec:
+  {{- include "outrigger.claim" .Values.storage | nindent 2 }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "outrigger.metadata" (list . (print .Release.Name "-restore")) | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-install
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      {{- include "outrigger.podMetadata" (list . "job") | nindent 6 }}
+    spec:
+      restartPolicy: Never
+      {{- include "outrigger.pod" . | nindent 6 }}
+        - {name: archive, persistentVolumeClaim: {claimName: {{ quote $archive }}, readOnly: true}}
+        - {name: data, persistentVolumeClaim: {claimName: data-{{ .Release.Name }}-0}}
+      containers:
+        - name: unpack
+          command:
+            - outrigger
+            - unpack
+            - /archive/{{ .Values.restore.from }}
+            - /data/restored
+            {{- with .Values.restore.until }}
+            - {{ print "--until=" (kindIs "string" . | ternary . (int64 .)) | quote }}
+            {{- end }}
+          {{- include "outrigger.ownContainer" . | nindent 10 }}
+            - {name: archive, mountPath: /archive, readOnly: true}
+            - {name: data, mountPath: /data}
+{{- end }}
+---
+# Lets an upgrade tell the values of the installation from a new wish.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "outrigger.metadata" (list . (print .Release.Name "-restore")) | nindent 2 }}
+data:
+  restore: {{ quote $restore }}
+{{- end }}

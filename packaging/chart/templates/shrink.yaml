@@ -1,0 +1,31 @@
+{{- /*
+The pods that go leave the cluster first. Otherwise they would count as failed voters. A rollback
+takes its hooks from the old revision, which cannot know whether it will shrink.
+*/ -}}
+{{- $before := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "replicas" 0 | int -}}
+{{- if gt (int .Values.replicas) 1 }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "outrigger.metadata" (list . (print .Release.Name "-shrink")) | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-rollback{{ if gt $before (int .Values.replicas) }},pre-upgrade{{ end }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 2
+  template:
+    metadata:
+      {{- include "outrigger.podMetadata" (list . "job") | nindent 6 }}
+    spec:
+      restartPolicy: Never
+      {{- include "outrigger.pod" . | nindent 6 }}
+      containers:
+        - name: leave
+          command:
+            - outrigger
+            - leave
+            - --all-but={{ include "outrigger.pods" (list . "") }}
+            - --endpoints={{ include "outrigger.endpoints" . }}
+            - --key-file=/etc/outrigger/key/cluster.key
+          {{- include "outrigger.ownContainer" . | nindent 10 }}
+{{- end }}

@@ -1,0 +1,83 @@
+# docs/helm.md explains these values with examples.
+
+# The image from Outrigger's Dockerfile, in your registry. Required.
+image: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Your program, in your own image. Without it, the nodes run the key-value store.
+program:
+  image: ""
+  command: []        # [python3, /app/shop.py]
+  env: []
+  envFrom: []
+
+# 1, or 3 to 9. Up to five nodes vote.
+replicas: 3
+# No two nodes share a machine. Turn it off only to try things out.
+separateMachines: true
+
+# The volume of each node. Kubernetes does not let an upgrade change these.
+storage:
+  size: 10Gi
+  class: ""
+
+# Keys of `outrigger node --config`, such as {etcd: true, quota_mib: 4096}.
+settings:
+  client_auth: all
+
+# Your own Secret with `cluster.key`, from `outrigger new-key`. By default, the chart makes RELEASE-key.
+keySecret: ""
+# Your own Secret with `tls.crt`, `tls.key` and `ca.crt`. By default, the chart makes RELEASE-tls.
+tlsSecret: ""
+
+archive:
+  enabled: false
+  # The directory on its volume. Each cluster needs its own, also one that was restored.
+  name: main
+  keepFor: 7d
+  every: 1h
+  # Your own claim. By default, the chart makes RELEASE-archive, which survives `helm uninstall`.
+  claim: ""
+  size: 50Gi
+  class: ""
+
+# For `helm install`: begin with the data of an archive, from the same claim.
+restore:
+  from: ""           # its archive.name
+  until: ""          # an entry or a time; by default, its end
+
+# For the Prometheus Operator: a PodMonitor, and the alert rules.
+prometheus:
+  enabled: false
+  # A Secret with `token`, from `outrigger token read`.
+  tokenSecret: ""
+  # All releases have the same rules. Load them only once.
+  rules: true
+  labels: {}
+
+clusterDomain: cluster.local
+
+# These apply to the pods of the nodes, of the archive and of the jobs.
+resources:
+  requests: {cpu: 100m, memory: 256Mi}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  # Otherwise each start makes the key readable for the group.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  readOnlyRootFilesystem: true
+  allowPrivilegeEscalation: false
+  capabilities: {drop: [ALL]}
+serviceAccountName: ""
+priorityClassName: ""
+nodeSelector: {}
+tolerations: []
+podLabels: {}
+podAnnotations: {}
+volumes: []
+volumeMounts: []
