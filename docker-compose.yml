@@ -63,7 +63,7 @@ services:
     depends_on: [introducer]
     # All workers share this volume. Each has its own directory; see docker/start.sh.
     volumes: ["worker-data:/data", "cluster-key:/key"]
-    # Healthy means that the next container may be replaced.
+    # While all are healthy, one may be replaced.
     healthcheck: {test: ["CMD", "outrigger", "health", "--rollout"], interval: 5s, timeout: 3s, retries: 3, start_period: 10s}
 
 volumes:

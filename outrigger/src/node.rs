@@ -80,7 +80,7 @@ pub(crate) struct Node {
     #[arg(long, value_name = "FILE", env = "OUTRIGGER_KEY_FILE")]
     key_file: Option<PathBuf>,
     /// File that something else manages, such as a Kubernetes Secret. The key file follows it: if it gets
-    /// another key, the nodes of --join change over without a pause
+    /// another key, the nodes change over without a pause
     #[arg(long, value_name = "FILE", conflicts_with = "join_token")]
     key_source: Option<PathBuf>,
     /// When to create a cluster, if this node does not belong to one yet
@@ -157,7 +157,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
         bail!("{used}. Stop it, or use another port: --raft-flags='--etcd-port N'");
     }
     if let Some(source) = &given.key_source {
-        key_source::follow(source, node.key_file(), node.others())?;
+        key_source::follow(source, &node)?;
         node.variables.push((keys::SOURCE_VARIABLE, source.into()));
     }
     let has_load = node.load.is_some();

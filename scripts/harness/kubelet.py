@@ -20,8 +20,10 @@ from typing import Any
 
 from .run import Run, fail, until
 
-NEEDS = """kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubelet kubectl helm coredns
-    containerd ctr runc nft ip unshare openssl""".split()
+NEEDS = [
+    "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubectl", "helm",
+    "coredns", "containerd", "ctr", "runc", "nft", "ip", "unshare", "openssl",
+]
 CNI = Path(os.environ.get("CNI_PATH", "/usr/lib/cni"))
 CGROUPS, INSIDE = Path("/sys/fs/cgroup"), "OUTRIGGER_SCENARIO_CGROUP"
 ADDRESS, PODS, SERVICES = "10.200.0.1", "10.244.0.0/24", "10.96.0.0/16"
@@ -55,7 +57,7 @@ def isolate() -> None:
     name = f"outrigger-chart-{os.getpid()}"
     cgroups = {it.resolve() / name for it in CGROUPS.iterdir()}
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    unshare = "unshare --net --mount --uts --pid --fork --mount-proc --kill-child".split()
+    unshare = ["unshare", "--net", "--mount", "--uts", "--pid", "--fork", "--mount-proc", "--kill-child"]
     # The first process must collect orphans. A shell does.
     command = [*unshare, "sh", "-c", '"$@"; exit', "-", sys.executable, *sys.argv]
     try:

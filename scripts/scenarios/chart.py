@@ -207,6 +207,15 @@ class Shop:
             self.settle()
             self.check(f"the image {name}, and its rollback", may_fail=False)
 
+    def misspell(self) -> None:
+        self.helm("upgrade", "--set=settings.quota_mb=5")
+        wait("the pod names the setting", lambda: "quota_mib" in self.kubernetes.attempt("kubectl", "logs", "shop-2").stdout)
+        self.outrigger("kill", "1", "member", pod=0)
+        self.outrigger("health", "--wait=1m", pod=0)
+        self.kubernetes.command("helm", "rollback", "shop")
+        self.settle()
+        self.check("a misspelt setting, and its rollback", may_fail=False)
+
     def delete_all(self) -> None:
         self.kubectl("delete", "pods", NODES)
         self.settle()
@@ -214,14 +223,21 @@ class Shop:
 
     def empty_first(self) -> None:
         """The others cannot start meanwhile: their pods are not admitted."""
+        def wake_controller() -> None:
+            self.kubectl("annotate", "--overwrite", "statefulset/shop", f"woken={time.time()}")
+
+        def waits() -> bool:
+            wake_controller()
+            return "waits for the others" in self.kubernetes.attempt("kubectl", "logs", "shop-0").stdout
+
         self.kubectl("create", "quota", "first", "--hard=count/pods=0")
         self.kubectl("delete", "pvc/data-shop-0", "--wait=false")
         self.kubectl("delete", "pods", NODES)
-        self.kubectl("wait", "--for=delete", "pvc/data-shop-0")
         pods = len(self.kubectl("get", "pods", "-o=name").split())
         self.kubectl("patch", "quota/first", "-p", json.dumps({"spec": {"hard": {"count/pods": pods + 1}}}))
-        wait("pod 0 waits", lambda: "waits for the others" in self.kubernetes.attempt("kubectl", "logs", "shop-0").stdout)
+        wait("pod 0 waits", waits)
         self.kubectl("delete", "quota/first")
+        wake_controller()
         self.settle()
         self.check("pod 0 with an empty volume, while the others are down")
 
@@ -269,9 +285,11 @@ class Shop:
             self.refused("still exists", "install")
             self.kubectl("delete", "pvc", NODES)
             self.helm("install")
+            # Also an upgrade that forgets the restore, before the first pod has loaded it.
+            del self.values["restore"]
+            self.helm("upgrade")
             self.connect()
-        self.settle()
-        self.helm("upgrade")
+            self.settle()
         wait("the new archive grows", lambda: self.tells("second: restores from", "status"))
         self.check("uninstalled, volumes deleted, installed from the archive")
 
@@ -287,7 +305,10 @@ def main() -> None:
     with begin(parser, "chart", "dist") as run:
         shop = Shop(run)
         run.say("Kubernetes runs")
-        faults = [shop.break_and_roll_back, shop.delete_all, shop.empty_first, shop.scale, shop.evict_two, shop.new_key]
+        faults = [
+            shop.break_and_roll_back, shop.misspell, shop.delete_all, shop.empty_first, shop.scale, shop.evict_two,
+            shop.new_key,
+        ]
         for step in shop.install, shop.roll_out, *([] if run.given.short else faults), shop.restore:
             step()
 

@@ -234,7 +234,7 @@ pub(crate) enum Verb {
         /// nodes from starting
         #[arg(long)]
         local: bool,
-        /// Check that the next node may be restarted: this one votes or is not needed, has caught up, and
+        /// Check that this node is back after a restart: it votes or is not needed, has caught up, and
         /// runs its program. Changed files must have passed their trial
         #[arg(long, conflicts_with = "local")]
         rollout: bool,

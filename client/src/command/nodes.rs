@@ -26,7 +26,7 @@ pub(super) async fn statuses(client: &Client) -> Result<Vec<Attempted<NodeStatus
     }
 }
 
-/// Returns the leader, or else another node that answers.
+/// Returns the leader, or else the node with the highest term.
 pub(super) async fn leader(client: &Client) -> Result<(Endpoint, NodeStatus), CliError> {
     let all = statuses(client).await?.into_iter().filter_map(|(at, it)| Some((at, it.ok()?)));
     Ok(all.max_by_key(|(_, it)| (it.is_leader(), it.term)).expect("a node has answered"))

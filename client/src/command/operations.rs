@@ -8,6 +8,7 @@ use serde_json::json;
 use super::common::Common;
 use super::error::CliError;
 use super::naming::{self, name_of};
+use super::nodes;
 use super::output::Report;
 use crate::{
     Client, DEFAULT_LEAVE_TIMEOUT, DEFAULT_SNAPSHOT_TIMEOUT, Error, LeaderHint, MemberStatus,
@@ -67,13 +68,17 @@ pub(super) async fn shrink(
     kept: &[String],
     common: &Common,
 ) -> Result<Report, CliError> {
-    let mut members = client.members().await?;
+    // The first node that answers may be far behind, or empty.
+    let (best, _) = nodes::leader(client).await?;
+    let mut members = Client::new(Options { endpoints: vec![best], ..client.options().clone() })
+        .members()
+        .await?;
     members.retain(|member| member.seat() != Seat::None);
     let is_kept = |member: &&MemberStatus| {
         kept.iter().any(|name| name.trim().eq_ignore_ascii_case(&member.name))
     };
     let (staying, mut surplus): (Vec<_>, Vec<_>) = members.iter().partition(is_kept);
-    if staying.is_empty() && !surplus.is_empty() {
+    if staying.is_empty() {
         return Err(CliError::usage(
             "no member has one of these names; `outrigger members` lists them",
         ));

@@ -5,16 +5,18 @@
 //! key, uses it when the others accept it, and then forgets the old one. No node waits for one that is
 //! down: that one takes the same steps when it is back.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use protocol::keys::{ClusterKeys, KeyFile, KeyFileError};
-use raft_client::Credentials;
+use raft_client::{Client, Credentials, Endpoint, MemberStatus, Options};
 use tracing::{error, info, warn};
 
 use super::others::{self, Answer};
 use crate::commands::{runtime, usage};
+use crate::supervisor::NodeSettings;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time in which the other nodes begin to use the new key, too.
@@ -41,8 +43,10 @@ fn next_step(own: &ClusterKeys, wanted: &ClusterKeys) -> Option<Step> {
 struct Follower {
     source: KeyFile,
     own: KeyFile,
-    /// Raft addresses.
-    others: Vec<String>,
+    /// The raft port of this node.
+    endpoint: Endpoint,
+    /// The raft addresses of `--join`.
+    joined: Vec<String>,
     /// When the key file was last changed, or this process has started.
     changed: Instant,
     /// The node that was last named in the log.
@@ -50,14 +54,16 @@ struct Follower {
 }
 
 /// Makes sure that there is a key file, and keeps it up to date in a thread.
-pub(super) fn follow(source: &Path, own: KeyFile, others: Vec<String>) -> Result<()> {
-    let source = KeyFile::new(source);
+pub(super) fn follow(source: &Path, node: &NodeSettings) -> Result<()> {
+    let (source, own) = (KeyFile::new(source), node.key_file());
+    let (endpoint, joined) = (node.endpoint(), node.others());
     if own.read().ok().flatten().is_none() {
         let missing =
             || usage(format!("{} does not exist (--key-source)", source.path().display()));
         own.write(&source.read().map_err(usage)?.ok_or_else(missing)?)?;
     }
-    let follower = Follower { source, own, others, changed: Instant::now(), awaited: None };
+    let follower =
+        Follower { source, own, endpoint, joined, changed: Instant::now(), awaited: None };
     let runtime = runtime()?;
     std::thread::Builder::new()
         .name("key-source".to_owned())
@@ -82,7 +88,7 @@ impl Follower {
         let (wanted, own) = (existing(&self.source)?, existing(&self.own)?);
         let (keys, news) = match next_step(&own, &wanted) {
             Some(Step::Accept) => (own.followed_by(&wanted), "accepting the new cluster key"),
-            Some(Step::Use) if self.is_accepted(&wanted.followed_by(&own)).await => {
+            Some(Step::Use) if self.is_accepted(&wanted, &own).await => {
                 (wanted.followed_by(&own), "using the new cluster key")
             }
             Some(Step::Forget) if self.changed.elapsed() >= OVERLAP => {
@@ -96,9 +102,17 @@ impl Follower {
         Ok(())
     }
 
-    /// Whether no node refuses the first of these keys.
-    async fn is_accepted(&mut self, keys: &ClusterKeys) -> bool {
-        let answers = others::ask(&self.others, &Credentials::from_keys(keys)).await;
+    /// Whether no node refuses the wanted key.
+    async fn is_accepted(&mut self, wanted: &ClusterKeys, own: &ClusterKeys) -> bool {
+        let credentials = Some(Credentials::from_keys(own));
+        let options =
+            Options { credentials, discover: false, ..Options::new(vec![self.endpoint.clone()]) };
+        // Nodes may have joined since the start.
+        let members = Client::new(options).members().await.unwrap_or_default().into_iter();
+        let members = members.filter(MemberStatus::is_current).map(|member| member.raft_address);
+        let addresses = Vec::from_iter(members.chain(self.joined.clone()).collect::<BTreeSet<_>>());
+        let answers =
+            others::ask(&addresses, &Credentials::from_keys(&wanted.followed_by(own))).await;
         let refuses = answers.into_iter().find(|(_, answer)| matches!(answer, Answer::Refuses(_)));
         let awaited = refuses.map(|(address, _)| address.to_owned());
         if let Some(address) = awaited.as_ref().filter(|_| awaited != self.awaited) {

@@ -10,7 +10,6 @@ mod process;
 
 use std::fs::File;
 use std::io;
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -443,14 +442,12 @@ impl Node {
     }
 
     fn describe(&self) -> NodeDescription {
-        let NodeSettings { name, dir, bind, port_base, .. } = &self.settings;
+        let NodeSettings { name, dir, port_base, .. } = &self.settings;
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         NodeDescription {
             name: name.clone(),
             directory: absolute(dir),
-            address: bind
-                .filter(|bind| !bind.is_unspecified())
-                .unwrap_or(Ipv4Addr::LOCALHOST.into()),
+            address: self.settings.address(),
             port_base: *port_base,
             raft_port: self.settings.raft_port,
             key_file: absolute(self.settings.key_file().path()),

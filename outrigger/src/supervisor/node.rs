@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -14,6 +14,7 @@ use clap::{Args, ValueEnum};
 use protocol::keys::{KEY_FILE, KeyFile};
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::wal::{Disk, RealDisk};
+use raft_client::Endpoint;
 use serde::{Deserialize, Serialize};
 use state_machine::bindings::executable;
 use state_machine::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, LOAD_VARIABLE};
@@ -208,6 +209,16 @@ impl NodeSettings {
 
     pub(crate) fn key_file(&self) -> KeyFile {
         KeyFile::new(self.key_file.clone().unwrap_or_else(|| self.dir.join(KEY_FILE)))
+    }
+
+    /// Returns the address at which this machine reaches the node.
+    pub(crate) fn address(&self) -> IpAddr {
+        self.bind.filter(|bind| !bind.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into())
+    }
+
+    pub(crate) fn endpoint(&self) -> Endpoint {
+        let port = self.raft_port.unwrap_or(self.port_base + RAFT_OFFSET);
+        Endpoint::Tcp(SocketAddr::new(self.address(), port).to_string())
     }
 
     /// Whether this node announces this gossip address.

@@ -110,6 +110,9 @@ fn only_the_first_node_loads_what_was_unpacked_and_only_once() {
 #[test]
 fn slow_new_key_reaches_the_nodes_at_different_times_and_no_write_fails() {
     let mut cluster = define("");
+    // The third node came later, so the first one does not name it.
+    let join = [1, 2].map(|node| cluster.address(node, GOSSIP));
+    cluster.node(1).set(&format!("join = {join:?}"));
     start(&mut cluster);
     assert!(cluster.ask(1, &["rotate-key"]).1.contains("outrigger new-key"));
     let (token, endpoint) = (cluster.succeed(1, &["token", "write"]), cluster.address(2, RAFT));

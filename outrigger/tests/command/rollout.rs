@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::harness::cluster::Cluster;
 use crate::harness::command::is_installed;
+use crate::harness::ports::GOSSIP;
 use crate::harness::settings::{LOYAL, SMALL};
 use crate::harness::wait::wait_until;
 
@@ -40,6 +41,10 @@ async fn learner_passes_only_while_the_cluster_does_not_need_it() {
 async fn all_but_the_named_nodes_leave_also_if_one_of_them_is_down() {
     let mut cluster = Cluster::form(5, LOYAL).await.that_may_crash();
     cluster.node(5).shut_down();
+    let nobody = format!("join = '{}'", cluster.address(5, GOSSIP));
+    cluster.member(6).set(&nobody).start_all().await;
+    assert!(!cluster.ask(6, &["leave", "--all-but", "node1"]).0, "an empty node knows no members");
+    cluster.node(6).shut_down();
     assert!(cluster.ask(1, &["leave", "--all-but", "nod1"]).1.contains("no member has"));
     let shrink = ["leave", "--all-but", "node1,node2,node3,node7"];
     assert_eq!(cluster.succeed(1, &shrink).matches("has left").count(), 2);

@@ -7,7 +7,7 @@ app.kubernetes.io/component: {{ last . }}
 
 {{/* Takes the root and a name. */}}
 {{- define "outrigger.metadata" -}}
-name: {{ last . }}
+name: {{ last . | quote }}
 namespace: {{ (first .).Release.Namespace | quote }}
 labels:
   app.kubernetes.io/name: outrigger

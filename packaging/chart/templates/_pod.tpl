@@ -60,6 +60,7 @@ image: {{ .Values.program.image | default .Values.image | quote }}
 envFrom: {{ toJson .Values.program.envFrom }}
 env:
   - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+  - {name: ALL_PODS, valueFrom: {configMapKeyRef: {name: {{ .Release.Name }}-pods, key: names}}}
   {{- range .Values.program.env }}
   - {{ toJson . }}
   {{- end }}

@@ -1,11 +1,12 @@
 {{- if .Values.archive.enabled }}
 {{- $claim := include "outrigger.archiveClaim" . }}
-{{- if not (or .Values.archive.claim (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim)) }}
+{{- if not .Values.archive.claim }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   {{- include "outrigger.metadata" (list . $claim) | nindent 2 }}
-  {{- include "outrigger.kept" . | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep
 spec:
   {{- include "outrigger.claim" .Values.archive | nindent 2 }}
 ---

@@ -1,8 +1,13 @@
-{{- /* All that does not depend on `replicas`. So another number restarts no pod. */ -}}
+{{- /* They are part of the pod, so a wrong one reaches no pod before its turn. */ -}}
 {{- define "outrigger.settings" -}}
 {{- $own := dict "data_dir" "/data/node" "bootstrap" "if-all-new" "key_source" "/etc/outrigger/key/cluster.key" "http_certificate" "/etc/outrigger/tls/tls.crt" "http_certificate_key" "/etc/outrigger/tls/tls.key" -}}
 {{- range $name := concat (keys $own) (list "program" "join" "advertise" "name" "key_file" "load" "until" "port_base" "raft_port" "http_port" "etcd_port" "leave_on_terminate") -}}
 {{- if hasKey $.Values.settings $name }}{{ fail (printf "settings.%s: the chart decides that. Remove it" $name) }}{{ end -}}
+{{- end -}}
+{{- /* An upgrade that corrects a failed installation must not lose the restore. */ -}}
+{{- $first := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" .Release.Name) -}}
+{{- if or .Values.restore.from (dig "metadata" "labels" "outrigger/restored" "" $first) -}}
+{{- $_ := set $own "load" "/data/restored" -}}
 {{- end -}}
 {{- $hosts := concat (include "outrigger.serviceNames" . | splitList ",") (.Values.settings.http_host | default list) -}}
 {{- range $name, $value := mergeOverwrite (dict "bind" "0.0.0.0") .Values.settings $own (dict "http_host" $hosts) }}
@@ -14,10 +19,11 @@
 metadata:
   {{- include "outrigger.podMetadata" (list . "node") | nindent 2 }}
     kubectl.kubernetes.io/default-container: node
-    outrigger/settings: {{ include "outrigger.settings" . | sha256sum | quote }}
+    outrigger/settings: {{ include "outrigger.settings" . | trim | toJson }}
 spec:
   {{- include "outrigger.pod" . | nindent 2 }}
-    - {name: settings, configMap: {name: {{ .Release.Name }}-settings}}
+    - name: settings
+      downwardAPI: {items: [{path: node.toml, fieldRef: {fieldPath: "metadata.annotations['outrigger/settings']"}}]}
     - {name: tls, secret: {secretName: {{ include "outrigger.tlsSecret" . | quote }}, defaultMode: 288}} # 0440
   # The pause below, the node's time to stop, and a reserve.
   terminationGracePeriodSeconds: {{ add (.Values.settings.stop_grace_s | default 20) 10 }}
@@ -38,6 +44,7 @@ spec:
         - /usr/local/bin/outrigger
         - node
         - --config=/etc/outrigger/settings/node.toml
+        - --join=$(ALL_PODS)
         - --advertise=$(POD_NAME).{{ include "outrigger.domain" . }}
         {{- include "outrigger.program" . | nindent 8 }}
       {{- include "outrigger.programContainer" . | nindent 6 }}
@@ -76,17 +83,13 @@ spec:
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" .Release.Name) -}}
 {{- fail "the name of the release becomes a host name: begin with a letter, and use at most 52 letters, digits and -" -}}
 {{- end -}}
+# Not part of the pod, so another number of replicas restarts none.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "outrigger.metadata" (list . (print .Release.Name "-settings")) | nindent 2 }}
+  {{- include "outrigger.metadata" (list . (print .Release.Name "-pods")) | nindent 2 }}
 data:
-  node.toml: |
-    join = {{ include "outrigger.pods" (list . (print "." (include "outrigger.domain" .))) | splitList "," | toJson }}
-    {{- if .Values.restore.from }}
-    load = "/data/restored"
-    {{- end }}
-    {{- include "outrigger.settings" . | indent 4 }}
+  names: {{ include "outrigger.pods" (list . (print "." (include "outrigger.domain" .))) }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet

@@ -33,6 +33,7 @@ metadata:
   namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "outrigger.selector" (list . "node") | nindent 4 }}
+    outrigger/restored: "true"
   {{- include "outrigger.kept" . | nindent 2 }}
 spec:
   {{- include "outrigger.claim" .Values.storage | nindent 2 }}

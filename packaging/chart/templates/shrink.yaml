@@ -3,7 +3,8 @@ The pods that go leave the cluster first. Otherwise they would count as failed v
 takes its hooks from the old revision, which cannot know whether it will shrink.
 */ -}}
 {{- $before := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "replicas" 0 | int -}}
-{{- if gt (int .Values.replicas) 1 }}
+{{- /* It must find room beside the nodes. */ -}}
+{{- $small := dict "resources" (dict "requests" (dict "cpu" "10m" "memory" "32Mi")) | mergeOverwrite (deepCopy (merge dict .Values)) -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -27,5 +28,4 @@ spec:
             - --all-but={{ include "outrigger.pods" (list . "") }}
             - --endpoints={{ include "outrigger.endpoints" . }}
             - --key-file=/etc/outrigger/key/cluster.key
-          {{- include "outrigger.ownContainer" . | nindent 10 }}
-{{- end }}
+          {{- include "outrigger.ownContainer" (dict "Values" $small) | nindent 10 }}

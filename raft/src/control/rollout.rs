@@ -1,4 +1,4 @@
-//! Whether a rollout may go on from this node to the next one.
+//! Whether this node is back, so that it holds up no rollout.
 //!
 //! Readiness asks whether writes through this node work, and they do while the others carry it. This asks
 //! whether the node can carry the others: it votes, has caught up, and runs its program.
