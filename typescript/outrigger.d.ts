@@ -33,6 +33,11 @@ type Sendable<T> = unknown extends T
         ? { error: 'JSON has no such value: convert it' }
         : { [Key in keyof T]: Sendable<T[Key]> };
 
+/** The same check for a function that can be async. */
+type SendsJson<R> = [R] extends [Sendable<R>]
+  ? unknown
+  : { error: 'JSON has no such value: convert the result' };
+
 type Parsed<T> = unknown extends T
   ? T
   : T extends Json
@@ -224,16 +229,16 @@ export class App {
 
   /**
    * Adds a function that acts outside, on the leader's node. It can be async. After an exception, it
-   * is tried again. `Refused` gives it up.
+   * is tried again. `Refused` gives it up. Its result must be JSON, so not the `Response` of `fetch`.
    */
   effect<R, A extends object = NoArgs>(
     name: string,
-    run: (effect: Attempt, args: A) => R | PromiseLike<R>,
+    run: ((effect: Attempt, args: A) => R | PromiseLike<R>) & SendsJson<R>,
   ): Effect<A, Received<R>>;
   effect<R, A extends object = NoArgs, V extends Validator<object> = (value: any) => A>(
     name: string,
     options: Options<V, R> & Retries,
-    run: (effect: Attempt, args: Output<V, A>) => R | PromiseLike<R>,
+    run: ((effect: Attempt, args: Output<V, A>) => R | PromiseLike<R>) & SendsJson<R>,
   ): Effect<Input<V, A>, Received<R>, Output<V, A>>;
 
   /** Adds a function that runs once when this effect has ended, with the effect's arguments. */

@@ -76,6 +76,7 @@ class AppClient {
     await Promise.allSettled(this.#inProgress);
     const session = this.#session;
     this.#session = undefined;
+    await Promise.allSettled(this.#inProgress); // These have begun meanwhile, and need it, too.
     if (session?.isUsable) {
       // One attempt is enough: the session also expires.
       const request = { method: 'DELETE', route: `sessions/${session.id}`, headers: this.#headers };

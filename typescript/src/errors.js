@@ -38,7 +38,9 @@ function refusal(reason, own) {
   if (typeof name !== 'string' || typeof detail !== 'string') return new Refused(reason);
   const kind = [...own, ...REFUSALS].find((it) => it.name === name) ?? Refused;
   // The constructor of the class can have other parameters.
-  return Object.assign(Reflect.construct(Error, [detail], kind), { name });
+  const error = Reflect.construct(Error, [detail], kind);
+  const property = { value: name, configurable: true, enumerable: true, writable: true };
+  return Object.defineProperty(error, 'name', property); // The class can have a getter.
 }
 
 /** Returns an empty object for a text that is not JSON. @param {string} text */

@@ -54,8 +54,8 @@ class Handle {
 
   /** For the arguments of a client. @param {unknown} args */
   acceptArgs(args) {
-    return validate(
-      this.options.args,
+    return this.#validate(
+      'args',
       args,
       (problem, refusal) => refusal ?? new InvalidArguments(`${this.name}: ${problem}`),
     );
@@ -63,8 +63,8 @@ class Handle {
 
   /** For arguments that the program has written. A refusal would drop their work. @param {unknown} args */
   checkArgs(args) {
-    return validate(
-      this.options.args,
+    return this.#validate(
+      'args',
       args,
       (problem) => new TypeError(`the arguments of ${this.name} are invalid: ${problem}`),
     );
@@ -79,12 +79,27 @@ class Handle {
 
   /** @param {unknown} result */
   writeResult(result) {
-    const checked = validate(
-      this.options.result,
+    const checked = this.#validate(
+      'result',
       result,
       (problem) => new TypeError(`the result of ${this.name} is invalid: ${problem}`),
     );
     return stringify(checked ?? null, `${this.name}: result`);
+  }
+
+  /** @param {string} option @param {unknown} value @param {Parameters<typeof validate>[2]} toError */
+  #validate(option, value, toError) {
+    const validator = this.options[option];
+    const checked = validate(validator, value, toError);
+    // What a type guard or an assertion returns would take the place of the value.
+    const isVerdict =
+      checked === undefined || (typeof checked === 'boolean' && typeof value === 'object');
+    if (isVerdict && value !== undefined && value !== null && !validator['~standard']) {
+      throw new TypeError(
+        `${this.name}: ${option} must return the checked value, or throw; it has returned ${checked}`,
+      );
+    }
+    return checked;
   }
 }
 

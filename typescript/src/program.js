@@ -130,7 +130,7 @@ class Program {
 /** @param {Run} run */
 function outcomeOf({ work: id, outcome: { result, error } = {} }) {
   // Only the trial of an upgrade sends an empty result. It cannot know a value of the type.
-  if (!result) return { id, result: null, error: error ?? 'the effect has no result' };
+  if (!result) return { id, result: null, error: error || 'the effect has no result' };
   return { id, result: parse(result), error: null };
 }
 

@@ -125,6 +125,44 @@ test('validators convert and refuse arguments, results and rows', (t) => {
   assert.throws(() => box.query(slow), /a validator must not be async/);
 });
 
+test('validator that only tests a value is an error', (t) => {
+  const app = newApp();
+  const isValid = ({ n }) => typeof n === 'number';
+  const guarded = app.command('guarded', { args: isValid }, () => 'it has run');
+  const asserted = app.query('asserted', { result: assert.ok }, () => 7);
+  const flag = app.query('flag', { result: Boolean }, () => 1);
+  const nothing = app.query('nothing', { result: () => {} }, () => {});
+  const box = open(t, app);
+  const mistake = { name: 'TypeError', message: /must return the checked value, or throw/ };
+  assert.throws(() => box.call(guarded, { n: 'seven' }), mistake);
+  assert.throws(() => box.query(asserted), mistake);
+  assert.deepEqual([box.query(flag), box.query(nothing)], [true, null]);
+});
+
+test('refusal can have a getter for its name', (t) => {
+  class Late extends Refused {
+    get name() {
+      return 'Late';
+    }
+  }
+  const app = newApp({ refusals: [Late] });
+  const late = app.command('late', () => {
+    throw new Late('too late');
+  });
+  assert.throws(() => open(t, app).call(late), Late);
+});
+
+test('effect that is given up without a text still has an error', (t) => {
+  const app = newApp();
+  const mail = app.effect('mail', () => {});
+  app.outcome('mailed', mail, (tx, { error }) => tx.sql('INSERT INTO t VALUES (?)', error));
+  const send = app.command('send', (tx) => tx.effect(mail));
+  const box = open(t, app);
+  box.call(send);
+  box.finish(box.effects()[0], { error: '' });
+  assert.deepEqual(box.sql('SELECT v FROM t'), [['the effect has no result']]);
+});
+
 test('sandbox names a refusal whose class clients would not get', (t) => {
   class Forgotten extends Refused {}
   const refuse = () => {

@@ -19,25 +19,45 @@ const ANSWERS = {
   proxy_error: [502, 'Bad Gateway'],
 };
 
+/** No machine is so slow that an attempt runs into its limit. */
+const TIMEOUT_MS = 600_000;
+
+/** Lets the time of a request end after a few attempts, however long they take. */
+function hurry(t) {
+  let now = 0;
+  t.mock.method(performance, 'now', () => {
+    now += TIMEOUT_MS / 6;
+    return now;
+  });
+}
+
 /** The last answer is repeated. `seen` gets the requests, except those for sessions. */
-async function serve(t, script, { timeoutMs = 30_000, scheme = '' } = {}) {
-  const seen = [];
+async function serve(t, script, scheme = '') {
+  const [seen, closed] = [[], []];
   let sessions = 0;
-  const server = createServer(({ url, headers, socket }, response) => {
+  const server = createServer(({ method, url, headers, socket }, response) => {
+    if (method === 'DELETE') {
+      closed.push(url.match(/sessions\/(\w+)/)[1]);
+      return response.writeHead(204).end();
+    }
     if (url.startsWith('/v1/sessions')) {
       return response
         .writeHead(201)
-        .end(JSON.stringify({ session: `s${++sessions}`, ttl_ms: 60_000 }));
+        .end(JSON.stringify({ session: `s${++sessions}`, ttl_ms: 3_600_000 }));
     }
     const step = script[Math.min(seen.length, script.length - 1)];
     seen.push({ id: `${headers['outrigger-session']}/${headers['outrigger-sequence']}`, socket });
     if (step === 'reset') socket.destroy();
+    else if (typeof step === 'function') step(response);
     else response.writeHead(ANSWERS[step][0]).end(JSON.stringify(ANSWERS[step][1]));
   });
+  server.keepAliveTimeout = 0;
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  const client = new AppClient(`${scheme}127.0.0.1:${server.address().port}`, { timeoutMs });
+  const client = new AppClient(`${scheme}127.0.0.1:${server.address().port}`, {
+    timeoutMs: TIMEOUT_MS,
+  });
   t.after(() => client.close().then(() => server.close()));
-  return { client, seen, server, call: () => client.call(note, { text: 'a' }) };
+  return { client, seen, closed, server, call: () => client.call(note, { text: 'a' }) };
 }
 
 test('each retry has the same sequence number, and a new connection', async (t) => {
@@ -66,7 +86,8 @@ test('command that finds its session expired gets a new one', async (t) => {
   );
 });
 
-test('error holds for all attempts', { concurrency: true }, async (t) => {
+test('error holds for all attempts', async (t) => {
+  hurry(t);
   const cases = [
     [['no_leader'], 'Unavailable'],
     [['no_leader'], 'Unknown', 'http://'],
@@ -78,12 +99,10 @@ test('error holds for all attempts', { concurrency: true }, async (t) => {
     [['slow', 'reset'], 'Committed'],
     [['reset', 'not_kept'], 'Committed'],
   ];
-  await Promise.all(
-    cases.map(async ([script, name, scheme]) => {
-      const { call } = await serve(t, script, { timeoutMs: 10_000, scheme });
-      await assert.rejects(call(), { name }, `${script}`);
-    }),
-  );
+  for (const [script, name, scheme] of cases) {
+    const { call } = await serve(t, script, scheme);
+    await assert.rejects(call(), { name }, `${script}`);
+  }
 });
 
 test('refusal has the class of the program, also after an attempt without an answer', async (t) => {
@@ -92,7 +111,8 @@ test('refusal has the class of the program, also after an attempt without an ans
 });
 
 test('query without an answer, and a command without a connection, are unavailable', async (t) => {
-  const { client, call, server } = await serve(t, ['reset'], { timeoutMs: 4000 });
+  hurry(t);
+  const { client, call, server } = await serve(t, ['reset']);
   await assert.rejects(client.query(notes), { name: 'Unavailable' });
   server.close();
   await assert.rejects(call(), { name: 'Unavailable', message: /ECONNREFUSED/ });
@@ -102,6 +122,20 @@ test('more commands than the window of a session wait for their turn', async (t)
   const { call, seen } = await serve(t, ['ok']);
   await Promise.all(Array.from({ length: 1100 }, call));
   assert.equal(new Set(seen.map((it) => it.id)).size, 1100);
+});
+
+test('close leaves the session to a command that has begun meanwhile', async (t) => {
+  let second;
+  const { client, call, closed } = await serve(t, [
+    (response) => {
+      second = call();
+      response.end('1');
+    },
+    'reset',
+    (response) => response.end(JSON.stringify(closed)),
+  ]);
+  await Promise.all([call(), client.close()]);
+  assert.deepEqual([await second, closed], [[], ['s1']]);
 });
 
 test('bad options are named, and a password is not', () => {

@@ -47,7 +47,7 @@ test('program on a cluster', async (t) => {
   const service = await startService(t);
   const token = await outrigger('token write --name kiosk');
   const ca = fs.readFileSync(join(project.root, 'node.pem'));
-  const client = new AppClient(service, { token, ca });
+  const client = new AppClient(service, { token, ca, timeoutMs: 240_000 });
   t.after(() => client.close());
 
   await t.test('client has its name, and output does not reach the pipe', async () => {

@@ -93,6 +93,20 @@ app.outcome('mailed', mail, (_, outcome, args) => {
   is<number>()(args.seat);
   if (outcome.error === null) is<string>()(outcome.result);
 });
+// Such an effect would be done, and its outcome would get an error.
+// @ts-expect-error
+app.effect('r', async () => ({ json: () => 1 }));
+// @ts-expect-error
+app.effect('s', { tries: 1 }, () => new Date());
+is<null | undefined>()(box.effects(app.effect('t', async () => {}))[0].result);
+is<Hold | undefined>()(box.effects(app.effect('u', async (_, it: Hold) => it))[0].result);
+is<number | undefined>()(box.effects(app.effect('v', () => Math.random()))[0].result);
+app.effect('w', { result: holdSchema }, async () => JSON.parse(''));
+app.effect('x', { result: holdSchema }, async () => ({ seat: 1, guest: null }));
+app.effect('y', async () => {
+  throw new Refused('no');
+});
+app.effect('z', (_, { n }: { n: number }) => (n ? Promise.resolve('a') : 'b'));
 app.every('daily', { cron: '0 3 * * *' }, (tx) => {
   tx.after(1000, hold, { seat: '7' });
   tx.effect(mail, { seat: '7' });
