@@ -49,6 +49,10 @@ pub(crate) struct Upgrade {
     /// Only show what the new version would do with recent commands, and waiting timers and effects
     #[arg(long, conflicts_with = "program")]
     dry_run: bool,
+    /// For a probe after a start: fail unless `health --rollout` passes. If the files have changed, go on
+    /// as with --dry-run
+    #[arg(long, conflicts_with_all = ["dry_run", "recompute", "program"])]
+    check: bool,
     /// Do not save the state first. The new program then runs the commands since the last snapshot
     /// again, and its rules decide their results. For an old program that cannot run
     #[arg(long, visible_alias = "no-snapshot")]
@@ -62,6 +66,9 @@ pub(crate) struct Upgrade {
 pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
     let mut found = upgrade.cluster.find()?;
     runtime()?.block_on(async {
+        if upgrade.check {
+            return check(&found.description).await.map(|()| ExitCode::SUCCESS);
+        }
         // Otherwise they would count as broken, and their state would not be saved.
         readiness::wait_for_starting(&found.description).await;
         let cluster = found.description.clone();
@@ -77,6 +84,21 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
             never = accept_results(&cluster), if upgrade.recompute && !upgrade.dry_run => match never {},
         }
     })
+}
+
+/// A node tries changed files by itself, but gives them no command.
+async fn check(cluster: &Description) -> Result<()> {
+    let Options { credentials, timeout, .. } = cluster.client_options();
+    for node in &cluster.nodes {
+        let node = Operator::connect(&node.endpoint(), credentials.as_ref(), 0, timeout).await?;
+        if let Some(obstacle) = node.call::<Option<String>>(&Request::Rollout, timeout).await? {
+            bail!(obstacle);
+        }
+    }
+    match Change::read(cluster).await? {
+        Some(change) if change.old != change.new => comparison::show(cluster, &change).await,
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Does what `outrigger recompute` does, whenever the cluster waits for that.

@@ -191,9 +191,11 @@ class Shop:
 
     def break_and_roll_back(self) -> None:
         unique = {"migrations/003.sql": NOTES, "migrations/004.sql": "CREATE UNIQUE INDEX once ON orders (item)"}
+        wrong = (SHOP / "shop.py").read_text().replace("INSERT INTO orders", "INSERT INTO order_list")
         for name, changes, reason in [
             ("broken", BROKEN, "no_such_package"),
             ("unique", unique, "UNIQUE constraint failed"),
+            ("wrong", {"migrations/003.sql": NOTES, "shop.py": wrong}, "no such table"),
         ]:
             others = self.kubectl("get", "pod/shop-0", "pod/shop-1", "-o=jsonpath={.items[*].metadata.uid}")
             self.kubectl("delete", "events", "--all")

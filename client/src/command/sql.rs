@@ -48,8 +48,13 @@ impl Rows {
 
 fn in_words(error: Error) -> Error {
     let Error::Refused(Refusal::Machine(reason)) = &error else { return error };
-    let detail =
-        tables::Refusal::parse(reason).map_or_else(|| NO_TABLES.to_owned(), |it| it.detail);
+    let other = || {
+        format!(
+            "{NO_TABLES}, and only while it works. The node says: {}",
+            String::from_utf8_lossy(reason)
+        )
+    };
+    let detail = tables::Refusal::parse(reason).map_or_else(other, |it| it.detail);
     Refusal::Machine(detail.into()).into()
 }
 

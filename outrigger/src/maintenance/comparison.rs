@@ -77,7 +77,10 @@ pub(super) async fn show(cluster: &Description, change: &Change) -> Result<()> {
     print(&comparison.to_string());
     if let Some(Failure { entries, is_of_new: true, .. }) = &comparison.failure {
         let (entries, advice) = (name_entries(entries), "It must answer or refuse every command.");
-        bail!(unusable(&format!("the new version fails at {entries}:\n{advice}"), old));
+        bail!(unusable(
+            &format!("the new version fails at {entries}, as shown above.\n{advice}"),
+            old
+        ));
     }
     print(&states.filter(|_| comparison.differences.different == 0).unwrap_or_default());
     print(&waiting);

@@ -138,9 +138,13 @@ impl Node {
     /// Whether the log has a switch that this node has not completed.
     pub(crate) fn is_switching(&self) -> bool {
         let ProgramStatus { cluster, running, offer, .. } = self.program;
+        let has_gone_back = matches!(self.program.stage, Stage::Refused(_))
+            && running == cluster
+            && self.status.poison_index == 0;
         // An entry before the switch breaks the old version.
         let is_stuck = offer.is_some_and(|offer| Some(offer.version) == cluster)
-            && self.program.stage != Stage::Current;
+            && self.program.stage != Stage::Current
+            && !has_gone_back;
         is_stuck
             || cluster.zip(running).is_some_and(|(cluster, running)| cluster != running)
             || self.status.machine_state() == MachineState::Switching

@@ -203,9 +203,11 @@ impl<'a> Wait<'a> {
             let is_back = |it: &Node| [it.program.running, it.program.cluster] == [Some(*old); 2];
             let end = match stage {
                 // A trial that begins before `raft` knows the entry fails, and is repeated.
-                Stage::Refused(why) if self.stalled() > FAILS_AFTER => format!(
-                    "The cluster cannot go back: {why}\nCommands wait. Correct the program, and upgrade again."
-                ),
+                Stage::Refused(why) if *cluster != Some(*old) && self.stalled() > FAILS_AFTER => {
+                    format!(
+                        "The cluster cannot go back: {why}\nCommands wait. Correct the program, and upgrade again."
+                    )
+                }
                 _ if all.iter().all(is_back) => {
                     format!("The cluster has gone back to version {old}.")
                 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::harness::cluster::Cluster;
-use crate::harness::command::is_installed;
+use crate::harness::command::{is_installed, run, succeed};
 use crate::harness::ports::GOSSIP;
 use crate::harness::settings::{LOYAL, SMALL};
 use crate::harness::wait::wait_until;
@@ -13,6 +13,8 @@ const DIRECTORY: &str = r#"
 import os
 TABLES["directory"] = os.path.join(os.path.dirname(os.path.abspath(__file__)), "migrations")
 while line :="#;
+/// A beginning with which each statement raises an exception.
+const FAILS: &str = "import json; loads = json.loads; json.loads = lambda it: loads(it) if b'\"op\"' in it else len()\n";
 
 fn until_passes(cluster: &Cluster, node: usize) {
     cluster.succeed(node, &["health", "--rollout", "--wait", "1m"]);
@@ -105,10 +107,36 @@ async fn slow_rollout_stops_at_files_that_cannot_start_or_migrate_and_ends_in_th
         }
         assert_eq!(cluster.succeed(3, &["query", r#"count {"name": "tea"}"#]), "1");
     }
+    deploy(&mut cluster, 3, "", "# Another version.\n");
+    until_passes(&cluster, 3);
+    let directory = cluster.directory(3);
+    let check = ["upgrade", "--check", "--data", &directory];
+    succeed(&check);
+    deploy(&mut cluster, 3, "", FAILS);
+    until_passes(&cluster, 3);
+    cluster.succeed(3, &["submit", r#"add {"name": "tea"}"#]);
+    wait_until("the command fails in the trial", || {
+        run(&check).1.contains("the new version fails at entry")
+    });
     for node in [3, 2, 1] {
         assert!(!cluster.ask(2, &["sql", "SELECT color FROM counts"]).0);
         deploy(&mut cluster, node, "ALTER TABLE counts ADD color", "");
         until_passes(&cluster, node);
     }
     cluster.succeed(1, &["sql", "SELECT color FROM counts"]);
+}
+
+#[tokio::test]
+async fn slow_corrected_version_takes_over_while_clients_send_commands_that_fail() {
+    if !is_installed("python3") {
+        return;
+    }
+    let mut cluster = Cluster::with(&[SMALL]).that_may_crash();
+    install(&cluster, 1, "", FAILS);
+    let program = format!("program = ['python3', '{}']", cluster.path("app1/counts.py"));
+    cluster.member(1).set(&program).launch(&[]);
+    wait_until("the cluster has a version", || cluster.ask(1, &["log"]).1.contains("version"));
+    // Its trial takes longer than the time between two failures.
+    deploy(&mut cluster, 1, "", "import time; time.sleep(3)\n");
+    wait_until("a command works", || cluster.ask(1, &["submit", r#"add {"name": "tea"}"#]).0);
 }

@@ -192,6 +192,12 @@ fn cluster_goes_back_by_itself_if_a_migration_fails_only_after_its_trial() {
     assert!(told.contains("the migration 2.sql fails: CHECK"), "{told}");
     assert_eq!(cluster.client(&["submit", ADD]), "2\n");
     cluster.until_told(&["compare"], "All 3 copies are equal");
+    cluster.until_told(&["status"], "the cluster has gone back");
+    super::rollout::until_held(&cluster, 3, "failed at the switch");
+    cluster.succeed(1, &["health", "--rollout", "--wait", "1m"]);
+    fs::write(cluster.path("app/counts.py"), program).unwrap();
+    cluster.control(&["upgrade"]);
+    cluster.succeed(3, &["health", "--rollout", "--wait", "1m"]);
 }
 
 #[test]

@@ -55,8 +55,10 @@ annotations:
 {{- end -}}
 {{- end }}
 
+{{/* Clients find the others from three. So more replicas do not restart the archive. */}}
 {{- define "outrigger.endpoints" -}}
-{{ include "outrigger.pods" (list . (print "." (include "outrigger.domain" .) ":6004")) }}
+{{- $all := include "outrigger.pods" (list . (print "." (include "outrigger.domain" .) ":6004")) | splitList "," -}}
+{{ slice $all 0 (min 3 (len $all)) | join "," }}
 {{- end }}
 
 {{/* Takes `size` and `class`. */}}

@@ -54,8 +54,12 @@ spec:
       ports:
         - {name: http, containerPort: 6003}
         - {name: raft, containerPort: 6004}
-      # The first pod may wait for the others, or load a large state. A restart helps neither.
-      startupProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 86400}
+      # Also gives the newest commands to a new version. Until it passes, a restart would not help.
+      startupProbe:
+        exec: {command: [/usr/local/bin/outrigger, upgrade, --check]}
+        periodSeconds: 2
+        timeoutSeconds: 3600
+        failureThreshold: 1000000
       livenessProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
       # A command, so that `kubectl describe` shows the reason. An election or a switch fails it on all pods, briefly.
       readinessProbe:

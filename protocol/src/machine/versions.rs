@@ -88,7 +88,8 @@ pub struct Offer {
 pub struct Report {
     /// The version of the program's files, when they were last read.
     pub offer: Option<Offer>,
-    /// Why there is no offer. Without either, the files are being read.
+    /// Why the files are not offered. An offer beside it is the previous version. Without either, the
+    /// files are being read.
     pub problem: Option<String>,
     /// The version that the node must run, if it is missing or does not start.
     pub cannot_run: Option<Version>,

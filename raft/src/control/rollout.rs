@@ -27,7 +27,7 @@ pub(crate) fn obstacle(
     seat(&view.status, &missing, view.autopilot.wanted_voters(&view.status.membership))
         .map(str::to_owned)
         .or_else(|| controllers.results.foreign_difference(view).map(differs))
-        .or_else(|| program(upgrade::program_status(view)))
+        .or_else(|| program(upgrade::program_status(view), is_last(view)))
         .or_else(|| lag(view, age_ms))
 }
 
@@ -44,8 +44,20 @@ fn seat(status: &Status, missing: &[NodeId], wanted_voters: usize) -> Option<&'s
     }
 }
 
-fn program(ProgramStatus { running, stage, .. }: ProgramStatus) -> Option<String> {
+/// Whether this member has the last name. Kubernetes replaces that pod first.
+fn is_last(view: &View<'_>) -> bool {
+    view.peers().all(|peer| view.name(peer) <= view.name(view.status.id))
+}
+
+fn program(
+    ProgramStatus { cluster, running, offer, stage }: ProgramStatus,
+    is_last: bool,
+) -> Option<String> {
     match stage {
+        // After a failed switch, all nodes refuse their files. One shows it, and the others go on serving.
+        Stage::Refused(_) if !is_last && offer.is_some_and(|it| Some(it.version) == cluster) => {
+            None
+        }
         Stage::Refused(reason) => Some(format!("the program's files are not used: {reason}")),
         // A node that keeps versions has not told yet what its files are.
         Stage::Unversioned if running.is_none() => None,
@@ -89,7 +101,7 @@ mod tests {
             (Some(Version(2)), Stage::Current, true),
         ] {
             let status = ProgramStatus { running, stage, ..ProgramStatus::default() };
-            assert_eq!(program(status.clone()).is_none(), may_go_on, "{status:?}");
+            assert_eq!(program(status.clone(), false).is_none(), may_go_on, "{status:?}");
         }
     }
 }

@@ -60,7 +60,7 @@ fn candidate(view: &View<'_>) -> Result<Wish, Stage> {
     let replaces = stuck.map_or(current, |entry| view.sessions.version_at(entry));
     // An operator can also end a switch that the old version cannot finish.
     if replaces == Some(version) && (!recompute || needed == replaces) {
-        return Err(Stage::Current);
+        return Err(report.problem.clone().map_or(Stage::Current, Stage::Refused));
     }
     // The corrected version is about to apply the entry to which a switch would reach back.
     if view.copy.is_poison_corrected && !recompute && !is_out(view) {

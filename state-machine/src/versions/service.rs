@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, select_all};
 use protocol::compat::Worded;
 use protocol::large_file;
 use protocol::machine::versions::{self, Offer, Report, Version, VersionService};
@@ -20,6 +20,7 @@ use protocol::wire::Listener;
 use tarpc::context::Context;
 use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::timeout;
 use tracing::{info, warn};
 
 use super::choice::{Choice, Situation};
@@ -40,6 +41,8 @@ pub const LOAD_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_LOAD";
 pub(super) const READY_FILE: &str = "machine.json";
 
 const MAX_TRIALS: usize = 4;
+/// A further trial waits this long. One that has ended may still be removing its files.
+const TRIAL_WAIT: Duration = Duration::from_secs(30);
 const MAX_CONNECTIONS: usize = 16;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const TRIAL_INTERVAL: Duration = Duration::from_millis(5);
@@ -109,6 +112,8 @@ pub(crate) struct Keeper {
 struct Files {
     /// `None` until they were read.
     offer: Option<Result<Offer, VersionError>>,
+    /// Whether their migrations have failed at the switch, so that the offer is the previous version.
+    goes_back: bool,
     /// The version that they last had, and their stamp when they were last read.
     kept: Option<Version>,
     stamp: u64,
@@ -195,6 +200,7 @@ impl Keeper {
             if let Some(version) = back {
                 warn!(%version, "the migrations fail; offering the previous version");
                 self.offer(Ok(version));
+                locked(&self.files).goes_back = true;
             }
             let before = std::mem::replace(&mut failures, situation.borrow().failures);
             if let Some(first) = first {
@@ -243,14 +249,15 @@ impl Keeper {
             now.offered = offer.as_ref().ok().map(|offer| offer.version);
             false
         });
-        locked(&self.files).offer = Some(offer);
+        let mut files = locked(&self.files);
+        (files.offer, files.goes_back) = (Some(offer), false);
     }
 
     async fn keep(&self) -> Result<Version, VersionError> {
         let _reading = self.reading.lock().await;
         self.note_kept(None);
         let (store, runner) = (Arc::clone(&self.choice.store), Arc::clone(&self.runner));
-        let (directory, slot) = self.begin_trial()?;
+        let (directory, slot) = self.begin_trial().await?;
         let (answer, kept) = oneshot::channel();
         // Not a blocking task: the process would wait for it at its end.
         let thread = std::thread::Builder::new().spawn(move || {
@@ -277,11 +284,11 @@ impl Keeper {
     }
 
     /// Returns an empty directory, which is free again when the permit is dropped.
-    fn begin_trial(&self) -> Result<(PathBuf, OwnedSemaphorePermit), VersionError> {
-        let mut slots = self.trials.iter().enumerate();
-        let free =
-            slots.find_map(|(at, slot)| Some((at, Arc::clone(slot).try_acquire_owned().ok()?)));
-        let (number, slot) = free.ok_or(VersionError::TooManyTrials(MAX_TRIALS))?;
+    async fn begin_trial(&self) -> Result<(PathBuf, OwnedSemaphorePermit), VersionError> {
+        let slots = self.trials.iter().map(|slot| Box::pin(Arc::clone(slot).acquire_owned()));
+        let Ok((Ok(slot), number, _)) = timeout(TRIAL_WAIT, select_all(slots)).await else {
+            return Err(VersionError::TooManyTrials(MAX_TRIALS));
+        };
         let directory = self.process.data_dir.join(format!("trial{number}"));
         // An earlier process may have left it.
         drop(large_file::remove_all(&directory));
@@ -342,13 +349,20 @@ impl VersionService for Caller {
                 (now.needed, now.failed_starts, now.failed_restores) = (needed, 0, 0);
             });
         }
-        let offer = locked(&self.keeper.files).offer.clone();
+        let (offer, goes_back) = {
+            let files = locked(&self.keeper.files);
+            (files.offer.clone(), files.goes_back)
+        };
+        let problem = offer
+            .clone()
+            .and_then(Result::err)
+            .or(goes_back.then_some(VersionError::FailedAtSwitch));
         let now = choice.situation.borrow();
         Report {
             cannot_run: now
                 .needed
                 .filter(|_| now.failed_starts.max(now.failed_restores) >= FAILED_STARTS),
-            problem: offer.clone().and_then(Result::err).map(|error| error.to_string()),
+            problem: problem.map(|error| error.to_string()),
             offer: offer.and_then(Result::ok),
         }
     }
@@ -372,7 +386,8 @@ impl VersionService for Caller {
 
     async fn open_trial(self, _: Context, version: Version) -> Worded<PathBuf> {
         tables::check_room(&self.keeper.process.data_dir, 1)?;
-        let (directory, slot) = self.keeper.begin_trial().map_err(|error| error.to_string())?;
+        let (directory, slot) =
+            self.keeper.begin_trial().await.map_err(|error| error.to_string())?;
         let runner = Arc::clone(&self.keeper.runner);
         info!(%version, path = %directory.display(), "starting a trial");
         let (stop, stopped) = oneshot::channel();

@@ -110,6 +110,11 @@ pub(crate) enum VersionError {
          another data directory. If it was only renamed: outrigger upgrade"
     )]
     OtherProgram { old: String, new: String },
+    #[error(
+        "their migrations have failed at the switch, and the cluster has gone back to the previous version. \
+         The log of this node says why"
+    )]
+    FailedAtSwitch,
     #[error("{0} trials are running; try again")]
     TooManyTrials(usize),
     #[error("cannot start a thread: {0}")]

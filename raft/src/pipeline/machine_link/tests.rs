@@ -430,7 +430,7 @@ async fn trial_without_a_snapshot_is_refused_as_recorded() {
         own,
     };
     tokio::select! {
-        () = link.try_offer(std::path::Path::new(""), offer, old, false) => panic!("it gave up"),
+        () = link.try_offer(std::path::Path::new(""), offer, old) => panic!("it gave up"),
         changed = timeout(TIMEOUT, told.changed()) => changed.unwrap().unwrap(),
     }
     let trial = told.borrow().clone().unwrap().trial.unwrap();

@@ -202,24 +202,19 @@ impl VersionLink {
         }
     }
 
-    /// Returns the offer that needs a trial, the version that it replaces, and whether an entry
-    /// breaks that one.
-    fn subject(&self, status: &CommitsStatus) -> Option<(Offer, Version, bool)> {
+    /// Returns the offer that needs a trial, and the version that it replaces.
+    fn subject(&self, status: &CommitsStatus) -> Option<(Offer, Version)> {
         let (offer, current) =
             (self.own.borrow().as_ref()?.report.offer?, status.versions.current?);
-        (offer.version != current && !offer.recompute).then_some((
-            offer,
-            current,
-            status.poison.is_some(),
-        ))
+        (offer.version != current && !offer.recompute).then_some((offer, current))
     }
 
     async fn try_offers(&self, socket: &Path) -> Infallible {
         loop {
             let subject = self.subject(&self.status.borrow());
             let trying = async {
-                if let Some((offer, replaces, is_stuck)) = subject {
-                    self.try_offer(socket, offer, replaces, is_stuck).await;
+                if let Some((offer, replaces)) = subject {
+                    self.try_offer(socket, offer, replaces).await;
                 }
                 std::future::pending::<()>().await;
             };
@@ -239,39 +234,52 @@ impl VersionLink {
         });
     }
 
-    pub(super) async fn try_offer(
-        &self,
-        socket: &Path,
-        offer: Offer,
-        replaces: Version,
-        is_stuck: bool,
-    ) {
+    /// Returns when the version has passed. A failure holds until another entry breaks the old version, or
+    /// none does any more. That ends no running trial: clients may send such entries all the time.
+    pub(super) async fn try_offer(&self, socket: &Path, offer: Offer, replaces: Version) {
         let report = |outcome| self.set_trial(Some(Trial { offer, replaces, outcome }));
+        let version = offer.version;
+        loop {
+            let poison = self.status.borrow().poison;
+            let has_changed = || self.until(move |now| now.poison != poison);
+            let snapshot = tokio::select! {
+                snapshot = self.state_for_trial(poison.is_some(), report) => snapshot,
+                () = has_changed() => {
+                    self.set_trial(None);
+                    continue;
+                }
+            };
+            let loading = self.load(socket, version, snapshot);
+            let Err(error) = loading.instrument(tracing::info_span!("trial", %version)).await
+            else {
+                tracing::info!(%version, "the new version has passed its trial");
+                return report(Ok(()));
+            };
+            let reason = error.to_string();
+            tracing::warn!(%version, reason, "the new version has failed its trial");
+            report(Err(format!("version {version} cannot load the state: {reason}")));
+            has_changed().await;
+            self.set_trial(None);
+        }
+    }
+
+    async fn state_for_trial(
+        &self,
+        is_stuck: bool,
+        report: impl Fn(Worded<()>),
+    ) -> Option<SnapshotMeta> {
+        if is_stuck {
+            return (self.newest_snapshot)().map(|stored| stored.meta);
+        }
         let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
-        let snapshot = loop {
-            if is_stuck {
-                break (self.newest_snapshot)().map(|stored| stored.meta);
-            }
+        loop {
             // A new snapshot also shows that the one of the switch can be taken.
             match self.save_state().await {
-                Ok(meta) => break Some(meta),
+                Ok(meta) => return Some(meta),
                 Err(reason) => report(Err(format!("{reason}. {RECOMPUTE}"))),
             }
             sleep(backoff.next()).await;
-        };
-        let version = offer.version;
-        let loading = self.load(socket, version, snapshot);
-        let outcome = loading.instrument(tracing::info_span!("trial", %version)).await;
-        match &outcome {
-            Ok(()) => tracing::info!(%version, "the new version has passed its trial"),
-            Err(error) => {
-                let reason = error.to_string();
-                tracing::warn!(%version, reason, "the new version has failed its trial");
-            }
         }
-        report(
-            outcome.map_err(|reason| format!("version {version} cannot load the state: {reason}")),
-        );
     }
 
     async fn save_state(&self) -> Result<SnapshotMeta, TrialError> {
