@@ -61,13 +61,13 @@ class Clients:
         self.failures: list[str] = []
         self.turns = [threading.Lock() for _ in range(CLIENTS)]
 
-    def post(self, path: str, body: object, key: str, token: str) -> tuple[int, str]:
-        headers = {"Idempotency-Key": key} | ({"Authorization": f"Bearer {token}"} if token else {})
+    def post(self, path: str, body: str, key: str, token: str) -> tuple[int, str]:
+        headers = ({"Idempotency-Key": key} if key else {}) | ({"Authorization": f"Bearer {token}"} if token else {})
         try:
             with contextlib.closing(http.client.HTTPConnection(HOST, 6003)) as connection:
                 connection.sock = self.tls.wrap_socket(
                     socket.create_connection((self.address, 6003), 15), server_hostname=HOST)
-                connection.request("POST", path, json.dumps(body), headers)
+                connection.request("POST", path, body, headers)
                 answer = connection.getresponse()
                 return answer.status, answer.read().decode()
         except (OSError, http.client.HTTPException) as error:
@@ -75,11 +75,18 @@ class Clients:
 
     def call(self, name: str, key: str, **args: object) -> Any:
         for _ in turns(self.run, 0.2):
-            status, body = self.post(f"/v1/call/{name}", args, key, self.token)
+            status, body = self.post(f"/v1/call/{name}", json.dumps(args), key, self.token)
             if status == 200:
                 return json.loads(body)
             self.failures.append(f"{time.monotonic() - self.run.began:.1f} s: {status} {body}")
         return {"id": 0}
+
+    def query(self, name: str, **args: object) -> Any:
+        def ask() -> str | None:
+            status, body = self.post("/v1/query", f"{name} {json.dumps(args)}", "", self.token)
+            return body if status == 200 else None
+
+        return json.loads(until(f"an answer to {name}", ask))
 
     def buy(self, client: int) -> None:
         for number in turns(self.run, 0.01):
@@ -134,9 +141,6 @@ class Shop:
         done = self.kubernetes.attempt("kubectl", "exec", f"shop-{pod}", "--", "outrigger", *words)
         return text in done.stdout + done.stderr
 
-    def rows(self, sql: str) -> Any:
-        return json.loads(self.outrigger("query", f"outrigger.sql {json.dumps({'sql': sql})}"))["rows"]
-
     def settle(self, voters: int = 3) -> None:
         self.kubectl("rollout", "status", "statefulset/shop", f"--timeout={LIMIT_S}s")
         wait(f"{voters} nodes vote", lambda: self.tells(f"{voters} of {voters} voters can", "status", "--all"))
@@ -145,7 +149,7 @@ class Shop:
     def check(self, what: str, may_fail: bool = True) -> None:
         wait("a new order", lambda: len(self.clients.orders) > self.checked + CLIENTS)
         with self.clients.paused():
-            stored = dict(self.rows("SELECT id, customer FROM orders"))
+            stored = dict(self.clients.query("outrigger.sql", sql="SELECT id, customer FROM orders")["rows"])
             if stored != self.clients.orders:
                 fail(f"{what}: other orders than were acknowledged: {stored.items() ^ self.clients.orders.items()}")
             failures, self.clients.failures, self.checked = self.clients.failures, [], len(stored)
@@ -157,6 +161,9 @@ class Shop:
         self.clients.address = self.kubectl("get", "service/shop", "-o=jsonpath={.spec.clusterIP}")
 
     def install(self) -> None:
+        def without_token() -> int:
+            return self.clients.post("/v1/query/orders", '{"customer": "ann"}', "", "")[0]
+
         self.kubernetes.command("helm", "lint", "--strict", CHART, "-f", self.kubernetes.write("values.yaml", self.values))
         self.kubectl("label", "namespace/default", "pod-security.kubernetes.io/enforce=restricted")
         self.refused("replicas", "install", "--set=replicas=2")
@@ -172,8 +179,8 @@ class Shop:
         self.clients.tls.load_verify_locations(cadata=base64.b64decode(authority).decode())
         self.clients.token = self.outrigger("token", "write", "--name=web", "--ttl-s=86400")
         self.clients.call("restock", "stock", item="tea", price=3, count=STOCK)
-        if (answer := self.clients.post("/v1/query/orders", {"customer": "ann"}, "k", ""))[0] != 401:
-            fail(f"a client without a token gets {answer}")
+        if (answer := until("an answer", without_token)) != 401:
+            fail(f"a client without a token gets the status {answer}")
         for client in range(CLIENTS):
             self.run.thread(self.clients.buy, client)
         self.check("installed")
@@ -184,7 +191,7 @@ class Shop:
         self.refused("an upgrade of its own", "upgrade", "--set=replicas=5")
         self.helm("upgrade")
         self.kubectl("rollout", "status", "statefulset/shop", f"--timeout={LIMIT_S}s")
-        if '"note":"none"' not in self.outrigger("query", 'orders {"customer": "0-0"}'):
+        if "note" not in self.clients.query("orders", customer="0-0")[0]:
             fail("the rollout has ended before the switch")
         # The short form runs beside other tests, which can cause an election.
         self.check("new rules with a migration", may_fail=self.run.given.short)
