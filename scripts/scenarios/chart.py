@@ -205,9 +205,8 @@ class Shop:
             ("wrong", {"migrations/003.sql": NOTES, "shop.py": wrong}, "no such table"),
         ]:
             others = self.kubectl("get", "pod/shop-0", "pod/shop-1", "-o=jsonpath={.items[*].metadata.uid}")
-            self.kubectl("delete", "events", "--all")
             self.helm("upgrade", f"--set=program.image={self.image(name, changes)}")
-            wait("the pod says why it is not ready", lambda: reason in self.kubectl("get", "events"))  # noqa: B023
+            wait("the pod says why it is not ready", lambda: reason in self.kubectl("describe", "pod/shop-2"))  # noqa: B023
             if self.kubernetes.works("rollout", "status", "statefulset/shop", "--timeout=25s"):
                 fail(f"the rollout of {name} has ended")
             if others != self.kubectl("get", "pod/shop-0", "pod/shop-1", "-o=jsonpath={.items[*].metadata.uid}"):
