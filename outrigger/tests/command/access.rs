@@ -176,6 +176,7 @@ const CALLS: &[(&str, Reach)] = &[
     (r#""retry-work", "ids": []"#, Admin),
     (r#""drop-work", "ids": []"#, Admin),
     (r#""write-sql", "statement": """#, Admin),
+    (r#""rollout""#, ReadAll),
     (r#""history""#, ReadAll),
     (r#""history", "limit_mib": 64"#, Admin),
     (r#""access""#, Admin),
