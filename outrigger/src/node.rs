@@ -195,11 +195,6 @@ fn check_arguments(node: &NodeSettings) -> Result<()> {
         )));
     }
     let may_join = node.bootstrap == Bootstrap::IfAllNew;
-    if node.load.is_some() && !node.seeds.is_empty() && !may_join {
-        bail!(usage(
-            "--load creates a cluster, so it cannot be used with --join. Remove one of them"
-        ));
-    }
     // Only at the first start. Later, the node can vote even if its program is missing.
     let is_new = !node.dir.join("raft").exists();
     if is_new {

@@ -15,7 +15,7 @@ use protocol::settings::{
 
 use super::Node;
 use crate::commands::usage;
-use crate::supervisor::NodeSettings;
+use crate::supervisor::{Bootstrap, NodeSettings};
 use crate::variables;
 
 /// Keys for the arguments that are not flags.
@@ -51,6 +51,9 @@ impl Config {
             usage("name the data directory: node DIR, or data_dir in the file of --config")
         })?;
         let mut node = super::settings(&mut given, dir);
+        if node.load.is_some() && !node.seeds.is_empty() && node.bootstrap != Bootstrap::IfAllNew {
+            return Err(usage("--load creates a cluster, and cannot be combined with --join"));
+        }
         for (key, variable) in [("log", "OUTRIGGER_LOG"), ("log_format", "OUTRIGGER_LOG_FORMAT")] {
             if let (Source::Flag(_), Some(values)) = (sources.of(key), matches.get_raw(key)) {
                 node.variables.extend(values.map(|value| (variable, value.to_owned())));

@@ -154,7 +154,7 @@ fn settings_that_cannot_work_are_refused() {
     for (flags, reason) in [
         ("--bootstrap if-all-new", "needs --join with all nodes"),
         ("--key-source /no/such", "/no/such does not exist (--key-source)"),
-        ("--join a --load /", "cannot be used with --join"),
+        ("--join a --load /", "cannot be combined with --join"),
     ] {
         let words = ["node", &directory, "--port-base", &base].into_iter().chain(flags.split(' '));
         fail(&words.collect::<Vec<_>>(), reason);
