@@ -7,6 +7,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use hickory_resolver::config::{LookupIpStrategy, ResolveHosts, ServerOrderingStrategy};
+use hickory_resolver::lookup::Lookup;
 use hickory_resolver::proto::op::Query;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use hickory_resolver::{Hosts, Resolver};
@@ -32,7 +33,7 @@ fn in_file(name: &Name) -> Vec<IpAddr> {
     let hosts = Hosts::from_system().unwrap_or_default();
     let of_kind = |kind| hosts.lookup_static_host(&Query::query(name.clone(), kind));
     let found: Vec<_> = [RecordType::A, RecordType::AAAA].into_iter().filter_map(of_kind).collect();
-    found.iter().flat_map(|it| it.answers()).filter_map(|record| record.data.ip_addr()).collect()
+    found.iter().flat_map(Lookup::answers).filter_map(|record| record.data.ip_addr()).collect()
 }
 
 async fn ask(name: Name) -> io::Result<Vec<IpAddr>> {
