@@ -257,8 +257,8 @@ if [[ -n $all ]]; then
   stage effects scenario_with_clocks effects 600
   stage archive scenario archive 2 --seconds 3
   stage containers containers
-  stage chart chart
   wait_for scenarios_of_operators
+  stage chart chart
   # These judge by the clock, and make little load.
   meanwhile scenario_of_alerts
   stage page page

@@ -115,7 +115,9 @@ def main() -> None:
         api.start("--etcd-compaction-interval=2s")
         expect("secrets", api.call("GET", f"{path}?limit=1")["metadata"]["remainingItemCount"], 69)
         check_compaction(api)
-        expect("complaints of the apiserver", re.findall(COMPLAINTS, api.log()), [])
+        # On a busy machine, its own compaction comes between a list and the watch that follows it.
+        others = [it for it in re.findall(COMPLAINTS, api.log()) if not re.search("watch chan error.*compacted", it)]
+        expect("complaints of the apiserver", others, [])
         run.say("the apiserver starts again with 70 MiB of secrets, and compacts")
         check_killed_leader(api, cluster)
         run.say("a killed leader has cost no object and no event")
