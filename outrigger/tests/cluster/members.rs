@@ -8,6 +8,7 @@ use rustix::process::Signal;
 
 use crate::harness::caller::Caller;
 use crate::harness::cluster::Cluster;
+use crate::harness::http::HttpCaller;
 use crate::harness::load::{ENOUGH_COMMANDS, Load};
 use crate::harness::settings::{QUICK, SMALL, STEADY};
 use crate::harness::wait::{PATIENCE, eventually};
@@ -83,6 +84,13 @@ async fn slow_first_node_with_a_new_disk_replaces_its_old_id() {
 #[tokio::test]
 async fn slow_silent_connections_to_peer_and_state_machine_are_replaced() {
     let mut cluster = Cluster::form(3, QUICK).await;
+    let mut caller = HttpCaller::new(vec![cluster.http(2)], 0);
+    eventually("node 2 has the connections that shall fall silent", async || {
+        let page = caller.ask("GET /metrics", &[], "").await.ok()?.text();
+        let has = |line| page.lines().any(|found| found == line);
+        (has("outrigger_peers_connected 2") && has("outrigger_machine_attached 1")).then_some(())
+    })
+    .await;
     let logged = cluster.node(2).log_text(Program::Raft).len();
     cluster.node(2).signal(Program::StateMachine, Signal::STOP);
     cluster.node(3).signal(Program::Raft, Signal::STOP);

@@ -1,7 +1,8 @@
 //! Every route and call, against every kind of credential.
 
 use std::collections::BTreeSet;
-use std::process::Command;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -267,14 +268,26 @@ fn token_of(cluster: &Cluster, credential: &str) -> Option<String> {
 /// Returns whether the request was denied, and the answer.
 fn curl(flags: &[String], port: u16, line: &str, body: &str) -> (bool, String) {
     let (method, path) = line.split_once(' ').unwrap();
-    // A stream that is allowed does not end.
-    let is_stream = ["watch", "observe"].iter().any(|word| path.contains(word));
     let mut curl = Command::new("curl");
-    curl.args(["-skiN", "--noproxy", "*", "-m", if is_stream { "1" } else { "60" }, "-X", method])
-        .args(flags);
+    curl.args(["-skiN", "--noproxy", "*", "-m", "60", "-X", method]).args(flags);
     curl.args((method != "GET").then_some(["--data-binary", body]).into_iter().flatten());
-    let answer = curl.arg(format!("https://127.0.0.1:{port}{path}")).output().unwrap().stdout;
-    let answer = String::from_utf8_lossy(&answer).into_owned();
+    curl.arg(format!("https://127.0.0.1:{port}{path}"));
+    let mut curl = curl.stdout(Stdio::piped()).spawn().unwrap();
+    // A stream does not end. Ours is refused in its head, and etcd's in its first message.
+    let last_line = match path {
+        "/v3/watch" | "/v3/election/observe" => Some("{"),
+        _ => path.starts_with("/v1/watch").then_some("\r"),
+    };
+    let mut answer = String::new();
+    for line in BufReader::new(curl.stdout.take().unwrap()).split(b'\n') {
+        let line = String::from_utf8_lossy(&line.unwrap()).into_owned();
+        answer.extend([&line, "\n"]);
+        if last_line.is_some_and(|start| line.starts_with(start)) {
+            break;
+        }
+    }
+    curl.kill().unwrap();
+    curl.wait().unwrap();
     let status = answer.split(' ').nth(1).unwrap_or_default();
     let of_etcd = ["permission denied", "user name is empty", "invalid auth token"];
     (["401", "403"].contains(&status) || of_etcd.iter().any(|it| answer.contains(it)), answer)
@@ -417,6 +430,8 @@ fn slow_every_credential_reaches_what_it_may_and_nothing_else() {
     }
     cluster.control(&["revoke", "revoked"]);
     cluster.control(&["put", "a/secret", SECRET]);
+    // The leader, so that an observer gets a first message.
+    cluster.control(&["put", "a/el/0", "leads"]);
     let faults: Vec<_> = std::thread::scope(|scope| {
         let each = CREDENTIALS
             .iter()
