@@ -5,10 +5,12 @@
 //! | [`nodes`] | asks the nodes of this machine about the versions of their program |
 //! | [`history`], [`trial`], [`comparison`] | old commands; a version that runs them; both versions side by side |
 //! | [`differences`], [`waiting`] | groups the answers that differ; tries the timers and effects that wait |
+//! | [`check`] | the probe of an orchestrator after a start |
 //! | [`switch`] | offers a version, and waits until the cluster runs it |
 //! | [`restart`] | restarts the nodes, for everything that is not a version |
 //! | [`snapshot`] | the snapshots of a restart, and of `save` |
 
+mod check;
 mod comparison;
 mod differences;
 mod history;
@@ -67,7 +69,7 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
     let mut found = upgrade.cluster.find()?;
     runtime()?.block_on(async {
         if upgrade.check {
-            return check(&found.description).await.map(|()| ExitCode::SUCCESS);
+            return check::run(&found.description).await.map(|()| ExitCode::SUCCESS);
         }
         // Otherwise they would count as broken, and their state would not be saved.
         readiness::wait_for_starting(&found.description).await;
@@ -84,21 +86,6 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
             never = accept_results(&cluster), if upgrade.recompute && !upgrade.dry_run => match never {},
         }
     })
-}
-
-/// A node tries changed files by itself, but gives them no command.
-async fn check(cluster: &Description) -> Result<()> {
-    let Options { credentials, timeout, .. } = cluster.client_options();
-    for node in &cluster.nodes {
-        let node = Operator::connect(&node.endpoint(), credentials.as_ref(), 0, timeout).await?;
-        if let Some(obstacle) = node.call::<Option<String>>(&Request::Rollout, timeout).await? {
-            bail!(obstacle);
-        }
-    }
-    match Change::read(cluster).await? {
-        Some(change) if change.old != change.new => comparison::show(cluster, &change).await,
-        Some(_) | None => Ok(()),
-    }
 }
 
 /// Does what `outrigger recompute` does, whenever the cluster waits for that.

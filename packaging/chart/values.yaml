@@ -17,7 +17,7 @@ replicas: 3
 # No two nodes share a machine. Turn it off only to try things out.
 separateMachines: true
 
-# The volume of each node. Kubernetes does not let an upgrade change these.
+# The volume of each node: for a program with tables, at least eight times their size. Kubernetes does not let an upgrade change these.
 storage:
   size: 10Gi
   class: ""

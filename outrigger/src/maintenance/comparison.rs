@@ -39,6 +39,15 @@ const MAX_BATCH_BYTES: usize = 256 << 10;
 /// Both versions have one. The old one saves its own, and the new one loads that.
 const COPIES_OF_TABLES: u64 = 4;
 
+/// An error of [`show`]: the new version fails where the old one answers.
+#[derive(Debug, thiserror::Error)]
+#[error("{told}")]
+pub(super) struct FailedCommand {
+    told: String,
+    /// For those who have not seen the output.
+    pub(super) whole: String,
+}
+
 /// Prints the differences.
 ///
 /// # Errors
@@ -49,16 +58,19 @@ pub(super) async fn show(cluster: &Description, change: &Change) -> Result<()> {
     let (node, mut history) = read(change).await?;
     state_machine::check_room(&node.description.directory, COPIES_OF_TABLES)
         .map_err(|reason| anyhow!("{reason}. Nothing was changed"))?;
-    if history.has_switch
-        && node.program.running == Some(old)
-        && node.status.poison_index == 0
-        && let Ok(saved) =
-            take_snapshot(&client_of(cluster, &node.description), history.end.0).await
-    {
-        let status = NodeStatus { commit_index: saved, ..node.status.clone() };
-        history = read_from(node, status).await?;
+    if history.has_switch {
+        save(cluster, change, node, &mut history).await?;
     }
-    let (old_trial, new_trial) = Box::pin(load_both(change, node, &history)).await?;
+    let mut loaded = Box::pin(load_both(change, node, &history)).await;
+    // The data at which a migration fails may have been repaired since the snapshot.
+    if loaded.is_err()
+        && has_tables(node)
+        && !history.entries.is_empty()
+        && save(cluster, change, node, &mut history).await?
+    {
+        loaded = Box::pin(load_both(change, node, &history)).await;
+    }
+    let (old_trial, new_trial) = loaded?;
     let trials = match old_trial {
         Ok(old_trial) => [old_trial, new_trial],
         Err(fault) => {
@@ -75,16 +87,15 @@ pub(super) async fn show(cluster: &Description, change: &Change) -> Result<()> {
     }
     Box::pin(comparison.run_earlier(change, node, trials, history)).await?;
     print(&comparison.to_string());
-    if let Some(Failure { entries, is_of_new: true, .. }) = &comparison.failure {
-        let (entries, advice) = (name_entries(entries), "It must answer or refuse every command.");
-        bail!(unusable(
-            &format!("the new version fails at {entries}, as shown above.\n{advice}"),
-            old
-        ));
+    if let Some(Failure { entries, is_of_new: true, text }) = &comparison.failure {
+        let fails = format!("the new version fails at {}", name_entries(entries));
+        let told = format!("{fails}, as shown above.\nIt must answer or refuse every command.");
+        let (told, whole) = (unusable(&told, old), format!("{fails}:\n{}", text.trim_end()));
+        bail!(FailedCommand { told: told.to_string(), whole });
     }
     print(&states.filter(|_| comparison.differences.different == 0).unwrap_or_default());
     print(&waiting);
-    if state_machine::bytes_of_tables(&node.description.directory).is_some() {
+    if has_tables(node) {
         let untried =
             if comparison.differences.compared == 0 { "command or query" } else { "query" };
         print(&format!(
@@ -92,6 +103,29 @@ pub(super) async fn show(cluster: &Description, change: &Change) -> Result<()> {
         ));
     }
     Ok(())
+}
+
+fn has_tables(node: &Node) -> bool {
+    state_machine::bytes_of_tables(&node.description.directory).is_some()
+}
+
+/// Lets `history` begin at a new snapshot. Returns whether the old version could take one.
+async fn save(
+    cluster: &Description,
+    change: &Change,
+    node: &Node,
+    history: &mut History,
+) -> Result<bool> {
+    if node.program.running == Some(change.old)
+        && node.status.poison_index == 0
+        && let Ok(saved) =
+            take_snapshot(&client_of(cluster, &node.description), history.end.0).await
+    {
+        *history =
+            read_from(node, NodeStatus { commit_index: saved, ..node.status.clone() }).await?;
+        return Ok(true);
+    }
+    Ok(false)
 }
 
 /// Prints how many commands `--recompute` runs again.
@@ -257,7 +291,12 @@ impl Comparison {
             if let Some([old, new]) = running.take() {
                 tokio::join!(old.end(), new.end());
             }
-            let (Ok(old), new) = Box::pin(load_both(change, node, &history)).await? else { break };
+            let (old, new) = match Box::pin(load_both(change, node, &history)).await {
+                Ok((Ok(old), new)) => (old, new),
+                Err(fault) if !has_tables(node) => return Err(fault),
+                // A migration need not work on data that is gone.
+                Ok((Err(_), _)) | Err(_) => break,
+            };
             self.run(running.insert([old, new]), &history).await;
         }
         Ok(())

@@ -84,14 +84,7 @@ async fn slow_rollout_stops_at_files_that_cannot_start_or_migrate_and_ends_in_th
     if !is_installed("python3") {
         return;
     }
-    let mut cluster = Cluster::with(&[SMALL]).that_may_crash();
-    for node in 1..=3 {
-        install(&cluster, node, "", "");
-        let program =
-            format!("program = ['python3', '{}']", cluster.path(&format!("app{node}/counts.py")));
-        cluster.member(node).set(&program).launch(&[]);
-    }
-    cluster.all_vote().await;
+    let mut cluster = counts(3).await;
     for name in ["tea", "milk"] {
         cluster.succeed(1, &["submit", &format!(r#"add {{"name": "{name}"}}"#)]);
     }
@@ -109,15 +102,7 @@ async fn slow_rollout_stops_at_files_that_cannot_start_or_migrate_and_ends_in_th
     }
     deploy(&mut cluster, 3, "", "# Another version.\n");
     until_passes(&cluster, 3);
-    let directory = cluster.directory(3);
-    let check = ["upgrade", "--check", "--data", &directory];
-    succeed(&check);
-    deploy(&mut cluster, 3, "", FAILS);
-    until_passes(&cluster, 3);
-    cluster.succeed(3, &["submit", r#"add {"name": "tea"}"#]);
-    wait_until("the command fails in the trial", || {
-        run(&check).1.contains("the new version fails at entry")
-    });
+    succeed(&["upgrade", "--check", "--data", &cluster.directory(3)]);
     for node in [3, 2, 1] {
         assert!(!cluster.ask(2, &["sql", "SELECT color FROM counts"]).0);
         deploy(&mut cluster, node, "ALTER TABLE counts ADD color", "");
@@ -139,4 +124,73 @@ async fn slow_corrected_version_takes_over_while_clients_send_commands_that_fail
     // Its trial takes longer than the time between two failures.
     deploy(&mut cluster, 1, "", "import time; time.sleep(3)\n");
     wait_until("a command works", || cluster.ask(1, &["submit", r#"add {"name": "tea"}"#]).0);
+}
+
+/// Starts nodes, each with its own files.
+async fn counts(nodes: usize) -> Cluster {
+    let mut cluster = Cluster::with(&[SMALL]).that_may_crash();
+    for node in 1..=nodes {
+        install(&cluster, node, "", "");
+        let program =
+            format!("program = ['python3', '{}']", cluster.path(&format!("app{node}/counts.py")));
+        cluster.member(node).set(&program).launch(&[]);
+    }
+    cluster.all_vote().await;
+    cluster
+}
+
+/// Runs `upgrade` with this flag on the machine of a node.
+fn upgrade(cluster: &Cluster, node: usize, flag: &str) -> (bool, String) {
+    run(&["upgrade", flag, "--data", &cluster.directory(node)])
+}
+
+#[tokio::test]
+async fn slow_failed_check_holds_back_the_switch_until_one_passes_after_a_restart() {
+    if !is_installed("python3") {
+        return;
+    }
+    let mut cluster = counts(3).await;
+    cluster.succeed(1, &["submit", r#"add {"name": "tea"}"#]);
+    // The file stands for a library in the image, which is no part of the version.
+    let library = cluster.path("library");
+    let needs_library = format!("import os\nif not os.path.exists('{library}'): {FAILS}");
+    let fails = |cluster: &Cluster| {
+        let (passes, text) = upgrade(cluster, 3, "--check");
+        !passes && text.contains("the new version fails at entry")
+    };
+    deploy(&mut cluster, 3, "", &needs_library);
+    wait_until("the check fails", || fails(&cluster));
+    fs::write(&library, "").unwrap();
+    until_held(&cluster, 3, "the new version fails at entry");
+    assert!(fails(&cluster), "only a new start gets a new check");
+    for node in [3, 2, 1] {
+        deploy(&mut cluster, node, "", &needs_library);
+    }
+    for node in [1, 2] {
+        until_passes(&cluster, node);
+    }
+    until_held(&cluster, 3, "the new version fails at entry");
+    let has_switched =
+        || upgrade(&cluster, 1, "--dry-run").1.contains("have the cluster's version");
+    assert!(!has_switched());
+    wait_until("the check passes", || upgrade(&cluster, 3, "--check").0);
+    wait_until("the cluster switches", has_switched);
+}
+
+#[tokio::test]
+async fn slow_migration_passes_after_the_data_was_repaired() {
+    if !is_installed("python3") {
+        return;
+    }
+    let cluster = counts(1).await;
+    for name in ["tea", "milk"] {
+        cluster.succeed(1, &["submit", &format!(r#"add {{"name": "{name}"}}"#)]);
+    }
+    cluster.succeed(1, &["snapshot"]);
+    install(&cluster, 1, "CREATE UNIQUE INDEX once ON counts (count)", "");
+    let (passes, text) = upgrade(&cluster, 1, "--dry-run");
+    assert!(!passes && text.contains("UNIQUE constraint failed"), "{text}");
+    cluster.succeed(1, &["sql", "--write", "DELETE FROM counts WHERE name = 'milk'"]);
+    let (passes, text) = upgrade(&cluster, 1, "--dry-run");
+    assert!(passes, "{text}");
 }

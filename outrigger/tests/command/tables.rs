@@ -173,9 +173,8 @@ while line :="#
     assert_eq!(cluster.client(&["query", COUNT]), "3\n");
 }
 
-#[test]
-fn cluster_goes_back_by_itself_if_a_migration_fails_only_after_its_trial() {
-    let Some(cluster) = start("3") else { return };
+/// Upgrades to a migration that fails only after its trial. Returns the program from before.
+fn fail_at_switch(cluster: &Cluster) -> String {
     cluster.client(&["submit", ADD]);
     // It stands for data that changes after the trial: only the running node gets this migration.
     let first = fs::read_to_string(cluster.path("app/migrations/1.sql")).unwrap();
@@ -191,8 +190,24 @@ fn cluster_goes_back_by_itself_if_a_migration_fails_only_after_its_trial() {
     let told = fail(&["upgrade", "--data", &cluster.data()], "The cluster has gone back");
     assert!(told.contains("the migration 2.sql fails: CHECK"), "{told}");
     assert_eq!(cluster.client(&["submit", ADD]), "2\n");
-    cluster.until_told(&["compare"], "All 3 copies are equal");
     cluster.until_told(&["status"], "the cluster has gone back");
+    program
+}
+
+#[test]
+fn single_node_stays_ready_after_it_has_gone_back() {
+    let Some(cluster) = start("1") else { return };
+    fail_at_switch(&cluster);
+    cluster.succeed(1, &["health", "--rollout", "--wait", "1m"]);
+    let told = cluster.control(&["upgrade", "--check"]);
+    assert!(!told.contains("Comparing"), "the files are not offered any more: {told}");
+}
+
+#[test]
+fn cluster_goes_back_by_itself_if_a_migration_fails_only_after_its_trial() {
+    let Some(cluster) = start("3") else { return };
+    let program = fail_at_switch(&cluster);
+    cluster.until_told(&["compare"], "All 3 copies are equal");
     super::rollout::until_held(&cluster, 3, "failed at the switch");
     cluster.succeed(1, &["health", "--rollout", "--wait", "1m"]);
     fs::write(cluster.path("app/counts.py"), program).unwrap();

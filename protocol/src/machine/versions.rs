@@ -4,13 +4,14 @@
 //! runs the one that `raft` names. It serves this on a socket of its own, because that must work
 //! while the program does not start. Without the socket, the program has no versions.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fmt, fs, io};
 
 use serde::{Deserialize, Serialize};
 
 use crate::compat::Worded;
+use crate::text_file;
 use crate::wire::{self, ConnectError, Connection, Endpoint, Hello, Io, ServeError, Service};
 
 /// While `--load` applies the commands of another node, a link to its directory has this name in
@@ -81,6 +82,48 @@ pub struct Offer {
     pub by_operator: bool,
     /// Differs for each offer, so that a failed trial is repeated.
     pub number: u64,
+}
+
+/// A version that has failed at a command in `outrigger upgrade --check`. While this file is in the
+/// directory of a node, only an operator can offer that version there.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FailedCheck {
+    /// Its checksum.
+    pub version: Version,
+    /// The start of `raft` during which it has failed.
+    pub boot: u64,
+    /// The command, and what has happened.
+    pub reason: String,
+}
+
+impl FailedCheck {
+    const FILE: &str = "failed-check.json";
+
+    /// Returns the one in the directory of a node.
+    pub fn read(node: &Path) -> Option<Self> {
+        serde_json::from_slice(&fs::read(node.join(Self::FILE)).ok()?).ok()
+    }
+
+    /// Replaces the earlier one.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn write(node: &Path, version: Version, boot: u64, reason: String) -> io::Result<()> {
+        let text = serde_json::to_string(&Self { version, boot, reason })?;
+        text_file::replace(&node.join(Self::FILE), &text)
+    }
+
+    /// Lets the node offer its files again.
+    ///
+    /// # Errors
+    /// The file stays.
+    pub fn remove(node: &Path) -> io::Result<()> {
+        match fs::remove_file(node.join(Self::FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            other => other,
+        }
+    }
 }
 
 /// What `state-machine` knows about the versions of its program.

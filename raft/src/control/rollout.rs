@@ -44,9 +44,10 @@ fn seat(status: &Status, missing: &[NodeId], wanted_voters: usize) -> Option<&'s
     }
 }
 
-/// Whether this member has the last name. Kubernetes replaces that pod first.
+/// Whether this member has the last name of several. Kubernetes replaces that pod first.
 fn is_last(view: &View<'_>) -> bool {
-    view.peers().all(|peer| view.name(peer) <= view.name(view.status.id))
+    let others = view.peers().map(|peer| view.name(peer));
+    others.max().is_some_and(|last| last <= view.name(view.status.id))
 }
 
 fn program(

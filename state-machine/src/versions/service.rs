@@ -15,7 +15,7 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, select_all};
 use protocol::compat::Worded;
 use protocol::large_file;
-use protocol::machine::versions::{self, Offer, Report, Version, VersionService};
+use protocol::machine::versions::{self, FailedCheck, Offer, Report, Version, VersionService};
 use protocol::wire::Listener;
 use tarpc::context::Context;
 use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore, oneshot};
@@ -244,6 +244,18 @@ impl Keeper {
         self.note_offer(offer);
     }
 
+    /// Holds back a version that has failed its check, unless the cluster has switched to it.
+    fn unless_failed(&self, offer: Offer) -> Result<Offer, VersionError> {
+        if !offer.by_operator
+            && self.choice.needed() != Some(offer.version)
+            && let Some(failed) = FailedCheck::read(&self.process.data_dir)
+            && failed.version == offer.version
+        {
+            return Err(VersionError::FailedCheck(failed.reason));
+        }
+        Ok(offer)
+    }
+
     fn note_offer(&self, offer: Result<Offer, VersionError>) {
         self.choice.situation.send_if_modified(|now| {
             now.offered = offer.as_ref().ok().map(|offer| offer.version);
@@ -353,6 +365,7 @@ impl VersionService for Caller {
             let files = locked(&self.keeper.files);
             (files.offer.clone(), files.goes_back)
         };
+        let offer = offer.map(|offer| self.keeper.unless_failed(offer?));
         let problem = offer
             .clone()
             .and_then(Result::err)

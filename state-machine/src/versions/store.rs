@@ -115,6 +115,8 @@ pub(crate) enum VersionError {
          The log of this node says why"
     )]
     FailedAtSwitch,
+    #[error("{0}")]
+    FailedCheck(String),
     #[error("{0} trials are running; try again")]
     TooManyTrials(usize),
     #[error("cannot start a thread: {0}")]
