@@ -25,7 +25,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{
     CertificateError, CipherSuite, ClientConfig, DigitallySignedStruct, DistinguishedName,
-    ServerConfig, SignatureScheme, version,
+    NamedGroup, ServerConfig, SignatureScheme, version,
 };
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -199,6 +199,8 @@ pub fn provider() -> CryptoProvider {
     provider
         .cipher_suites
         .sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    // A server of rustls would ask each client for it. That costs a round trip, and far more CPU than X25519.
+    provider.kx_groups.retain(|group| group.name() != NamedGroup::secp384r1);
     provider
 }
 

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use protocol::hex::from_hex;
 use protocol::token::check_name;
 use protocol::wire::provider;
+use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
-use rustls::{RootCertStore, ServerConfig};
 use tokio::sync::watch;
 
 use super::certificate::{common_name, not_after_s};
@@ -43,17 +43,10 @@ pub(in crate::api) enum Unusable {
     NoRights(String),
 }
 
-/// Returns the configuration that also asks for a certificate, if an authority is trusted. Browsers
-/// would otherwise ask their users for one.
-pub(super) fn asking(config: &ServerConfig, node: &Node) -> Option<Arc<ServerConfig>> {
-    let verifier = verifier(&node.gate.access.borrow().authorities)?;
-    let builder = ServerConfig::builder_with_provider(Arc::clone(config.crypto_provider()));
-    let builder =
-        builder.with_safe_default_protocol_versions().ok()?.with_client_cert_verifier(verifier);
-    let mut asking = builder.with_cert_resolver(Arc::clone(&config.cert_resolver));
-    // It is for one connection, so no other could resume its session.
-    (asking.alpn_protocols, asking.send_tls13_tickets) = (config.alpn_protocols.clone(), 0);
-    Some(asking.into())
+/// Returns what asks for a certificate, if an authority is trusted. Browsers would otherwise ask their
+/// users for one.
+pub(super) fn asking(node: &Node) -> Option<Arc<dyn ClientCertVerifier>> {
+    verifier(&node.gate.access.borrow().authorities)
 }
 
 fn verifier(authorities: &[String]) -> Option<Arc<dyn ClientCertVerifier>> {

@@ -12,7 +12,8 @@ use protocol::wire::pem::sections;
 use protocol::wire::{Io, provider};
 use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::{Acceptor, ClientHello, ResolvesServerCert};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{Acceptor, ClientHello, NoClientAuth, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use tokio_rustls::LazyConfigAcceptor;
 
@@ -122,12 +123,36 @@ pub(in crate::api) async fn accept(
         node.gate.informed().await;
     }
     node.gate.settled().await;
-    let asking = client_certificate::asking(&config, node);
+    let asking = client_certificate::asking(node);
     let was_asked = asking.is_some();
-    let stream = start.into_stream(asking.unwrap_or(config)).await?;
+    let config = adapted(config, &start.client_hello(), asking).map_err(io::Error::other)?;
+    let stream = start.into_stream(config).await?;
     let chain =
         was_asked.then(|| stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec());
     Ok((Io::Tls(Box::new(stream.into())), Some(Presented::new(chain))))
+}
+
+/// Returns a configuration of its own for a client that is asked for a certificate, or lacks our usual curves.
+#[allow(deprecated, reason = "as for `provider`")]
+fn adapted(
+    usual: Arc<ServerConfig>,
+    hello: &ClientHello<'_>,
+    asking: Option<Arc<dyn ClientCertVerifier>>,
+) -> Result<Arc<ServerConfig>, rustls::Error> {
+    let mut provider = Arc::clone(usual.crypto_provider());
+    let lacks = |offered: &[_]| provider.kx_groups.iter().all(|it| !offered.contains(&it.name()));
+    if hello.named_groups().is_some_and(lacks) {
+        Arc::make_mut(&mut provider).kx_groups = rustls::crypto::ring::ALL_KX_GROUPS.to_vec();
+    } else if asking.is_none() {
+        return Ok(usual);
+    }
+    let mut own = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .with_client_cert_verifier(asking.unwrap_or_else(|| Arc::new(NoClientAuth)))
+        .with_cert_resolver(Arc::clone(&usual.cert_resolver));
+    // It is for one connection, so no other could resume its session.
+    (own.alpn_protocols, own.send_tls13_tickets) = (usual.alpn_protocols.clone(), 0);
+    Ok(own.into())
 }
 
 #[cfg(test)]

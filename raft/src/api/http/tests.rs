@@ -16,9 +16,10 @@ use protocol::client::{Answer, MAX_COMMAND_BYTES, MemberStatus, Outcome, QueryEr
 use protocol::keys::ClusterKeys;
 use protocol::token::{Role, Token};
 use protocol::wire::Listener;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{ClientConfig, HandshakeKind, RootCertStore};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -26,6 +27,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 use super::{Connections, https, run};
 use crate::api::client_access::{ClientAccess, ClientAuth};
@@ -188,18 +190,39 @@ fn test_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src/api/http/test-data").join(name)
 }
 
-/// Sends a request over HTTPS, and returns the response.
-async fn send_encrypted(address: SocketAddr, request: &str) -> String {
+async fn connect_encrypted(address: SocketAddr, provider: CryptoProvider) -> TlsStream<TcpStream> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(test_file("certificate.pem")).unwrap()).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(protocol::wire::provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)
         .with_no_client_auth();
     let stream = TcpStream::connect(address).await.unwrap();
     let name = "localhost".try_into().unwrap();
-    let mut stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap();
+    TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap()
+}
+
+#[tokio::test]
+#[allow(deprecated, reason = "as for `provider`")]
+async fn https_takes_the_quick_curve_at_once_and_the_slow_one_if_it_must() {
+    use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+
+    let https = https::read(&test_file("certificate.pem"), &test_file("key.pem")).ok();
+    let access = ClientAccess { https, ..ClientAccess::default() };
+    let served = serve_as(Script::default(), access, Connections::new).await;
+    for kx_groups in [vec![X25519, SECP256R1, SECP384R1], vec![SECP256R1], vec![SECP384R1]] {
+        let first = kx_groups[0].name();
+        let provider = CryptoProvider { kx_groups, ..protocol::wire::provider() };
+        let (_, client) = connect_encrypted(served.address, provider).await.into_inner();
+        assert_eq!(client.negotiated_key_exchange_group().unwrap().name(), first);
+        assert_eq!(client.handshake_kind(), Some(HandshakeKind::Full));
+    }
+}
+
+/// Sends a request over HTTPS, and returns the response.
+async fn send_encrypted(address: SocketAddr, request: &str) -> String {
+    let mut stream = connect_encrypted(address, protocol::wire::provider()).await;
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut response = String::new();
     // The server may close the connection without the end of TLS.
