@@ -42,7 +42,7 @@ impl State for Counter {
 /// Writes a peers file for replicas on this machine, with free ports.
 fn write_peers(directory: &Path, replicas: usize) -> Result<PathBuf, Box<dyn Error>> {
     let listeners: Vec<_> =
-        (0..2 * replicas).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
+        (0..2 * replicas).map(|_| TcpListener::bind("127.0.0.2:0")).collect::<Result<_, _>>()?;
     let addresses: Vec<_> = listeners
         .iter()
         .map(|listener| Ok(listener.local_addr()?.to_string()))

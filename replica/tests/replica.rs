@@ -5,9 +5,10 @@ use std::collections::VecDeque;
 use std::error::Error;
 use std::fs;
 use std::io::Read;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use raft_client::{Client, Options};
@@ -24,8 +25,11 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Returns the settings of each replica in a cluster.
 fn cluster(directory: &Path, replicas: usize) -> Vec<Config> {
-    let ports: Vec<_> =
-        (0..2 * replicas).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+    // An address of its own. On 127.0.0.1, any connection can take the port of a replica that is down.
+    static CLUSTERS: AtomicU8 = AtomicU8::new(1);
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let host = Ipv4Addr::new(127, CLUSTERS.fetch_add(1, Ordering::Relaxed), high, low);
+    let ports: Vec<_> = (0..2 * replicas).map(|_| TcpListener::bind((host, 0)).unwrap()).collect();
     let addresses: Vec<_> =
         ports.iter().map(|port| port.local_addr().unwrap().to_string()).collect();
     let (peers, apis) = addresses.split_at(replicas);
@@ -271,7 +275,8 @@ async fn failed_state_machine_ends_the_replica_with_its_error() -> Result<(), Bo
     let directory = tempfile::tempdir()?;
     let settings = Config { request_timeout: Duration::from_secs(2), ..alone(directory.path()) };
     let replica = Replica::start(settings, Broken(Register::new())).await?;
-    replica.submit("works").await?;
+    // On a busy machine, the first election takes longer than one request.
+    timeout(TIMEOUT, async { while replica.submit("works").await.is_err() {} }).await?;
     let (failed, ended) = tokio::join!(replica.submit("break"), replica.ended());
     assert!(failed.is_err());
     let error = ended.unwrap_err();
