@@ -14,7 +14,7 @@ case ${1:-} in
 esac
 
 target=${CARGO_TARGET_DIR:-target}
-bin=$target/debug packaged=$target/dist
+bin=$target/debug packaged=$target/release
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 if [[ -n $all ]]; then
   # The build takes twice as long, but simulations run eight times as fast.
@@ -206,10 +206,11 @@ examples() {
   stage examples env BIN="$bin" scripts/scenarios/examples.sh
 }
 
-# The program of images. That of packages differs only in how it is linked, and resolves names.
+# The program of images, without its optimisation as a whole: that would keep all later stages waiting.
+# That of packages differs also in how it is linked, and resolves names.
 release_build() {
   renice -n 10 -p "$BASHPID" >/dev/null # Tests have deadlines, and this has none.
-  stage release-build scripts/static.sh
+  stage release-build scripts/static.sh release
   ln -sf outrigger "$packaged/raft-client"
 }
 
