@@ -2,11 +2,14 @@
 
 use std::fs;
 
+use protocol::client::health::connect_monitor;
+use protocol::wire::Credentials;
+
 use crate::harness::cluster::Cluster;
 use crate::harness::command::{is_installed, run, succeed};
 use crate::harness::ports::GOSSIP;
 use crate::harness::settings::{LOYAL, SMALL};
-use crate::harness::wait::wait_until;
+use crate::harness::wait::{PATIENCE, wait_until};
 
 const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_library.py");
 const DIRECTORY: &str = r#"
@@ -163,6 +166,13 @@ async fn slow_failed_check_holds_back_the_switch_until_one_passes_after_a_restar
     fs::write(&library, "").unwrap();
     until_held(&cluster, 3, "the new version fails at entry");
     assert!(fails(&cluster), "only a new start gets a new check");
+    for (limit, sees_command) in [(&[][..], true), (&["--call", "count"], false)] {
+        let token = cluster.succeed(1, &[&["token", "read", "--name", "web"], limit].concat());
+        let credentials = Credentials::from_token(&token.trim().parse().unwrap());
+        let node = connect_monitor(&cluster.endpoint(3), Some(&credentials), PATIENCE).await;
+        let program = node.unwrap().client.program(tarpc::context::current()).await.unwrap();
+        assert_eq!(format!("{program:?}").contains("tea"), sees_command, "{program:?}");
+    }
     for node in [3, 2, 1] {
         deploy(&mut cluster, node, "", &needs_library);
     }

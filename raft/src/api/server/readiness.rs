@@ -19,7 +19,7 @@ use protocol::client::schedules::UNNAMED;
 use protocol::client::{ClientService, NO_ROOM, NodeStatus};
 use protocol::compat::{MachineState, Worded};
 use protocol::level::LevelStatus;
-use protocol::machine::versions::ProgramStatus;
+use protocol::machine::versions::{ProgramStatus, Stage};
 use protocol::token::Role;
 use protocol::wall_clock_ms;
 use tarpc::context::{self, Context};
@@ -181,7 +181,12 @@ impl MonitorService for ClientServer {
     }
 
     async fn program(self, _: Context) -> ProgramStatus {
-        self.condition().await.unwrap_or_default().program
+        let mut program = self.condition().await.unwrap_or_default().program;
+        // It can quote the command of another client.
+        if let (Stage::Refused(reason), Some(_)) = (&mut program.stage, self.limited()) {
+            "this client may not read the reason".clone_into(reason);
+        }
+        program
     }
 
     async fn compare(self, context: Context) -> Worded<Comparison> {
