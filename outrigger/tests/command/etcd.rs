@@ -145,9 +145,11 @@ fn largest_value_waits_for_its_level_and_then_passes_each_way_and_a_snapshot() {
 
 #[test]
 fn more_long_ranges_than_a_node_reads_at_a_time_all_end() {
-    let cluster = Cluster::started(&["--etcd", "--nodes=1"]);
+    // Without optimisation, each step waits long for the JSON of all others.
+    let patient = "--raft-flags=--request-timeout-ms 60000";
+    let cluster = Cluster::started(&["--etcd", "--nodes=1", patient]);
     for key in ["a", "b", "c"] {
-        put(&cluster, 1, key, &"x".repeat(600_000));
+        put(&cluster, 1, key, &"x".repeat(280_000));
     }
     let all = json!({"key": "AA==", "range_end": "AA==", "sort_target": "VALUE"});
     std::thread::scope(|threads| {

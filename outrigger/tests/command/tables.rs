@@ -331,9 +331,14 @@ fn tables_of_each_release_open_with_their_keys_also_from_the_snapshot() {
                 fs::remove_dir_all(format!("{}/node1/machine/tables", cluster.data())).unwrap();
             }
             cluster.start(&["--", "python3", program]);
-            for (key, count) in [("first", "1"), ("second", "2"), ("third", "3")] {
-                let (key, body) = (format!("Idempotency-Key: {key}"), r#"{"name": "tea"}"#);
-                assert_eq!(ask(&cluster, 1, "POST /v1/call/add", &[&key], body).body, count);
+            // A key answers only for a day, so the recorded ones are read from their table.
+            let keys = "SELECT group_concat(key || '=' || CAST(result AS TEXT) ORDER BY key) \
+                        FROM outrigger_keys";
+            let keys = cluster.client(&["sql", keys]);
+            assert!(keys.contains("first=1,second=2"), "{keys}");
+            for _ in 0..2 {
+                let (key, body) = ("Idempotency-Key: third", r#"{"name": "tea"}"#);
+                assert_eq!(ask(&cluster, 1, "POST /v1/call/add", &[key], body).body, "3");
             }
             opened += 1;
         }
