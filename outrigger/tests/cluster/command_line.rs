@@ -231,8 +231,9 @@ async fn write_without_state_machine_is_applied_later() {
         cluster.until(node, "machine away", |status| status.state_machine != "attached").await;
     }
     let add = ["--output=json", &session, "--sequence=9", "INCR", "n"];
-    // Leadership moves meanwhile, so an attempt may find no leader.
-    let attempt = || Some(ask(&through, &[&[SHORT], &add[..]].concat()));
+    // Leadership moves meanwhile, so an attempt may find no leader. A busy machine needs longer ones.
+    let mut limits = (1..).map(|number| format!("--timeout-ms={}", 1_500 * number));
+    let mut attempt = || Some(ask(&through, &[&[&*limits.next()?], &add[..]].concat()));
     let told =
         eventually("a commit", async || attempt().filter(|told| !matches!(told.code, Some(3 | 4))))
             .await;

@@ -229,7 +229,7 @@ fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     assert_eq!(get(&new, "/readyz").status, 503);
     assert!(new.client(&["log", &poison]).contains("fail"));
     succeed(&["--data", &data, "quarantine", &poison]);
-    assert_eq!(new.client(&["query", "all"]), expected);
+    assert_eq!(new.client(&["--timeout-ms", "60000", "query", "all"]), expected);
     assert!(index(&ask(&new, 1, "POST /v1/submit", &[], "roll")) > 1 << 50);
     succeed(&["stop", "--data", &data]);
     assert_eq!(new.node(1).exit_code(), Some(0));

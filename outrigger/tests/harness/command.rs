@@ -9,7 +9,7 @@ use super::cluster::Cluster;
 use super::ports::RAFT;
 use super::process::{find_python, search_path};
 use super::settings::SMALL;
-use super::wait::{PATIENCE, wait_until};
+use super::wait::wait_until;
 
 /// Those commands that use `--data` need a cluster of `outrigger dev`.
 impl Cluster {
@@ -75,9 +75,7 @@ impl Cluster {
     /// Runs a command of a client that has only addresses. It must succeed.
     pub(crate) fn client(&self, words: &[&str]) -> String {
         let endpoints = [1, 2, 3].map(|node| self.address(node, RAFT)).join(",");
-        // A node that was just launched can take longer than a client usually waits.
-        let patience = PATIENCE.as_millis().to_string();
-        succeed(&[&["--endpoints", &endpoints, "--timeout-ms", &patience], words].concat())
+        succeed(&[&["--endpoints", &endpoints], words].concat())
     }
 
     /// Runs a command of the client at one node, with its key.
