@@ -17,7 +17,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::sql::{Sql, failure, is_damage, quoted};
-use super::{Database, Tables, create_or_check, migrations, store_position, values};
+use super::{Database, Tables, checkpoints, create_or_check, migrations, store_position, values};
 use crate::machine::{Comparable, Equality, LogId, MachineError, NoSnapshot, RestoreFailure};
 
 /// The snapshots of programs that own their state end with other bytes.
@@ -45,13 +45,13 @@ type Reading = fn(&Sql, &Database) -> rusqlite::Result<io::Result<Stream>>;
 
 /// Keeps the present state readable. Its stream is made at the first read, which is on another thread.
 enum Pinned {
-    Waiting(Sql, Arc<Database>, Reading),
+    Waiting { sql: Sql, database: Arc<Database>, read: Reading, _copying: Arc<()> },
     Read(Stream),
 }
 
 impl Read for Pinned {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if let Self::Waiting(sql, database, read) = self {
+        if let Self::Waiting { sql, database, read, .. } = self {
             let stream = read(sql, database).unwrap_or_else(|error| {
                 if is_damage(&error) {
                     database.damage.get_or_init(|| error.to_string());
@@ -188,7 +188,12 @@ impl Tables {
             Ok(sql)
         });
         match pinned {
-            Ok(sql) => Box::new(Pinned::Waiting(sql, Arc::clone(&self.database), read)),
+            Ok(sql) => Box::new(Pinned::Waiting {
+                sql,
+                database: Arc::clone(&self.database),
+                read,
+                _copying: Arc::clone(&self.database.copying),
+            }),
             Err(error) => Box::new(Unreadable(error.to_string())),
         }
     }
@@ -253,6 +258,7 @@ impl Tables {
                 },
             )?;
             drop(received);
+            checkpoints::copy_after_restore(&self.sql);
         }
         self.abandon_restore();
         self.is_behind = is_behind;

@@ -17,11 +17,13 @@
 //! | `migrations` | brings the schema to that of the program |
 //! | `queries`, `openapi` | reads, on connections of their own |
 //! | `copies` | snapshots, restores and comparisons |
+//! | `checkpoints` | keeps the WAL of SQLite short, beside the commands |
 //! | `simulation` | all of this for the tests of a program, without a cluster |
 //!
 //! The node's own tables begin with `outrigger_`. `user_version` names their format.
 
 mod batch;
+mod checkpoints;
 mod copies;
 mod declaration;
 mod functions;
@@ -95,12 +97,16 @@ pub fn check_room(node: &Path, copies: u64) -> Worded<()> {
 #[derive(Debug, Default)]
 pub(crate) struct Database {
     path: PathBuf,
-    /// What a reader has found.
+    /// To sync it. It outlives the connections, because closing it would drop their locks.
+    file: OnceLock<File>,
+    /// What another thread has found.
     damage: OnceLock<String>,
     /// For `outrigger check`: whether rows without `ORDER BY` come in reverse.
     reverses_rows: AtomicBool,
     /// Queries share it. One that finds the WAL too long takes it alone.
     readers: RwLock<()>,
+    /// Each snapshot and comparison has a clone while it reads.
+    copying: Arc<()>,
     /// Counts migrations and restores. A query of a new version waits for them.
     schemas: Mutex<u64>,
     new_schema: Condvar,

@@ -21,13 +21,11 @@ use crate::mutex::locked;
 
 /// Time for a query.
 pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
-/// Readers that overlap keep SQLite from starting its WAL again. Above this size, new ones wait.
-const MAX_WAL_BYTES: u64 = 256 << 20;
 
 pub(crate) struct Reader {
+    sql: Option<Sql>,
     database: Arc<Database>,
     cluster: u128,
-    sql: Option<Sql>,
 }
 
 #[derive(Deserialize)]
@@ -49,7 +47,7 @@ pub(crate) fn unavailable(detail: impl Into<String>) -> CommandResult {
 
 impl Reader {
     pub(crate) fn new(database: Arc<Database>, cluster: u128) -> Self {
-        Self { database, cluster, sql: None }
+        Self { sql: None, database, cluster }
     }
 
     /// Answers a query. After a start of the program, it waits for its migrations until `patience`.
@@ -119,11 +117,7 @@ impl Reader {
         if self.database.reverses_rows.load(Ordering::Relaxed) {
             sql.reverse_rows()?;
         }
-        let wal = path.with_extension("sqlite-wal");
-        if wal.metadata().is_ok_and(|it| it.len() > MAX_WAL_BYTES) {
-            let _alone = readers.write().unwrap_or_else(PoisonError::into_inner);
-            sql.db.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()))?;
-        }
+        self.database.wait_for_long_wal(&sql)?;
         let _shared = readers.read().unwrap_or_else(PoisonError::into_inner);
         let ran = loop {
             let before = *locked(schemas);

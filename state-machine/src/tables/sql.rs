@@ -38,6 +38,8 @@ const ANSWER_BYTES: usize = 256;
 const CACHED_STATEMENTS: usize = 256;
 /// The clock is read after this many instructions of SQLite.
 const INSTRUCTIONS: i32 = 10_000;
+/// A WAL with so many pages (16 MB) is copied into the file.
+pub(super) const CHECKPOINT_PAGES: i32 = 4000;
 /// Only a checkpoint or a recovery can keep a connection waiting.
 const BUSY_LIMIT: Duration = Duration::from_secs(10);
 
@@ -104,8 +106,9 @@ impl Sql {
             Self::open(path, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
         sql.db.execute_batch(
             "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA cache_size = -32768;
-             PRAGMA journal_size_limit = 67108864; PRAGMA wal_autocheckpoint = 4000",
+             PRAGMA journal_size_limit = 67108864",
         )?;
+        sql.db.pragma_update(None, "wal_autocheckpoint", CHECKPOINT_PAGES)?;
         Ok(sql)
     }
 

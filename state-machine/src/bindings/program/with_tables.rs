@@ -107,6 +107,7 @@ impl<L: Launcher> WithTables<L> {
         tables.is_scratch = self.is_trial;
         if self.queries.is_some() {
             tables.take_temporary_files()?;
+            tables.checkpoint_beside_commands()?;
         }
         if self.reverses_rows {
             tables.reverse_rows()?;
