@@ -12,8 +12,9 @@ use protocol::machine::agenda::{
 
 const FIRST_PAUSE_MS: u64 = 1_000;
 const LONGEST_PAUSE_MS: u64 = 5 * 60 * 1_000;
-/// Effects of one name get only half of the places, so that a receiver that hangs stops no other.
-const MAX_RUNNING_OF_A_NAME: usize = MAX_RUNNING_EFFECTS / 2;
+/// Timers can add any number of effects. A receiver that is down must not hide those of the others.
+const MAX_TRACKED_OF_A_NAME: usize = 2 * MAX_WAITING_EFFECTS;
+const MAX_TRACKED: usize = 10 * MAX_WAITING_EFFECTS;
 /// An attempt that takes this long is shown.
 const SLOW_MS: u64 = 60 * 1_000;
 
@@ -21,6 +22,10 @@ const SLOW_MS: u64 = 60 * 1_000;
 #[derive(Debug, Default)]
 pub(super) struct Effects {
     waiting: BTreeMap<Position, Tracked>,
+    /// How many of these have each name.
+    counts: BTreeMap<String, usize>,
+    /// For each name with too many: the first one that was left out.
+    left_out: BTreeMap<String, Position>,
     /// When each attempt began.
     running: BTreeMap<Position, u64>,
     /// Outcomes that the log does not have yet.
@@ -36,19 +41,40 @@ struct Tracked {
 }
 
 impl Effects {
-    /// Timers can add more effects than commands can. Those are listed when there is room again.
+    /// Further effects are listed when there is room again.
     pub(super) fn has_room(&self) -> bool {
-        // With tables, the limit is one for each name. A receiver that is down must not hide the others.
-        self.waiting.len() < 10 * MAX_WAITING_EFFECTS
+        self.waiting.len() < MAX_TRACKED
     }
 
     pub(super) fn add(&mut self, position: Position, summary: Summary, now_ms: u64) {
-        let new = Tracked { summary, attempts: 0, error: None, due_ms: now_ms };
-        self.waiting.entry(position).or_insert(new);
+        if self.waiting.contains_key(&position) {
+            return;
+        }
+        let count = self.counts.get(&summary.name).copied().unwrap_or(0);
+        if count >= MAX_TRACKED_OF_A_NAME || self.left_out.contains_key(&summary.name) {
+            let first = self.left_out.entry(summary.name).or_insert(position);
+            *first = position.min(*first);
+            return;
+        }
+        self.counts.insert(summary.name.clone(), count + 1);
+        self.waiting
+            .insert(position, Tracked { summary, attempts: 0, error: None, due_ms: now_ms });
+    }
+
+    /// Returns from where to list again, because a name that had too many effects has room.
+    pub(super) fn take_left_out(&mut self) -> Option<Position> {
+        let has_room = |name: &String, _: &mut Position| {
+            self.counts.get(name).is_none_or(|count| *count <= MAX_TRACKED_OF_A_NAME / 2)
+        };
+        self.left_out.extract_if(.., has_room).map(|(_, first)| first).min()
     }
 
     pub(super) fn remove(&mut self, position: Position) {
-        self.waiting.remove(&position);
+        if let Some(Tracked { summary, .. }) = self.waiting.remove(&position)
+            && let Some(count @ 2..) = self.counts.remove(&summary.name)
+        {
+            self.counts.insert(summary.name, count - 1);
+        }
         self.running.remove(&position);
         self.ended.remove(&position);
     }
@@ -67,15 +93,18 @@ impl Effects {
     }
 
     /// Returns the effects to start now: those that have been due for the longest time.
+    ///
+    /// A name gets a place only while it has fewer than are free. So receivers that hang stop no other.
     pub(super) fn due(&self, now_ms: u64) -> Vec<Position> {
         let room = MAX_RUNNING_EFFECTS.saturating_sub(self.running.len() + self.ended.len());
         let mut busy: BTreeMap<&str, usize> = BTreeMap::new();
         for position in self.running.keys() {
             *busy.entry(&self.waiting[position].summary.name).or_default() += 1;
         }
+        let mut free = MAX_RUNNING_EFFECTS.saturating_sub(self.running.len());
         let is_due = |(position, it): &(&Position, &Tracked)| {
             it.due_ms <= now_ms
-                && busy.get(&*it.summary.name) != Some(&MAX_RUNNING_OF_A_NAME)
+                && busy.get(&*it.summary.name).is_none_or(|count| *count < free)
                 && !self.running.contains_key(position)
                 && !self.ended.contains_key(position)
         };
@@ -83,8 +112,11 @@ impl Effects {
         due.sort_by_key(|(_, it)| it.due_ms);
         due.retain(|(_, it)| {
             let count = busy.entry(&it.summary.name).or_default();
-            *count += 1;
-            *count <= MAX_RUNNING_OF_A_NAME
+            let may_start = *count < free;
+            if may_start {
+                (*count, free) = (*count + 1, free - 1);
+            }
+            may_start
         });
         due.into_iter().take(room).map(|(position, _)| *position).collect()
     }
@@ -194,11 +226,24 @@ mod tests {
     fn effects_that_hang_leave_room_for_other_names() {
         let mut effects = with(&[["mail"; 20], ["hook"; 20], ["sms"; 20]].concat());
         let started = effects.start(0).into_iter().map(|(position, _)| position.0);
-        assert!(started.eq((1..=8).chain(21..=28)));
+        assert!(started.eq((1..=8).chain(21..=24).chain(41..=42)));
         assert_eq!(effects.due(1), []);
-        effects.end(Position(21, 0), Attempt::Gone, 1);
-        assert_eq!(effects.due(1), [Position(29, 0)]);
+        effects.end(Position(41, 0), Attempt::Gone, 1);
+        assert_eq!(effects.due(1), [Position(43, 0)]);
         assert_eq!([SLOW_MS - 1, SLOW_MS].map(|now_ms| effects.warnings(now_ms).count()), [0, 1]);
+    }
+
+    #[test]
+    fn name_with_too_many_effects_hides_no_other_and_loses_none() {
+        let mut effects = with(&[vec!["mail"; MAX_TRACKED], vec!["charge"]].concat());
+        let started = effects.start(0).into_iter().map(|(position, _)| position.0);
+        assert!(effects.has_room() && started.eq((1..=8).chain([100_001])));
+        (1..10_000).for_each(|index| effects.remove(Position(index, 0)));
+        assert_eq!(effects.take_left_out(), None);
+        effects.remove(Position(10_000, 0));
+        assert_eq!([(); 2].map(|()| effects.take_left_out()), [Some(Position(20_001, 0)), None]);
+        (0..=100_001).for_each(|index| effects.remove(Position(index, 0)));
+        assert!(effects.counts.is_empty());
     }
 
     #[test]

@@ -218,6 +218,9 @@ impl Timers {
         let has_news =
             is_rebuilt || before != Some(asked) && !self.agenda.as_ref().is_some_and(is_told);
         self.is_list_stale |= has_news;
+        if let Some(first) = self.effects.take_left_out() {
+            (self.list_from, self.is_list_stale) = (self.list_from.min(first), true);
+        }
         let may_list = self.problem.as_ref().is_none_or(|(_, at_ms)| now_ms >= at_ms + RELIST_MS);
         self.is_listing = self.is_list_stale && may_list && self.effects.has_room();
         let running = self.effects.running();
@@ -262,7 +265,9 @@ impl Timers {
                         cluster is stopped, and this is no copy for tests: outrigger effects resume";
             warnings.push(held.to_owned());
         }
-        if !view.has_events() && (agenda.effects > 0 || agenda.wake_at_ms.is_some()) {
+        // A new cluster has the level in a moment, and its first migration waits like a timer.
+        let has_work = agenda.effects > 0 || agenda.wake_at_ms.is_some() && view.copy.has_commands;
+        if !view.has_events() && has_work {
             warnings.push(format!("timers and effects wait for level {LEVEL}: upgrade all nodes"));
         }
         if self.restless_since_ms.is_some_and(|since_ms| now_ms >= since_ms + RESTLESS_MS) {

@@ -176,6 +176,8 @@ fn session_expires_in_an_idle_cluster_and_a_machine_without_an_agenda_gets_no_ev
 fn nothing_is_written_or_started_below_level_2() {
     let mut node = Node::alone(1, MARK);
     node.machine.wake_at_ms = Some(0);
+    node.pass_ms(1_000);
+    assert_eq!(node.warnings(), "", "a new cluster of this release needs no upgrade");
     node.submit(Kind::Apply, "x");
     node.pass_ms(1_000);
     assert_eq!((node.machine.events.len(), node.machine.started.len()), (0, 0));
