@@ -52,4 +52,4 @@ pub(crate) use frames::sharing;
 pub use hello::{HELLO_TIMEOUT, Hello, HelloError, HelloRefusal, Service};
 pub use hosts::Hosts;
 pub use io::Io;
-pub use tls::{Authenticator, Credentials, Grant, PublicKey, provider};
+pub use tls::{Authenticator, Credentials, Grant, PublicKey, provider, server_provider};

@@ -133,7 +133,7 @@ impl fmt::Debug for Authenticator {
 impl Authenticator {
     /// Creates the authenticator of a node.
     pub fn new(keys: &ClusterKeys) -> Self {
-        let provider = Arc::new(provider());
+        let provider = Arc::new(server_provider());
         let pairs = keys.iter().chain(keys.retired().map(|(key, _)| key)).map(|key| {
             let pair = key_pair(key, &provider);
             (PublicKey::of_pair(&pair).server_name(), Arc::new(pair))
@@ -199,7 +199,15 @@ pub fn provider() -> CryptoProvider {
     provider
         .cipher_suites
         .sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
-    // A server of rustls would ask each client for it. That costs a round trip, and far more CPU than X25519.
+    provider.kx_groups.sort_by_key(|group| group.name() == NamedGroup::secp384r1);
+    provider
+}
+
+/// Like [`provider`], without P-384. A server of rustls would ask each client for it. That costs a round trip, and
+/// far more CPU than X25519.
+#[doc(hidden)]
+pub fn server_provider() -> CryptoProvider {
+    let mut provider = provider();
     provider.kx_groups.retain(|group| group.name() != NamedGroup::secp384r1);
     provider
 }

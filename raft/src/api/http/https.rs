@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use protocol::compat::Worded;
 use protocol::wire::pem::sections;
-use protocol::wire::{Io, provider};
+use protocol::wire::{Io, provider, server_provider};
 use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::danger::ClientCertVerifier;
@@ -40,7 +40,7 @@ pub(crate) fn load<'p>(
     let paths = [certificate, key].map(Path::to_owned);
     let loaded =
         Loaded { stamps: stamps(&paths), pair: load_pair(certificate, key)?, at: Instant::now() };
-    let builder = ServerConfig::builder_with_provider(Arc::new(provider()));
+    let builder = ServerConfig::builder_with_provider(Arc::new(server_provider()));
     let builder = builder.with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| (certificate, io::Error::other(error)))?;
     let files = Arc::new(Files { paths, loaded: loaded.into() });
@@ -133,7 +133,6 @@ pub(in crate::api) async fn accept(
 }
 
 /// Returns a configuration of its own for a client that is asked for a certificate, or lacks our usual curves.
-#[allow(deprecated, reason = "as for `provider`")]
 fn adapted(
     usual: Arc<ServerConfig>,
     hello: &ClientHello<'_>,
@@ -142,7 +141,7 @@ fn adapted(
     let mut provider = Arc::clone(usual.crypto_provider());
     let lacks = |offered: &[_]| provider.kx_groups.iter().all(|it| !offered.contains(&it.name()));
     if hello.named_groups().is_some_and(lacks) {
-        Arc::make_mut(&mut provider).kx_groups = rustls::crypto::ring::ALL_KX_GROUPS.to_vec();
+        provider = protocol::wire::provider().into();
     } else if asking.is_none() {
         return Ok(usual);
     }

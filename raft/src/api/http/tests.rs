@@ -19,7 +19,7 @@ use protocol::wire::Listener;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, HandshakeKind, RootCertStore};
+use rustls::{ClientConfig, HandshakeKind, NamedGroup, RootCertStore};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -218,6 +218,9 @@ async fn https_takes_the_quick_curve_at_once_and_the_slow_one_if_it_must() {
         assert_eq!(client.negotiated_key_exchange_group().unwrap().name(), first);
         assert_eq!(client.handshake_kind(), Some(HandshakeKind::Full));
     }
+    // Programs, and `import-etcd`, reach other servers with these.
+    let offered: Vec<_> = protocol::wire::provider().kx_groups.iter().map(|it| it.name()).collect();
+    assert_eq!(offered, [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1]);
 }
 
 /// Sends a request over HTTPS, and returns the response.
