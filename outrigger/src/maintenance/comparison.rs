@@ -335,7 +335,10 @@ impl Failure {
 
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.differences.fmt(f)?;
+        // "No answer differs" would look like a pass.
+        if self.failure.is_none() || self.differences.different > 0 {
+            self.differences.fmt(f)?;
+        }
         for gap in &self.gaps {
             writeln!(f, "Not compared, to save time and memory: {}.", name_entries(gap))?;
         }

@@ -285,7 +285,8 @@ fn slow_version_that_does_not_start_or_cannot_read_the_state_changes_nothing() {
     fs::write(cluster.path("rules.py"), "SEATS = (").unwrap();
     cluster.refuses(&["upgrade"], "SyntaxError");
     set_rules(&cluster, 2, "sell");
-    cluster.refuses(&["upgrade"], "the new version fails at entry");
+    let told = cluster.refuses(&["upgrade"], "the new version fails at entry");
+    assert!(told.contains("ends at a failure") && !told.contains("ompared"), "{told}");
     set_rules(&cluster, 2, "restore");
     cluster.refuses(&["upgrade"], "a bug");
     assert_eq!(cluster.client(&["submit", "sell"]), "6\n");
