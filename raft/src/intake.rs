@@ -13,7 +13,7 @@ use tokio::sync::{Mutex, Notify, Semaphore};
 /// Weight of the commands in progress: 2.5 MiB, so two of 1 MiB. A slow disk does them within a tenth of a second.
 const IN_PROGRESS_BYTES: usize = 5 << 19;
 /// A command weighs this much more than its size.
-const COMMAND_BYTES: usize = 1 << 10;
+const COMMAND_BYTES: usize = 512;
 /// The only command of a connection needs no place, if it is shorter.
 const QUIET_BYTES: usize = 4 << 10;
 /// A connection is not read while its waiting commands weigh this much. The client library sends less.

@@ -43,7 +43,8 @@ const MAX_MEMTABLE_BYTES: u64 = 2 << 20;
 const LARGE_VALUE_BYTES: u32 = 2 << 10;
 /// A file of large values is rewritten when this share of it is outdated.
 const STALE_SHARE: f32 = 0.5;
-const CACHE_BYTES: u64 = 64 << 20;
+/// Small, because each snapshot and each list fills it with large values. The kernel has a cache, too.
+const CACHE_BYTES: u64 = 16 << 20;
 /// Limits of a small store. Deleted keys and old values count, until a merge drops them.
 const SMALL_ITEMS: usize = 20_000;
 const SMALL_BYTES: u64 = 16 << 20;
