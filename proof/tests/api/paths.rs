@@ -4839,4 +4839,104 @@ use state_machine::needed_command as _;
 {fn f<'a>(){let _:std::io::Result<()>=<raft::archive::NewFile<'a>>::write(v::<raft::archive::NewFile<'a>>(),v::<&mut std::fs::File>());}}
 {fn f<'a>(){let _:std::io::Result<raft::archive::NewFile<'a>>=<raft::archive::NewFile<'a>>::of_backup(v::<&raft::archive::Origin>(),v::<&std::path::Path>());}}
 {fn f<This:state_machine::machine::Machine>(){let _:()=<This as state_machine::machine::Machine>::follow_callers(v::<&mut This>(),v::<&state_machine::machine::Callers>());}}
+use protocol::etcd::inquiry as _;
+use protocol::etcd::inquiry::DEFAULT_HISTORY_BYTES as _;
+use protocol::etcd::inquiry::Follow as _;
+use protocol::etcd::inquiry::Frame as _;
+use protocol::etcd::inquiry::HISTORY_MIB as _;
+use protocol::etcd::inquiry::Inquiry as _;
+use protocol::etcd::inquiry::Next as _;
+use protocol::etcd::inquiry::Open as _;
+use protocol::etcd::inquiry::Part as _;
+use protocol::etcd::inquiry::Retention as _;
+use protocol::etcd::inquiry::Scanned as _;
+use protocol::etcd::inquiry::ranges as _;
+use protocol::etcd::messages::HealthRequest as _;
+use protocol::etcd::messages::HealthResponse as _;
+use protocol::etcd::messages::MemberListRequest as _;
+use protocol::keys::SOURCE_VARIABLE as _;
+use protocol::level::PAUSES as _;
+use protocol::level::RETENTION as _;
+use protocol::machine::versions::FailedCheck as _;
+use protocol::wire::net::resolve as _;
+use raft::membership::identity::has_cluster as _;
+use raft::process::FIRST_INDEX_VARIABLE as _;
+use raft::process::MAX_FIRST_INDEX as _;
+use state_machine::kv::ImportedLease as _;
+use state_machine::kv::import as _;
+{async fn f(){let _:std::io::Result<Vec<std::net::SocketAddr>>=protocol::wire::net::resolve(v::<&str>()).await;}}
+{fn f()where protocol::etcd::inquiry::Follow:Clone+Default+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::etcd::inquiry::Frame:Clone+Default+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::etcd::inquiry::Inquiry:Clone+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::etcd::inquiry::Next:Clone+Copy+Default+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::etcd::inquiry::Open:Clone+Default+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::etcd::inquiry::Part:Clone+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::etcd::inquiry::Retention:Clone+Copy+Default+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::etcd::inquiry::Scanned:Clone+Default+PartialEq+Send+Sync+std::fmt::Debug{}}
+{fn f()where protocol::etcd::messages::HealthRequest:Clone+Default+Eq+PartialEq+protocol::etcd::Json+std::fmt::Debug{}}
+{fn f()where protocol::etcd::messages::HealthResponse:Clone+Default+Eq+PartialEq+protocol::etcd::Json+std::fmt::Debug{}}
+{fn f()where protocol::etcd::messages::MemberListRequest:Clone+Default+Eq+PartialEq+protocol::etcd::Json+std::fmt::Debug{}}
+{fn f()where protocol::machine::versions::FailedCheck:Clone+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where state_machine::kv::ImportedLease:Send+Sync+std::fmt::Debug{}}
+{fn f(){if let protocol::etcd::inquiry::Follow{is_for_client:it,..}=v::<&protocol::etcd::inquiry::Follow>(){let _:&bool=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Follow{request:it,..}=v::<&protocol::etcd::inquiry::Follow>(){let _:&protocol::etcd::HistoryRequest=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Frame{answer:it,..}=v::<&protocol::etcd::inquiry::Frame>(){let _:&protocol::etcd::messages::TxnResponse=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Frame{sizes:it,..}=v::<&protocol::etcd::inquiry::Frame>(){let _:&Vec<u64>=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Next{id:it,..}=v::<&protocol::etcd::inquiry::Next>(){let _:&u64=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Next{step:it,..}=v::<&protocol::etcd::inquiry::Next>(){let _:&u64=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Open{id:it,..}=v::<&protocol::etcd::inquiry::Open>(){let _:&Option<u64>=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Open{txn:it,..}=v::<&protocol::etcd::inquiry::Open>(){let _:&protocol::etcd::messages::TxnRequest=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Retention{bytes:it,..}=v::<&protocol::etcd::inquiry::Retention>(){let _:&u64=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Retention{first_revision:it,..}=v::<&protocol::etcd::inquiry::Retention>(){let _:&i64=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Retention{limit_bytes:it,..}=v::<&protocol::etcd::inquiry::Retention>(){let _:&Option<u64>=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Retention{misses:it,..}=v::<&protocol::etcd::inquiry::Retention>(){let _:&u64=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Retention{revision:it,..}=v::<&protocol::etcd::inquiry::Retention>(){let _:&i64=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Scanned{part:it,..}=v::<&protocol::etcd::inquiry::Scanned>(){let _:&Option<protocol::etcd::inquiry::Part>=it;}}}
+{fn f(){if let protocol::etcd::inquiry::Scanned{revision:it,..}=v::<&protocol::etcd::inquiry::Scanned>(){let _:&i64=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{counted_until_ms:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<u64>=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{first_history_bytes:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<u64>=it;}}}
+{fn f(){if let protocol::machine::agenda::Event{history_bytes:it,..}=v::<&protocol::machine::agenda::Event>(){let _:&Option<u64>=it;}}}
+{fn f(){if let protocol::machine::versions::FailedCheck{boot:it,..}=v::<&protocol::machine::versions::FailedCheck>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::versions::FailedCheck{reason:it,..}=v::<&protocol::machine::versions::FailedCheck>(){let _:&String=it;}}}
+{fn f(){if let protocol::machine::versions::FailedCheck{version:it,..}=v::<&protocol::machine::versions::FailedCheck>(){let _:&protocol::machine::versions::Version=it;}}}
+{fn f(){let _:&&str=&protocol::keys::SOURCE_VARIABLE;}}
+{fn f(){let _:&&str=&raft::process::FIRST_INDEX_VARIABLE;}}
+{fn f(){let _:&protocol::level::Level=&protocol::level::PAUSES;}}
+{fn f(){let _:&protocol::level::Level=&protocol::level::RETENTION;}}
+{fn f(){let _:&std::ops::RangeInclusive<u64>=&protocol::etcd::inquiry::HISTORY_MIB;}}
+{fn f(){let _:&u64=&protocol::etcd::inquiry::DEFAULT_HISTORY_BYTES;}}
+{fn f(){let _:&u64=&raft::process::MAX_FIRST_INDEX;}}
+{fn f(){let _:Option<protocol::machine::versions::FailedCheck>=<protocol::machine::versions::FailedCheck>::read(v::<&std::path::Path>());}}
+{fn f(){let _:Vec<&mut protocol::etcd::messages::RangeResponse>=protocol::etcd::inquiry::ranges(v::<&mut protocol::etcd::messages::TxnResponse>());}}
+{fn f(){let _:bool=<protocol::etcd::messages::RangeRequest>::is_in_key_order(v::<&protocol::etcd::messages::RangeRequest>());}}
+{fn f(){let _:bool=raft::membership::identity::has_cluster(v::<&std::path::Path>());}}
+{fn f(){let _:protocol::etcd::inquiry::Frame=<protocol::etcd::inquiry::Frame>::new(v::<protocol::etcd::messages::TxnResponse>(),v::<Vec<u64>>());}}
+{fn f(){let _:protocol::etcd::inquiry::Scanned=<protocol::etcd::inquiry::Scanned>::new(v::<i64>(),v::<Option<protocol::etcd::inquiry::Part>>());}}
+{fn f(){let _:state_machine::kv::ImportedLease=<state_machine::kv::ImportedLease>::new(v::<i64>(),v::<i64>(),v::<Vec<bytes::Bytes>>());}}
+{fn f(){let _:std::cmp::Ordering=<protocol::etcd::messages::RangeRequest>::order(v::<&protocol::etcd::messages::RangeRequest>(),v::<&protocol::etcd::messages::KeyValue>(),v::<&protocol::etcd::messages::KeyValue>());}}
+{fn f(){let _:std::io::Result<()>=<protocol::machine::versions::FailedCheck>::remove(v::<&std::path::Path>());}}
+{fn f(){let _:std::io::Result<()>=<protocol::machine::versions::FailedCheck>::write(v::<&std::path::Path>(),v::<protocol::machine::versions::Version>(),v::<u64>(),v::<String>());}}
+{fn f(){let _:u64=<protocol::etcd::inquiry::Open>::id(v::<&protocol::etcd::inquiry::Open>());}}
+{fn f(){let _:u64=<protocol::etcd::inquiry::Retention>::limit_bytes(v::<&protocol::etcd::inquiry::Retention>());}}
+{fn f(){let _:usize=<protocol::etcd::messages::RangeRequest>::most_pairs(v::<&protocol::etcd::messages::RangeRequest>());}}
+{fn f(){let _=protocol::client::operator::Request::History{limit_mib:v::<Option<u64>>()};}}
+{fn f(){let _=protocol::client::operator::Request::Rollout;}}
+{fn f(){let _=protocol::etcd::inquiry::Inquiry::Close(v::<u64>());}}
+{fn f(){let _=protocol::etcd::inquiry::Inquiry::Follow(v::<protocol::etcd::inquiry::Follow>());}}
+{fn f(){let _=protocol::etcd::inquiry::Inquiry::Next(v::<protocol::etcd::inquiry::Next>());}}
+{fn f(){let _=protocol::etcd::inquiry::Inquiry::Open(v::<protocol::etcd::inquiry::Open>());}}
+{fn f(){let _=protocol::etcd::inquiry::Inquiry::Retention(v::<()>());}}
+{fn f(){let _=protocol::etcd::inquiry::Part::Frame(v::<protocol::etcd::inquiry::Frame>());}}
+{fn f(){let _=protocol::etcd::inquiry::Part::Measuring(v::<()>());}}
+{fn f(){let _=protocol::etcd::inquiry::Part::Pairs(v::<bytes::Bytes>());}}
+{fn f(){let _=protocol::etcd::inquiry::Part::Whole(v::<protocol::etcd::messages::TxnResponse>());}}
+{fn f(){let _=protocol::etcd::messages::HealthRequest{service:v::<String>()};}}
+{fn f(){let _=protocol::etcd::messages::HealthResponse{status:v::<u32>()};}}
+{fn f(){let _=protocol::etcd::messages::MemberListRequest{linearizable:v::<bool>()};}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::ClockStep(v());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::Rollout(v());}}
+{fn f(a2:(impl std::iter::Iterator<Item=Result<protocol::etcd::messages::KeyValue,String>>+Send+'static)){let _:Result<Box<(dyn std::io::Read+Send)>,state_machine::machine::MachineError>=state_machine::kv::import(v::<(u64,u64,)>(),v::<&[state_machine::kv::ImportedLease]>(),a2);}}
+{fn f<This:state_machine::kv::Engine>(){let _:()=<This as state_machine::kv::Engine>::keep_long_values_apart(v::<&mut This>());}}
+{fn f<This:state_machine::kv::Engine>(){let _:_=<This as state_machine::kv::Engine>::pin(v::<&This>());}}
+{fn f<This:state_machine::kv::Engine>(){let _:state_machine::kv::Pairs=<This as state_machine::kv::Engine>::pairs_in(v::<&This>(),v(),v());}}
 }
