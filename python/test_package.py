@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from types import SimpleNamespace
 from typing import Any
 from uuid import UUID
 
@@ -154,6 +155,19 @@ def test_timer_that_the_next_version_lacks_is_kept(box: Sandbox) -> None:
     with pytest.raises(LookupError, match="no timer later"):
         box.advance(timedelta(days=1))
     assert box.sql("SELECT * FROM u, (SELECT name FROM outrigger_work)") == [(7, "later")]
+
+
+def test_only_the_first_attempt_of_an_effect_logs_its_stack(capsys: pytest.CaptureFixture[str]) -> None:
+    down = App("down", {})
+
+    @down.effect
+    def hook(effect: Effect) -> None:
+        raise OSError("down")
+
+    for attempt in 1, 2:
+        request: Any = SimpleNamespace(effect='{"id": "1-0", "name": "hook", "time_ms": 0, "data": {}}', attempt=attempt)
+        assert down._perform(request) == {"error": "OSError: down"}
+    assert capsys.readouterr().err.count("Traceback") == 1
 
 
 def test_outcome_runs_with_the_empty_result_of_a_trial() -> None:

@@ -237,6 +237,8 @@ class App:
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
             if isinstance(error, Refused) and not isinstance(error, (Unavailable, QueryFailed)):
                 return {"result": {"refused": _text(str(error))}}
+            if effect.attempt > 1:  # The first one has logged the stack.
+                return {"error": _text(f"{type(error).__name__}: {error}")}
             return {"error": _text(_helper._report(error))}
         try:
             return {"result": it.write_result(result).decode()}
