@@ -9,7 +9,8 @@ use crate::harness::cluster::Cluster;
 use crate::harness::command::{is_installed, outrigger};
 
 const NUMBERS: &str = "5\n7\n-3\n";
-const WORDS: &str = "pear\napple\nfig\nplum\n";
+/// So many that two processes of Perl never give them the same order.
+const WORDS: &str = "a\nb\nc\nd\ne\nf\ng\nh\ni\nj\nk\nl\nm\nn\no\np\nq\nr\ns\nt\n";
 
 /// Returns whether the program passed, and the output.
 fn check(commands: &str, program: &[&str]) -> (bool, String) {
