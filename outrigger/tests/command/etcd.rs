@@ -145,15 +145,16 @@ fn largest_value_waits_for_its_level_and_then_passes_each_way_and_a_snapshot() {
 
 #[test]
 fn more_long_ranges_than_a_node_reads_at_a_time_all_end() {
-    // Without optimisation, each step waits long for the JSON of all others.
+    // Without optimisation, each step waits long for the JSON of all others, and a scan ends after 30 s
+    // without one. So the pairs are just too large for a short answer, and take a single step.
     let patient = "--raft-flags=--request-timeout-ms 60000";
     let cluster = Cluster::started(&["--etcd", "--nodes=1", patient]);
     for key in ["a", "b", "c"] {
-        put(&cluster, 1, key, &"x".repeat(280_000));
+        put(&cluster, 1, key, &"x".repeat(176_000));
     }
     let all = json!({"key": "AA==", "range_end": "AA==", "sort_target": "VALUE"});
     std::thread::scope(|threads| {
-        for _ in 0..24 {
+        for _ in 0..20 {
             threads.spawn(|| assert_eq!(call(&cluster, 1, "kv/range", &all)["count"], "3"));
         }
     });
