@@ -94,10 +94,12 @@ async fn slow_silent_connections_to_peer_and_state_machine_are_replaced() {
     let logged = cluster.node(2).log_text(Program::Raft).len();
     cluster.node(2).signal(Program::StateMachine, Signal::STOP);
     cluster.node(3).signal(Program::Raft, Signal::STOP);
-    for event in ["disconnected from peer", "its process does not answer"] {
+    // A node also asks its store by itself, and such a query can run out of time before the ping.
+    let silent_machine = ["its process does not answer", "no answer to a query"];
+    for events in [&["disconnected from peer"][..], &silent_machine] {
         let node = cluster.node(2);
-        let is_logged = || node.log_text(Program::Raft)[logged..].contains(event);
-        eventually(event, async || is_logged().then_some(())).await;
+        let is_logged = |event: &&str| node.log_text(Program::Raft)[logged..].contains(event);
+        eventually(events[0], async || events.iter().any(is_logged).then_some(())).await;
     }
     cluster.node(2).signal(Program::StateMachine, Signal::CONT);
     cluster.node(3).signal(Program::Raft, Signal::CONT);
