@@ -51,7 +51,7 @@ pub(super) struct FailedCommand {
 /// Prints the differences.
 ///
 /// # Errors
-/// The new version does not start, cannot read the state, or fails where the old one answers.
+/// The new version does not start, cannot take over the state, or fails where the old one answers.
 pub(super) async fn show(cluster: &Description, change: &Change) -> Result<()> {
     let Change { old, new, .. } = *change;
     print(&format!("Comparing the new version {new} with the cluster's version {old}…\n"));
@@ -190,7 +190,7 @@ async fn load(
     let trial = trial.map_err(|reason| anyhow!("does not start:\n{reason}"))?;
     if let Some(state) = state {
         let restored = trial.restore(state, history.start()).await;
-        restored.map_err(|reason| anyhow!("cannot read the state:\n{reason}"))?;
+        restored.map_err(|reason| anyhow!("cannot take over the state:\n{reason}"))?;
     }
     Ok(trial)
 }

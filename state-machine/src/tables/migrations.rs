@@ -7,7 +7,8 @@
 use std::time::{Duration, Instant};
 
 use rusqlite::config::DbConfig;
-use rusqlite::{OptionalExtension, params};
+use rusqlite::fallible_iterator::FallibleIterator;
+use rusqlite::{Batch, Connection, OptionalExtension, params};
 
 use super::declaration::{Declaration, Migration};
 use super::guard::Mode;
@@ -71,9 +72,9 @@ pub(super) fn apply(sql: &Sql, pending: &[Migration]) -> Result<(), MachineError
 }
 
 fn run_all(sql: &Sql, pending: &[Migration]) -> Result<(), MachineError> {
-    let failed = |name: &str, why: Failure| match why {
+    let failed = |name: &str, place: &str, why: Failure| match why {
         Failure::Rejected { detail, .. } => {
-            MachineError::Program(format!("the migration {name} fails: {detail}"))
+            MachineError::Program(format!("the migration {name} fails: {detail}{place}"))
         }
         Failure::TimeIsOver => MachineError::Program(format!(
             "the migration {name} takes more than {} minutes",
@@ -84,8 +85,9 @@ fn run_all(sql: &Sql, pending: &[Migration]) -> Result<(), MachineError> {
     sql.guard().has_last_rowid = false;
     let own = own_names(sql).map_err(failure(DOING))?;
     for Migration { name, sql: text } in pending {
-        sql.guarded(Mode::Migration, |db| db.execute_batch(text))
-            .map_err(|why| failed(name, why))?;
+        let mut done = 0;
+        sql.guarded(Mode::Migration, |db| run_statements(db, text, &mut done))
+            .map_err(|why| failed(name, &format!(" (its statement {})", done + 1), why))?;
         let insert = "INSERT INTO outrigger_migrations VALUES (NULL, ?, ?, ?)";
         let time_ms = sql.guard().time_ms.cast_signed();
         sql.own(insert)
@@ -94,10 +96,21 @@ fn run_all(sql: &Sql, pending: &[Migration]) -> Result<(), MachineError> {
     }
     let last = &pending[pending.len() - 1].name;
     // The check can find a key that refers to no unique column.
-    let fault = sql.guarded(Mode::Node, |_| fault(sql, own)).map_err(|why| failed(last, why))?;
+    let fault =
+        sql.guarded(Mode::Node, |_| fault(sql, own)).map_err(|why| failed(last, "", why))?;
     fault.map_or(Ok(()), |fault| {
         Err(MachineError::Program(format!("after the migration {last}, {fault}")))
     })
+}
+
+/// Takes one step of each statement, which makes all its changes.
+fn run_statements(db: &Connection, text: &str, done: &mut usize) -> rusqlite::Result<()> {
+    let mut statements = Batch::new(db, text);
+    while let Some(mut statement) = statements.next()? {
+        statement.raw_query().next()?;
+        *done += 1;
+    }
+    Ok(())
 }
 
 /// Counts the parts of the schema that name a table of the node.

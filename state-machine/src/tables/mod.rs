@@ -17,7 +17,7 @@
 //! | `migrations` | brings the schema to that of the program |
 //! | `queries`, `openapi` | reads, on connections of their own |
 //! | `copies` | snapshots, restores and comparisons |
-//! | `checkpoints` | keeps the WAL of SQLite short, beside the commands |
+//! | `syncs`, `checkpoints` | make the WAL of SQLite durable, and keep it short, beside the commands |
 //! | `simulation` | all of this for the tests of a program, without a cluster |
 //!
 //! The node's own tables begin with `outrigger_`. `user_version` names their format.
@@ -36,6 +36,7 @@ mod run;
 mod schedules;
 pub(crate) mod simulation;
 mod sql;
+mod syncs;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -130,7 +131,9 @@ pub(crate) struct Tables {
     applied: LogId,
     /// Of the last entry that had one.
     time_ms: u64,
-    durable_index: u64,
+    /// Durable when this thread last waited for the disk.
+    synced_index: u64,
+    syncer: Option<syncs::Syncer>,
     /// Whether the program has a migration that the tables lack.
     is_behind: bool,
     agenda: Agenda,
@@ -169,7 +172,8 @@ impl Tables {
             limit,
             applied: LogId::default(),
             time_ms: 0,
-            durable_index: 0,
+            synced_index: 0,
+            syncer: None,
             is_behind: false,
             agenda: Agenda::default(),
             warns: false,
@@ -244,10 +248,6 @@ impl Tables {
         self.applied
     }
 
-    pub(crate) fn durable_index(&self) -> u64 {
-        self.durable_index
-    }
-
     pub(crate) fn agenda(&self) -> Agenda {
         let wake_at_ms = if self.is_behind { Some(0) } else { self.agenda.wake_at_ms };
         Agenda { wake_at_ms, ..self.agenda.clone() }
@@ -288,20 +288,6 @@ impl Tables {
             Ok(listing)
         };
         Ok(self.mishaps.complete(list().map_err(failure("listing the timers"))?))
-    }
-
-    pub(crate) fn sync(&mut self) -> Result<(), MachineError> {
-        if self.durable_index < self.applied.index { self.force_sync() } else { Ok(()) }
-    }
-
-    /// Other commits do not wait for the disk. One that does also waits for all earlier ones.
-    fn force_sync(&mut self) -> Result<(), MachineError> {
-        let commit = format!(
-            "PRAGMA synchronous = FULL; PRAGMA user_version = {FORMAT}; PRAGMA synchronous = NORMAL"
-        );
-        self.sql.db.execute_batch(&commit).map_err(failure("syncing the tables"))?;
-        self.durable_index = self.applied.index;
-        Ok(())
     }
 }
 

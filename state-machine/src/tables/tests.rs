@@ -473,6 +473,8 @@ fn migration_that_fails_on_the_data_changes_nothing_and_its_version_takes_no_sna
     for (bad, error) in [
         ("CREATE UNIQUE INDEX i ON t (v > 0)", "UNIQUE"),
         ("ALTER TABLE t ADD w CHECK (v = 1)", "CHECK"),
+        ("SELECT ';'; -- a; b\n;; SELECT ?; UPDATE t SET v = 1; SELECT 1", "t.v (its statement 3)"),
+        ("SELECT 1; SELEC 2", "syntax error (its statement 2)"),
         ("DELETE FROM t", "a row of child refers"),
         ("CREATE INDEX i ON t (date(v))", "non-deterministic"),
         ("BEGIN", "one transaction"),
@@ -624,6 +626,28 @@ fn no_command_waits_for_the_pages_that_a_long_read_has_held_back() {
     assert!(!directory.path().join("tables.sqlite-wal").exists(), "a connection is left");
     let kept = Node::open(directory).query(&call(json!(["SELECT count(*), min(v) FROM t"])));
     assert_eq!(kept, format!("[[33,{commands}]]"));
+}
+
+/// Found with 2 GB: beside a snapshot, commands waited for the sync of the log, and then for this one.
+#[test]
+fn another_thread_makes_the_commands_durable() {
+    let mut node = Node::new();
+    node.run(json!([]));
+    let snapshot = bytes(node.tables.snapshot());
+    for _ in 0..100 {
+        node.run(json!(["INSERT INTO t (v) VALUES (random())"]));
+        let before = written_bytes();
+        node.tables.begin_sync().unwrap();
+        assert_eq!(written_bytes(), before, "this thread has made a commit that waits");
+    }
+    let began = Instant::now();
+    while node.tables.durable_index() < 101 {
+        assert!(began.elapsed() < Duration::from_mins(1), "the last command is not synced");
+        std::thread::yield_now();
+    }
+    node.restore(&snapshot).unwrap();
+    node.run(json!([]));
+    assert_eq!((node.tables.durable_index(), node.tables.applied().index), (99, 100));
 }
 
 /// A query that says when it has begun, and ends when it is told to.

@@ -184,7 +184,7 @@ impl<L: Launcher> Machine for WithTables<L> {
         keep_failed_work(keeps: bool) = |tables| tables.warns = !keeps;
         follow_callers(callers: &crate::machine::Callers) = |tables| tables.callers.clone_from(callers);
         sync() -> Result<(), MachineError> = |tables| tables.sync();
-        begin_sync() -> Result<(), MachineError> = |tables| tables.sync();
+        begin_sync() -> Result<(), MachineError> = |tables| tables.begin_sync();
         begin_restore() -> Result<(), RestoreFailure> = |tables| tables.begin_restore();
         write_restore(bytes: &[u8]) -> Result<(), RestoreFailure> = |tables| tables.write_restore(bytes);
         abandon_restore() = |tables| tables.abandon_restore();
