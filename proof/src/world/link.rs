@@ -112,11 +112,12 @@ impl World {
                 let pause = self.rng.random_range(20 * MS..300 * MS);
                 self.link_down(slot, &reason, pause);
             }
-            MachineTask::Discard(_) if self.plan.has_features() => {
+            MachineTask::Discard(ref reason) => {
+                self.print(|| format!("slot {slot}: {reason}"));
                 self.note_discard(slot);
                 self.send_to_machine(slot, MachineWork::Task(call));
             }
-            MachineTask::Refuse(reason) | MachineTask::Discard(reason) => {
+            MachineTask::Refuse(reason) => {
                 self.coverage.count("state machines refused");
                 self.link_down(slot, &reason, 5 * SECOND);
             }
