@@ -14,11 +14,12 @@ case ${1:-} in
 esac
 
 target=${CARGO_TARGET_DIR:-target}
-bin=$target/debug packaged=$target/release
+bin=$target/debug packaged=$target/release compiler=clippy-driver
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 if [[ -n $all ]]; then
   # The build takes twice as long, but simulations run eight times as fast.
   export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
+  compiler=$PWD/scripts/checks/compile.sh
 else
   export SEEDS=${SEEDS:-50}
 fi
@@ -98,7 +99,7 @@ scripts() {
 
 # Clippy compiles the workspace, so that the lints need no second build.
 linted() { # CARGO_ARGUMENTS…
-  CARGO_TERM_COLOR=never RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo "$@" --workspace --locked
+  CARGO_TERM_COLOR=never RUSTC_WORKSPACE_WRAPPER=$compiler cargo "$@" --workspace --locked
 }
 
 # A warning is a failure.
@@ -115,12 +116,14 @@ earlier_release() {
 
 # .config/nextest.toml has the profiles. Cargo alone is slower: it runs one test program at a time.
 tests() {
-  local profile=default filter=(--skip slow_)
+  local profile=default filter=(--skip slow_) PATH=$PATH
   [[ -z $all ]] || profile=all filter=()
+  # They start Python thousands of times, and need no package. With pyenv, each start would take seven times as long.
+  python3 -m venv --without-pip "$work/python" 2>/dev/null && PATH=$work/python/bin:$PATH
   if cargo nextest --version >/dev/null 2>&1; then
     linted nextest run --profile "$profile" --cargo-quiet
   else
-    RUST_TEST_THREADS=${RUST_TEST_THREADS:-8} RUSTC_WORKSPACE_WRAPPER=clippy-driver \
+    RUST_TEST_THREADS=${RUST_TEST_THREADS:-8} RUSTC_WORKSPACE_WRAPPER=$compiler \
       cargo test --workspace --locked --quiet --no-fail-fast -- "${filter[@]}"
   fi
 }
@@ -129,7 +132,9 @@ outside() {
   local package
   for package in "${outside[@]}"; do
     [[ $package == proof/fuzz ]] && lacks c++ "lints of $package" && continue
-    cargo clippy --manifest-path "$package/Cargo.toml" --all-targets --target-dir "$target" --locked -- -D warnings || return 1
+    # Otherwise the lints would wait for optimised C code.
+    CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false \
+      cargo clippy --manifest-path "$package/Cargo.toml" --all-targets --target-dir "$target" --locked -- -D warnings || return 1
   done
 }
 
