@@ -3,7 +3,7 @@
 //! Only the end of an effect is written to the log. So a receiver that is down for a day costs no
 //! entries, but attempts and errors begin again with each leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::client::effects::WaitingEffect;
 use protocol::machine::agenda::{
@@ -26,6 +26,10 @@ pub(super) struct Effects {
     counts: BTreeMap<String, usize>,
     /// For each name with too many: the first one that was left out.
     left_out: BTreeMap<String, Position>,
+    /// The names for which old effects are listed again, until they have too many.
+    sought: BTreeSet<String>,
+    /// No effect from here on was listed.
+    unlisted: Position,
     /// When each attempt began.
     running: BTreeMap<Position, u64>,
     /// Outcomes that the log does not have yet.
@@ -52,6 +56,7 @@ impl Effects {
         }
         let count = self.counts.get(&summary.name).copied().unwrap_or(0);
         if count >= MAX_TRACKED_OF_A_NAME || self.left_out.contains_key(&summary.name) {
+            self.sought.remove(&summary.name);
             let first = self.left_out.entry(summary.name).or_insert(position);
             *first = position.min(*first);
             return;
@@ -66,7 +71,24 @@ impl Effects {
         let has_room = |name: &String, _: &mut Position| {
             self.counts.get(name).is_none_or(|count| *count <= MAX_TRACKED_OF_A_NAME / 2)
         };
-        self.left_out.extract_if(.., has_room).map(|(_, first)| first).min()
+        let (names, firsts): (Vec<_>, Vec<_>) = self.left_out.extract_if(.., has_room).unzip();
+        self.sought.extend(names);
+        firsts.into_iter().min()
+    }
+
+    /// Returns where the list goes on after this effect. New effects do not wait until a long backlog
+    /// has been listed again.
+    pub(super) fn list_after(&mut self, position: Position) -> Position {
+        if position.next() >= self.unlisted {
+            self.unlisted = position.next();
+            self.sought.clear();
+        }
+        if self.sought.is_empty() { self.unlisted } else { position.next() }
+    }
+
+    /// All effects will be listed again.
+    pub(super) fn forget_list(&mut self) {
+        self.unlisted = Position::default();
     }
 
     pub(super) fn remove(&mut self, position: Position) {
@@ -244,6 +266,31 @@ mod tests {
         assert_eq!([(); 2].map(|()| effects.take_left_out()), [Some(Position(20_001, 0)), None]);
         (0..=100_001).for_each(|index| effects.remove(Position(index, 0)));
         assert!(effects.counts.is_empty());
+    }
+
+    /// Found by review: with a million mails that drained, the list never came to a new charge.
+    #[test]
+    fn backlog_is_listed_again_only_until_its_name_has_too_many() {
+        let mut effects = with(&["mail"]);
+        let summary = effects.waiting[&Position(1, 0)].summary.clone();
+        // Returns how many are listed, until the last mail has been passed.
+        let list = |effects: &mut Effects, mut from: Position| {
+            let mut listed = 0;
+            while let index @ ..=50_000 = from.0 + from.1.min(1) {
+                effects.add(Position(index, 0), summary.clone(), 0);
+                (from, listed) = (effects.list_after(Position(index, 0)), listed + 1);
+            }
+            listed
+        };
+        assert_eq!(list(&mut effects, Position(1, 0)), 50_000);
+        for (done, expected) in [(0, 10_001), (10_000, 10_001), (20_000, 10_000)] {
+            (1..=10_000).for_each(|index| effects.remove(Position(done + index, 0)));
+            let from = effects.take_left_out().unwrap();
+            assert_eq!(list(&mut effects, from), expected);
+            assert!(effects.waiting.keys().map(|it| it.0).eq(done + 10_001..=done + 30_000));
+        }
+        effects.forget_list();
+        assert_eq!(list(&mut effects, Position(30_001, 0)), 20_000);
     }
 
     #[test]

@@ -185,8 +185,8 @@ impl Timers {
             self.problem = problem.map(|why| (why, now_ms));
         }
         for (position, summary) in listed {
-            self.list_from = position.next();
             self.effects.add(position, summary, now_ms);
+            self.list_from = self.effects.list_after(position);
         }
         for (position, attempt) in ended {
             self.effects.end(position, attempt, now_ms);
@@ -212,6 +212,7 @@ impl Timers {
         if is_rebuilt {
             // Perhaps without an entry, or by a corrected version.
             self.list_from = Position::default();
+            self.effects.forget_list();
             self.effects.retry(None, now_ms);
         }
         let is_told = |(index, agenda): &(Index, Agenda)| *index >= asked.1 && agenda.effects == 0;

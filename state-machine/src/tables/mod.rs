@@ -60,6 +60,7 @@ pub(crate) use self::declaration::Declaration;
 pub(crate) use self::queries::{QUERY_LIMIT, Reader, query_failed, unavailable};
 pub(crate) use self::run::{Broken, End, Reply, Rules, Run, Said, request};
 use self::sql::{Sql, failure};
+use self::syncs::Syncer;
 use crate::files::{create_directory, sync_directory};
 use crate::machine::{Agenda, Effect, LogId, MachineError, Position};
 use crate::mishaps::Mishaps;
@@ -131,9 +132,7 @@ pub(crate) struct Tables {
     applied: LogId,
     /// Of the last entry that had one.
     time_ms: u64,
-    /// Durable when this thread last waited for the disk.
-    synced_index: u64,
-    syncer: Option<syncs::Syncer>,
+    syncer: Syncer,
     /// Whether the program has a migration that the tables lack.
     is_behind: bool,
     agenda: Agenda,
@@ -163,6 +162,7 @@ impl Tables {
         let path = directory.join(FILE);
         let sql = Sql::writer(&path).map_err(failure(doing))?;
         create_or_check(&sql)?;
+        let syncer = Syncer::open(&path, 0)?;
         let database = Database { path, ..Database::default() };
         let mut tables = Self {
             sql,
@@ -172,8 +172,7 @@ impl Tables {
             limit,
             applied: LogId::default(),
             time_ms: 0,
-            synced_index: 0,
-            syncer: None,
+            syncer,
             is_behind: false,
             agenda: Agenda::default(),
             warns: false,
@@ -257,8 +256,9 @@ impl Tables {
         self.traces.take()
     }
 
-    /// Reports the damage that another thread has found.
+    /// Reports the damage that another thread has found, or its failed sync.
     pub(crate) fn check(&self) -> Result<(), MachineError> {
+        self.syncer.check()?;
         let damaged = |what: &String| MachineError::Damaged {
             doing: "reading the tables",
             what: what.clone(),

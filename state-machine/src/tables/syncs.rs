@@ -3,84 +3,103 @@
 use std::fs::File;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
-use std::thread::{Builder, JoinHandle};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::thread::Builder;
 
 use super::sql::failure;
 use super::{FILE, FORMAT, Tables};
 use crate::machine::MachineError;
+use crate::mutex::locked;
 
 const DOING: &str = "syncing the tables";
 
-/// A thread that syncs the WAL. It ends when this is dropped, or at its first error.
+/// Syncs the WAL. Its thread starts when it is first needed, and ends when this is dropped.
 pub(super) struct Syncer {
-    wake: SyncSender<()>,
-    indexes: Arc<Indexes>,
-    thread: JoinHandle<io::Result<()>>,
+    pub(super) wal: Arc<Wal>,
+    wake: Option<SyncSender<()>>,
 }
 
-#[derive(Default)]
-struct Indexes {
-    wanted: AtomicU64,
-    durable: AtomicU64,
+pub(super) struct Wal {
+    /// It stays open, so that it hears of each lost write, also of one that SQLite has heard of.
+    /// SQLite has no lock on this file that closing it could drop.
+    pub(super) file: Mutex<File>,
+    wanted_index: AtomicU64,
+    durable_index: AtomicU64,
+    /// It stays, because a second sync may succeed without the lost pages.
+    failure: OnceLock<io::Error>,
 }
 
 impl Syncer {
-    /// SQLite has no lock on the WAL, so closing this file drops none.
-    fn start(wal: &Path) -> io::Result<Self> {
-        let (wal, (wake, woken)) = (File::open(wal)?, sync_channel(1));
-        let indexes = Arc::<Indexes>::default();
-        let shared = Arc::clone(&indexes);
-        let work = move || {
-            woken.iter().try_for_each(|()| {
-                let index = shared.wanted.load(Ordering::Acquire);
-                wal.sync_data().map(|()| shared.durable.store(index, Ordering::Release))
-            })
+    pub(super) fn open(database: &Path, durable_index: u64) -> Result<Self, MachineError> {
+        let file = File::open(database.with_file_name(format!("{FILE}-wal")));
+        let wal = Wal {
+            file: Mutex::new(file.map_err(MachineError::storage(DOING))?),
+            wanted_index: durable_index.into(),
+            durable_index: durable_index.into(),
+            failure: OnceLock::new(),
         };
-        Ok(Self { wake, indexes, thread: Builder::new().name("sync".to_owned()).spawn(work)? })
+        Ok(Self { wal: Arc::new(wal), wake: None })
     }
 
-    fn ask(self, index: u64) -> io::Result<Self> {
-        self.indexes.wanted.store(index, Ordering::Release);
-        match self.wake.try_send(()) {
-            Ok(()) | Err(TrySendError::Full(())) => Ok(self),
-            Err(TrySendError::Disconnected(())) => {
-                let error = self.thread.join().ok().and_then(Result::err);
-                Err(error.unwrap_or_else(|| io::Error::other("its thread has ended")))
-            }
+    fn start(&self) -> io::Result<SyncSender<()>> {
+        let (wal, (wake, woken)) = (Arc::clone(&self.wal), sync_channel(1));
+        let work = move || woken.iter().for_each(|()| wal.sync());
+        Builder::new().name("sync".to_owned()).spawn(work).map(|_| wake)
+    }
+
+    pub(super) fn check(&self) -> Result<(), MachineError> {
+        let Some(failure) = self.wal.failure.get() else { return Ok(()) };
+        Err(MachineError::storage(DOING)(io::Error::new(failure.kind(), failure.to_string())))
+    }
+
+    fn sync(&self, index: u64) -> Result<(), MachineError> {
+        self.wal.wanted_index.store(index, Ordering::Release);
+        self.wal.sync();
+        self.check()
+    }
+}
+
+impl Wal {
+    fn sync(&self) {
+        let file = locked(&self.file);
+        let index = self.wanted_index.load(Ordering::Acquire);
+        match file.sync_data() {
+            Ok(()) if self.failure.get().is_some() => {}
+            Ok(()) => self.durable_index.store(index, Ordering::Release),
+            Err(error) => drop(self.failure.set(error)),
         }
     }
 }
 
 impl Tables {
     pub(crate) fn durable_index(&self) -> u64 {
-        let later = self.syncer.as_ref().map(|it| it.indexes.durable.load(Ordering::Acquire));
-        self.synced_index.max(later.unwrap_or(0))
+        self.syncer.wal.durable_index.load(Ordering::Acquire)
     }
 
-    /// Commands go on meanwhile. The next call reports a failure.
+    /// Commands go on meanwhile. [`Tables::check`] reports a failure.
     pub(crate) fn begin_sync(&mut self) -> Result<(), MachineError> {
-        let start = || Syncer::start(&self.database.path.with_file_name(format!("{FILE}-wal")));
-        let syncer = self.syncer.take().map_or_else(start, Ok);
-        let syncer = syncer.and_then(|it| it.ask(self.applied.index));
-        self.syncer = Some(syncer.map_err(MachineError::storage(DOING))?);
-        Ok(())
+        let syncer = &mut self.syncer;
+        syncer.wal.wanted_index.store(self.applied.index, Ordering::Release);
+        let wake = syncer.wake.take().map_or_else(|| syncer.start(), Ok);
+        // If the channel is full, a sync is still to begin.
+        _ = syncer.wake.insert(wake.map_err(MachineError::storage(DOING))?).try_send(());
+        syncer.check()
     }
 
     pub(crate) fn sync(&mut self) -> Result<(), MachineError> {
         if self.durable_index() < self.applied.index { self.force_sync() } else { Ok(()) }
     }
 
-    /// A commit that waits for the disk also waits for all earlier ones.
+    /// Begins with a new syncer, because a restored state can have a lower index, and another file.
     pub(super) fn force_sync(&mut self) -> Result<(), MachineError> {
         let commit = format!(
             "PRAGMA synchronous = FULL; PRAGMA user_version = {FORMAT}; PRAGMA synchronous = NORMAL"
         );
         self.sql.db.execute_batch(&commit).map_err(failure(DOING))?;
-        // After a restore, the thread would know an index and a file of the earlier state.
-        (self.synced_index, self.syncer) = (self.applied.index, None);
+        self.syncer.sync(self.applied.index)?;
+        self.syncer = Syncer::open(&self.database.path, self.applied.index)?;
         Ok(())
     }
 }

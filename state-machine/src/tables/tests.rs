@@ -650,6 +650,24 @@ fn another_thread_makes_the_commands_durable() {
     assert_eq!((node.tables.durable_index(), node.tables.applied().index), (99, 100));
 }
 
+/// Found by review: an idle node did not report it, and a later sync counted.
+#[test]
+fn failed_sync_is_reported_and_no_later_one_counts() {
+    let mut node = Node::new();
+    node.run(json!([]));
+    let wal = Arc::clone(&node.tables.syncer.wal);
+    let sound = std::mem::replace(&mut *locked(&wal.file), File::open("/dev/null").unwrap());
+    drop(node.tables.begin_sync());
+    let began = Instant::now();
+    while node.tables.check().is_ok() {
+        assert!(began.elapsed() < Duration::from_mins(1), "the failure is not reported");
+        std::thread::yield_now();
+    }
+    *locked(&wal.file) = sound;
+    assert!(matches!(node.tables.sync(), Err(MachineError::Storage { .. })));
+    assert_eq!(node.tables.durable_index(), 0);
+}
+
 /// A query that says when it has begun, and ends when it is told to.
 struct Held(mpsc::Sender<()>, mpsc::Receiver<()>);
 
