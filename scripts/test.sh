@@ -14,12 +14,11 @@ case ${1:-} in
 esac
 
 target=${CARGO_TARGET_DIR:-target}
-bin=$target/debug packaged=$target/release compiler=clippy-driver
+bin=$target/debug packaged=$target/release compiler=$PWD/scripts/checks/compile.sh
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 if [[ -n $all ]]; then
   # The build takes twice as long, but simulations run eight times as fast.
   export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
-  compiler=$PWD/scripts/checks/compile.sh
 else
   export SEEDS=${SEEDS:-50}
 fi
@@ -133,7 +132,7 @@ outside() {
   for package in "${outside[@]}"; do
     [[ $package == proof/fuzz ]] && lacks c++ "lints of $package" && continue
     # Otherwise the lints would wait for optimised C code.
-    CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false \
+    CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false \
       cargo clippy --manifest-path "$package/Cargo.toml" --all-targets --target-dir "$target" --locked -- -D warnings || return 1
   done
 }

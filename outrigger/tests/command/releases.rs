@@ -127,7 +127,7 @@ fn check_dev(nodes: usize, kind: &str) {
 }
 
 #[test]
-fn dev_opens_one_node_without_a_snapshot() {
+fn slow_dev_opens_one_node_without_a_snapshot() {
     check_dev(1, "log");
 }
 

@@ -1,6 +1,21 @@
 //! Commands and reads: what reaches the stage, and the answers to errors.
 
+use futures_util::future::join_all;
+
 use super::*;
+
+const WRITES: [&str; 3] = ["POST /v1/submit", "PUT /v1/kv/k", "DELETE /v1/kv/k"];
+
+/// Checks each case with each line. All run at once, because some errors come only at the request's timeout.
+async fn side_by_side<C: Clone>(
+    cases: impl IntoIterator<Item = C>,
+    lines: &[&str],
+    check: impl AsyncFn(C, &str),
+) {
+    let check = &check;
+    let with_lines = |case: C| lines.iter().map(move |line| check(case.clone(), line));
+    join_all(cases.into_iter().flat_map(with_lines)).await;
+}
 
 #[tokio::test]
 async fn commands_and_queries_are_passed_unchanged() {
@@ -66,7 +81,7 @@ async fn command_errors_map_to_http_problems() {
         reason: reason.clone(),
         is_stuck,
     });
-    for (submit, problem) in [
+    let cases = [
         (Ok((Index(5), refused)), "422 refused-by-machine refused"),
         (Err(SubmitError::Busy.into()), "503 busy refused"),
         (Err(StageError::NotLeader { leader: None }), "503 no-leader refused"),
@@ -77,16 +92,16 @@ async fn command_errors_map_to_http_problems() {
         (Err(committed.into()), "202 committed-not-applied committed"),
         (Err(stuck.into()), "424 machine-fails unknown"),
         (Err(SubmitError::Unknown { reason }.into()), "504 unknown unknown"),
-    ] {
+    ];
+    side_by_side(cases, &WRITES, async |(submit, problem), line| {
         let served = serve(Script { submit, ..Script::default() }).await;
-        for line in ["POST /v1/submit", "PUT /v1/kv/k", "DELETE /v1/kv/k"] {
-            let reply = served.ask(line, &[], "x").await;
-            assert_eq!(reply.problem(), problem, "{line}");
-            let is_committed = [422, 202, 424].contains(&reply.status);
-            assert_eq!(reply.header("outrigger-index"), is_committed.then_some("5"), "{line}");
-            assert_eq!(reply.header("retry-after"), (reply.status == 503).then_some("1"), "{line}");
-        }
-    }
+        let reply = served.ask(line, &[], "x").await;
+        assert_eq!(reply.problem(), problem, "{line}");
+        let is_committed = [422, 202, 424].contains(&reply.status);
+        assert_eq!(reply.header("outrigger-index"), is_committed.then_some("5"), "{line}");
+        assert_eq!(reply.header("retry-after"), (reply.status == 503).then_some("1"), "{line}");
+    })
+    .await;
     let expired = Script { submit: Err(expired.into()), ..Script::default() };
     let reply = serve(expired).await.ask("PUT /v1/sessions/0000000000000005", &[], "").await;
     assert_eq!(reply.problem(), "410 session-expired unknown");
@@ -99,36 +114,36 @@ async fn command_errors_map_to_http_problems() {
 async fn failed_retry_has_outcome_unknown() {
     let name = ["Outrigger-Session: 0000000000000005", "Outrigger-Sequence: 9"];
     let refused = Outcome::Refused(Bytes::from_static(b"not a number"));
-    for (submit, outcome) in [
+    let cases = [
         (Err(SubmitError::Busy.into()), "unknown"),
         (Err(StageError::NotLeader { leader: None }), "unknown"),
         (Err(SubmitError::OutsideWindow { sequence: 9 }.into()), "refused"),
         (Ok((Index(5), refused)), "refused"),
-    ] {
+    ];
+    side_by_side(cases, &WRITES, async |(submit, outcome), line| {
         let served = serve(Script { submit, ..Script::default() }).await;
-        for line in ["POST /v1/submit", "PUT /v1/kv/k", "DELETE /v1/kv/k"] {
-            let problem = served.ask(line, &name, "x").await.problem();
-            assert!(problem.ends_with(outcome), "{line}: {problem}");
-        }
-    }
+        let problem = served.ask(line, &name, "x").await.problem();
+        assert!(problem.ends_with(outcome), "{line}: {problem}");
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn read_errors_map_to_http_problems() {
     let outcome = Outcome::Refused(Bytes::from_static(b"no such table"));
     let unavailable = QueryError::Unavailable { reason: "why".to_owned() };
-    for (query, problem) in [
+    let cases = [
         (Ok(Answer { read_index: 6, outcome }), "422 refused-by-machine refused"),
         (Err(QueryError::Busy.into()), "503 busy refused"),
         (Err(QueryError::TooLarge { bytes: 2, limit: 1 }.into()), "413 too-large refused"),
         (Err(StageError::NotLeader { leader: None }), "503 no-leader refused"),
         (Err(unavailable.into()), "504 unavailable refused"),
-    ] {
+    ];
+    side_by_side(cases, &["POST /v1/query", "GET /v1/kv/k"], async |(query, problem), line| {
         let served = serve(Script { query, ..Script::default() }).await;
-        for line in ["POST /v1/query", "GET /v1/kv/k"] {
-            assert_eq!(served.ask(line, &[], "").await.problem(), problem, "{line}");
-        }
-    }
+        assert_eq!(served.ask(line, &[], "").await.problem(), problem, "{line}");
+    })
+    .await;
 }
 
 #[tokio::test]
