@@ -17,7 +17,7 @@ target=${CARGO_TARGET_DIR:-target}
 bin=$target/debug packaged=$target/release compiler=$PWD/scripts/checks/compile.sh
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 if [[ -n $all ]]; then
-  # The build takes twice as long, but simulations run eight times as fast.
+  # The build takes longer, but simulations run much faster.
   export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
 else
   export SEEDS=${SEEDS:-50}

@@ -3,7 +3,7 @@
 //! Only the end of an effect is written to the log. So a receiver that is down for a day costs no
 //! entries, but attempts and errors begin again with each leader.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use protocol::client::effects::WaitingEffect;
 use protocol::machine::agenda::{
@@ -26,8 +26,8 @@ pub(super) struct Effects {
     counts: BTreeMap<String, usize>,
     /// For each name with too many: the first one that was left out.
     left_out: BTreeMap<String, Position>,
-    /// The names for which old effects are listed again, until they have too many.
-    sought: BTreeSet<String>,
+    /// The names for which old effects are listed again until they have too many, and how far that has come.
+    sought: BTreeMap<String, Position>,
     /// No effect from here on was listed.
     unlisted: Position,
     /// When each attempt began.
@@ -71,9 +71,10 @@ impl Effects {
         let has_room = |name: &String, _: &mut Position| {
             self.counts.get(name).is_none_or(|count| *count <= MAX_TRACKED_OF_A_NAME / 2)
         };
-        let (names, firsts): (Vec<_>, Vec<_>) = self.left_out.extract_if(.., has_room).unzip();
-        self.sought.extend(names);
-        firsts.into_iter().min()
+        let taken: Vec<_> = self.left_out.extract_if(.., has_room).collect();
+        let first = taken.iter().map(|(_, first)| *first).min();
+        self.sought.extend(taken);
+        first
     }
 
     /// Returns where the list goes on after this effect. New effects do not wait until a long backlog
@@ -83,7 +84,8 @@ impl Effects {
             self.unlisted = position.next();
             self.sought.clear();
         }
-        if self.sought.is_empty() { self.unlisted } else { position.next() }
+        self.sought.values_mut().for_each(|next| *next = position.next().max(*next));
+        self.sought.values().min().copied().unwrap_or(self.unlisted)
     }
 
     /// All effects will be listed again.
@@ -291,6 +293,32 @@ mod tests {
         }
         effects.forget_list();
         assert_eq!(list(&mut effects, Position(30_001, 0)), 20_000);
+    }
+
+    /// Found by review: each return to the mails made the search for the last `sms` begin again.
+    #[test]
+    fn list_that_returns_for_one_name_keeps_its_progress_for_another() {
+        const END: u64 = 100_000;
+        let mut effects = with(&["sms"]);
+        let summary = effects.waiting[&Position(1, 0)].summary.clone();
+        // Lists at most so many, and returns the next index.
+        let list = |effects: &mut Effects, mut from: Position, most: u64| {
+            let index = |position: Position| position.0 + position.1.min(1);
+            for _ in 0..most {
+                let at @ ..=END = index(from) else { break };
+                let name = if at <= 25_000 { "sms" } else { "mail" }.to_owned();
+                effects.add(Position(at, 0), Summary { name, ..summary.clone() }, 0);
+                from = effects.list_after(Position(at, 0));
+            }
+            index(from)
+        };
+        assert_eq!(list(&mut effects, Position(1, 0), END), END + 1);
+        for (first_done, most, next) in [(1, 60_000, 80_001), (25_001, 30_001, END + 1)] {
+            (0..10_000).for_each(|index| effects.remove(Position(first_done + index, 0)));
+            let from = effects.take_left_out().unwrap();
+            assert_eq!(list(&mut effects, from, most), next);
+        }
+        assert!(effects.waiting.keys().map(|it| it.0).eq((10_001..=25_000).chain(35_001..=55_000)));
     }
 
     #[test]
