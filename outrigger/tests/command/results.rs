@@ -161,14 +161,15 @@ fn timer_of_the_leader_stands_although_both_followers_run_another_package() {
 /// And a leader that had handed over to a stopped copy could not save the last healthy state.
 #[test]
 fn rolling_restart_with_another_package_changes_no_timer_and_ends() {
-    let Some(cluster) = start("3") else { return };
+    let Some(cluster) = start_with_steady_leader() else { return };
     cluster.client(&["submit", "tick"]);
     cluster.make_leader(3);
     install(&cluster, &[1, 2, 3], 7);
     let mut seen = String::new();
     let mut look = || {
         let now = cluster.until_told(&["query", "ticks"], "19 ").trim_end().to_owned();
-        assert!(now.starts_with(&seen), "{seen}\nhas become\n{now}");
+        let elections = || cluster.run(&["explain"]).1;
+        assert!(now.starts_with(&seen), "{seen}\nhas become\n{now}\n{}", elections());
         seen = now;
     };
     for node in ["1", "2", "3"] {
