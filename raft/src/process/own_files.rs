@@ -205,17 +205,32 @@ struct OwnFile {
     known: Arc<Mutex<Known>>,
 }
 
-impl DiskFile for OwnFile {
-    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+impl OwnFile {
+    /// Looks at the file before and after `write` puts these bytes into it.
+    fn around(
+        &self,
+        (bytes, offset): (&[u8], u64),
+        write: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
         let mut known = lock(&self.known);
         let named = known.look()?;
-        self.file.write_at(bytes, offset)?;
+        write()?;
         let Some(sample) = &mut known.sample else { return Ok(()) };
         let skipped = bytes.len().saturating_sub(SAMPLE_BYTES);
         sample.offset = offset + skipped as u64;
         bytes[skipped..].clone_into(&mut sample.bytes);
         // An exact copy has passed the first look.
         named.map_or(Ok(()), |named| sample.find_in(&named))
+    }
+}
+
+impl DiskFile for OwnFile {
+    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        self.around((bytes, offset), || self.file.write_at(bytes, offset))
+    }
+
+    fn write_past_cache(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        self.around((bytes, offset), || self.file.write_past_cache(bytes, offset))
     }
 
     fn resize(&self, bytes: u64) -> io::Result<()> {

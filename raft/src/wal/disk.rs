@@ -8,6 +8,10 @@ use std::path::Path;
 
 use protocol::large_file;
 use protocol::shortage::retry;
+use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+
+/// What the kernel's cache holds together.
+const PAGE_BYTES: u64 = 4096;
 
 /// A file system. File names are durable only after [`Disk::sync_dir`].
 pub trait Disk: Send + Sync {
@@ -103,6 +107,16 @@ pub trait DiskFile: Send + Sync {
     /// The error of the operating system. A part of the bytes may be written.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
+    /// Like [`DiskFile::write_at`], for many bytes that will be synced at once, and probably never read.
+    /// No other thread may use the file meanwhile.
+    ///
+    /// # Errors
+    /// The same.
+    #[doc(hidden)]
+    fn write_past_cache(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        self.write_at(bytes, offset)
+    }
+
     /// Makes all earlier writes and the file size durable.
     ///
     /// # Errors
@@ -193,9 +207,35 @@ impl DiskFile for File {
         self.write_all_at(bytes, offset)
     }
 
+    /// The first and the last page go through the cache: other writes share them, and the last is read back.
+    fn write_past_cache(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        let first = offset.next_multiple_of(PAGE_BYTES);
+        let last = (offset + bytes.len() as u64).saturating_sub(1) / PAGE_BYTES * PAGE_BYTES;
+        if first >= last {
+            return self.write_all_at(bytes, offset);
+        }
+        let at = |place| usize::try_from(place - offset).expect("it is within the bytes");
+        self.write_all_at(&bytes[..at(first)], offset)?;
+        write_directly(self, &bytes[at(first)..at(last)], first)?;
+        self.write_all_at(&bytes[at(last)..], last)
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         Self::sync_data(self).map_err(failed_sync)
     }
+}
+
+/// Writes with `O_DIRECT`, unless the file system lacks that, or needs another alignment.
+fn write_directly(file: &File, pages: &[u8], offset: u64) -> io::Result<()> {
+    let usual = fcntl_getfl(file)?;
+    if fcntl_setfl(file, usual | OFlags::DIRECT).is_ok() {
+        let written = file.write_all_at(pages, offset);
+        fcntl_setfl(file, usual)?;
+        if !written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidInput) {
+            return written;
+        }
+    }
+    file.write_all_at(pages, offset)
 }
 
 /// Wraps the error, so that it never counts as a shortage: written data may be lost.
@@ -220,6 +260,26 @@ fn reserve(file: &File, bytes: u64) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The cache has the old bytes of the file. A direct write needs an aligned buffer, which most here are not.
+    #[test]
+    fn write_past_the_cache_is_read_like_any_other() {
+        let (file, mut expected) = (tempfile::tempfile().unwrap(), vec![0; 1 << 20]);
+        file.write_all_at(&expected, 0).unwrap();
+        let source: Vec<u8> = (0..200_000).map(|_| rand::random()).collect();
+        let (aligned, mut offset) = (source.as_ptr().align_offset(4096), 0);
+        for skew in [0, 1, 512] {
+            for bytes in [0, 512, 3584, 8192, 8704, 100_352, 12_288] {
+                let bytes = &source[aligned + skew..][..bytes];
+                file.write_past_cache(bytes, offset as u64).unwrap();
+                expected[offset..][..bytes.len()].copy_from_slice(bytes);
+                offset += bytes.len();
+                let mut found = vec![0; expected.len() - 1];
+                DiskFile::read_at(&file, &mut found, 1).unwrap();
+                assert!(found == expected[1..], "up to {offset}");
+            }
+        }
+    }
 
     #[test]
     fn failed_sync_is_no_shortage() {

@@ -84,7 +84,7 @@ impl Wal {
             self.log.move_last_frame(old, (next.id, fresh.end()));
             self.frame.begin(payload.len());
             self.frame.put(&payload);
-            fresh.write(&mut self.frame, self.next_seq)?;
+            fresh.write(&mut self.frame, self.next_seq, false)?;
             self.next_seq += 1;
         }
         fresh.publish(&*self.disk, &self.dir, true)?;

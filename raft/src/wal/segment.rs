@@ -21,6 +21,8 @@ use super::record::{Record, SegmentStart, State};
 pub const SEGMENT_MIB: u64 = 64;
 /// Minimum size of a segment file, in bytes.
 pub(super) const MIN_FILE_BYTES: u64 = 4096;
+/// A frame of this size bypasses the kernel's cache. That saves a copy, but waits for the disk once more.
+const UNCACHED_BYTES: usize = 256 << 10;
 const SUFFIX: &str = ".wal";
 
 /// An open segment.
@@ -98,7 +100,7 @@ impl Segment {
         let Prepared { file, path, bytes: file_bytes } = prepared;
         let salt = identity.salt();
         let mut segment = Self { id, path, file, salt, end: 0, file_bytes, recyclable };
-        segment.write(frame, seq)?;
+        segment.write(frame, seq, false)?;
         Ok(segment)
     }
 
@@ -147,9 +149,19 @@ impl Segment {
     }
 
     /// Writes a frame after the last one.
-    pub(super) fn write(&mut self, frame: &mut FrameBuffer, seq: u64) -> Result<(), DiskError> {
+    ///
+    /// `is_synced`: the frames before are durable, and this one will be at once. Otherwise a large one must not
+    /// bypass the cache, because it would wait for the disk, and overtake them.
+    pub(super) fn write(
+        &mut self,
+        frame: &mut FrameBuffer,
+        seq: u64,
+        is_synced: bool,
+    ) -> Result<(), DiskError> {
         let bytes = frame.seal(self.salt, seq, self.end);
-        self.file.write_at(bytes, block::offset_of(self.end)).during("write", &self.path)?;
+        let is_uncached = is_synced && bytes.len() >= UNCACHED_BYTES;
+        let write = if is_uncached { DiskFile::write_past_cache } else { DiskFile::write_at };
+        write(&*self.file, bytes, block::offset_of(self.end)).during("write", &self.path)?;
         self.end +=
             u32::try_from(bytes.len() / BLOCK_BYTES).expect("a frame is smaller than 4 GiB");
         Ok(())
@@ -213,6 +225,56 @@ impl Segment {
             }
             BlockState::Zero => Err(self.damage(at, "the block was never written")),
             BlockState::Damaged => Err(self.damage(at, "the block's checksum does not match")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    /// Refuses the writes that bypass the cache.
+    struct OnlyCache;
+
+    impl DiskFile for OnlyCache {
+        fn write_at(&self, _: &[u8], _: u64) -> io::Result<()> {
+            Ok(())
+        }
+
+        fn write_past_cache(&self, _: &[u8], _: u64) -> io::Result<()> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        fn size_bytes(&self) -> io::Result<u64> {
+            unreachable!()
+        }
+
+        fn resize(&self, _: u64) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn read_at(&self, _: &mut [u8], _: u64) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn sync_data(&self) -> io::Result<()> {
+            unreachable!()
+        }
+    }
+
+    /// Found by review: with `--unsafe-no-fsync`, a large frame reached the disk before earlier ones.
+    #[test]
+    fn only_a_large_frame_that_is_synced_bypasses_the_cache() {
+        let mut segment = Segment::found(0, PathBuf::new(), Box::new(OnlyCache), 1, (1 << 30, 0));
+        for (bytes, is_synced, is_cached) in
+            [(UNCACHED_BYTES, true, false), (UNCACHED_BYTES, false, true), (9_000, true, true)]
+        {
+            let mut frame = FrameBuffer::default();
+            frame.begin(bytes);
+            frame.put(&vec![7; bytes]);
+            assert_eq!(segment.write(&mut frame, 1, is_synced).is_ok(), is_cached, "{bytes}");
         }
     }
 }

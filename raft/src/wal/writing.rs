@@ -96,9 +96,10 @@ impl Wal {
 
     fn write_frame(&mut self) -> Result<(), DiskError> {
         let newest = self.segments.back_mut().expect("a log always has a segment");
-        newest.write(&mut self.frame, self.next_seq)?;
+        let is_synced = self.options.sync;
+        newest.write(&mut self.frame, self.next_seq, is_synced)?;
         self.next_seq += 1;
-        if self.options.sync { newest.sync() } else { Ok(()) }
+        if is_synced { newest.sync() } else { Ok(()) }
     }
 }
 
