@@ -12,7 +12,8 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncWrite, BufWriter};
 use tokio::task::coop::unconstrained;
 
-const BUFFER_BYTES: usize = 32 << 10;
+/// Three frames of 16 KiB fit, with their heads. rustls takes no more at once.
+const BUFFER_BYTES: usize = 50 << 10;
 
 /// A writer that ignores flushes. Only [`Corked::drive`] sends what it has gathered.
 #[derive(Debug)]

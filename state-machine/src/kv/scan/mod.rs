@@ -48,6 +48,8 @@ const STEP_BYTES: usize = 4 << 20;
 struct Effort {
     read_bytes: usize,
     kept_bytes: usize,
+    /// No other step can follow, so an answer that is too long for one need not be measured.
+    is_only_step: bool,
 }
 
 impl Effort {
@@ -170,15 +172,14 @@ impl Scans {
         batch: &Batch<'_>,
         Open { txn, id, .. }: Open,
     ) -> Result<Scanned, Stop> {
+        let id = id.filter(|id| self.open.len() < MAX_SCANS || self.open.contains_key(id));
         let mut scan = Scan::new(batch, txn)?;
+        scan.effort.is_only_step = id.is_none();
         let (part, revision) = (scan.step(batch, &mut self.counts)?, scan.revision);
         if matches!(part, Part::Whole(_)) {
             return Ok(Scanned::new(revision, Some(part)));
         }
-        let Some(id) = id.filter(|id| self.open.len() < MAX_SCANS || self.open.contains_key(id))
-        else {
-            return Ok(Scanned::new(revision, None));
-        };
+        let Some(id) = id else { return Ok(Scanned::new(revision, None)) };
         let view = match engine.pin() {
             Some(view) => view,
             None => Box::new(MemoryEngine::copy_of(engine)?),

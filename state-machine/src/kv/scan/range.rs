@@ -11,13 +11,17 @@ use protocol::etcd::messages::{KeyValue, RangeRequest, RangeResponse, SortTarget
 use super::counts::{Counting, Counts};
 use super::past::{Found, Past};
 use super::{Effort, PAIRS_BYTES};
-use crate::kv::batch::{Batch, Stop};
+use crate::kv::batch::{Batch, Records, Stop};
+use crate::kv::reader::Span;
+use crate::kv::stored::Record;
 use crate::machine::MachineError;
 
 /// The first pass keeps pairs until its scan has this much in memory (2 MiB).
 const KEPT_BYTES: usize = 2 << 20;
 /// It keeps no longer value.
 const SHORT_BYTES: usize = 1 << 10;
+/// Beginning a pass over values costs as much as this many searches.
+const SEARCHES_PER_PASS: usize = 16;
 
 /// A pair of the answer, perhaps without its value.
 struct Head {
@@ -96,7 +100,9 @@ impl RangeScan {
         let (is_sorted, known) = (!self.request.is_in_key_order(), counts.of(&self.past));
         for pair in self.past.keys_from(batch, &first) {
             let (key, found) = pair?;
-            if effort.is_step_over() {
+            if effort.is_step_over()
+                || effort.is_only_step && !is_sorted && self.left_bytes > PAIRS_BYTES
+            {
                 self.unmeasured = Some(key);
                 break;
             }
@@ -172,20 +178,50 @@ impl RangeScan {
         if self.heads.is_empty() {
             self.refill(batch, effort)?;
         }
-        let (mut pairs, until_bytes) = (Vec::new(), self.left_bytes.saturating_sub(PAIRS_BYTES));
-        while self.left_bytes > until_bytes
+        let (mut count, mut bytes) = (0, 0);
+        for head in &self.heads {
+            (count, bytes) = (count + 1, bytes + head.encoded_bytes());
+            if bytes >= PAIRS_BYTES {
+                break;
+            }
+        }
+        let (mut pairs, mut neighbours) =
+            (Vec::with_capacity(count), self.neighbours(batch, count));
+        while pairs.len() < count
             && (pairs.is_empty() || !effort.is_step_over())
             && let Some(head) = self.heads.pop_front()
         {
             self.left_bytes -= head.encoded_bytes();
             let Head { mut kv, value_bytes } = head;
-            if kv.value.len() < value_bytes {
-                kv = self.past.pair(batch, kv.key, effort)?;
+            let next = neighbours.as_mut().and_then(Iterator::next).transpose()?;
+            let is_this = |(key, record): &(Bytes, Record)| {
+                *key == kv.key && record.index.cast_signed() == kv.mod_revision
+            };
+            if let Some((_, record)) = next.filter(is_this) {
+                effort.read(record.value.len());
+                kv.value = record.value;
+            } else {
+                // It has met a key that is changed or filtered out. There can be any number of them.
+                neighbours = None;
+                if kv.value.len() < value_bytes {
+                    kv = self.past.pair(batch, kv.key, effort)?;
+                }
             }
             kv.value.truncate(value_bytes);
             pairs.push(kv);
         }
         Ok(pairs)
+    }
+
+    /// Returns the present records from the first of so many heads to the last, if one pass over them
+    /// costs less than a search for each missing value.
+    fn neighbours<'a>(&self, batch: &'a Batch<'_>, count: usize) -> Option<Records<'a>> {
+        let lacking = self.heads.range(..count).filter(|it| it.kv.value.len() < it.value_bytes);
+        if !self.request.is_in_key_order() || lacking.count() < SEARCHES_PER_PASS.max(count / 8) {
+            return None;
+        }
+        let after = [&self.heads[count - 1].kv.key[..], &[0]].concat();
+        Some(batch.user_records(Span::between(&self.heads[0].kv.key, &after)))
     }
 
     /// Continues the second pass, for about one step.
