@@ -4939,4 +4939,6 @@ use state_machine::kv::import as _;
 {fn f<This:state_machine::kv::Engine>(){let _:()=<This as state_machine::kv::Engine>::keep_long_values_apart(v::<&mut This>());}}
 {fn f<This:state_machine::kv::Engine>(){let _:_=<This as state_machine::kv::Engine>::pin(v::<&This>());}}
 {fn f<This:state_machine::kv::Engine>(){let _:state_machine::kv::Pairs=<This as state_machine::kv::Engine>::pairs_in(v::<&This>(),v(),v());}}
+use protocol::wire::server_provider as _;
+{fn f(){let _:_=protocol::wire::server_provider();}}
 }

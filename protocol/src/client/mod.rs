@@ -175,7 +175,7 @@ pub struct Submit {
     pub acked_below: u64,
     /// Bytes for the state machine, at most [`MAX_COMMAND_BYTES`]. The key-value store takes
     /// [more](crate::kv::command::MAX_REQUEST_BYTES).
-    #[serde(deserialize_with = "wire::shared")]
+    #[serde(serialize_with = "wire::lent", deserialize_with = "wire::shared")]
     pub command: Bytes,
     /// Whether a follower forwards the command to the leader.
     pub forward: bool,

@@ -23,6 +23,7 @@ use thiserror::Error;
 use super::agenda::Event;
 use crate::kv::command::MAX_REQUEST_BYTES;
 use crate::level::Level;
+use crate::wire;
 
 /// Length of a record before its command, in bytes.
 pub const ENTRY_HEADER_BYTES: usize = 37;
@@ -163,7 +164,9 @@ pub enum BlobError {
 /// reads it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct EntryBlob(#[serde(deserialize_with = "crate::wire::shared")] Bytes);
+pub struct EntryBlob(
+    #[serde(serialize_with = "wire::lent", deserialize_with = "wire::shared")] Bytes,
+);
 
 impl EntryBlob {
     /// Wraps received bytes without checking them.

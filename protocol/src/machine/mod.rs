@@ -187,7 +187,7 @@ pub struct Applied {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CommandResult {
     /// Success, with the answer of the state machine.
-    Done(Bytes),
+    Done(#[serde(serialize_with = "wire::lent")] Bytes),
     /// The state machine rejected the command and changed nothing. The text (UTF-8) says why.
     Refused(Bytes),
     /// The entry is applied, but there is no result: it contains no command, was applied earlier,
@@ -203,7 +203,7 @@ pub struct Query {
     /// The state must include at least this index.
     pub min_applied_index: u64,
     /// Bytes for the state machine.
-    #[serde(deserialize_with = "wire::shared")]
+    #[serde(serialize_with = "wire::lent", deserialize_with = "wire::shared")]
     pub query: Bytes,
 }
 

@@ -18,7 +18,7 @@ use tarpc::tokio_serde::{Deserializer, Serializer};
 use tarpc::tokio_util::codec::{LengthDelimitedCodec, length_delimited};
 use tarpc::{ClientMessage, RequestName, Response, ServerError};
 
-use super::frames;
+use super::frames::Frames;
 use super::io::Io;
 
 /// Longest frame in bytes, without its length prefix.
@@ -204,7 +204,7 @@ where
         };
         serve.serve(context, request).await
     });
-    let transport = frames::transport::<_, Response<Resp>>(io, decode_request::<IfKnown<Req>>);
+    let transport = Frames::<_, Response<Resp>>::new(io, decode_request::<IfKnown<Req>>);
     let channel = BaseChannel::with_defaults(transport);
     let mut requests =
         Box::pin(channel.max_concurrent_requests(MAX_REQUESTS_PER_CONNECTION).requests());

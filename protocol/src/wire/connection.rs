@@ -6,12 +6,11 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tarpc::client::{Config, NewClient};
-use tarpc::tokio_util::codec::Framed;
 use tarpc::{ClientMessage, Response};
 use tokio::task::JoinHandle;
 
 use super::codec::{Transport, client_transport, decode};
-use super::frames::{Frames, transport};
+use super::frames::Frames;
 use super::{Credentials, Endpoint, Hello, HelloError, HelloRefusal, Io};
 
 /// A connection to a server. It does not reconnect: after it closes, every call fails.
@@ -80,7 +79,7 @@ where
     Ok(drive(new_client(Config::default(), client_transport(io)), theirs))
 }
 
-/// Like [`connect`], with one copy less of each request.
+/// Like [`connect`], but large fields are not copied.
 ///
 /// # Errors
 /// See [`ConnectError`].
@@ -90,17 +89,14 @@ pub async fn connect_sharing<Req, Resp, C, D, E>(
     credentials: Option<&Credentials>,
     hello: Hello,
     limit: Duration,
-    new_client: impl FnOnce(
-        Config,
-        Framed<Io, Frames<Response<Resp>, ClientMessage<Req>>>,
-    ) -> NewClient<C, D>,
+    new_client: impl FnOnce(Config, Frames<Response<Resp>, ClientMessage<Req>>) -> NewClient<C, D>,
 ) -> Result<Connection<C>, ConnectError>
 where
     Resp: DeserializeOwned,
     D: Future<Output = Result<(), E>> + Send + 'static,
 {
     let (io, theirs) = open(endpoint, credentials, hello, limit).await?;
-    Ok(drive(new_client(Config::default(), transport(io, decode)), theirs))
+    Ok(drive(new_client(Config::default(), Frames::new(io, decode)), theirs))
 }
 
 fn drive<C, D, E>(NewClient { client, dispatch }: NewClient<C, D>, theirs: Hello) -> Connection<C>

@@ -144,7 +144,7 @@ pub struct AppendEntries {
     /// these reads (Raft thesis, §6.4).
     pub read_seq: u64,
     /// Encoded by [`crate::pipeline::entries`].
-    #[serde(deserialize_with = "wire::shared")]
+    #[serde(serialize_with = "wire::lent", deserialize_with = "wire::shared")]
     pub entries: Bytes,
     /// Whether the leader's state machine works.
     pub serves: bool,

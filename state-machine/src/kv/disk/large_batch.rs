@@ -40,7 +40,7 @@ pub(super) fn write(
     let number = database.supervisor.seqno.next();
     let items = items.into_iter().map(|(key, value)| {
         Ok(match value {
-            Some(value) => InternalValue::from_components(key, &*value, number, ValueType::Value),
+            Some(value) => InternalValue::from_components(key, value, number, ValueType::Value),
             None => InternalValue::new_tombstone(key, number),
         })
     });

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use fjall::{
     CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode,
 };
-use lsm_tree::{AbstractTree, Guard, SeqNo};
+use lsm_tree::{AbstractTree, Guard, SeqNo, Slice};
 
 use super::apart;
 use super::checks::{check_format, check_manifests, damaged};
@@ -41,6 +41,8 @@ const MAX_JOURNAL_BYTES: u64 = 64 << 20;
 const MAX_MEMTABLE_BYTES: u64 = 2 << 20;
 /// Such values get files of their own, so that merges do not copy them.
 const LARGE_VALUE_BYTES: u32 = 2 << 10;
+/// fjall ends a block as soon as it has this size.
+const BLOCK_BYTES: usize = 4 << 10;
 /// A file of large values is rewritten when this share of it is outdated.
 const STALE_SHARE: f32 = 0.5;
 /// Small, because each snapshot and each list fills it with large values. The kernel has a cache, too.
@@ -148,7 +150,7 @@ impl Store {
             }
             value => value,
         };
-        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+        Ok(value.map(detached))
     }
 
     /// A batch that is being written may bring the first ones.
@@ -211,7 +213,7 @@ impl Store {
         let mut batch = self.database.batch();
         for (key, value) in items {
             match value {
-                Some(value) => batch.insert(&self.keyspace, key, &value[..]),
+                Some(value) => batch.insert(&self.keyspace, key, value),
                 None => batch.remove(&self.keyspace, key),
             }
         }
@@ -235,7 +237,7 @@ impl Store {
             let doing = "loading a snapshot";
             let mut tables = self.keyspace.start_ingestion().map_err(broken(doing))?;
             for (key, value) in pairs {
-                tables.write(prefixed(prefix, key), &value[..]).map_err(broken(doing))?;
+                tables.write(prefixed(prefix, key), value).map_err(broken(doing))?;
             }
             tables.finish().map_err(broken(doing))?;
         }
@@ -374,8 +376,12 @@ fn range(keyspace: &Keyspace, prefix: u8, span: Span<'_>, at: SeqNo) -> Pairs {
 fn read_pair(guard: impl Guard) -> Result<Pair, MachineError> {
     let pair = guard.into_inner().map_err(fjall::Error::from);
     let (key, value) = pair.map_err(broken("reading a snapshot"))?;
-    // A slice would keep its whole block in memory, with a neighbour that may be large.
-    Ok((Bytes::copy_from_slice(&key[1..]), Bytes::copy_from_slice(&value)))
+    Ok((Bytes::copy_from_slice(&key[1..]), detached(value)))
+}
+
+/// A short slice would keep its whole block in memory, with a neighbour that may be large.
+fn detached(value: Slice) -> Bytes {
+    if value.len() < BLOCK_BYTES { Bytes::copy_from_slice(&value) } else { value.into() }
 }
 
 /// Reads and checks the position. A store without one must be empty.
