@@ -50,9 +50,10 @@ fn slow_deleted_prefix_is_found_and_brought_back_and_a_restore_keeps_the_revocat
     for number in 0..300 {
         ask(&cluster, 1, &format!("PUT /v1/kv/a/{number}"), &[], "old");
     }
+    // Not right before the deletion, which could have the same millisecond.
+    let time = protocol::client::log::utc(protocol::wall_clock_ms());
     cluster.client(&["put", "--ttl", "1h", "a/lock", "x"]);
     let before = put(&cluster, "b", "old");
-    let time = protocol::client::log::utc(protocol::wall_clock_ms());
     let port = cluster.port(1, crate::harness::ports::ETCD);
     let delete = r#"{"key": "YS8=", "range_end": "YTA="}"#;
     crate::harness::plain_http::Http::at(port)
