@@ -30,9 +30,13 @@ pub(super) struct Health {
     works_until: Option<u64>,
     /// Until this tick, a query can extend `works_until`.
     busy_until: u64,
-    /// Before this tick, progress does not count. A state machine that reconnects may fail again at
-    /// once, for example because of a full disk.
+    /// Before this tick, progress does not extend `works_until`. A state machine that reconnects may
+    /// fail again at once, for example because of a full disk.
     steady_from: u64,
+    /// Such early progress keeps a working state machine so until this tick, or until it disconnects.
+    tolerated_until: u64,
+    /// A state machine that has needed that does not get it again before this tick.
+    tolerant_from: u64,
     /// Before this tick, a working state machine is only [`MachineState::Recovering`].
     trusted_from: u64,
 }
@@ -42,7 +46,16 @@ impl Health {
         // The core assumes this state until the first report.
         let state = MachineState::Works;
         let (works_until, busy_until) = (None, 0);
-        Self { state, timeout_ticks, works_until, busy_until, steady_from: 0, trusted_from: 0 }
+        Self {
+            state,
+            timeout_ticks,
+            works_until,
+            busy_until,
+            steady_from: 0,
+            tolerated_until: 0,
+            tolerant_from: 0,
+            trusted_from: 0,
+        }
     }
 
     pub(super) fn timeout_ticks(&self) -> u64 {
@@ -69,12 +82,13 @@ impl Health {
 
     /// Records that the state machine is disconnected, so no query keeps it busy.
     pub(super) fn detached(&mut self) {
-        self.busy_until = 0;
+        (self.busy_until, self.tolerated_until) = (0, 0);
     }
 
     /// Records that the state machine must not be used, so that nobody waits for its timeout.
     pub(super) fn stopped(&mut self, now: u64) {
-        (self.works_until, self.busy_until) = (self.works_until.min(Some(now)), 0);
+        self.works_until = self.works_until.min(Some(now));
+        self.detached();
     }
 
     /// Records that the state machine has an unanswered query, and that its process answers pings.
@@ -83,6 +97,10 @@ impl Health {
             let until = self.busy_until.min(now + self.timeout_ticks);
             self.works_until = self.works_until.max(Some(until));
         }
+    }
+
+    fn works(&self, now: u64) -> bool {
+        self.works_until.is_some_and(|until| now < until.max(self.tolerated_until))
     }
 
     /// Updates the state, and returns it if it has changed. `is_well` is true if the state machine
@@ -99,8 +117,15 @@ impl Health {
             }
             self.works_until = Some(now + self.timeout_ticks);
             self.busy_until = now + QUERY * self.timeout_ticks;
+        } else if is_well && self.works(now) && now >= self.tolerant_from {
+            self.tolerated_until = now + self.timeout_ticks;
         }
-        let works = self.works_until.is_some_and(|until| now < until);
+        let works = self.works(now);
+        if works && self.works_until <= Some(now) {
+            self.tolerant_from = now + RECOVERY * self.timeout_ticks;
+            // The time for a transfer of the leadership begins only with the verdict.
+            self.works_until = Some(now);
+        }
         let state = if works && now >= self.trusted_from {
             MachineState::Works
         } else if works {
@@ -176,10 +201,50 @@ mod tests {
             // Connected for four ticks out of six.
             if now % 6 == 0 {
                 health.attached(now);
+            } else if now % 6 == 4 {
+                health.detached();
             }
             states.extend(health.observe(now, now % 6 < 4, GIVEN));
         }
         assert_eq!(states, [BROKEN]);
+    }
+
+    /// Returns the changes for a state machine that is connected and well during these spans.
+    fn reports_while_connected(spans: &[(u64, u64)]) -> Vec<(u64, MachineState)> {
+        let mut health = Health::new(10);
+        let look = |now| {
+            if spans.iter().any(|(_, end)| *end == now) {
+                health.detached();
+            }
+            if spans.iter().any(|(start, _)| *start == now) {
+                health.attached(now);
+            }
+            let is_well = spans.iter().any(|(start, end)| (*start..*end).contains(&now));
+            Some((now, health.observe(now, is_well, GIVEN)?))
+        };
+        (0..40).filter_map(look).collect()
+    }
+
+    /// Found by a test of rollouts: a node was ready after a restart of its program, and then not.
+    #[test]
+    fn machine_that_is_back_in_time_stays_working() {
+        for back in 1..10 {
+            assert_eq!(reports_while_connected(&[(0, 1), (back, 40)]), [], "back at {back}");
+        }
+    }
+
+    #[test]
+    fn machine_that_is_back_in_time_but_fails_again_is_broken_at_once() {
+        for pause in [0, 1] {
+            let spans = [(0, 1), (8, 12), (12 + pause, 16)];
+            assert_eq!(reports_while_connected(&spans), [(12, BROKEN)]);
+        }
+    }
+
+    #[test]
+    fn machine_that_is_just_in_time_again_and_again_is_not_trusted() {
+        let reports = reports_while_connected(&[(0, 6), (14, 20), (28, 34)]);
+        assert_eq!(reports, [(29, BROKEN), (33, MachineState::Recovering)]);
     }
 
     #[test]
