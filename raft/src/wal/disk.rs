@@ -3,15 +3,16 @@
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
+use std::num::NonZero;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use protocol::large_file;
 use protocol::shortage::retry;
-use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+use rustix::fs::{Advice, fadvise};
 
-/// What the kernel's cache holds together.
-const PAGE_BYTES: u64 = 4096;
+/// The kernel's cache holds up to this many bytes together, and drops only whole pieces.
+const CACHE_PIECE_BYTES: u64 = 2 << 20;
 
 /// A file system. File names are durable only after [`Disk::sync_dir`].
 pub trait Disk: Send + Sync {
@@ -108,7 +109,7 @@ pub trait DiskFile: Send + Sync {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
     /// Like [`DiskFile::write_at`], for many bytes that will be synced at once, and probably never read.
-    /// No other thread may use the file meanwhile.
+    /// The cache may drop as many bytes before them.
     ///
     /// # Errors
     /// The same.
@@ -207,17 +208,14 @@ impl DiskFile for File {
         self.write_all_at(bytes, offset)
     }
 
-    /// The first and the last page go through the cache: other writes share them, and the last is read back.
+    /// The cache then uses the same pages again, which is cheaper than new ones. `O_DIRECT` would also save
+    /// a copy, but some virtual disks take such writes at a quarter of their speed.
     fn write_past_cache(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        let first = offset.next_multiple_of(PAGE_BYTES);
-        let last = (offset + bytes.len() as u64).saturating_sub(1) / PAGE_BYTES * PAGE_BYTES;
-        if first >= last {
-            return self.write_all_at(bytes, offset);
+        if let Some((from, length)) = displaced(offset, bytes.len() as u64) {
+            // It is only advice.
+            _ = fadvise(self, from, Some(length), Advice::DontNeed);
         }
-        let at = |place| usize::try_from(place - offset).expect("it is within the bytes");
-        self.write_all_at(&bytes[..at(first)], offset)?;
-        write_directly(self, &bytes[at(first)..at(last)], first)?;
-        self.write_all_at(&bytes[at(last)..], last)
+        self.write_all_at(bytes, offset)
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -225,17 +223,11 @@ impl DiskFile for File {
     }
 }
 
-/// Writes with `O_DIRECT`, unless the file system lacks that, or needs another alignment.
-fn write_directly(file: &File, pages: &[u8], offset: u64) -> io::Result<()> {
-    let usual = fcntl_getfl(file)?;
-    if fcntl_setfl(file, usual | OFlags::DIRECT).is_ok() {
-        let written = file.write_all_at(pages, offset);
-        fcntl_setfl(file, usual)?;
-        if !written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidInput) {
-            return written;
-        }
-    }
-    file.write_all_at(pages, offset)
+/// Returns the start and the length of what a write displaces in the cache: a piece for each one that it fills.
+fn displaced(offset: u64, bytes: u64) -> Option<(u64, NonZero<u64>)> {
+    let [first, last] = [offset, offset + bytes].map(|at| at - at % CACHE_PIECE_BYTES);
+    let length = NonZero::new(first.min(last - first))?;
+    Some((first - length.get(), length))
 }
 
 /// Wraps the error, so that it never counts as a shortage: written data may be lost.
@@ -261,24 +253,32 @@ fn reserve(file: &File, bytes: u64) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// The cache has the old bytes of the file. A direct write needs an aligned buffer, which most here are not.
     #[test]
-    fn write_past_the_cache_is_read_like_any_other() {
-        let (file, mut expected) = (tempfile::tempfile().unwrap(), vec![0; 1 << 20]);
-        file.write_all_at(&expected, 0).unwrap();
-        let source: Vec<u8> = (0..200_000).map(|_| rand::random()).collect();
-        let (aligned, mut offset) = (source.as_ptr().align_offset(4096), 0);
-        for skew in [0, 1, 512] {
-            for bytes in [0, 512, 3584, 8192, 8704, 100_352, 12_288] {
-                let bytes = &source[aligned + skew..][..bytes];
-                file.write_past_cache(bytes, offset as u64).unwrap();
-                expected[offset..][..bytes.len()].copy_from_slice(bytes);
-                offset += bytes.len();
-                let mut found = vec![0; expected.len() - 1];
-                DiskFile::read_at(&file, &mut found, 1).unwrap();
-                assert!(found == expected[1..], "up to {offset}");
-            }
+    fn write_displaces_as_many_whole_pieces_before_it_as_it_fills() {
+        for (write, expected) in [
+            ((0, 9), None),
+            ((4, 1), None),
+            ((5, 1), Some((2, 2))),
+            ((9, 4), Some((4, 4))),
+            ((3, 8), Some((0, 2))),
+        ] {
+            let found = displaced(write.0 << 20, write.1 << 20);
+            assert_eq!(found.map(|(from, length)| (from >> 20, length.get() >> 20)), expected);
         }
+    }
+
+    #[test]
+    fn displaced_bytes_are_read_like_any_others() {
+        let (file, mut expected) = (tempfile::tempfile().unwrap(), Vec::new());
+        for number in 1..=9 {
+            let bytes = vec![number; 700_001];
+            file.write_past_cache(&bytes, expected.len() as u64).unwrap();
+            file.sync_data().unwrap();
+            expected.extend(bytes);
+        }
+        let mut found = vec![0; expected.len()];
+        DiskFile::read_at(&file, &mut found, 0).unwrap();
+        assert!(found == expected);
     }
 
     #[test]

@@ -21,7 +21,7 @@ use super::record::{Record, SegmentStart, State};
 pub const SEGMENT_MIB: u64 = 64;
 /// Minimum size of a segment file, in bytes.
 pub(super) const MIN_FILE_BYTES: u64 = 4096;
-/// A frame of this size bypasses the kernel's cache. That saves a copy, but waits for the disk once more.
+/// A frame of this size displaces earlier ones in the kernel's cache.
 const UNCACHED_BYTES: usize = 256 << 10;
 const SUFFIX: &str = ".wal";
 
@@ -151,7 +151,7 @@ impl Segment {
     /// Writes a frame after the last one.
     ///
     /// `is_synced`: the frames before are durable, and this one will be at once. Otherwise a large one must not
-    /// bypass the cache, because it would wait for the disk, and overtake them.
+    /// displace them in the cache, because that would write some of them out of order.
     pub(super) fn write(
         &mut self,
         frame: &mut FrameBuffer,
@@ -235,7 +235,7 @@ mod tests {
 
     use super::*;
 
-    /// Refuses the writes that bypass the cache.
+    /// Refuses the writes that displace others in the cache.
     struct OnlyCache;
 
     impl DiskFile for OnlyCache {
@@ -266,7 +266,7 @@ mod tests {
 
     /// Found by review: with `--unsafe-no-fsync`, a large frame reached the disk before earlier ones.
     #[test]
-    fn only_a_large_frame_that_is_synced_bypasses_the_cache() {
+    fn only_a_large_frame_that_is_synced_displaces_others() {
         let mut segment = Segment::found(0, PathBuf::new(), Box::new(OnlyCache), 1, (1 << 30, 0));
         for (bytes, is_synced, is_cached) in
             [(UNCACHED_BYTES, true, false), (UNCACHED_BYTES, false, true), (9_000, true, true)]
