@@ -4941,4 +4941,6 @@ use state_machine::kv::import as _;
 {fn f<This:state_machine::kv::Engine>(){let _:state_machine::kv::Pairs=<This as state_machine::kv::Engine>::pairs_in(v::<&This>(),v(),v());}}
 use protocol::wire::server_provider as _;
 {fn f(){let _:_=protocol::wire::server_provider();}}
+use protocol::wire::lent as _;
+{fn f<This:raft::wal::DiskFile>(){let _:std::io::Result<()>=<This as raft::wal::DiskFile>::write_past_cache(v::<&This>(),v::<&[u8]>(),v::<u64>());}}
 }
