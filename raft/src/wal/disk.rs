@@ -208,8 +208,8 @@ impl DiskFile for File {
         self.write_all_at(bytes, offset)
     }
 
-    /// The cache then uses the same pages again, which is cheaper than new ones. `O_DIRECT` would also save
-    /// a copy, but some virtual disks take such writes at a quarter of their speed.
+    /// The cache then uses the same pages again. `O_DIRECT` would also save
+    /// a copy, but some virtual disks take such writes more slowly.
     fn write_past_cache(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         if let Some((from, length)) = displaced(offset, bytes.len() as u64) {
             // It is only advice.
