@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 const LAYERS: [(&str, &str); 7] = [
     (
         "protocol",
-        "hex large_file level release shortage spelling text_file warning_throttle worded keys token=wire \
+        "hex large_file level release shortage spelling task text_file warning_throttle worded keys token=wire \
          member etcd=kv client=compat=machine settings lib",
     ),
     (
@@ -36,7 +36,7 @@ const LAYERS: [(&str, &str); 7] = [
     (
         "outrigger",
         "logs notify ports signals variables control commands client level readiness supervisor \
-         sweeper maintenance check scratch save import past provision node cluster=dev cli main",
+         sweeper maintenance check scratch save import past provision node cluster=dev cli lib main",
     ),
 ];
 
@@ -93,7 +93,7 @@ fn read(directory: &Path, root: &Path, imports: &mut Imports) {
         } else if let Some(module) = name.strip_suffix(".rs").filter(|it| !it.ends_with("tests")) {
             let module = Path::new(module.trim_end_matches("/mod"));
             let text = fs::read_to_string(&file).expect("it is text");
-            let lines = text.lines().take_while(|line| *line != "mod tests {");
+            let lines = text.lines().take_while(|line| !line.ends_with("mod tests {"));
             let code: Vec<_> = lines.filter_map(|line| line.split("//").next()).collect();
             let paths = paths_in(&code.join("\n"));
             let named = paths.iter().filter_map(|it| module_of(it, module, root));

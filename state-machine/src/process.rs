@@ -100,7 +100,7 @@ async fn run<S: DaemonSettings + 'static, P: Future<Output = Result<u8, DaemonEr
             return 1;
         }
     };
-    tokio::spawn(hangups);
+    protocol::task::spawn(hangups);
     match process(loaded, stop).await {
         Ok(code) => code,
         Err(error) => {

@@ -104,7 +104,7 @@ where
     D: Future<Output = Result<(), E>> + Send + 'static,
 {
     // The error can be dropped: each waiting call also gets it.
-    let closed = tokio::spawn(async move { drop(dispatch.await) });
+    let closed = crate::task::spawn(async move { drop(dispatch.await) });
     Connection { client, theirs, closed }
 }
 

@@ -69,7 +69,7 @@ pub async fn run(listener: Listener, shared: Shared, limits: ConnectionLimits) {
     let mut unauthenticated = SilentConnections::new(limits.unauthenticated);
     loop {
         let io = listener.next_connection().await;
-        tokio::spawn(server.clone().serve(io, unauthenticated.add()));
+        protocol::task::spawn(server.clone().serve(io, unauthenticated.add()));
     }
 }
 

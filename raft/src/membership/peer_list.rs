@@ -95,7 +95,7 @@ impl PeerList {
             }
             text => text?,
         };
-        let Content { peers, apis } = serde_json::from_str(&text)?;
+        let Content { peers, apis } = serde_json::from_slice(text.as_bytes())?;
         check(&peers, &apis)?;
         let position = id.checked_sub(1).filter(|position| *position < peers.len());
         let position = position.ok_or(PeerListError::NoSuchId { peers: peers.len() })?;

@@ -204,7 +204,7 @@ impl Peers {
             address,
             connected,
             closes_at: None,
-            task: tokio::spawn(task.run()),
+            task: protocol::task::spawn(task.run()),
         }
     }
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::task::spawn_blocking;
+use protocol::task::spawn_blocking;
 use tokio::time::sleep;
 
 /// Its content has no meaning.

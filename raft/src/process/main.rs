@@ -33,7 +33,7 @@ fn start(loaded: Loaded<Settings>) -> Result<(), RunError> {
         let (leaves, leave_limit) = (loaded.config.leave_on_terminate, loaded.config.leave_timeout);
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
-        tokio::spawn(loaded.reload_on_sighup()?);
+        protocol::task::spawn(loaded.reload_on_sighup()?);
         let running = super::run(loaded.config, modes);
         tokio::pin!(running);
         let stop_limit = effects_grace() + STOP_TIMEOUT;

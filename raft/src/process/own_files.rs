@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use protocol::task::spawn_blocking;
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 
 use crate::fatal::FatalError;
 use crate::wal::{Disk, DiskFile, RealDisk};

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use protocol::client::overview::size_text;
 use protocol::machine::KV_TYPE;
+use protocol::task::spawn_blocking;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::api::server::Shared;

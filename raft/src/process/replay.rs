@@ -15,8 +15,8 @@ use std::time::Duration;
 use protocol::client::{QueryError, SubmitError};
 use protocol::keys::ClusterKeys;
 use protocol::machine::versions::{ProgramStatus, Stage};
+use protocol::task::spawn_blocking;
 use tokio::sync::{mpsc, watch};
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::start::Opened;

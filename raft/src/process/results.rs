@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::client::operator::{Operator, Plea, Request};
+use protocol::task::spawn_blocking;
 use protocol::wire::{Endpoint, MAX_DEADLINE};
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::AUTHOR;

@@ -8,9 +8,10 @@ use std::time::Duration;
 use protocol::client::decisions::What;
 use protocol::client::operator::Plea;
 use protocol::compat::Capabilities;
+use protocol::task::spawn_blocking;
 use protocol::wall_clock_ms;
 use tokio::sync::{mpsc, watch};
-use tokio::task::{spawn_blocking, yield_now};
+use tokio::task::yield_now;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::consensus::{Envelope, Event, Index, MachineState, Message, NodeId, RoleName};

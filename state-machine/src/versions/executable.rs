@@ -27,13 +27,13 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use protocol::machine::versions::Version;
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
+use protocol::task::spawn_blocking;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::process::{Child, Command};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 

@@ -16,10 +16,11 @@ use futures_util::future::{BoxFuture, select_all};
 use protocol::compat::Worded;
 use protocol::large_file;
 use protocol::machine::versions::{self, FailedCheck, Offer, Report, Version, VersionService};
+use protocol::task::spawn_blocking;
 use protocol::wire::Listener;
 use tarpc::context::Context;
 use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::{info, warn};
 

@@ -83,7 +83,7 @@ pub(crate) async fn run(
             continue;
         };
         let (port, evicted) = (Arc::clone(&port), silent.add());
-        tokio::spawn(async move {
+        protocol::task::spawn(async move {
             let _held = (permit, port.shared.metrics.http_connections.issue());
             if let Err(error) = Box::pin(port.serve(io, evicted)).await {
                 tracing::debug!(%error, "connection to the etcd port dropped");

@@ -151,7 +151,7 @@ impl Drop for Waiting<'_> {
             let mut caller = self.0.clone();
             caller.ends = None;
             // Otherwise the place ends with its lease.
-            tokio::spawn(async move { drop(caller.ask(leave).await) });
+            protocol::task::spawn(async move { drop(caller.ask(leave).await) });
         }
     }
 }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt, stream};
 use protocol::client::operation::Operation;
 use protocol::etcd::messages::{Empty, SnapshotResponse};
+use protocol::task::spawn_blocking;
 use ring::digest::{Context, SHA256};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout_at;
 use tonic::Status;
 

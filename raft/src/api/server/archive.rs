@@ -10,8 +10,8 @@ use std::time::Instant;
 use protocol::client::WatchError;
 use protocol::client::archive::{Base64, Point, Stretch, VersionFile};
 use protocol::machine::versions::Version;
+use protocol::task::spawn_blocking;
 use protocol::wall_clock_ms;
-use tokio::task::spawn_blocking;
 
 use super::ClientServer;
 use super::error::CallError;

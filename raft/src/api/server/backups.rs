@@ -11,8 +11,8 @@ use protocol::client::archive::ArchiveNote;
 use protocol::client::backups::BackupNote;
 use protocol::client::schedules::{Schedules, safe_name};
 use protocol::kv::purpose;
+use protocol::task::spawn_blocking;
 use protocol::{text_file, wall_clock_ms};
-use tokio::task::spawn_blocking;
 
 use super::ClientServer;
 use super::error::CallError;

@@ -26,8 +26,8 @@ const UNKNOWN: &str = "the node has an older release, which does not know this c
 
 impl OperatorService for ClientServer {
     async fn call(self, context: Context, request: String) -> Worded<String> {
-        let request =
-            serde_json::from_str(&request).map_err(|error| format!("{UNKNOWN} ({error})"))?;
+        let request = serde_json::from_slice(request.as_bytes())
+            .map_err(|error| format!("{UNKNOWN} ({error})"))?;
         let only_reads = matches!(
             request,
             Request::Describe { .. }

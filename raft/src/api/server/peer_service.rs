@@ -139,7 +139,7 @@ impl PeerServer {
                 let submitted = of(Some(caller)).submit_until(due, request).await;
                 submitted.map(|it| self.local.backlog.hold_result(it))
             }
-            Later::Record(caller, json) => match serde_json::from_str(&json) {
+            Later::Record(caller, json) => match serde_json::from_slice(json.as_bytes()) {
                 Ok(entry) => match Box::pin(of(caller).record_locally(due, entry)).await {
                     Ok((index, outcome)) => Ok(Submitted { index: index.0, outcome }),
                     Err(StageError::Final(error)) => Err(error),

@@ -147,7 +147,7 @@ impl Drop for Scan {
                 (ClientServer::new(Arc::clone(&self.server.shared)), self.home, self.id);
             let deadline = Instant::now() + server.shared.request_timeout;
             // Otherwise it ends when it has been idle.
-            tokio::spawn(async move {
+            protocol::task::spawn(async move {
                 drop(server.inquire::<()>(deadline, (home, Index(0)), Inquiry::Close(id)).await);
             });
         }

@@ -11,8 +11,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use protocol::task::spawn_blocking;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 
 use super::{Remembered, Start};
 use crate::membership::identity::{DataDir, IdentityError};

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use protocol::task::spawn_blocking;
 use tokio::sync::{Mutex, mpsc};
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::JoinError;
 
 use crate::consensus::{NodeId, Term, check_snapshot};
 use crate::counters::Metrics;

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use protocol::task::spawn_blocking;
 use protocol::wire::Endpoint;
-use tokio::task::spawn_blocking;
 
 /// With less free space, the process probably cannot open its files.
 const FULL_BELOW_BYTES: u64 = 1 << 20;

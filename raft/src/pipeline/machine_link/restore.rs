@@ -98,7 +98,7 @@ async fn read(mut pieces: SnapshotPieces) -> Result<(SnapshotPieces, Option<Byte
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, SourceError> + Send + 'static,
 ) -> Result<T, Down> {
-    match tokio::task::spawn_blocking(work).await {
+    match protocol::task::spawn_blocking(work).await {
         Ok(done) => Ok(done?),
         Err(error) => Err(Down::Broken(format!("reading the snapshot failed: {error}"))),
     }

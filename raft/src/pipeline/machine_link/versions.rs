@@ -10,10 +10,10 @@ use std::time::Duration;
 use protocol::compat::Worded;
 use protocol::machine::versions::{self, Offer, Version};
 use protocol::machine::{self as contract, Attach, AttachError, CONTRACT_VERSION, PROGRAM_TYPE};
+use protocol::task::spawn_blocking;
 use protocol::wire::{ConnectError, Endpoint, MAX_DEADLINE};
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::Instrument;
 

@@ -8,10 +8,10 @@ use protocol::machine::{
     self as contract, Attach, BeginSnapshot, CONTRACT_VERSION, ReadSnapshot, SnapshotChunk,
     SnapshotInfo, StateMachineServiceClient,
 };
+use protocol::task::spawn_blocking;
 use protocol::wire::MAX_DEADLINE;
 use tarpc::client::RpcError;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::Snapshotter;

@@ -75,7 +75,7 @@ impl ClientServer {
         let request = HistoryRequest { from_revision: from, ..request };
         let (id, is_first) = self.shared.watchers.lock().add(&request).ok_or(StoreError::Busy)?;
         if is_first {
-            tokio::spawn(Self::new(Arc::clone(&self.shared)).feed_watchers());
+            protocol::task::spawn(Self::new(Arc::clone(&self.shared)).feed_watchers());
         }
         Ok((Watcher { server: self.clone(), id, request, first_revision }, revision))
     }
