@@ -223,8 +223,8 @@ computations() {
   stage known-bugs "$bin/mutants" ci
   stage worlds "$bin/simulate" --seeds 150 --chaos 120
   stage worlds-with-tables "$bin/simulate" --seeds 20 --chaos 60 --with tables
-  # With the hidden modules.
-  stage documentation env RUSTDOCFLAGS="-D warnings --cfg clippy" cargo doc --workspace --locked --no-deps
+  # With the hidden and the private modules.
+  stage documentation env RUSTDOCFLAGS="-D warnings --cfg clippy" cargo doc --workspace --locked --no-deps --document-private-items
   stage dependencies dependencies
   stage outside outside
   stage resolver cargo clippy --locked -p protocol --features resolver -- -D warnings

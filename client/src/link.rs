@@ -1,4 +1,4 @@
-//! One connection to a node. All calls that wait travel as one [batch](protocol::client::batch).
+//! One connection to a node. All calls that wait travel as one [batch].
 //!
 //! A call costs a place in a queue and a channel for its answer. It has no timer here: the caller
 //! must stop waiting at its deadline. A dropped call that was sent continues at the node.

@@ -18,7 +18,7 @@
 //! | [`text_file`] | reads the files that people write |
 //! | [`large_file`] | deletes large files without stalling the disk |
 //! | [`shortage`] | no free file descriptor, memory or thread |
-//! | `task` | starts tasks, with less work for the compiler |
+//! | [`task`] | starts tasks, with less work for the compiler |
 //! | [`warning_throttle`] | repeated warnings, logged once a minute |
 //!
 //! The RPCs between `raft` processes are in the `raft` crate. They use the types of its consensus
@@ -48,7 +48,7 @@ pub mod settings;
 pub mod shortage;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod spelling;
-#[doc(hidden)]
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod task;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod text_file;

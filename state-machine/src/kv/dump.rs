@@ -6,7 +6,7 @@
 //! | 0 | 2 | length of the key, little-endian |
 //! | 2 | 4 | length of the stored value, little-endian |
 //! | 6 | .. | key |
-//! | .. | .. | stored value, see [`stored`](super::stored) |
+//! | .. | .. | stored value, see [`stored`] |
 //!
 //! This is version 2. Version 3 is for a store that has [records of its own](super::own), which are
 //! pairs, too; in version 4, it has outlines among them. Version 1 has no header, and its values have no index.

@@ -1,4 +1,4 @@
-//! Format of a value in an [`Engine`]: the index of its last change (8 bytes, little-endian), then
+//! Format of a value in an [`Engine`](super::Engine): the index of its last change (8 bytes, little-endian), then
 //! the value.
 //!
 //! A key that has a lease, or was changed since the [history](super::history) began, has more:
