@@ -14,7 +14,7 @@ const LAYERS: [(&str, &str); 8] = [
     (
         "raft",
         "consensus sorted_queue wal command session shown snapshots membership backoff fatal intake activity decisions \
-         counters control pipeline peer archive api offline settings process lib main",
+         counters control checks pipeline peer archive api offline settings process lib main",
     ),
     (
         "member",

@@ -46,6 +46,7 @@
 //! | [`archive`] | backups and entries in a directory; the restore to a moment |
 //! | `peer` | connections to other nodes and to `member` |
 //! | [`pipeline`] | the two stages of every command, the link to the state machine |
+//! | `checks` | whether the copy of this node is right: results, checksums, the entry that breaks the program |
 //! | `control` | what watches the cluster and decides: level, upgrades, timers, quota and more |
 //! | [`counters`], [`fatal`], [`backoff`], `sorted_queue` | what all tasks use |
 //! | `intake` | where commands wait while the node has enough in progress |
@@ -65,6 +66,7 @@ mod api;
 pub mod archive;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod backoff;
+mod checks;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod command;
 pub mod consensus;

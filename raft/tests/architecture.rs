@@ -25,7 +25,7 @@ const FORBIDDEN: [&str; 16] = [
 ];
 
 /// They ask `Capabilities` instead.
-const WITHOUT_THE_STORE: [&str; 3] = ["session", "control", "pipeline"];
+const WITHOUT_THE_STORE: [&str; 4] = ["session", "control", "checks", "pipeline"];
 
 /// Reports write errors only at a later call, or never.
 const TOKIO_FS: &str = "tokio::fs";

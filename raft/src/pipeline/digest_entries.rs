@@ -113,7 +113,7 @@ impl DigestEntries {
         let Status { id, membership, last, .. } = raft.status();
         commits.note_snapshot(raft.snapshot().map_or(Index(0), |snapshot| snapshot.last.index));
         commits.inherit(tail, last.index);
-        commits.results.node = Some(id);
+        commits.checks.results.node = Some(id);
         let mut stage = Self {
             raft: Some(raft),
             now: 0,
@@ -232,9 +232,10 @@ impl DigestEntries {
         let status = self.raft().status();
         let leads = status.role == RoleName::Leader;
         let successor = || self.autopilot.successor(&status, &self.unfit_to_lead(&status), None);
+        let (results, view) = (&self.commits.checks.results, self.commits.view());
         waiting > 0
-            || self.commits.awaits_mark()
-            || leads && (self.commits.has_results_to_mark() || successor().is_some())
+            || results.awaits_mark(&view)
+            || leads && (results.has_some_to_mark(&view) || successor().is_some())
     }
 
     /// Refuses the requests that are in the queue when this stage has stopped.
@@ -270,7 +271,7 @@ impl DigestEntries {
                 drop(reply.send(urls.collect()));
             }
             EntriesEvent::Compare { asks, reply } => {
-                self.commits.checksums.is_urgent |= asks;
+                self.commits.checks.checksums.is_urgent |= asks;
                 drop(reply.send(control::comparison(&self.view().1)));
             }
             EntriesEvent::Effects(request, reply) => {

@@ -16,7 +16,7 @@
 //! 2. [`digest_commits`](digest_entries::DigestEntries::digest_commits): committed entries, for the
 //!    state machine, and its results, for the callers. The disk is already writing meanwhile.
 //!
-//! The stages only move commands. What watches the cluster and decides is in `control`.
+//! What watches the cluster and decides is in `control`. What judges this node's copy is in `checks`.
 
 pub mod backlog;
 pub mod digest_commits;

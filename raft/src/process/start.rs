@@ -36,7 +36,7 @@ use crate::peer::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
 use crate::peer::peer_search::{Introductions, PeerSearch};
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::{Receiver, Senders, SendersContext};
-use crate::pipeline::digest_commits::{self, CommitsEvent, DigestCommits, MachineCall, Passed};
+use crate::pipeline::digest_commits::{self, DigestCommits, LinkEvent, MachineCall, Passed};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::machine_link::versions::VersionLink;
@@ -168,6 +168,7 @@ impl Opened {
         metrics.decide(What::Started);
         let (inbox, mut inbox_events) = mpsc::channel(QUEUE_EVENTS);
         let (commits, commits_events) = mpsc::channel(QUEUE_EVENTS);
+        let (link, link_events) = mpsc::channel(QUEUE_EVENTS);
         let (calls, calls_queue) = mpsc::channel(QUEUE_CALLS);
         let (synced, synced_seen) = watch::channel(Synced::default());
         let (gossip_view, gossip_view_seen) = watch::channel(GossipView::default());
@@ -210,7 +211,7 @@ impl Opened {
             .with_ports(in_ms(config.request_timeout), etcd_url(&config, listeners.ports))
             .after_time(log_time_ms);
         let (pleas, pleas_queue) = mpsc::channel(1);
-        let (extra_events, extras) = Extras::new(known_machine.clone(), pleas);
+        let (extra_events, extras) = Extras::new(link_events, known_machine.clone(), pleas);
         let leaving = Arc::new(Leaving::new(extra_events.clone()));
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let (mut tasks, real_status) = (Spawner::default(), commits_status.clone());
@@ -273,7 +274,7 @@ impl Opened {
             store,
             node: Arc::clone(&node),
             inbox: inbox.clone(),
-            commits: commits.clone(),
+            commits,
             status: shared.commits.clone(),
             machine: config.state_machine.clone(),
             leader: shared.leader.clone(),
@@ -321,7 +322,7 @@ impl Opened {
             empty.then(|| shared.committed.clone()),
             local_snapshots,
             machine_info,
-            commits,
+            link,
             calls_queue,
         ));
         tasks.spawn(notices::run(
@@ -483,7 +484,7 @@ async fn feed_machine(
     first_commit: Option<watch::Receiver<Index>>,
     local_snapshots: LocalSnapshots,
     machine_info: watch::Sender<KnownMachine>,
-    commits: mpsc::Sender<CommitsEvent>,
+    events: mpsc::Sender<LinkEvent>,
     calls: mpsc::Receiver<MachineCall>,
 ) {
     let ours = node.known_cluster().await;
@@ -514,7 +515,7 @@ async fn feed_machine(
             drop(inbox.send(EntriesEvent::OwnFiles(own)).await);
         }
     };
-    let link = machine_link::run(machine, feeder, snapshots, machine_info, commits, calls);
+    let link = machine_link::run_for(machine, feeder, snapshots, machine_info, events, calls);
     tokio::join!(link, versions.run(), pass_on);
 }
 

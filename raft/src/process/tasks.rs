@@ -20,7 +20,7 @@ pub use crate::fatal::FatalError;
 use crate::membership::autopilot::GossipMember;
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::Senders;
-use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, MachineCall};
+use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, LinkEvent, MachineCall};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, ExtraEvent};
 use crate::pipeline::machine_link::KnownMachine;
 use crate::process::drain::{Drain, Unfinished};
@@ -69,33 +69,22 @@ pub struct PipelineTask {
     pub metrics: Arc<Metrics>,
 }
 
-/// Where the task finds [`ExtraEvent`]s, and leaves pleas.
+/// Where the task finds [`ExtraEvent`]s and the events of the link, and leaves pleas.
 pub(super) struct Extras {
     queue: mpsc::Receiver<ExtraEvent>,
+    link: mpsc::Receiver<LinkEvent>,
     machine: watch::Receiver<KnownMachine>,
     pleas: mpsc::Sender<(NodeId, Plea)>,
 }
 
 impl Extras {
     pub(super) fn new(
+        link: mpsc::Receiver<LinkEvent>,
         machine: watch::Receiver<KnownMachine>,
         pleas: mpsc::Sender<(NodeId, Plea)>,
     ) -> (mpsc::Sender<ExtraEvent>, Self) {
         let (sender, queue) = mpsc::channel(QUEUE_EVENTS);
-        (sender, Self { queue, machine, pleas })
-    }
-
-    /// The link describes a state machine before it tells that one is attached.
-    fn description(&mut self) -> Option<ExtraEvent> {
-        self.machine.has_changed().ok().filter(|has_changed| *has_changed)?;
-        let known = self.machine.borrow_and_update();
-        Some(ExtraEvent::Machine(Arc::clone(&known.surroundings), known.is_durable))
-    }
-
-    /// The link notes the traces of entries before it passes on their results.
-    fn traces(&self) -> Option<ExtraEvent> {
-        let entries = std::mem::take(&mut *self.machine.borrow().traces());
-        (!entries.is_empty()).then_some(ExtraEvent::Traces(entries))
+        (sender, Self { queue, link, machine, pleas })
     }
 
     fn agenda(&self, leads: bool) -> Option<ExtraEvent> {
@@ -112,7 +101,8 @@ impl Extras {
 impl PipelineTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
     pub async fn run(self, stop: watch::Receiver<bool>) {
-        let (_, none) = Extras::new(watch::Sender::default().subscribe(), mpsc::channel(1).0);
+        let machine = watch::Sender::default().subscribe();
+        let (_, none) = Extras::new(mpsc::channel(1).1, machine, mpsc::channel(1).0);
         self.run_with(none, Ending::default(), stop).await;
     }
 
@@ -129,6 +119,7 @@ impl PipelineTask {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let (mut events, mut extra_events) = (Vec::with_capacity(BATCH_EVENTS), Vec::new());
         let (mut commits_events, mut next_batch) = (Vec::new(), NextBatch::default());
+        let mut link_events = Vec::new();
         // A state machine that has not attached yet is no news.
         let mut is_broken = true;
         let membership = self.stage.raft().status().membership;
@@ -157,6 +148,7 @@ impl PipelineTask {
                     self.announce_committed();
                 }
                 Ok(()) = self.synced.changed() => synced = true,
+                Some(event) = extras.link.recv() => link_events.push(event),
                 Some(event) = self.commits.recv() => commits_events.push(event),
                 _ = self.inbox.recv_many(&mut events, BATCH_EVENTS) => {}
                 1.. = extras.queue.recv_many(&mut extra_events, BATCH_EVENTS) => {}
@@ -175,11 +167,9 @@ impl PipelineTask {
 
             let waiting = std::iter::from_fn(|| self.commits.try_recv().ok());
             commits_events.extend(waiting.take(BATCH_EVENTS));
-            extras.description().into_iter().for_each(|event| self.stage.handle_extra(event));
-            if !commits_events.is_empty() {
-                extras.traces().into_iter().for_each(|event| self.stage.handle_extra(event));
-            }
-            let actions = self.stage.digest_commits_in_bulk(&mut commits_events);
+            link_events
+                .extend(std::iter::from_fn(|| extras.link.try_recv().ok()).take(BATCH_EVENTS));
+            let actions = self.stage.run_second_stage(&mut link_events, &mut commits_events, true);
             reporter.report(&actions.events, &actions.send);
             if let Some(state) = actions.machine {
                 self.report_machine(state, &mut is_broken);

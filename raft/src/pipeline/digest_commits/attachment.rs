@@ -54,16 +54,16 @@ impl DigestCommits {
 
     /// Accepts the state machine, which fits the log. It gets the entries after `applied`.
     pub fn begin_feeding(&mut self, applied: LogId) {
-        if let Some(entry) = self.applied_quarantined(applied.index) {
-            let fate = if self.skips(entry) { "quarantined" } else { "given to another version" };
+        if let Some(entry) = self.checks.broken_entry.applied_quarantined(applied.index) {
+            let fate =
+                if self.sessions.skips(entry) { "quarantined" } else { "given to another version" };
             return self.discard(&format!("entry {entry}, which was {fate}"));
         }
         self.next = applied.index.min(self.sessions.last_index()).next();
         self.machine = Machine::Attached;
         self.reason = Arc::from(ATTACHED);
-        self.maybe_applied.clear();
-        self.results.begin(self.applied.index.max(self.switching.saved), applied.index);
-        self.discarded_at = None;
+        self.checks.broken_entry.note_fed();
+        self.checks.results.begin(self.applied.index.max(self.switching.saved), applied.index);
         self.switching.has_withheld = false;
         self.batches.begin(applied.index, Pace::new(self.can, self.health.timeout_ticks()));
         self.caught_up_at = self.sessions.last_index();
@@ -93,7 +93,7 @@ impl DigestCommits {
         if matches!(self.machine, Machine::Detached) {
             return;
         }
-        let difference = || self.checksums.difference.as_deref().map(str::to_owned);
+        let difference = || self.checks.checksums.difference.as_deref().map(str::to_owned);
         if let Some(reason) = self.levels.halt().or_else(difference) {
             self.refuse(&reason);
         } else if !cluster.is_empty() && **cluster != **ours {
@@ -132,12 +132,11 @@ impl DigestCommits {
 
     pub(super) fn detach(&mut self, reason: &str) {
         self.machine = Machine::Detached;
-        self.is_stuck = false;
         self.reason = Arc::from(reason);
         self.batches.abandon();
         self.reads.ask_again();
         self.reviews.abandon();
-        self.checksums.answered(Index(0), Err(reason.to_owned()), self.now);
+        self.checks.note_detached(reason, self.now);
         self.health.detached();
     }
 }

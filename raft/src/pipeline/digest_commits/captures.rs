@@ -1,5 +1,5 @@
 //! The request for the session table of a new snapshot. It waits while the state machine is ahead
-//! of the session table, as after a restart, and until the results are [checked](super::results). A
+//! of the session table, as after a restart, and until the results are [checked](crate::checks). A
 //! request for a state that must not be kept is dropped.
 
 use super::DigestCommits;
@@ -44,14 +44,14 @@ impl DigestCommits {
         // Without an attached state machine, no more results are expected.
         let has_results = at_least <= self.applied.index
             || !self.is_attached() && self.batches.nothing_in_flight();
-        if self.has_wrong_results() {
+        if self.checks.results.is_stopped() {
             self.captures.waiting = None;
         } else if at_least <= self.sessions.last_index()
             && has_results
-            && self.is_checked_up_to(at_least)
+            && self.checks.results.is_checked_up_to(&self.view(), at_least)
             && let Some((capture, _)) = self.captures.waiting.take()
         {
-            self.results.captured = self.results.captured.max(at_least);
+            self.checks.results.note_captured(at_least);
             drop(capture.reply.send(Ok(self.sessions.session_table())));
         }
     }

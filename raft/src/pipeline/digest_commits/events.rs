@@ -6,7 +6,9 @@ use bytes::Bytes;
 use protocol::compat::{MachineState, Worded};
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Report, Review};
+use protocol::machine::calls::Trace;
 use protocol::machine::entries::EntryBlob;
+use protocol::machine::surroundings::Surroundings;
 
 use super::super::Reply;
 use super::Versions;
@@ -106,6 +108,39 @@ pub enum MachineEvent {
         /// The snapshot's last entry.
         applied: LogId,
     },
+}
+
+/// An event from the link, with all that belongs to it. [`MachineEvent`] is released, and cannot grow.
+#[derive(Debug)]
+pub(crate) struct LinkEvent {
+    pub(crate) event: MachineEvent,
+    pub(crate) detail: Detail,
+}
+
+/// What the link knows beyond a [`MachineEvent`].
+#[derive(Debug)]
+pub(crate) enum Detail {
+    None,
+    /// With [`MachineEvent::Attached`]: what the program runs on, and whether its state survives its restart.
+    Machine {
+        surroundings: Arc<Surroundings>,
+        is_durable: bool,
+    },
+    /// With [`MachineEvent::Applied`]: what the entries have done beyond their results.
+    Traces(Vec<Trace>),
+}
+
+impl From<MachineEvent> for LinkEvent {
+    fn from(event: MachineEvent) -> Self {
+        Self { event, detail: Detail::None }
+    }
+}
+
+/// A released program that runs the link itself gets no details.
+impl From<LinkEvent> for CommitsEvent {
+    fn from(event: LinkEvent) -> Self {
+        Self::Machine(event.event)
+    }
 }
 
 /// A call to the state machine, for one connection.

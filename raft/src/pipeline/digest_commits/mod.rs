@@ -4,27 +4,24 @@
 //! to the state machine in batches, of which several can be in flight. After a reconnect, the state
 //! machine gets the entries that it lacks. Duplicates, and refused and quarantined commands are
 //! replaced by entries that it skips.
+//!
+//! Whether the copy is right is not decided here, but in `checks`.
 
 mod answers;
 mod attachment;
 mod batches;
 mod callers;
 mod captures;
-mod checksums;
-mod doubt;
 mod events;
 mod health;
 mod pace;
-mod quarantine;
 mod reads;
-mod repair;
-mod results;
 mod reviews;
 mod stall;
 mod switch;
-mod unconfirmed;
+mod verdicts;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -35,12 +32,12 @@ use protocol::level::{self, Level};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
 use protocol::machine::tables::{Refusal, UNAVAILABLE};
-use protocol::machine::versions::Version;
 
 pub use self::batches::MAX_QUEUED_BYTES;
 pub use self::events::{
     Capture, CaptureRefused, CommitsEvent, CommitsStatus, MachineCall, MachineEvent, MachineTask,
 };
+pub(crate) use self::events::{Detail, LinkEvent};
 pub use self::health::MACHINE_TIMEOUT;
 pub use self::reads::{Read, Reads};
 #[doc(hidden)]
@@ -52,16 +49,14 @@ use self::attachment::Machine;
 use self::batches::{Batches, Sent};
 use self::callers::Callers;
 use self::captures::Captures;
-use self::checksums::Checksums;
 use self::health::Health;
-use self::quarantine::Exception;
-use self::results::Results;
 use self::reviews::Reviews;
 use self::stall::Unanswered;
 use self::switch::Switching;
 use super::HOUSEKEEPING_TICKS;
 use super::levels::Levels;
 use super::pending::{NO_RESPONSE, Waiting};
+use crate::checks::Checks;
 use crate::command::{Command, Kind, Tagged};
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload};
 use crate::control::OwnCopy;
@@ -97,32 +92,14 @@ pub struct DigestCommits {
     /// The first stage adds reads, and tells whether a quorum confirms them.
     pub reads: Reads,
     captures: Captures,
-    /// A controller compares them with those of the peers.
-    pub(super) checksums: Checksums,
-    /// A controller writes their marks, and asks for a repair.
-    pub(super) results: Results,
+    /// The first stage adds what the controllers and the peers have found.
+    pub(super) checks: Checks,
     /// A controller asks for them, and takes their reports.
     pub(super) reviews: Reviews,
     health: Health,
     switching: Switching,
-    /// Whether the state machine cannot continue, because an entry breaks it each time.
-    is_stuck: bool,
-    /// The last entry that broke the state machine each time.
-    poison: Option<Index>,
-    /// Whether it does so although it is skipped.
-    poison_outlasts_skip: bool,
-    /// The version that it broke.
-    poisoned: Option<Version>,
-    /// What `reason` was when that entry was reported.
-    poison_reason: Arc<str>,
-    /// The last error for which the program has blamed a command.
-    exception: Option<Exception>,
-    /// The state machine gets neither this entry nor a later one before this tick.
-    held: Option<(Raised, u64)>,
-    /// When the state was discarded, until a state machine gets entries again.
-    discarded_at: Option<u64>,
     /// End of the log at the start. This process does not know which of these entries were applied.
-    inherited: Index,
+    pub(super) inherited: Index,
     /// Whether this node still has the indexes of the cluster that it has loaded.
     pub(super) is_loading: bool,
     /// The time of all queries, if the node only answers about the past.
@@ -133,9 +110,6 @@ pub struct DigestCommits {
     /// Highest entry that a state machine has applied since the start of this process. `applied`
     /// can be lower: a program that keeps its state in memory loses it at each restart.
     highest_applied: Index,
-    /// Entries that the state machine may have applied, although they were then quarantined or given
-    /// to another version. Each with the index of that quarantine or switch.
-    maybe_applied: BTreeMap<Index, Index>,
     /// Newest entry when the state machine was attached. Before this entry, progress does not count
     /// for its health.
     caught_up_at: Index,
@@ -171,26 +145,16 @@ impl DigestCommits {
             callers: Callers::default(),
             reads: Reads::default(),
             captures: Captures::default(),
-            checksums: Checksums::default(),
-            results: Results::default(),
+            checks: Checks::default(),
             reviews: Reviews::default(),
             health: Health::new(MACHINE_TIMEOUT_TICKS),
             switching: Switching::default(),
-            is_stuck: false,
-            poison: None,
-            poison_outlasts_skip: false,
-            poisoned: None,
-            poison_reason: Arc::default(),
-            exception: None,
-            held: None,
-            discarded_at: None,
             inherited: Index(0),
             is_loading: false,
             past_ms: None,
             has_commands: false,
             unanswered: None,
             highest_applied: Index(0),
-            maybe_applied: BTreeMap::new(),
             caught_up_at: Index(0),
             other_leader: None,
             now: 0,
@@ -220,7 +184,7 @@ impl DigestCommits {
     pub fn handle(&mut self, events: &mut Vec<CommitsEvent>) {
         for event in events.drain(..) {
             match event {
-                CommitsEvent::Machine(event) => self.on_machine_event(event),
+                CommitsEvent::Machine(event) => self.on_link_event(event.into()),
                 CommitsEvent::Capture(capture) => self.captures.wait(capture, self.now),
             }
         }
@@ -262,8 +226,14 @@ impl DigestCommits {
                 self.answer(index, waiting, answer);
             }
         }
-        self.take_marks(entry.id, tagged, is_new);
-        if self.is_attached() && index > self.last_given() && self.is_before_switch(index) {
+        self.checks.results.note_taken(entry.id.term);
+        if let Some(Tagged::Results(mark)) = tagged {
+            self.check(|checks, view| checks.results.take_mark(view, entry.id, mark, is_new));
+        }
+        if self.is_attached()
+            && index > self.last_given()
+            && self.switching.is_before_switch(&self.sessions, index)
+        {
             let runs = command.as_ref().filter(|it| matches!(it.kind, Kind::Apply | Kind::Event));
             let time_ms = runs.map(|it| it.time_ms).filter(|_| self.can.has_tables);
             let mut prepared = self.sessions.prepare(entry.id, command, self.can.has_agenda);
@@ -277,7 +247,7 @@ impl DigestCommits {
                 && level == level::SOUND_TABLES
                 && self.sessions.level_at(index.prev()) < level
             {
-                self.checksums.note_examination();
+                self.checks.checksums.note_examination();
             }
             if prepared.header.kind == EntryKind::Command
                 && let Some(reason) = self.can.refusal(&prepared.command, level)
@@ -291,11 +261,11 @@ impl DigestCommits {
             if self.can.keeps_failed_work_at(level) {
                 self.batches.keeping_from.get_or_insert(index);
             }
-            if (prepared.header.kind == EntryKind::Command || time_ms.is_some())
-                && self.is_checked(index)
-                && self.is_foreign(index)
+            if self.can.has_user_code()
+                && (prepared.header.kind == EntryKind::Command || time_ms.is_some())
             {
-                self.results.doubt.add_risk(index);
+                let (checks, view) = self.checks();
+                checks.results.note_queued(&view, index);
             }
             self.batches.push(prepared);
         }
@@ -305,22 +275,26 @@ impl DigestCommits {
     fn fold(&mut self, index: Index, command: Option<&Command>) -> CallerAnswer {
         let mut is_skipped = false;
         match command.filter(|_| index > self.sessions.last_index()) {
-            Some(it) if it.is_comparison() => self.checksums.note_comparison(index, self.now),
+            Some(it) if it.is_comparison() => {
+                self.checks.checksums.note_comparison(index, self.now);
+            }
             Some(it) if it.kind == Kind::Apply => {
-                (self.checksums.is_touched, self.has_commands) = (true, true);
+                (self.checks.checksums.is_touched, self.has_commands) = (true, true);
             }
             Some(it) if it.kind == Kind::Event => {
-                self.checksums.is_touched |= self.can.has_agenda;
+                self.checks.checksums.is_touched |= self.can.has_agenda;
             }
             Some(it) if it.kind == Kind::Switch && self.sessions.switches().newest().is_some() => {
-                self.checksums.note_switch();
-                self.results.odd = None;
-                self.results.forget_from(it.switch().1.unwrap_or(index));
-                let corrected =
-                    switch::corrected_entry(it).filter(|at| self.batches.has_taken(*at));
-                self.maybe_applied.extend(corrected.map(|entry| (entry, index)));
+                self.checks.note_switch(it.switch().1.unwrap_or(index));
+                if let Some(entry) =
+                    switch::corrected_entry(it).filter(|at| self.batches.has_taken(*at))
+                {
+                    self.checks.broken_entry.note_maybe_applied(entry, index);
+                }
             }
-            Some(it) if it.kind == Kind::Quarantine => is_skipped = self.skips(it.quarantined()),
+            Some(it) if it.kind == Kind::Quarantine => {
+                is_skipped = self.sessions.skips(it.quarantined());
+            }
             Some(_) | None => {}
         }
         let answer = self.sessions.fold_entry(index, command);
@@ -335,19 +309,17 @@ impl DigestCommits {
     /// has changed.
     pub fn flush(&mut self) -> Option<MachineState> {
         self.refuse_wrong_machine();
-        self.judge_results();
-        self.follow_difference();
+        self.stop_wrong_copy();
         self.follow_switches();
-        let held = self.held().into_iter().chain(self.results.doubt.held()).min();
-        let held = if self.is_fed_no_more() { Some(Index(0)) } else { held };
-        if self.is_fed_no_more() && self.batches.nothing_in_flight() {
-            self.results.doubt.begin();
-        }
+        let (checks, view) = self.checks();
+        let held = checks.first_held(&view);
         while let Some((sent, entries)) =
-            self.batches.next_batch(self.now, self.checksums.wanted, held)
+            self.batches.next_batch(self.now, self.checks.checksums.wanted, held)
         {
             self.call(MachineTask::Apply { first: *sent.start(), entries });
-            self.ask_checksum(*sent.end());
+            if self.checks.checksums.ask(*sent.end(), self.now) {
+                self.call(MachineTask::Checksum(*sent.end()));
+            }
         }
         self.note_unanswered();
         self.ask_ready_reads();
@@ -412,10 +384,11 @@ impl DigestCommits {
     pub(super) fn own_copy(&self) -> OwnCopy<'_> {
         let is_current = self.is_attached() && self.applied.index >= self.caught_up_at;
         let is_reviewable = is_current && self.can.has_agenda && !self.reviews.is_open;
+        let (view, broken_entry) = (self.view(), &self.checks.broken_entry);
         OwnCopy {
             attached: self.is_attached().then_some(&self.machine_name),
             applied: self.applied.index,
-            ever_applied: self.ever_applied(),
+            ever_applied: view.copy.ever_applied,
             inherited: self.inherited,
             given: self.batches.given(),
             in_flight: self.batches.last_in_flight(),
@@ -426,17 +399,17 @@ impl DigestCommits {
             halt: self.levels.halt(),
             running: self.running(),
             versions: self.versions(),
-            poison: self.poison(),
-            is_poison_corrected: self.is_poison_corrected(),
-            raised: self.raised().filter(|(raised, _)| raised.entry > self.inherited),
-            skipped: self.last_skipped(),
-            is_beyond_repair: self.is_beyond_repair(),
-            findings: self.findings(),
-            checks: self.checks(),
-            compared: self.checksums.newest,
-            no_checksum: self.checksums.problem.as_deref(),
-            is_comparison_urgent: self.checksums.is_urgent,
-            is_rested: self.checksums.is_rested(self.now),
+            poison: broken_entry.poison(&view),
+            is_poison_corrected: broken_entry.is_corrected(&view),
+            raised: broken_entry.raised(&view).filter(|(raised, _)| raised.entry > self.inherited),
+            skipped: broken_entry.last_skipped(&view),
+            is_beyond_repair: broken_entry.is_beyond_repair(&view),
+            findings: self.checks.findings(&view),
+            checks: self.checks.summary(&view, self.captures.is_waiting()),
+            compared: self.checks.checksums.newest,
+            no_checksum: self.checks.checksums.problem.as_deref(),
+            is_comparison_urgent: self.checks.checksums.is_urgent,
+            is_rested: self.checks.checksums.is_rested(self.now),
             has_tables: self.can.has_tables,
             has_agenda: self.can.has_agenda,
             reviewable: is_reviewable.then_some(self.attachment),
@@ -473,11 +446,27 @@ impl DigestCommits {
         self.is_attached() && !self.health.is_broken() && self.may_show_state()
     }
 
+    fn may_show_state(&self) -> bool {
+        self.checks.results.may_show_state(&self.view())
+    }
+
+    /// Returns the entry that breaks the state machine each time, if it was never applied.
+    fn poison(&self) -> Option<Index> {
+        self.checks.broken_entry.poison(&self.view())
+    }
+
     fn is_attached(&self) -> bool {
         matches!(self.machine, Machine::Attached)
     }
 
-    fn on_machine_event(&mut self, event: MachineEvent) {
+    pub(super) fn on_link_event(&mut self, LinkEvent { event, detail }: LinkEvent) {
+        match detail {
+            Detail::None => {}
+            Detail::Machine { surroundings, is_durable } => {
+                self.checks.results.describe_machine(surroundings, is_durable);
+            }
+            Detail::Traces(traces) => self.checks.results.note_traces(traces),
+        }
         self.has_answered |= matches!(
             event,
             MachineEvent::Applied { .. }
@@ -489,8 +478,7 @@ impl DigestCommits {
                 self.can = Capabilities::of(&name, &version);
                 self.levels.note_machine(self.can.level);
                 self.detach("attaching");
-                self.results.note_attached();
-                self.results.has_tables = self.can.has_tables;
+                self.checks.results.note_attached(self.can.has_tables);
                 self.machine_name = name;
                 self.switching.running = self.can.program;
                 self.reads.are_batched = self.can.takes_many_reads;
@@ -502,8 +490,8 @@ impl DigestCommits {
                 None => self.detach(&reason),
             },
             MachineEvent::Alive => {
-                let is_reading =
-                    self.reads.can_be_running(self.applied.index) || self.checksums.is_awaited();
+                let is_reading = self.reads.can_be_running(self.applied.index)
+                    || self.checks.checksums.is_awaited();
                 if is_reading && !self.can.has_tables {
                     self.health.is_busy(self.now);
                 }
@@ -517,24 +505,24 @@ impl DigestCommits {
                 self.reads.fail_call(query, &it.detail);
             }
             MachineEvent::Answered { query, result } => {
-                self.checksums.is_touched = true;
+                self.checks.checksums.is_touched = true;
                 // A replay before the query may have turned out wrong.
-                let is_usable = self.results.suspects.is_empty();
+                let is_usable = !self.checks.results.has_suspects();
                 self.reads.answer(query, is_usable.then(|| outcome(result)));
             }
             MachineEvent::AnsweredSome { call, results } => {
-                self.checksums.is_touched = true;
+                self.checks.checksums.is_touched = true;
                 self.reads.answer(call, results.into_iter().map(outcome));
             }
             MachineEvent::Checksum { index, checksum } => {
-                self.checksums.answered(index, checksum, self.now);
+                self.checks.checksums.answered(index, checksum, self.now);
             }
             MachineEvent::Reviewed(report) => self.reviews.answered(*report),
             MachineEvent::Restored { applied } => {
-                self.checksums.is_touched = true;
+                self.checks.checksums.is_touched = true;
                 if let Machine::Restoring { since } = self.machine {
-                    self.forget_state();
-                    self.checksums.note_restore(self.now - since);
+                    self.checks.forget_state(self.switching.saved, self.highest_applied);
+                    self.checks.checksums.note_restore(self.now - since);
                     self.machine = Machine::Attaching { applied };
                 }
             }
@@ -572,9 +560,12 @@ impl DigestCommits {
         for (Sent { id, command_id, is_command, refusal }, result) in batch.into_iter().zip(results)
         {
             self.applied = id;
-            let is_usable = self.check_result(id, is_command.then_some(&result));
+            let is_checked = self.can.has_user_code();
+            if is_checked {
+                self.check(|checks, view| checks.check(view, is_command.then_some(&result)));
+            }
             self.highest_applied = self.highest_applied.max(id.index);
-            if !is_usable {
+            if is_checked && self.checks.results.is_stopped() {
                 continue;
             }
             let outcome =
@@ -600,12 +591,14 @@ impl DigestCommits {
             self.is_attached() && (is_idle || has_answered && applied >= self.caught_up_at);
         let is_well = is_well || self.is_excused_by_switch();
         let news = self.health.observe(self.now, is_well, self.batches.given());
+        let view = self.view();
+        let is_hopeless = self.checks.broken_entry.is_stuck_for_good(&view)
+            && self.health.is_broken_for_long(self.now)
+            || self.checks.results.is_stopped_for_long(&view);
         if let Some(leader) = self.other_leader.filter(|_| self.health.is_broken()) {
             self.callers.give_up(&self.no_result_reason(), false, |_| true);
             self.reads.give_up(leader);
-        } else if self.is_stuck && self.health.is_broken_for_long(self.now) && !self.expects_skip()
-            || self.is_stopped_for_long()
-        {
+        } else if is_hopeless {
             self.callers.give_up(&self.reason, true, |_| true);
             self.reads.refuse_all(&self.reason);
         }
@@ -613,8 +606,8 @@ impl DigestCommits {
     }
 
     fn no_result_reason(&self) -> Arc<str> {
-        match (self.is_attached(), self.poison()) {
-            (true, Some(_)) => Arc::clone(&self.poison_reason),
+        match (self.is_attached(), self.checks.broken_entry.reason(&self.view())) {
+            (true, Some(reason)) => reason,
             (true, None) => Arc::from(NO_RESPONSE),
             (false, _) => Arc::clone(&self.reason),
         }

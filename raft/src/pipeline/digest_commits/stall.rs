@@ -34,8 +34,9 @@ impl DigestCommits {
     pub(super) fn stall(&self) -> Option<Arc<str>> {
         let has_reason = matches!(self.machine, Machine::Detached)
             && MachineState::of(&self.reason) != MachineState::Ended;
-        if self.poison().is_some() && !has_reason {
-            return Some(Arc::clone(&self.poison_reason));
+        if let Some(reason) = self.checks.broken_entry.reason(&self.view()).filter(|_| !has_reason)
+        {
+            return Some(reason);
         }
         let timeouts = |since| self.now.saturating_sub(since) / self.health.timeout_ticks().max(1);
         let is_shown = |since| self.is_attached() && timeouts(since) >= SHOWN_AFTER;

@@ -20,7 +20,7 @@ use super::attachment::Machine;
 use super::{DigestCommits, Versions};
 use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Index, Payload};
-use crate::session::Switch;
+use crate::session::{Sessions, Switch};
 
 /// A switch is no failure of the state machine for this many of its timeouts.
 const PATIENCE: u64 = 10;
@@ -49,6 +49,44 @@ pub(super) struct Switching {
     since: Option<u64>,
     /// Last entry of the inherited log that is, or may be, a switch that reaches back.
     last_correction: Index,
+}
+
+impl Switching {
+    /// The switch that the tables have passed, unless a snapshot is as new.
+    fn passed(&self) -> Option<Passed> {
+        self.passed.filter(|it| it.entry > self.saved)
+    }
+
+    /// The versions begin after this entry.
+    pub(super) fn base(&self) -> Index {
+        self.passed().map_or(self.saved, |it| it.entry)
+    }
+
+    /// The state may have obeyed the switches up to this entry before the start of this process.
+    fn last_obeyed(&self) -> Index {
+        self.last_correction.max(self.passed().map_or(Index(0), |it| it.entry))
+    }
+
+    fn needed(&self, sessions: &Sessions) -> Option<Version> {
+        // After a restart, the session table has not got to that switch yet.
+        let unseen = self.passed().filter(|_| sessions.last_index() < self.last_obeyed());
+        unseen.map(|it| it.version).or_else(|| sessions.version_at(self.base().next()))
+    }
+
+    fn next(&self, sessions: &Sessions) -> Option<Switch> {
+        sessions.switches().after(self.base().next())
+    }
+
+    /// Returns the needed version, if another one is connected.
+    fn wrong_version(&self, sessions: &Sessions) -> Option<Version> {
+        self.needed(sessions).filter(|needed| self.running.is_some_and(|runs| runs != *needed))
+    }
+
+    /// Returns whether the attached state machine gets this entry.
+    pub(super) fn is_before_switch(&mut self, sessions: &Sessions, index: Index) -> bool {
+        self.has_withheld |= self.next(sessions).is_some_and(|next| next.from <= index);
+        !self.has_withheld
+    }
 }
 
 /// Returns the entry at which this command lets a corrected version continue.
@@ -81,21 +119,19 @@ impl DigestCommits {
             passed.entry = passed.entry.min(applied);
         }
         let may_know = running.is_some() && applied > *saved;
-        let waits = may_know && self.sessions.last_index() < self.last_obeyed();
+        let waits = may_know && self.sessions.last_index() < self.switching.last_obeyed();
         if waits {
             self.switching.since.get_or_insert(self.now);
         }
         waits
     }
 
-    /// The state may have obeyed the switches up to this entry before the start of this process.
-    fn last_obeyed(&self) -> Index {
-        self.switching.last_correction.max(self.passed().map_or(Index(0), |it| it.entry))
-    }
-
     /// Returns the switch that the tables wait at.
     pub(in crate::pipeline) fn passable_switch(&self) -> Option<Passed> {
-        let next = self.next_switch().filter(|_| self.can.has_tables && self.needs_snapshot())?;
+        let next = self
+            .switching
+            .next(&self.sessions)
+            .filter(|_| self.can.has_tables && self.needs_snapshot())?;
         Some(Passed { entry: self.applied.index, version: next.version })
     }
 
@@ -114,73 +150,45 @@ impl DigestCommits {
         }
     }
 
-    /// The switch that the tables have passed, unless a snapshot is as new.
-    fn passed(&self) -> Option<Passed> {
-        self.switching.passed.filter(|it| it.entry > self.switching.saved)
-    }
-
-    /// The versions begin after this entry.
-    fn base(&self) -> Index {
-        self.passed().map_or(self.switching.saved, |it| it.entry)
-    }
-
     /// Records the last entry of the newest snapshot.
     pub fn note_snapshot(&mut self, last: Index) {
         self.switching.saved = last;
-        self.results.captured = self.results.captured.max(last);
+        self.checks.results.note_captured(last);
     }
 
     pub(super) fn versions(&self) -> Versions {
         let current = self.sessions.version_at(self.poison().unwrap_or(Index(u64::MAX)));
-        Versions { needed: self.needed(), current, needs_snapshot: self.needs_snapshot() }
+        Versions {
+            needed: self.switching.needed(&self.sessions),
+            current,
+            needs_snapshot: self.needs_snapshot(),
+        }
     }
 
     /// The version that gets entries.
     pub(super) fn running(&self) -> Option<Version> {
-        self.switching.running.filter(|_| self.is_attached() && self.wrong_version().is_none())
-    }
-
-    /// No state machine of this node is known to have applied a later entry.
-    pub(super) fn ever_applied(&self) -> Index {
-        self.highest_applied.max(self.base())
-    }
-
-    fn needed(&self) -> Option<Version> {
-        // After a restart, the session table has not got to that switch yet.
-        let unseen = self.passed().filter(|_| self.sessions.last_index() < self.last_obeyed());
-        unseen.map(|it| it.version).or_else(|| self.sessions.version_at(self.base().next()))
-    }
-
-    fn next_switch(&self) -> Option<Switch> {
-        self.sessions.switches().after(self.base().next())
+        self.switching.running.filter(|_| {
+            self.is_attached() && self.switching.wrong_version(&self.sessions).is_none()
+        })
     }
 
     fn needs_snapshot(&self) -> bool {
         let is_next = |switch: Switch| switch.from == self.applied.index.next();
-        self.is_attached() && self.next_switch().is_some_and(is_next)
-    }
-
-    /// Returns the needed version, if another one is connected.
-    fn wrong_version(&self) -> Option<Version> {
-        self.needed().filter(|needed| self.switching.running.is_some_and(|runs| runs != *needed))
-    }
-
-    /// Returns whether the attached state machine gets this entry.
-    pub(super) fn is_before_switch(&mut self, index: Index) -> bool {
-        self.switching.has_withheld |= self.next_switch().is_some_and(|next| next.from <= index);
-        !self.switching.has_withheld
+        self.is_attached() && self.switching.next(&self.sessions).is_some_and(is_next)
     }
 
     /// Returns whether the connected state machine, which has applied `applied`, can be attached.
     pub fn has_needed_version(&mut self, applied: Index) -> bool {
-        if let Some(Switch { from, .. }) = self.next_switch().filter(|next| next.from <= applied) {
+        if let Some(Switch { from, .. }) =
+            self.switching.next(&self.sessions).filter(|next| next.from <= applied)
+        {
             // The switch has reached back, or its snapshot is lost. Or a later one replaces it.
             if applied <= self.sessions.last_index() {
                 self.discard(&format!("entry {from}, and has no snapshot from the switch there"));
             }
             return false;
         }
-        let Some(needed) = self.wrong_version() else { return true };
+        let Some(needed) = self.switching.wrong_version(&self.sessions) else { return true };
         self.refuse(&format!("{SWITCHING}{needed}"));
         self.switching.since.get_or_insert(self.now);
         false
@@ -188,13 +196,16 @@ impl DigestCommits {
 
     /// Stops feeding a state machine if a snapshot or a switch has changed what it must get.
     pub(super) fn follow_switches(&mut self) {
-        let Some(needed) = self.needed().filter(|_| self.is_attached()) else { return };
+        let Some(needed) = self.switching.needed(&self.sessions).filter(|_| self.is_attached())
+        else {
+            return;
+        };
         let (given, has_withheld) = (self.last_given(), self.switching.has_withheld);
-        let is_fed_wrongly = match self.next_switch() {
+        let is_fed_wrongly = match self.switching.next(&self.sessions) {
             Some(Switch { from, .. }) => from <= given || has_withheld && given.next() < from,
             None => has_withheld,
         };
-        if is_fed_wrongly || self.wrong_version().is_some() {
+        if is_fed_wrongly || self.switching.wrong_version(&self.sessions).is_some() {
             self.drain(&format!("{SWITCHING}{needed}"));
         } else if self.needs_snapshot() {
             self.switching.since.get_or_insert(self.now);
@@ -220,7 +231,7 @@ impl DigestCommits {
 
     /// Returns for what an attached state machine waits at a switch, and since which tick.
     pub(super) fn switch_stall(&self) -> Option<(String, u64)> {
-        let next = self.next_switch().filter(|_| self.needs_snapshot())?;
+        let next = self.switching.next(&self.sessions).filter(|_| self.needs_snapshot())?;
         Some((format!("{BUSY}the snapshot for version {}", next.version), self.switching.since?))
     }
 }

@@ -2,7 +2,9 @@
 
 use super::{DigestEntries, EntriesActions, FetchFor, core};
 use crate::consensus::{Entry, Fetch, Index, Input, LogId, MachineState, Raft, RoleName};
-use crate::pipeline::digest_commits::{CommitsEvent, DigestCommits, MAX_QUEUED_BYTES, MachineCall};
+use crate::pipeline::digest_commits::{
+    CommitsEvent, DigestCommits, LinkEvent, MAX_QUEUED_BYTES, MachineCall,
+};
 
 /// A follower gives this many entries to its state machine without waiting for the next tick.
 const BULK_ENTRIES: u64 = 256;
@@ -68,28 +70,32 @@ impl DigestEntries {
     /// One run takes at most [`MAX_QUEUED_BYTES`] of entries, so that a long replay does not delay
     /// the heartbeats. The next event or tick continues it.
     pub fn digest_commits(&mut self, events: &mut Vec<CommitsEvent>) -> EntriesActions {
-        self.run_second_stage(events, true)
+        self.run_second_stage(&mut Vec::new(), events, false)
     }
 
     /// Like [`Self::digest_commits`], but a follower takes entries only once a tick, unless there
     /// are many. No caller waits for them, so its state machine need not wake up for each batch.
     pub fn digest_commits_in_bulk(&mut self, events: &mut Vec<CommitsEvent>) -> EntriesActions {
-        let ready = self.raft().ready_index();
-        let is_due = self.raft().role() == RoleName::Leader
-            || self.feed.caught_up_at != Some(self.now)
-            || ready.0 >= self.commits.wanted().0.0 + BULK_ENTRIES;
-        let actions = self.run_second_stage(events, is_due);
-        if is_due {
-            self.feed.caught_up_at = (self.commits.wanted().0 > ready).then_some(self.now);
-        }
-        actions
+        self.run_second_stage(&mut Vec::new(), events, true)
     }
 
-    fn run_second_stage(&mut self, events: &mut Vec<CommitsEvent>, takes: bool) -> EntriesActions {
+    /// Does the work of both, and also takes the events of the link with their details.
+    pub(crate) fn run_second_stage(
+        &mut self,
+        link: &mut Vec<LinkEvent>,
+        events: &mut Vec<CommitsEvent>,
+        is_in_bulk: bool,
+    ) -> EntriesActions {
         let applied_before = self.commits.applied();
         let raft = core(self.raft.as_ref());
-        let leads = raft.role() == RoleName::Leader;
-        self.commits.follow_core(raft.hard_state().term, leads, raft.last().index);
+        let (leads, ready) = (raft.role() == RoleName::Leader, raft.ready_index());
+        let takes = !is_in_bulk
+            || leads
+            || self.feed.caught_up_at != Some(self.now)
+            || ready.0 >= self.commits.wanted().0.0 + BULK_ENTRIES;
+        let (term, last) = (raft.hard_state().term, raft.last().index);
+        self.commits.checks.results.follow_core(term, leads, last, self.commits.inherited);
+        link.drain(..).for_each(|event| self.commits.on_link_event(event));
         self.commits.handle(events);
         if let Some(last) = self.raft().snapshot().map(|snapshot| snapshot.last.index) {
             self.commits.note_snapshot(last);
@@ -112,6 +118,9 @@ impl DigestEntries {
         }
         if takes {
             self.feed.begin_fetch(core(self.raft.as_ref()), &self.commits, &mut actions);
+        }
+        if takes && is_in_bulk {
+            self.feed.caught_up_at = (self.commits.wanted().0 > ready).then_some(self.now);
         }
         actions
     }

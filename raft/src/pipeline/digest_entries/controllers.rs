@@ -7,7 +7,7 @@ use protocol::client::operator::Plea;
 
 use super::{DigestEntries, EntriesActions, ExtraEvent, core};
 use crate::consensus::{
-    Envelope, Index, Input, Message, NodeId, Proposal, ProposalId, ReadId, RoleName, Token,
+    Envelope, Input, Message, NodeId, Proposal, ProposalId, ReadId, RoleName, Token,
 };
 use crate::control::{self, Actions, Controllers, OwnEntry, View};
 use crate::counters::ResultNews;
@@ -33,7 +33,8 @@ impl DigestEntries {
 
     /// Sets what the data directory remembers.
     pub(crate) fn with_memory(mut self, starts: Starts, differences: Differences) -> Self {
-        self.commits.checksums.difference = self.controllers.divergence.remember(differences);
+        self.commits.checks.checksums.difference =
+            self.controllers.divergence.remember(differences);
         Self { starts, ..self }
     }
 
@@ -54,13 +55,10 @@ impl DigestEntries {
             }
             ExtraEvent::FinishEffects(caller) => self.controllers.timers.finish_effects(caller),
             ExtraEvent::Machine(surroundings, is_durable) => {
-                self.commits.describe_machine(surroundings, is_durable);
+                self.commits.checks.results.describe_machine(surroundings, is_durable);
             }
-            ExtraEvent::Traces(traces) => {
-                let traces = traces.into_iter().map(|it| (Index(it.index), it.writes));
-                self.commits.results.traces.extend(traces);
-            }
-            ExtraEvent::DoubtNoted => self.commits.results.doubt.note_written(),
+            ExtraEvent::Traces(traces) => self.commits.checks.results.note_traces(traces),
+            ExtraEvent::DoubtNoted => self.commits.checks.results.doubt.note_written(),
             ExtraEvent::AskSwitch(reply) => _ = reply.send(self.commits.passable_switch()),
             ExtraEvent::SwitchNoted(passed) => self.commits.note_passed(passed),
             ExtraEvent::Plea(node, plea) => {
@@ -110,7 +108,7 @@ impl DigestEntries {
     pub fn result_news(&mut self) -> ResultNews {
         let (controllers, view) = self.view();
         let news = controllers.results.news(&view);
-        self.commits.results.doubt.want_note(news.is_doubtful);
+        self.commits.checks.results.doubt.want_note(news.is_doubtful);
         news
     }
 
@@ -151,7 +149,7 @@ impl DigestEntries {
             self.propose(propose, actions);
         }
         if let Some(raised) = self.controllers.proposer.held() {
-            self.commits.hold(raised);
+            self.commits.checks.broken_entry.hold(raised, self.now);
         }
         if let Some(review) = review {
             self.commits.review(review);
@@ -162,16 +160,18 @@ impl DigestEntries {
             self.step(Input::Read(id), actions);
         }
         if stop_copy.is_some() {
-            self.commits.checksums.difference = stop_copy;
+            self.commits.checks.checksums.difference = stop_copy;
         }
         if let Some(proof) = start_over {
             self.starts.refuse(proof);
         }
         self.plea = plea.or(self.plea);
-        self.commits.checksums.is_urgent |= compare;
-        self.commits.results.odd.take_if(|_| forget_odd);
+        self.commits.checks.checksums.is_urgent |= compare;
+        if forget_odd {
+            self.commits.checks.results.forget_odd();
+        }
         if let Some((entry, confirmation)) = confirmation {
-            self.commits.confirm(entry, confirmation);
+            self.commits.check(|checks, view| checks.confirm(view, entry, confirmation));
         }
         self.send_repairs(actions);
     }

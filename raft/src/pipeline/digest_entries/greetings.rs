@@ -146,7 +146,8 @@ impl DigestEntries {
         self.autopilot.note_refused(peer, false);
         self.commits.levels.note_of_peer(greeting.level.cluster);
         if let Some((raised, text)) = &greeting.raised {
-            self.commits.note_exception(*raised, text, false);
+            let (checks, view) = self.commits.checks();
+            checks.broken_entry.note_exception(&view, *raised, text, false);
         }
         self.reports.highest_applied = self.reports.highest_applied.max(greeting.program.applied);
         let said = self.reports.note(peer, status);

@@ -58,10 +58,10 @@ impl DigestEntries {
         let target = self.autopilot.next_change(&status, self.now);
         let must_hand_over = self.handover.is_draining
             || self.autopilot.is_leaving(status.id)
-            || self.commits.checksums.difference.is_some();
+            || self.commits.checks.checksums.difference.is_some();
         let required = match status.machine {
             // Only a node whose copy works is of any use.
-            _ if self.commits.has_wrong_results() && !must_hand_over => Some(Index(0)),
+            _ if self.commits.checks.results.is_stopped() && !must_hand_over => Some(Index(0)),
             MachineState::Broken { given } => Some(given).filter(|_| !must_hand_over),
             MachineState::Works | MachineState::Recovering => None,
         };
@@ -85,7 +85,7 @@ impl DigestEntries {
 
     /// Stops accepting requests, and transfers leadership.
     pub(super) fn drain(&mut self, actions: &mut EntriesActions) {
-        (self.handover.is_draining, self.commits.results.is_stopping) = (true, true);
+        (self.handover.is_draining, self.commits.checks.results.is_stopping) = (true, true);
         let status = self.status_with_transfer();
         if status.role == RoleName::Leader && !is_reconfiguring(&status) {
             self.hand_over(&status, None, actions);
@@ -124,7 +124,7 @@ impl DigestEntries {
     pub(super) fn unfit_to_lead(&self, status: &Status) -> BTreeSet<NodeId> {
         let differs = |node: &NodeId| self.findings_of(*node).is_some_and(|it| it.differs);
         let voters = status.membership.voters.iter().copied();
-        voters.filter(|node| self.commits.marks_results() && differs(node)).collect()
+        voters.filter(|node| self.commits.view().marks_results() && differs(node)).collect()
     }
 
     fn findings_of(&self, node: NodeId) -> Option<&Findings> {
@@ -162,15 +162,15 @@ impl DigestEntries {
         let Some((successor, until)) = self.handover.next else { return };
         let leads = self.raft().role() == RoleName::Leader;
         let awaits_results =
-            self.commands_waiting.outstanding() > 0 && self.commits.marks_results();
+            self.commands_waiting.outstanding() > 0 && self.commits.view().marks_results();
         if leads && awaits_results && self.now < until {
             return;
         }
         let is_foreign =
-            self.controllers.results.is_foreign(successor) && self.commits.marks_results();
+            self.controllers.results.is_foreign(successor) && self.commits.view().marks_results();
         if leads
             && is_foreign
-            && !self.commits.checksums.is_costly()
+            && !self.commits.checks.checksums.is_costly()
             && self.now < until + COMPARISON_TICKS
         {
             match self.compare_successor(successor, actions) {

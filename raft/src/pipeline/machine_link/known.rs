@@ -1,7 +1,7 @@
 //! What the state machine reported about itself when it was last attached.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,7 +9,6 @@ use protocol::client::SubmitError;
 use protocol::compat::{Capabilities, MachineRequest, Worded};
 use protocol::machine::agenda::Agenda;
 use protocol::machine::calls::Call;
-use protocol::machine::calls::Trace;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::{
@@ -41,10 +40,6 @@ pub struct KnownMachine {
     pub(crate) is_agenda_wanted: Arc<AtomicBool>,
     /// From the last answer to a batch: an entry, and the agenda after it.
     pub(crate) agenda: Option<(Index, Agenda)>,
-    /// From the answers to batches, until the stage takes them: see [`ExtraEvent::Traces`].
-    ///
-    /// [`ExtraEvent::Traces`]: crate::pipeline::digest_entries::ExtraEvent::Traces
-    traces: Arc<Mutex<Vec<Trace>>>,
     /// The newest connection, and the boot number for its calls.
     pub(super) connection: Option<(StateMachineServiceClient, u64)>,
 }
@@ -60,7 +55,6 @@ impl KnownMachine {
             is_durable: info.durable_index > 0,
             is_agenda_wanted: Arc::default(),
             agenda: None,
-            traces: Arc::default(),
             connection: Some((client.clone(), boot)),
         }
     }
@@ -73,10 +67,6 @@ impl KnownMachine {
             && (self.is_agenda_wanted.load(Ordering::Relaxed)
                 || self.can.has_tables
                 || self.surroundings.parts().next().is_some())
-    }
-
-    pub(crate) fn traces(&self) -> MutexGuard<'_, Vec<Trace>> {
-        self.traces.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Refuses requests for the key-value store if this is another state machine. `cluster`: type

@@ -58,7 +58,9 @@ pub use self::restore::{SnapshotPieces, SnapshotSource, SourceError};
 use crate::backoff::Backoff;
 use crate::consensus::{Index, LogId, NodeId, Term};
 use crate::deadline;
-use crate::pipeline::digest_commits::{CommitsEvent, MachineCall, MachineEvent, MachineTask};
+use crate::pipeline::digest_commits::{
+    CommitsEvent, Detail, LinkEvent, MachineCall, MachineEvent, MachineTask,
+};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two attempts to connect. Short, because the state machine runs on this computer.
@@ -108,7 +110,7 @@ impl Down {
 /// A call that was sent to the state machine.
 type Call = BoxFuture<'static, CallResult>;
 
-type CallResult = Result<MachineEvent, Down>;
+type CallResult = Result<LinkEvent, Down>;
 
 /// Runs until `events` or `calls` is closed. Restores a state machine that is behind the log from
 /// `snapshots`. Publishes in `known` what the state machine reports about itself.
@@ -118,6 +120,18 @@ pub async fn run(
     snapshots: Arc<dyn SnapshotSource>,
     known: watch::Sender<KnownMachine>,
     events: mpsc::Sender<CommitsEvent>,
+    calls: mpsc::Receiver<MachineCall>,
+) {
+    run_for(endpoint, identity, snapshots, known, events, calls).await;
+}
+
+/// Like [`run`], for a queue that may keep the details of the events.
+pub(crate) async fn run_for<E: From<LinkEvent>>(
+    endpoint: Endpoint,
+    identity: RaftIdentity,
+    snapshots: Arc<dyn SnapshotSource>,
+    known: watch::Sender<KnownMachine>,
+    events: mpsc::Sender<E>,
     calls: mpsc::Receiver<MachineCall>,
 ) {
     let backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
@@ -175,12 +189,12 @@ pub async fn run(
     }
 }
 
-struct Link {
+struct Link<E> {
     endpoint: Endpoint,
     identity: RaftIdentity,
     snapshots: Arc<dyn SnapshotSource>,
     known: watch::Sender<KnownMachine>,
-    events: mpsc::Sender<CommitsEvent>,
+    events: mpsc::Sender<E>,
     calls: mpsc::Receiver<MachineCall>,
     backoff: Backoff,
     /// The last connection ended with a refusal, which will probably be repeated.
@@ -191,9 +205,9 @@ struct Link {
     failure: Option<(String, Option<Index>)>,
 }
 
-impl Link {
-    async fn send(&self, event: MachineEvent) -> Result<(), Down> {
-        let sent = self.events.send(CommitsEvent::Machine(event)).await;
+impl<E: From<LinkEvent>> Link<E> {
+    async fn send(&self, event: impl Into<LinkEvent>) -> Result<(), Down> {
+        let sent = self.events.send(event.into().into()).await;
         sent.map_err(|_closed| Down::Closed)
     }
 
@@ -261,16 +275,12 @@ impl Link {
                 "state machine attached"
             );
         }
-        // The last results of the old connection may still wait for the stage.
-        known.traces().append(&mut self.known.borrow().traces());
+        let (surroundings, is_durable) = (Arc::clone(&known.surroundings), known.is_durable);
         self.known.send_replace(known);
-        self.send(MachineEvent::Attached {
-            attachment,
-            applied,
-            name: info.name,
-            version: info.version,
-        })
-        .await?;
+        let (name, version) = (info.name, info.version);
+        let event = MachineEvent::Attached { attachment, applied, name, version };
+        self.send(LinkEvent { event, detail: Detail::Machine { surroundings, is_durable } })
+            .await?;
         Ok(connection)
     }
 
@@ -450,14 +460,14 @@ async fn apply(
         known.wants_snapshot = applied.wants_snapshot;
         known.is_durable |= applied.durable_index > 0;
         known.agenda = agenda.map(|(index, agenda)| (Index(index), agenda));
-        known.traces().extend(traces);
         // Its readers look by themselves. A change would make `notices` repeat its notices.
         false
     });
     if is_full(&applied.results) {
         Box::pin(complete(&client, &again, limit, &mut applied.results)).await;
     }
-    Ok(MachineEvent::Applied { results: applied.results })
+    let event = MachineEvent::Applied { results: applied.results };
+    Ok(LinkEvent { event, detail: Detail::Traces(traces) })
 }
 
 /// Whether an answer may lack results that did not fit into it.
@@ -494,13 +504,13 @@ async fn complete(
 /// Reports regularly that the process of the state machine answers.
 async fn report_pings(
     client: StateMachineServiceClient,
-    events: mpsc::Sender<CommitsEvent>,
+    events: mpsc::Sender<impl From<LinkEvent>>,
 ) -> Result<Infallible, Down> {
     loop {
         match ping::next_ping(&client).await {
             Ok(false) => return Err(Down::Ended),
             Ok(true) => {
-                let alive = CommitsEvent::Machine(MachineEvent::Alive);
+                let alive = LinkEvent::from(MachineEvent::Alive).into();
                 events.send(alive).await.map_err(|_closed| Down::Closed)?;
             }
             Err(RpcError::DeadlineExceeded) => {
@@ -536,14 +546,14 @@ async fn checksum(client: StateMachineServiceClient, index: Index) -> CallResult
         Ok(Err(error)) => Err(error.to_string()),
         Err(error) => Err(error.to_string()),
     };
-    Ok(MachineEvent::Checksum { index, checksum })
+    Ok(MachineEvent::Checksum { index, checksum }.into())
 }
 
 /// It waits behind the batches, whose own limit detects a state machine that hangs.
 async fn review(client: StateMachineServiceClient, request: Query) -> CallResult {
     let broken = match client.query(deadline(MAX_DEADLINE), request).await {
         Ok(Ok(result)) => match Report::of(&result) {
-            Some(report) => return Ok(MachineEvent::Reviewed(Box::new(report))),
+            Some(report) => return Ok(MachineEvent::Reviewed(Box::new(report)).into()),
             None => "reported an invalid agenda".to_owned(),
         },
         Ok(Err(contract::QueryError::Access(AccessError::Stopping))) => return Err(Down::Ended),
@@ -560,10 +570,10 @@ async fn ask(
     limit: Duration,
 ) -> CallResult {
     let broken = match client.query(deadline(limit), request).await {
-        Ok(Ok(result)) => return Ok(MachineEvent::Answered { query, result }),
+        Ok(Ok(result)) => return Ok(MachineEvent::Answered { query, result }.into()),
         Ok(Err(too_large @ contract::QueryError::TooLarge { .. })) => {
             let result = CommandResult::Refused(too_large.to_string().into());
-            return Ok(MachineEvent::Answered { query, result });
+            return Ok(MachineEvent::Answered { query, result }.into());
         }
         Ok(Err(contract::QueryError::Access(AccessError::Stopping))) => return Err(Down::Ended),
         Ok(Err(error)) => format!("did not answer a query: {error}"),
@@ -574,10 +584,11 @@ async fn ask(
 
 async fn ask_many(client: StateMachineServiceClient, call: u64, queries: Queries) -> CallResult {
     let request = MachineRequest::ReadMany(queries).into_query();
-    if let MachineEvent::Answered { result, .. } = ask(client, call, request, QUERY_TIMEOUT).await?
+    if let MachineEvent::Answered { result, .. } =
+        ask(client, call, request, QUERY_TIMEOUT).await?.event
         && let Some(Answers(results)) = Answers::of(&result).filter(|some| !some.0.is_empty())
     {
-        return Ok(MachineEvent::AnsweredSome { call, results });
+        return Ok(MachineEvent::AnsweredSome { call, results }.into());
     }
     Err(Down::Broken("gave an invalid answer to queries".to_owned()))
 }

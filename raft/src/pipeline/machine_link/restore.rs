@@ -13,7 +13,7 @@ use protocol::machine::{
 use protocol::wire::MAX_DEADLINE;
 use tarpc::client::RpcError;
 
-use super::Down;
+use super::{CallResult, Down};
 use crate::consensus::{Index, LogId, SnapshotMeta, Term};
 use crate::deadline;
 use crate::pipeline::digest_commits::MachineEvent;
@@ -61,7 +61,7 @@ pub(super) async fn restore(
     boot: u64,
     meta: SnapshotMeta,
     source: Arc<dyn SnapshotSource>,
-) -> Result<MachineEvent, Down> {
+) -> CallResult {
     let last = meta.last;
     tracing::info!(snapshot = %last, "restoring the state machine");
     let pieces = blocking(move || source.open(&meta)).await?;
@@ -88,7 +88,7 @@ pub(super) async fn restore(
         return Err(Down::Refused(reason));
     }
     tracing::info!(snapshot = %last, bytes = offset, "state machine restored");
-    Ok(MachineEvent::Restored { applied })
+    Ok(MachineEvent::Restored { applied }.into())
 }
 
 async fn read(mut pieces: SnapshotPieces) -> Result<(SnapshotPieces, Option<Bytes>), Down> {

@@ -254,7 +254,8 @@ async fn only_a_machine_that_announces_the_call_tells_its_agenda_with_a_batch() 
             .is_agenda_wanted
             .store(first_index != 3, std::sync::atomic::Ordering::Relaxed);
         let request = Apply { boot: 3, first_index, entries: batch(b"no command of the store") };
-        let answer = apply(client.clone(), request, TIMEOUT, known.clone()).await;
+        let answer =
+            apply(client.clone(), request, TIMEOUT, known.clone()).await.map(|it| it.event);
         (format!("{answer:?}"), known.borrow().agenda.as_ref().map(|(index, _)| *index))
     };
     let (old_way, call) = (send(&released, 1).await, send(&new, 2).await);
@@ -394,7 +395,7 @@ fn recorded_panic_explains_the_lost_connection_after_it() {
             identity: RaftIdentity { cluster: 1, node: NodeId(2), boot: 3 },
             snapshots: no_snapshots(),
             known: watch::Sender::default(),
-            events: mpsc::channel(1).0,
+            events: mpsc::channel::<LinkEvent>(1).0,
             calls: mpsc::channel(1).1,
             backoff: Backoff::new(TIMEOUT, TIMEOUT),
             was_refused: false,

@@ -2,12 +2,14 @@
 //! when this node wants the next one.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use protocol::compat::{Capabilities, Worded};
 
-use super::{DigestCommits, Findings, MachineTask};
+use super::{Results, View};
 use crate::consensus::Index;
+use crate::control::Findings;
 
 /// A slow peer can still be compared at this many entries.
 const KEPT_CHECKSUMS: usize = 4;
@@ -25,14 +27,14 @@ const MAX_DOUBLINGS: u32 = 5;
 
 /// Times are in ticks.
 #[derive(Debug, Default)]
-pub(in crate::pipeline) struct Checksums {
+pub(crate) struct Checksums {
     /// `None`: only when an operator asks.
-    pub(super) interval: Option<u64>,
+    pub(crate) interval: Option<u64>,
     /// The newest comparison in the log.
-    pub(super) newest: Index,
+    pub(crate) newest: Index,
     newest_at: u64,
     /// The same, until the state machine is asked. A replay computes no older checksum.
-    pub(super) wanted: Option<Index>,
+    pub(crate) wanted: Option<Index>,
     /// When the state machine was asked, until it answers.
     asked_at: Option<u64>,
     took: u64,
@@ -42,21 +44,21 @@ pub(in crate::pipeline) struct Checksums {
     is_examination: bool,
     failures: u32,
     /// Whether the program has run since the newest comparison. Even a query may change its state.
-    pub(super) is_touched: bool,
+    pub(crate) is_touched: bool,
     /// The last entry that it has run in other surroundings, and the last that has got a checksum.
-    pub(super) foreign: Index,
+    foreign: Index,
     summed: Index,
     /// An operator has asked, or another version has begun.
-    pub(in crate::pipeline) is_urgent: bool,
+    pub(crate) is_urgent: bool,
     found: VecDeque<(Index, u64)>,
     /// Why the last attempt gave no checksum.
-    pub(super) problem: Option<String>,
+    pub(crate) problem: Option<String>,
     /// Why the state machine must not be used any more.
-    pub(in crate::pipeline) difference: Option<Arc<str>>,
+    pub(crate) difference: Option<Arc<str>>,
 }
 
 impl Checksums {
-    pub(super) fn note_comparison(&mut self, index: Index, now: u64) {
+    pub(crate) fn note_comparison(&mut self, index: Index, now: u64) {
         (self.newest, self.newest_at, self.wanted) = (index, now, Some(index));
         (self.is_urgent, self.is_touched, self.problem) = (false, false, None);
     }
@@ -67,23 +69,23 @@ impl Checksums {
     }
 
     /// Tables get the checksums of their pages only after a comparison. Its time says nothing about later ones.
-    pub(super) fn note_examination(&mut self) {
+    pub(crate) fn note_examination(&mut self) {
         (self.is_urgent, self.is_examination) = (true, true);
     }
 
     /// A state that is slow to load is slow to compare.
-    pub(super) fn note_restore(&mut self, took: u64) {
+    pub(crate) fn note_restore(&mut self, took: u64) {
         if took >= SLOW_TICKS {
             self.slow = SLOW_BUDGET_TICKS;
         }
     }
 
     /// Whether the copies are compared only when an operator asks.
-    pub(in crate::pipeline) fn is_costly(&self) -> bool {
+    pub(crate) fn is_costly(&self) -> bool {
         self.slow >= SLOW_BUDGET_TICKS
     }
 
-    pub(super) fn answered(&mut self, index: Index, checksum: Worded<u64>, now: u64) {
+    pub(crate) fn answered(&mut self, index: Index, checksum: Worded<u64>, now: u64) {
         let Some(asked_at) = self.asked_at.take() else { return };
         self.took = now - asked_at;
         let counts = !std::mem::take(&mut self.is_examination);
@@ -106,12 +108,12 @@ impl Checksums {
     }
 
     /// Whether the state machine may be busy with a checksum.
-    pub(super) fn is_awaited(&self) -> bool {
+    pub(crate) fn is_awaited(&self) -> bool {
         self.asked_at.is_some()
     }
 
     /// Whether the last comparison has taken a small part of the time since it began.
-    pub(super) fn is_rested(&self, now: u64) -> bool {
+    pub(crate) fn is_rested(&self, now: u64) -> bool {
         !self.is_awaited() && (self.is_urgent || now >= self.newest_at + PAUSE_FACTOR * self.took)
     }
 
@@ -127,81 +129,78 @@ impl Checksums {
             && (self.is_urgent || !self.is_costly() && self.interval.is_some_and(is_wanted))
     }
 
-    /// Forgets the checksums from `first` on, and before `end`.
-    pub(super) fn forget_between(&mut self, first: Index, end: Index) {
-        self.found.retain(|(at, _)| !(first..end).contains(at));
-    }
-}
-
-impl DigestCommits {
-    /// Lets the copies be compared after this many ticks in which the program has run, and after
-    /// each switch.
-    #[must_use]
-    pub fn with_compare_interval(mut self, ticks: Option<u64>) -> Self {
-        self.checksums.interval = ticks;
-        self
+    /// The program has run this entry in other surroundings than the log names.
+    pub(super) fn note_foreign_run(&mut self, entry: Index) {
+        self.foreign = entry;
     }
 
-    /// Asks for the checksum if the last batch has ended at the comparison. The state machine gets
-    /// its calls in order, so no command waits for the answer.
-    pub(super) fn ask_checksum(&mut self, last_sent: Index) {
-        let checksums = &mut self.checksums;
-        if checksums.wanted.take_if(|at| *at == last_sent).is_none() {
-            return;
+    /// Forgets the checksums at these entries.
+    pub(super) fn forget(&mut self, entries: Range<Index>) {
+        self.found.retain(|(at, _)| !entries.contains(at));
+    }
+
+    /// Returns whether the state machine must be asked for a checksum now, because the last batch has
+    /// ended at the comparison. It gets its calls in order, so no command waits for the answer.
+    pub(crate) fn ask(&mut self, last_sent: Index, now: u64) -> bool {
+        if self.wanted.take_if(|at| *at == last_sent).is_none() {
+            return false;
         }
-        if checksums.is_awaited() {
-            checksums.is_touched = true;
+        let is_free = !self.is_awaited();
+        if is_free {
+            self.asked_at = Some(now);
         } else {
-            checksums.asked_at = Some(self.now);
-            self.call(MachineTask::Checksum(last_sent));
+            self.is_touched = true;
         }
+        is_free
     }
 
     /// Copies in other surroundings must not outvote the one whose answers the log keeps. So a checksum
     /// counts only when the results before it have passed their marks.
-    fn checked_checksums(&self) -> impl Iterator<Item = (Index, u64)> {
-        let counts = |at| at <= self.highest_applied && self.results.is_marked_up_to(at);
-        self.checksums.found.iter().copied().filter(move |(at, _)| counts(*at))
+    fn checked(&self, results: &Results, applied: Index) -> impl Iterator<Item = (Index, u64)> {
+        let counts = move |at| at <= applied && results.is_marked_up_to(at);
+        self.found.iter().copied().filter(move |(at, _)| counts(*at))
     }
 
-    fn told_checksums(&self) -> impl Iterator<Item = (Index, u64)> {
-        self.checked_checksums().filter(|(at, _)| !self.results.unconfirmed.withholds(*at))
+    fn told(&self, results: &Results, applied: Index) -> impl Iterator<Item = (Index, u64)> {
+        self.checked(results, applied).filter(|(at, _)| !results.unconfirmed.withholds(*at))
     }
 
-    pub(super) fn unconfirmed_checksum(&self) -> Option<(Index, u64)> {
-        self.checked_checksums().last().filter(|(at, _)| self.results.unconfirmed.covers(*at))
+    /// Returns the newest checksum, if another copy must confirm it.
+    pub(super) fn unconfirmed(&self, view: &View<'_>, results: &Results) -> Option<(Index, u64)> {
+        let newest = self.checked(results, view.copy.highest_applied).last();
+        newest.filter(|(at, _)| results.unconfirmed.covers(*at))
     }
 
-    pub(super) fn withholds_checksum(&self) -> bool {
-        self.is_attached() && self.checked_checksums().count() < self.checksums.found.len()
+    /// Whether a checksum waits for the marks of the results before it.
+    pub(super) fn withholds(&self, view: &View<'_>, results: &Results) -> bool {
+        view.copy.is_attached
+            && self.checked(results, view.copy.highest_applied).count() < self.found.len()
     }
 
     /// The followers tell theirs only when the leader is not busy, and the leader waits for them.
-    fn awaits_leader(&self) -> bool {
-        self.other_leader.is_some()
-            && self
-                .unconfirmed_checksum()
-                .is_some_and(|it| self.results.unconfirmed.withholds(it.0))
+    fn awaits_leader(&self, view: &View<'_>, results: &Results) -> bool {
+        view.copy.has_other_leader
+            && self.unconfirmed(view, results).is_some_and(|it| results.unconfirmed.withholds(it.0))
     }
 
-    pub(super) fn forget_unchecked_checksums(&mut self) {
-        self.checksums.found = self.told_checksums().collect();
+    pub(super) fn forget_unchecked(&mut self, results: &Results, highest_applied: Index) {
+        self.found = self.told(results, highest_applied).collect();
     }
 
-    pub(super) fn findings(&self) -> Findings {
-        let Checksums { wanted, asked_at, is_urgent, .. } = &self.checksums;
-        let will_reach = |at| self.applied.index < at && !self.health.is_broken();
-        let has_checksum = Capabilities::of_type(self.sessions.machine()).has_user_code();
-        let may_have_one = *is_urgent || self.is_attached() && has_checksum;
+    pub(super) fn findings(&self, view: &View<'_>, results: &Results) -> Findings {
+        let copy = &view.copy;
+        let will_reach = |at| copy.applied.index < at && !copy.is_broken;
+        let has_checksum = Capabilities::of_type(view.sessions.machine()).has_user_code();
+        let may_have_one = self.is_urgent || copy.is_attached && has_checksum;
         Findings {
-            seen: self.sessions.last_index(),
-            is_due: may_have_one && self.checksums.is_due(self.now),
-            is_busy: asked_at.is_some()
-                || wanted.is_some_and(will_reach)
-                || self.withholds_checksum()
-                || self.awaits_leader(),
-            differs: self.checksums.difference.is_some() || self.has_wrong_results(),
-            checksums: self.told_checksums().collect(),
+            seen: view.sessions.last_index(),
+            is_due: may_have_one && self.is_due(copy.now),
+            is_busy: self.is_awaited()
+                || self.wanted.is_some_and(will_reach)
+                || self.withholds(view, results)
+                || self.awaits_leader(view, results),
+            differs: self.difference.is_some() || results.is_stopped(),
+            checksums: self.told(results, copy.highest_applied).collect(),
         }
     }
 }
@@ -227,14 +226,14 @@ mod tests {
     }
 
     #[test]
-    fn slow_examination_of_tables_ends_no_comparisons() {
+    fn long_examination_of_tables_ends_no_comparisons() {
         let checksums = &mut Checksums { interval: Some(100), ..Checksums::default() };
         checksums.note_examination();
         assert_eq!([600, 600].map(|took| pause(checksums, took, Ok(1))), [Some(6000), None]);
     }
 
     #[test]
-    fn slow_comparisons_end_until_one_is_quick() {
+    fn long_comparisons_end_until_one_is_quick() {
         let checksums = &mut Checksums { interval: Some(100), ..Checksums::default() };
         let pauses = [150, 150, 1, 600].map(|took| pause(checksums, took, Ok(1)));
         assert_eq!(pauses, [Some(1500), None, Some(100), None]);

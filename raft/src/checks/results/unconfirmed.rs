@@ -5,15 +5,15 @@
 //! For a follower, the leader counts. A leader is unconfirmed only after a replay, and then all copies count.
 //! A leader that hands over compares such a successor first, after its last command.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
-use super::DigestCommits;
-use super::results::Cause;
+use super::{Cause, Results, Verdict};
+use crate::checks::View;
 use crate::consensus::Index;
 use crate::control::Confirmation;
 
 #[derive(Debug, Default)]
-pub(super) struct Unconfirmed {
+pub(in crate::checks) struct Unconfirmed {
     /// From the first to the last entry that has run in other surroundings.
     entries: Option<RangeInclusive<Index>>,
     /// The last of them that was a replay.
@@ -36,45 +36,47 @@ impl Unconfirmed {
     }
 
     /// Whether the state after this entry is unconfirmed.
-    pub(super) fn covers(&self, entry: Index) -> bool {
+    pub(in crate::checks) fn covers(&self, entry: Index) -> bool {
         self.entries.as_ref().is_some_and(|it| *it.start() <= entry)
     }
 
-    pub(super) fn withholds(&self, entry: Index) -> bool {
+    pub(in crate::checks) fn withholds(&self, entry: Index) -> bool {
         self.covers(entry) && entry > self.told
     }
 }
 
-impl DigestCommits {
-    pub(super) fn needs_comparison(&self) -> bool {
-        let next = self.applied.index.next();
-        let will_be = self.is_checked(next)
-            && self.is_foreign(next)
-            && !self.can.has_tables
-            && self.sessions.version_at(next).is_some();
-        will_be || self.results.unconfirmed.entries.is_some()
+impl Results {
+    pub(super) fn needs_comparison(&self, view: &View<'_>) -> bool {
+        let next = view.copy.applied.index.next();
+        let will_be = view.is_checked(next)
+            && self.is_foreign(view, next)
+            && !view.copy.can.has_tables
+            && view.sessions.version_at(next).is_some();
+        will_be || self.unconfirmed.entries.is_some()
     }
 
-    pub(in crate::pipeline) fn confirm(&mut self, entry: Index, confirmation: Confirmation) {
-        let (leads, results) = (self.other_leader.is_none(), &mut self.results);
-        let Some((first, last)) =
-            results.unconfirmed.entries.clone().map(RangeInclusive::into_inner)
-        else {
-            return;
-        };
-        self.checksums.forget_between(first, entry);
+    /// Takes what the comparison at `entry` says, if the state is unconfirmed. Also returns the entries
+    /// whose checksums must never be told.
+    pub(in crate::checks) fn confirm(
+        &mut self,
+        view: &View<'_>,
+        entry: Index,
+        confirmation: Confirmation,
+    ) -> Option<(Range<Index>, Verdict)> {
+        let (first, last) = self.unconfirmed.entries.clone()?.into_inner();
         match confirmation {
             Confirmation::Equal => {
-                results.unconfirmed.entries = Some(entry.next()..=last).filter(|it| !it.is_empty());
+                self.unconfirmed.entries = Some(entry.next()..=last).filter(|it| !it.is_empty());
             }
-            Confirmation::Unknown => results.unconfirmed.told = entry,
+            Confirmation::Unknown => self.unconfirmed.told = entry,
             // The leader of that comparison had none. This one may be as unconfirmed as this copy.
-            Confirmation::Differs if entry <= results.unconfirmed.told && !leads => {}
+            Confirmation::Differs
+                if entry <= self.unconfirmed.told && view.copy.has_other_leader => {}
             Confirmation::Differs => {
-                self.checksums.forget_between(entry, entry.next());
-                results.suspect(results.new_suspect(first, entry, Cause::State));
-                self.judge_results();
+                self.suspect(self.new_suspect(first, entry, Cause::State));
+                return Some((first.min(entry)..entry.next(), self.judge(view)));
             }
         }
+        Some((first..entry, Verdict::Continue))
     }
 }

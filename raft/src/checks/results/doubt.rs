@@ -9,8 +9,8 @@ use std::ops::RangeInclusive;
 use crate::consensus::Index;
 
 #[derive(Debug, Default)]
-pub(in crate::pipeline) struct Doubt {
-    pub(super) is_doubted: bool,
+pub(crate) struct Doubt {
+    pub(crate) is_doubted: bool,
     /// From the first to the last entry with that risk, until its result has arrived.
     risks: Option<RangeInclusive<Index>>,
     note: Note,
@@ -58,7 +58,7 @@ impl Doubt {
     }
 
     /// Records what the task that keeps the note was told.
-    pub(in crate::pipeline) fn want_note(&mut self, is_wanted: bool) {
+    pub(crate) fn want_note(&mut self, is_wanted: bool) {
         if !is_wanted {
             self.note = Note::Absent;
         } else if self.note == Note::Absent {
@@ -67,7 +67,7 @@ impl Doubt {
     }
 
     /// A note that is no longer wanted is about to be removed.
-    pub(in crate::pipeline) fn note_written(&mut self) {
+    pub(crate) fn note_written(&mut self) {
         if self.note == Note::Wanted {
             self.note = Note::Written;
         }
