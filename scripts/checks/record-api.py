@@ -4,7 +4,8 @@
 usage: scripts/checks/record-api.py COMMIT
 
 Each path gets a `use`. Each function, method, constant, field and variant gets a line that uses it
-with its types. The script reads rustdoc's JSON, whose format can change with the toolchain.
+with its types. A module `internal` is not recorded, because only Outrigger's own crates may use it.
+The script reads rustdoc's JSON, whose format can change with the toolchain.
 """
 
 import argparse
@@ -271,6 +272,8 @@ def public_items(crates: dict[str, Json]) -> list[tuple[str, str, str, Json]]:
             item, owner = crates[name]["index"][str(number)], name
             use = item["inner"].get("use")
             inner = f"{path}::{use['name'] if use else item['name']}"
+            if inner.endswith("::internal"):
+                continue
             number = use["id"] if use else number
             place = "::".join(crates[name]["paths"].get(str(number), {"path": []})["path"])
             if use and str(number) in crates[name]["index"]:
