@@ -1,27 +1,42 @@
 #!/usr/bin/env bash
 # Tests a change. Ends when a stage has failed.
 #
-#   test.sh          format, lints, tests, smoke run, examples
-#   test.sh --all    everything, as CI runs it
+#   test.sh                   format, lints, quick tests, smoke run, examples
+#   test.sh --all             what CI runs: every test, and one short scenario of each kind
+#   test.sh --long [STAGE…]   the long forms and the searches [all of them]
+#
+# CONTRIBUTING.md says which stage is where, and why.
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
-all=
+long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop tables-damage cinema chart)
+
+usage() {
+  sed -n '4,6s/^#   //p' "$0"
+  echo "stages of --long: ${long_stages[*]}"
+  exit 2
+} >&2
+
+# `all` is set for --long, too, because both use the same build.
+all='' long=()
 case ${1:-} in
   '') ;;
   --all) all=1 ;;
-  *) sed -n '4,5s/^#   //p' "$0" >&2 && exit 2 ;;
+  --long)
+    all=1 long=("${@:2}")
+    (($# > 1)) || long=("${long_stages[@]}")
+    for name in "${long[@]}"; do [[ " ${long_stages[*]} " == *" $name "* ]] || usage; done
+    ;;
+  *) usage ;;
 esac
 
 target=${CARGO_TARGET_DIR:-target}
 bin=$target/debug packaged=$target/release compiler=$PWD/scripts/checks/compile.sh
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
-if [[ -n $all ]]; then
-  # The build takes longer, but simulations run much faster.
-  export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
-else
-  export SEEDS=${SEEDS:-50}
-fi
+# The build takes longer, but simulations run much faster.
+[[ -z $all ]] || export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
+# With these numbers, the searches still meet each kind of fault.
+((${#long[@]} > 0)) || export SEEDS=${SEEDS:-50} DAMAGE_IMAGES=${DAMAGE_IMAGES:-20000} DAMAGE_FLIPS=${DAMAGE_FLIPS:-20000}
 
 work=$(mktemp -d)
 declare -A background=()
@@ -114,16 +129,16 @@ earlier_release() {
 }
 
 # .config/nextest.toml has the profiles. Cargo alone is slower: it runs one test program at a time.
-tests() {
+tests() { # [PART_OF_A_NAME…]
   local profile=default filter=(--skip slow_) PATH=$PATH
   [[ -z $all ]] || profile=all filter=()
   # They start Python thousands of times, and need no package. With pyenv, each start would take seven times as long.
   python3 -m venv --without-pip "$work/python" 2>/dev/null && PATH=$work/python/bin:$PATH
   if cargo nextest --version >/dev/null 2>&1; then
-    linted nextest run --profile "$profile" --cargo-quiet
+    linted nextest run --profile "$profile" --cargo-quiet "$@"
   else
     RUST_TEST_THREADS=${RUST_TEST_THREADS:-8} RUSTC_WORKSPACE_WRAPPER=$compiler \
-      cargo test --workspace --locked --quiet --no-fail-fast -- "${filter[@]}"
+      cargo test --workspace --locked --quiet --no-fail-fast -- "${filter[@]}" "$@"
   fi
 }
 
@@ -160,7 +175,7 @@ scenario_with_clocks() { # NAME ARGUMENTS…
 }
 
 web_service() {
-  lacks nginx web-service || lacks gunicorn web-service || scenario web_service
+  lacks nginx web-service || lacks gunicorn web-service || scenario web_service --commands 2000
 }
 
 alerts() {
@@ -178,8 +193,9 @@ python_package() {
     PATH=$(realpath "$bin"):$PATH PYTHONPATH=$PWD/python pytest -q -p no:cacheprovider python examples/shop
 }
 
-shop() {
-  lacks_module msgspec shop || "$python" scripts/scenarios/shop.py 20 --upgrades 1 --outrigger "$packaged/outrigger"
+# Runs with the Python that has msgspec.
+scenario_of_the_shop() { # NAME ARGUMENTS…
+  lacks_module msgspec "$1" || "$python" "scripts/scenarios/$1.py" "${@:2}" --outrigger "$packaged/outrigger"
 }
 
 kubernetes() {
@@ -190,10 +206,6 @@ chart_templates() {
   lacks helm "templates of the chart" && return
   helm lint --strict --quiet packaging/chart --set image=outrigger,keySecret=key,tlsSecret=tls &&
     scripts/checks/chart_templates.py --quiet
-}
-
-chart() {
-  lacks_module msgspec chart || "$python" scripts/scenarios/chart.py --short --outrigger "$packaged/outrigger"
 }
 
 # The Dockerfile would build the same program again.
@@ -209,7 +221,7 @@ containers() {
 
 examples() {
   stage doc-tests linted test --doc --quiet
-  stage smoke env BIN="$bin" scripts/scenarios/smoke.sh
+  [[ -n $all ]] || stage smoke env BIN="$bin" scripts/scenarios/smoke.sh # --all takes the static file.
   stage python-package python_package
   stage chart-templates chart_templates
   stage typescript env BIN="$bin" scripts/checks/typescript.sh
@@ -226,9 +238,6 @@ release_build() {
 
 computations() {
   renice -n 19 -p "$BASHPID" >/dev/null
-  stage known-bugs "$bin/mutants" ci
-  stage worlds "$bin/simulate" --seeds 150 --chaos 120
-  stage worlds-with-tables "$bin/simulate" --seeds 20 --chaos 60 --with tables
   # With the hidden and the private modules.
   stage documentation env RUSTDOCFLAGS="-D warnings --cfg clippy" cargo doc --workspace --locked --no-deps --document-private-items
   stage dependencies dependencies
@@ -237,11 +246,11 @@ computations() {
 }
 
 scenarios_of_operators() {
-  stage mishaps scenario_with_clocks mishaps 0
+  stage upgrades scenario upgrades 9
+  stage archive scenario archive 2 --seconds 3 --only tables
   stage full-disk scenario full_disk
   stage web-service web_service
-  stage shop shop
-  stage tables-damage scenario tables_damage 3
+  stage shop scenario_of_the_shop shop 20 --upgrades 1
   stage kubernetes kubernetes
 }
 
@@ -251,33 +260,62 @@ scenario_of_alerts() {
 
 # --- The order ------------------------------------------------------------------------------------
 
-stage format format
-stage scripts scripts
-[[ -z $all ]] || meanwhile release_build
-stage build build
-[[ -z $all ]] || stage earlier-release earlier_release
-meanwhile examples
-stage tests tests
-wait_for examples
-if [[ -n $all ]]; then
-  meanwhile computations
-  stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci
+every_test() {
+  stage format format
+  stage scripts scripts
+  [[ -z $all ]] || meanwhile release_build
+  stage build build
+  [[ -z $all ]] || stage earlier-release earlier_release
+  meanwhile examples
+  stage tests tests
+  wait_for examples
+}
+
+short_scenarios() {
   wait_for release_build
+  meanwhile computations
   meanwhile scenarios_of_operators
-  stage release env BIN="$packaged" scripts/scenarios/smoke.sh
-  stage upgrades scenario upgrades 4
-  stage effects scenario_with_clocks effects 600
-  stage archive scenario archive 2 --seconds 3
+  stage smoke env BIN="$packaged" scripts/scenarios/smoke.sh
+  stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci
   stage containers containers
   wait_for scenarios_of_operators
-  stage chart chart
+  stage chart scenario_of_the_shop chart --short
   # These judge by the clock, and make little load.
   meanwhile scenario_of_alerts
   stage page page
   stage explain scenario explain --seed 1
   wait_for scenario_of_alerts
-  stage cinema scenario cinema --seconds 5 --late-ms 1000
   wait_for computations
+}
+
+long_form() { # STAGE
+  case $1 in
+    searches) tests core_simulation:: damage:: slow_simulated_clusters decoders ;;
+    old-data) ALL_RELEASES=1 tests releases:: ;;
+    known-bugs) "$bin/mutants" ci ;;
+    worlds)
+      "$bin/simulate" --seeds 300 --chaos 120 && "$bin/simulate" --seeds 300 --with packages &&
+        "$bin/simulate" --seeds 300 --with tables
+      ;;
+    nemesis) BIN=$bin scripts/scenarios/nemesis.sh --long ;;
+    mishaps) scenario_with_clocks mishaps 0 ;;
+    upgrades) scenario upgrades 20 ;;
+    effects) scenario_with_clocks effects 600 ;;
+    archive) scenario archive 2 --seconds 3 ;;
+    shop) scenario_of_the_shop shop 120 ;;
+    tables-damage) scenario tables_damage 10 ;;
+    cinema) scenario cinema --seconds 5 --late-ms 1000 ;;
+    chart) scenario_of_the_shop chart ;;
+  esac
+}
+
+if ((${#long[@]} > 0)); then
+  stage build build
+  [[ ! ${long[*]} =~ upgrades|archive|shop|tables-damage|cinema|chart ]] || stage release-build scripts/static.sh release
+  for name in "${long[@]}"; do stage "$name" long_form "$name"; done
+else
+  every_test
+  [[ -z $all ]] || short_scenarios
 fi
 
 printf '\n'

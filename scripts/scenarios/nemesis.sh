@@ -2,7 +2,8 @@
 # Injects faults into a cluster of real processes on this machine, and checks what the clients saw.
 #
 #   nemesis.sh [SECONDS [SEED [FAULT…]]]     one run [60 s, random seed, all possible faults]
-#   nemesis.sh --ci [SEED]                   five runs: processes, EXEC, EMBEDDED, chosen faults, ETCD [random seed]
+#   nemesis.sh --ci [SEED]                   three runs: all faults, EXEC and ETCD with chosen faults [random seed]
+#   nemesis.sh --long [SEED]                 the same, and all faults with EXEC and with EMBEDDED
 #   nemesis.sh --list                        list the faults
 #
 # As root, each node gets its own network and one node a small disk. Both are removed at the end.
@@ -26,7 +27,7 @@ set -uo pipefail
 cd "$(dirname "$(realpath "$0")")/../.." || exit 1
 
 usage() {
-  sed -n '4,6s/^#   //p' "$0" >&2
+  sed -n '4,7s/^#   //p' "$0" >&2
   exit 2
 }
 
@@ -79,14 +80,16 @@ interrupted() {
 
 trap interrupted INT TERM HUP
 case ${1:-} in
-  --ci)
+  --ci | --long)
     build
     seed=${2:-$SRANDOM}
-    echo "To repeat these runs: scripts/scenarios/nemesis.sh --ci $seed"
+    echo "To repeat these runs: scripts/scenarios/nemesis.sh $1 $seed"
     run 60 "$seed" || exit
-    # Without libfaketime, as users run it.
-    NO_CLOCK=1 EXEC=1 run 60 $((seed + 1)) || exit
-    EMBEDDED=1 run 60 $((seed + 2)) || exit
+    if [[ $1 == --long ]]; then
+      # Without libfaketime, as users run it.
+      NO_CLOCK=1 EXEC=1 run 60 $((seed + 1)) || exit
+      EMBEDDED=1 run 60 $((seed + 2)) || exit
+    fi
     # A run reaches about half of the faults. Each of these must have an effect, whatever the seed.
     NO_CLOCK=1 EXEC=1 run 30 $((seed + 3)) kill-node kill-member pause-program failing-sync || exit
     NO_CLOCK=1 ETCD=1 NODES=3 CLIENTS=20 run 15 $((seed + 4)) kill-node kill-all pause-node isolate
