@@ -4948,4 +4948,71 @@ use protocol::task::spawn as _;
 use protocol::task::spawn_blocking as _;
 {fn f(a0:(impl std::future::Future<Output=()>+Send+'static)){let _:_=protocol::task::spawn(a0);}}
 {fn f<T>(a0:(impl std::ops::FnOnce()->T+Send+'static))where T:Send+'static{let _:_=protocol::task::spawn_blocking::<T>(a0);}}
+use protocol::client::access::Granted as _;
+use protocol::compat::lacks_effect as _;
+use protocol::level::SOUND_TABLES as _;
+use protocol::machine::inspection as _;
+use protocol::machine::inspection::Inspection as _;
+use protocol::machine::inspection::QUERY as _;
+use protocol::machine::inspection::Unfit as _;
+use protocol::machine::inspection::WorkKind as _;
+use protocol::wire::certificate as _;
+use protocol::wire::certificate::Certificate as _;
+use protocol::wire::certificate::Flaw as _;
+use protocol::wire::certificate::shown_time as _;
+use state_machine::CHECKED_VARIABLE as _;
+use state_machine::WARNINGS_QUERY as _;
+{fn f()where protocol::client::access::Granted:Clone+Eq+PartialEq+std::fmt::Debug{}}
+{fn f()where protocol::machine::inspection::Inspection:Clone+Default+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::machine::inspection::Unfit:Clone+Eq+PartialEq+Send+Sync+serde::Serialize+std::fmt::Debug{}}
+{fn f()where protocol::machine::inspection::WorkKind:Clone+Copy+Eq+Ord+PartialEq+PartialOrd+Send+Sync+serde::Serialize+std::fmt::Debug+std::fmt::Display{}}
+{fn f()where protocol::wire::certificate::Flaw:Clone+Copy+Eq+PartialEq+Send+Sync+std::error::Error+std::fmt::Debug+std::fmt::Display{}}
+{fn f(){if let protocol::client::access::Access{monitors:it,..}=v::<&protocol::client::access::Access>(){let _:&std::collections::BTreeSet<String>=it;}}}
+{fn f(){if let protocol::machine::inspection::Inspection{left_out:it,..}=v::<&protocol::machine::inspection::Inspection>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::inspection::Inspection{unfit:it,..}=v::<&protocol::machine::inspection::Inspection>(){let _:&Vec<protocol::machine::inspection::Unfit>=it;}}}
+{fn f(){if let protocol::machine::inspection::Unfit{count:it,..}=v::<&protocol::machine::inspection::Unfit>(){let _:&u64=it;}}}
+{fn f(){if let protocol::machine::inspection::Unfit{kind:it,..}=v::<&protocol::machine::inspection::Unfit>(){let _:&protocol::machine::inspection::WorkKind=it;}}}
+{fn f(){if let protocol::machine::inspection::Unfit{name:it,..}=v::<&protocol::machine::inspection::Unfit>(){let _:&String=it;}}}
+{fn f(){if let protocol::machine::inspection::Unfit{reason:it,..}=v::<&protocol::machine::inspection::Unfit>(){let _:&String=it;}}}
+{fn f(){let _:&&str=&protocol::machine::inspection::QUERY;}}
+{fn f(){let _:&&str=&state_machine::CHECKED_VARIABLE;}}
+{fn f(){let _:&&str=&state_machine::WARNINGS_QUERY;}}
+{fn f(){let _:&protocol::level::Level=&protocol::level::SOUND_TABLES;}}
+{fn f(){let _:Option<protocol::client::access::Granted>=<protocol::client::access::Access>::rights_of(v::<&protocol::client::access::Access>(),v::<&str>());}}
+{fn f(){let _:Option<u64>=<protocol::token::Token>::valid_until_s(v::<&protocol::token::Token>(),v::<&protocol::keys::ClusterKeys>());}}
+{fn f(){let _:Result<protocol::token::Token,protocol::token::InvalidClaim>=<protocol::token::Token>::monitor(v::<&protocol::keys::ClusterKeys>(),v::<&str>(),v::<std::time::Duration>());}}
+{fn f(){let _:String=<protocol::token::Token>::role_name(v::<&protocol::token::Token>());}}
+{fn f(){let _:String=protocol::wire::certificate::shown_time(v::<u64>());}}
+{fn f(){let _:bool=<protocol::token::Token>::is_monitor(v::<&protocol::token::Token>());}}
+{fn f(){let _:bool=protocol::compat::lacks_effect(v::<&str>(),v::<&str>());}}
+{fn f(){let _:protocol::level::Level=<protocol::client::access::Change>::level(v::<&protocol::client::access::Change>());}}
+{fn f(){let _:protocol::machine::inspection::Unfit=<protocol::machine::inspection::Unfit>::new(v::<protocol::machine::inspection::WorkKind>(),v::<&str>(),v::<String>());}}
+{fn f(){let _:protocol::token::Role=<protocol::token::Token>::role(v::<&protocol::token::Token>());}}
+{fn f(){let _:u64=<protocol::token::Token>::made_ms(v::<&protocol::token::Token>());}}
+{fn f(){let _=protocol::client::access::Change::GrantMonitor(v::<String>());}}
+{fn f(){let _=protocol::client::access::Granted::Monitor;}}
+{fn f(){let _=protocol::client::access::Granted::Rights(v::<protocol::client::access::Rights>());}}
+{fn f(){let _=protocol::client::operator::Request::Calls;}}
+{fn f(){let _=protocol::client::operator::Request::ForceUpgrade{version:v::<protocol::machine::versions::Version>(),user:v::<String>(),objection:v::<String>()};}}
+{fn f(){let _=protocol::machine::inspection::WorkKind::Effect;}}
+{fn f(){let _=protocol::machine::inspection::WorkKind::Outcome;}}
+{fn f(){let _=protocol::machine::inspection::WorkKind::Timer;}}
+{fn f(){let _=protocol::wire::certificate::Flaw::Early(v::<u64>());}}
+{fn f(){let _=protocol::wire::certificate::Flaw::Expired(v::<u64>());}}
+{fn f(){let _=protocol::wire::certificate::Flaw::Extension;}}
+{fn f(){let _=protocol::wire::certificate::Flaw::Key;}}
+{fn f(){let _=protocol::wire::certificate::Flaw::NoAuthority;}}
+{fn f(){let _=protocol::wire::certificate::Flaw::NoSigning;}}
+{fn f(){let _=protocol::wire::certificate::Flaw::NotForClients;}}
+{fn f(){let _=protocol::wire::certificate::Flaw::Unreadable;}}
+{fn f(){use protocol::client::access::Granted as It;match v::<protocol::client::access::Granted>(){It::Monitor{..}=>(),It::Rights{..}=>(),}}}
+{fn f<'a>(){let _:Option<&'a str>=<protocol::wire::certificate::Certificate<'a>>::common_name(v::<protocol::wire::certificate::Certificate<'a>>());}}
+{fn f<'a>(){let _:Option<protocol::wire::certificate::Flaw>=<protocol::wire::certificate::Certificate<'a>>::flaw_as_authority(v::<protocol::wire::certificate::Certificate<'a>>(),v::<u64>());}}
+{fn f<'a>(){let _:Option<u64>=<protocol::wire::certificate::Certificate<'a>>::not_after_s(v::<protocol::wire::certificate::Certificate<'a>>());}}
+{fn f<'a>(){let _:String=<protocol::wire::certificate::Certificate<'a>>::shown_name(v::<protocol::wire::certificate::Certificate<'a>>());}}
+{fn f<'a>(){let _:bool=<protocol::wire::certificate::Certificate<'a>>::may_sign_certificates(v::<protocol::wire::certificate::Certificate<'a>>());}}
+{fn f<'a>(){let _:protocol::wire::certificate::Certificate<'a>=protocol::wire::certificate::Certificate(v::<&'a [u8]>());}}
+{fn f<'a>(){let _:u64=<protocol::wire::certificate::Certificate<'a>>::not_before_s(v::<protocol::wire::certificate::Certificate<'a>>());}}
+{fn f<'a>(){let _:usize=<protocol::wire::certificate::Certificate<'a>>::most_intermediates(v::<protocol::wire::certificate::Certificate<'a>>());}}
+{fn f<This:state_machine::bindings::program::Performer>(){let _:std::sync::mpsc::Receiver<protocol::machine::agenda::Attempt>=<This as state_machine::bindings::program::Performer>::begin_try(v::<&mut This>(),v::<protocol::machine::agenda::Effect>(),v::<u32>(),v::<&std::sync::Arc<std::sync::atomic::AtomicU32>>(),v::<state_machine::machine::Attachment>(),v::<Option<protocol::machine::versions::Version>>());}}
 }
