@@ -1,5 +1,7 @@
 //! Counters of this process, updated a few times per request or batch, and never per entry. The
 //! pipeline stages report other values themselves.
+//!
+//! A channel, a queue or other state that tasks share is no metric, and belongs in `reports`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -7,16 +9,10 @@ use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
-use protocol::client::decisions::What;
-use protocol::client::overview::StoreSize;
-use protocol::client::schedules::Schedules;
 use protocol::client::{Answer, Outcome, QueryError, SubmitError, Submitted};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
-use crate::activity::Activity;
 use crate::consensus::{BatchNo, Index};
-use crate::decisions::Decisions;
-use crate::intake::Intake;
 use crate::wal::SyncCost;
 
 /// Upper bounds of the latency buckets, in seconds.
@@ -97,21 +93,6 @@ pub struct Queries {
     pub failed: Counter,
 }
 
-/// What this node has last seen of its disk and its quota.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct RoomReport {
-    pub(crate) disk_free_bytes: Option<u64>,
-    pub(crate) warnings: Vec<String>,
-}
-
-/// What the last look at the history of the store has found.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct HistoryReport {
-    /// What counts towards the quota.
-    pub(crate) counted_bytes: u64,
-    pub(crate) warning: Option<String>,
-}
-
 /// All counters.
 #[derive(Debug)]
 pub struct Metrics {
@@ -148,7 +129,6 @@ pub struct Metrics {
     pub requests_waiting: Tickets,
     /// Memory for large queries of clients and for answers to them, in bytes.
     pub backlog_bytes: Arc<AtomicUsize>,
-    pub(crate) intake: Arc<Intake>,
     /// HTTP connections refused because of the limit.
     pub http_turned_away: Counter,
     /// Bytes of log records after the newest snapshot.
@@ -159,8 +139,6 @@ pub struct Metrics {
     pub snapshots_failed: Counter,
     /// Why the last snapshot failed. `None` if it succeeded.
     pub snapshot_failure: watch::Sender<Option<String>>,
-    /// What the checks of results have found.
-    pub(crate) results: watch::Sender<ResultNews>,
     /// How long the present snapshot has been running; 0 without one.
     pub snapshot_running_s: AtomicU64,
     /// Snapshots of the leader that replaced the log.
@@ -169,24 +147,10 @@ pub struct Metrics {
     pub snapshot_bytes_sent: Counter,
     /// Bytes of snapshots received from leaders.
     pub snapshot_bytes_received: Counter,
-    pub(crate) activity: Activity,
-    pub(crate) decisions: Decisions,
     /// How often a leader has gone without handing over.
     pub(crate) leader_losses: Counter,
     /// How often a state machine that worked has failed.
     pub(crate) machine_failures: Counter,
-    /// When the certificate for HTTPS expires, in seconds since 1970.
-    pub(crate) certificate_expiry_s: watch::Sender<Option<u64>>,
-    /// Highest revision that a client of the etcd port was told.
-    pub(crate) told_revision: AtomicU64,
-    pub(crate) backups: watch::Sender<Schedules>,
-    pub(crate) room: watch::Sender<RoomReport>,
-    pub(crate) history: watch::Sender<HistoryReport>,
-    /// The result of the last count, and the wish for another one.
-    pub(crate) store_size: watch::Sender<Option<StoreSize>>,
-    pub(crate) wants_store_size: Notify,
-    /// The size of a program's tables. It is known only with a quota.
-    pub(crate) tables_bytes: watch::Sender<Option<u64>>,
     handed: AtomicU64,
     synced: AtomicU64,
     /// When the log last completed a batch, or got one while it was idle. In milliseconds since
@@ -214,29 +178,17 @@ impl Default for Metrics {
             http_connections: Tickets::default(),
             requests_waiting: Tickets::default(),
             backlog_bytes: Arc::default(),
-            intake: Arc::default(),
             http_turned_away: Counter::default(),
             log_grown_bytes: AtomicU64::new(0),
             snapshots_taken: Counter::default(),
             snapshots_failed: Counter::default(),
             snapshot_failure: watch::Sender::new(None),
-            results: watch::Sender::default(),
             snapshot_running_s: AtomicU64::new(0),
             snapshots_installed: Counter::default(),
             snapshot_bytes_sent: Counter::default(),
             snapshot_bytes_received: Counter::default(),
-            activity: Activity::default(),
-            decisions: Decisions::default(),
             leader_losses: Counter::default(),
             machine_failures: Counter::default(),
-            certificate_expiry_s: watch::Sender::default(),
-            told_revision: AtomicU64::new(0),
-            backups: watch::Sender::default(),
-            room: watch::Sender::default(),
-            history: watch::Sender::default(),
-            store_size: watch::Sender::default(),
-            wants_store_size: Notify::new(),
-            tables_bytes: watch::Sender::default(),
             handed: AtomicU64::new(0),
             synced: AtomicU64::new(0),
             log_moved_ms: AtomicU64::new(0),
@@ -245,19 +197,6 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Adds a line to the history of this node.
-    pub(crate) fn decide(&self, what: What) {
-        self.leader_losses.inc_by(matches!(what, What::LeaderLost { .. }).into());
-        self.machine_failures.inc_by(matches!(what, What::MachineFails { .. }).into());
-        self.decisions.note(self.leader_term.load(Ordering::Relaxed), what);
-    }
-
-    /// Returns the last known size of the store, and lets it be counted again.
-    pub(crate) fn ask_store_size(&self) -> Option<StoreSize> {
-        self.wants_store_size.notify_one();
-        *self.store_size.borrow()
-    }
-
     /// Counts a client's command that ended after `took`.
     pub fn note_submit(&self, took: Duration, end: &Result<Submitted, SubmitError>) {
         self.submit_seconds.observe(took.as_secs_f64());

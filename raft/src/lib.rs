@@ -42,12 +42,13 @@
 //! | [`process`] | start, tasks, exit codes |
 //! | [`settings`] | flags, environment variables and configuration file |
 //! | [`offline`] | `raft log` and `raft snapshot` |
-//! | `api` | the raft port, the HTTP port, the etcd port |
+//! | `api` | the raft port, the HTTP port and the etcd port; below them the calls of clients, of the store and of operators |
 //! | [`archive`] | backups and entries in a directory; the restore to a moment |
 //! | `peer` | connections to other nodes and to `member` |
 //! | [`pipeline`] | the two stages of every command, the link to the state machine |
 //! | `checks` | whether the copy of this node is right: results, checksums, the entry that breaks the program |
 //! | `control` | what watches the cluster and decides: level, upgrades, timers, quota and more |
+//! | `reports` | what tasks and handlers tell each other, apart from the events of the pipeline |
 //! | [`counters`], [`fatal`], [`backoff`], `sorted_queue` | what all tasks use |
 //! | `intake` | where commands wait while the node has enough in progress |
 //! | `activity`, `decisions` | the last commands, for the page; the history, for `explain` |
@@ -87,6 +88,7 @@ pub mod process;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]
 mod recorded;
+mod reports;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod session;
 pub mod settings;
@@ -100,7 +102,7 @@ pub mod wal;
 /// The public parts of `api` and `peer`.
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod network {
-    pub use crate::api::{client_access, connection_limits, http, inbound, server};
+    pub use crate::api::{client_access, connection_limits, http, inbound, rpc as server};
     pub use crate::peer::{
         forward, gossip_link, leaving, peer_contract, peer_search, peers, snapshot_transfer,
     };

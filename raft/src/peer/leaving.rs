@@ -13,14 +13,14 @@ use protocol::wire::Endpoint;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-use crate::consensus::{NodeId, RoleName, Status};
+use crate::consensus::{RoleName, Status};
 use crate::deadline;
 use crate::membership::node::Node;
 use crate::peer::forward::{Failure, ForwardItem, LeaveResult};
 use crate::peer::peer_contract::{Forward, ForwardResponse, LeaveAnswer};
 use crate::peer::peers::Routes;
 use crate::pipeline::ask;
-use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use crate::pipeline::digest_entries::EntriesEvent;
 
 /// Interval between two requests to the leader. The leader drops a request that is not repeated.
 pub const LEAVE_REQUEST_INTERVAL: Duration = Duration::from_millis(200);
@@ -35,13 +35,6 @@ const CALLERS_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub struct Leaving {
     state: watch::Sender<State>,
-    orders: Option<mpsc::Sender<ExtraEvent>>,
-}
-
-/// The leader starts no effect until this is dropped.
-#[derive(Debug)]
-pub(crate) struct HeldEffects {
-    _are_finished: watch::Receiver<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -67,41 +60,6 @@ enum Stage {
 }
 
 impl Leaving {
-    pub(crate) fn new(orders: mpsc::Sender<ExtraEvent>) -> Self {
-        Self { state: watch::Sender::default(), orders: Some(orders) }
-    }
-
-    /// Call it before a planned change of the leader, because the next one would repeat the effects that
-    /// run. Waits for them at most for `limit`.
-    pub(crate) async fn finish_effects(&self, limit: Duration) -> HeldEffects {
-        let (order, mut finished) = watch::channel(false);
-        let wait = async {
-            self.orders.as_ref()?.send(ExtraEvent::FinishEffects(order)).await.ok()?;
-            finished.wait_for(|is_so| *is_so).await.ok().map(drop)
-        };
-        if timeout(limit, wait).await.is_err() {
-            tracing::warn!(
-                waited_ms = limit.as_millis(),
-                "effects still run; the next leader repeats them"
-            );
-        }
-        HeldEffects { _are_finished: finished }
-    }
-
-    /// The queue of the first stage for [`ExtraEvent`]s.
-    pub(crate) fn orders(&self) -> Option<&mpsc::Sender<ExtraEvent>> {
-        self.orders.as_ref()
-    }
-
-    /// Sends [`ExtraEvent::Remove`]. `None` if this node is stopping.
-    pub(crate) async fn remove(
-        &self,
-        node: NodeId,
-        is_forced: bool,
-    ) -> Option<Result<LeaveAnswer, Option<NodeId>>> {
-        ask(self.orders.as_ref()?, |reply| ExtraEvent::Remove { node, is_forced, reply }).await
-    }
-
     /// Asks this node to leave. After a refusal, a new request starts a new attempt.
     pub fn request(self: &Arc<Self>) -> LeaveRequest {
         self.state.send_modify(|state| {

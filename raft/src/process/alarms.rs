@@ -11,12 +11,13 @@ use tokio::time::{Instant, sleep};
 
 use super::AUTHOR;
 use super::tasks::FatalError;
-use crate::api::server::{ClientServer, Readiness};
+use crate::api::calls::ClientServer;
+use crate::api::operator::{OperatorServer, Readiness};
 use crate::consensus::Index;
-use crate::counters::Metrics;
 use crate::membership::start_over;
 use crate::pipeline::digest_entries::{Condition, Verdicts};
 use crate::process::other_cluster;
+use crate::reports::Reports;
 use crate::settings::Config;
 use crate::snapshots::storage::StoredSnapshot;
 
@@ -36,16 +37,17 @@ const WITHOUT_MAJORITY: &str = "start the missing nodes, or check the network an
 
 /// Runs until the first stage ends, or this node must start over.
 pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) {
+    let operator = OperatorServer::new(server.clone());
     let mut writes = Alarm::new(REPEAT_ERROR);
     let (mut clocks, mut voters) = (Alarm::default(), Alarm::default());
     let mut set_back_at = server.condition().await.and_then(|first| first.time_set_back_at);
     let (mut logged_halt, mut logged_version) = (None, None);
     let (mut program, mut history) = (ProgramNews::default(), HealthHistory::default());
-    while let Some(Readiness { condition, health, .. }) = server.readiness().await {
+    while let Some(Readiness { condition, health, .. }) = operator.readiness().await {
         let (node, now) = (&server.shared.node, Instant::now());
         node.is_refused.store(condition.refusal.is_some(), Ordering::Relaxed);
         program.observe(&condition, &server, now);
-        history.observe(health.failure.as_deref(), &server.shared.metrics, now);
+        history.observe(health.failure.as_deref(), &server.shared.reports, now);
         if let Some(proof) = condition.refusal.filter(|_| condition.may_start_over) {
             let end =
                 start_over::mark(node).map_or_else(Into::into, |()| FatalError::Refused(proof));
@@ -86,7 +88,7 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
             Some(News::Over(after_s)) => tracing::info!(working, after_s, "all voters work again"),
             None => {}
         }
-        let warnings = server.clock_warnings(&condition).await;
+        let warnings = operator.clock_warnings(&condition).await;
         match clocks.observe(!warnings.is_empty(), now) {
             Some(News::Lasts(for_s)) => tracing::warn!(for_s, "{}", warnings.join("; ")),
             Some(News::Over(after_s)) => tracing::info!(after_s, "no known clock is wrong now"),
@@ -110,10 +112,10 @@ struct HealthHistory {
 }
 
 impl HealthHistory {
-    fn observe(&mut self, failure: Option<&str>, metrics: &Metrics, now: Instant) {
-        let is_stalled = metrics.log_stalled() > DISK_STALL;
+    fn observe(&mut self, failure: Option<&str>, reports: &Reports, now: Instant) {
+        let is_stalled = reports.metrics.log_stalled() > DISK_STALL;
         if !std::mem::replace(&mut self.is_disk_stalled, is_stalled) && is_stalled {
-            metrics.decide(What::DiskStalled);
+            reports.decide(What::DiskStalled);
         }
         // Some reasons count the time. They must not push all else out of the history.
         let words = |text: &str| text.replace(|it: char| it.is_ascii_digit(), "");
@@ -121,12 +123,12 @@ impl HealthHistory {
             (None, None) => {}
             (None, Some(_)) => {
                 self.noted = None;
-                metrics.decide(What::Ready);
+                reports.decide(What::Ready);
             }
             (Some(new), Some((old, at))) if now < *at + PATIENCE || words(new) == words(old) => {}
             (Some(reason), _) => {
                 self.noted = Some((reason.to_owned(), now));
-                metrics.decide(What::NotReady { reason: reason.to_owned() });
+                reports.decide(What::NotReady { reason: reason.to_owned() });
             }
         }
     }

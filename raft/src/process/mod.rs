@@ -45,10 +45,10 @@ pub use jump::{FIRST_INDEX_VARIABLE, MAX_FIRST_INDEX};
 pub use replay::SCRATCH_VARIABLE;
 
 use self::start::Opened;
+use crate::api::handles::Handles;
 use crate::api::http;
-use crate::counters::Metrics;
 use crate::fatal::FatalError;
-use crate::peer::leaving::Leaving;
+use crate::reports::Reports;
 use crate::settings::Config;
 
 /// Longest time to stop after a signal, besides the waits for running effects and for a snapshot.
@@ -126,7 +126,7 @@ struct Tasks {
     draining: task::Id,
     failures: mpsc::Receiver<FatalError>,
     connections: http::Connections,
-    metrics: Arc<Metrics>,
+    reports: Arc<Reports>,
 }
 
 impl Running {
@@ -167,12 +167,12 @@ impl Running {
 
 impl Tasks {
     async fn wait(self) -> Result<(), RunError> {
-        let metrics = Arc::clone(&self.metrics);
+        let reports = Arc::clone(&self.reports);
         let end = self.run().await;
         if let Err(error) = &end {
-            metrics.decide(What::Failed { reason: error.to_string() });
+            reports.decide(What::Failed { reason: error.to_string() });
         }
-        timeout(LAST_WORDS, metrics.decisions.close()).await.unwrap_or_default();
+        timeout(LAST_WORDS, reports.decisions.close()).await.unwrap_or_default();
         end
     }
 
@@ -202,12 +202,13 @@ impl Tasks {
 /// Stops the first stage when the process must end.
 async fn wait_for_stop(
     mut mode: watch::Receiver<RunMode>,
-    leaving: Arc<Leaving>,
+    shared: Arc<Handles>,
     stop: watch::Sender<bool>,
 ) {
+    let leaving = &shared.leaving;
     let mode_changed = async {
         let first = mode.wait_for(|mode| *mode != RunMode::Run).await.map(|mode| *mode);
-        let held = leaving.finish_effects(effects_grace()).await;
+        let held = shared.finish_effects(effects_grace()).await;
         if first.is_ok_and(|mode| mode == RunMode::Leave) {
             let request = leaving.request();
             let leave = async {
@@ -266,7 +267,7 @@ mod tests {
         let draining = tasks.spawn(draining).id();
         tasks.spawn(other);
         let connections = http::Connections::new(watch::channel(false).1);
-        Tasks { all: tasks, draining, failures, connections, metrics: Arc::default() }
+        Tasks { all: tasks, draining, failures, connections, reports: Arc::default() }
     }
 
     #[tokio::test]

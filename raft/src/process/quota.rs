@@ -5,6 +5,7 @@
 
 use std::fs::{self, File};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::client::overview::size_text;
@@ -13,9 +14,9 @@ use protocol::task::spawn_blocking;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use tokio::time::sleep;
 
-use crate::api::server::Shared;
-use crate::counters::RoomReport;
+use crate::api::handles::Handles;
 use crate::pipeline::digest_entries::EntriesEvent;
+use crate::reports::RoomReport;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -29,7 +30,7 @@ struct Disk {
 }
 
 /// Runs until the first stage ends.
-pub(super) async fn watch(shared: Shared, min_free_bytes: u64) {
+pub(super) async fn watch(shared: Arc<Handles>, min_free_bytes: u64) {
     let (mut is_short, mut told) = (false, None);
     loop {
         let directory = shared.node.directory.clone();
@@ -42,7 +43,7 @@ pub(super) async fn watch(shared: Shared, min_free_bytes: u64) {
         let warnings = [of_disk.0, of_disk.1, of_quota.0, of_quota.1].into_iter().flatten();
         let report =
             RoomReport { disk_free_bytes: disk.map(|it| it.free), warnings: warnings.collect() };
-        let before = shared.metrics.room.send_replace(report.clone());
+        let before = shared.reports.room.send_replace(report.clone());
         for warning in report.warnings.iter().filter(|it| !before.warnings.contains(it)) {
             tracing::warn!("{warning}");
         }
@@ -91,13 +92,13 @@ fn judge_disk(
     (is_short.then(lack), (!is_short && free < near).then(warning))
 }
 
-fn judge_quota(shared: &Shared) -> (Option<String>, Option<String>) {
+fn judge_quota(shared: &Handles) -> (Option<String>, Option<String>) {
     let Some(quota) = shared.quota_bytes else { return (None, None) };
-    let (what, bytes, remedy) = if let Some(bytes) = *shared.metrics.tables_bytes.borrow() {
+    let (what, bytes, remedy) = if let Some(bytes) = *shared.reports.tables_bytes.borrow() {
         ("the database", bytes, "delete rows with `outrigger sql --write`")
     } else if ["", KV_TYPE].contains(&&*shared.commits.borrow().cluster_machine) {
-        let pairs_bytes = shared.metrics.store_size.borrow().map_or(0, |it| it.bytes);
-        match shared.metrics.history.borrow().counted_bytes {
+        let pairs_bytes = shared.reports.store_size.borrow().map_or(0, |it| it.bytes);
+        match shared.reports.history.borrow().counted_bytes {
             0 => ("the store", pairs_bytes, "delete keys"),
             history_bytes => (
                 "the store with its history",

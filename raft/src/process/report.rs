@@ -10,9 +10,9 @@ use protocol::warning_throttle::WarningThrottle;
 use tracing::{info, warn};
 
 use crate::consensus::{Envelope, Event, Membership, Message, NodeId, RoleName, Term, VoteRequest};
-use crate::counters::Metrics;
 use crate::membership::node::Node;
 use crate::pipeline::digest_entries::EntriesEvent;
+use crate::reports::Reports;
 
 /// A cause explains the loss of a leader for this long.
 const CAUSE_HOLDS_MS: u64 = 1_000;
@@ -30,7 +30,7 @@ enum Cause {
 #[derive(Debug)]
 pub(super) struct Reporter {
     node: Arc<Node>,
-    metrics: Arc<Metrics>,
+    reports: Arc<Reports>,
     leads: bool,
     /// Time between two turns of an idle event loop.
     pub(super) tick_ms: u64,
@@ -44,11 +44,11 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    pub(super) fn new(node: Arc<Node>, metrics: Arc<Metrics>, membership: &Membership) -> Self {
+    pub(super) fn new(node: Arc<Node>, reports: Arc<Reports>, membership: &Membership) -> Self {
         let quiet = WarningThrottle::default();
         let reporter = Self {
             node,
-            metrics,
+            reports,
             leads: false,
             tick_ms: 0,
             now_ms: 0,
@@ -65,7 +65,7 @@ impl Reporter {
     pub(super) fn observe(&mut self, events: &[EntriesEvent], now_ms: u64) {
         let ms = now_ms - std::mem::replace(&mut self.now_ms, now_ms);
         if ms >= PAUSE_MS + self.tick_ms {
-            self.metrics.decide(What::Paused { ms });
+            self.reports.decide(What::Paused { ms });
         }
         for event in events {
             if let EntriesEvent::LinkLost(peer) = event
@@ -95,7 +95,7 @@ impl Reporter {
                         self.leader_lost(*leader, *term, reason);
                     }
                     if std::mem::replace(&mut self.leads, *role == RoleName::Leader) {
-                        self.metrics.decide(What::Resigned { reason: (*reason).to_owned() });
+                        self.reports.decide(What::Resigned { reason: (*reason).to_owned() });
                     }
                     info!(?role, term = term.0, reason, "role changed");
                 }
@@ -132,17 +132,17 @@ impl Reporter {
         let reason = match self.cause.filter(|(_, at_ms)| self.now_ms < at_ms + CAUSE_HOLDS_MS) {
             // If the leader goes later in the same term, its transfer has failed.
             Some((Cause::Transfer, at_ms)) if at_ms == self.now_ms || next_term.0 > term => {
-                self.metrics.decide(What::HandsOver { leader: name });
+                self.reports.decide(What::HandsOver { leader: name });
                 return info!(%leader, term, "leader hands over");
             }
             Some((Cause::Ended, _)) => {
-                self.metrics.decide(lost(true));
+                self.reports.decide(lost(true));
                 "it closed its connections without handing over: probably killed or crashed"
             }
             // A learner sees no election, so it cannot tell whether the change was planned.
             None if next.is_some() => return info!(%leader, term, "leader was replaced"),
             Some((Cause::Transfer, _)) | None => {
-                self.metrics.decide(lost(false));
+                self.reports.decide(lost(false));
                 reason
             }
         };
@@ -155,8 +155,8 @@ impl Reporter {
         (self.leader, self.cause) = (Some((leader, term)), None);
         let without_leader_ms = self.lost_at_ms.take().map(|at_ms| self.now_ms - at_ms);
         info!(leader = %self.node.named(leader), term = term.0, without_leader_ms, "{news}");
-        self.metrics.leader_term.store(term.0, Ordering::Relaxed);
-        self.metrics.decide(What::NewLeader { leader: self.name_of(leader), without_leader_ms });
+        self.reports.metrics.leader_term.store(term.0, Ordering::Relaxed);
+        self.reports.decide(What::NewLeader { leader: self.name_of(leader), without_leader_ms });
     }
 
     /// The name, or the id if the name is not known.
@@ -182,7 +182,7 @@ fn is_transfer(message: &Envelope) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::server::Shared;
+    use crate::api::handles::Shared;
 
     /// Node 1 leads term 1. Returns the log of later changes to `(leader, term)`.
     fn log_of(cause: Option<Cause>, changes: &[(Option<u64>, u64)]) -> String {
@@ -190,7 +190,8 @@ mod tests {
         let path = directory.path().join("test.log");
         let log = tracing_subscriber::fmt().with_writer(std::fs::File::create(&path).unwrap());
         let _log = tracing::subscriber::set_default(log.finish());
-        let mut reporter = Reporter::new(shared.node, shared.metrics, &Membership::default());
+        let mut reporter =
+            Reporter::new(shared.node, Reports::of(&shared.metrics), &Membership::default());
         reporter.leader = Some((NodeId(1), Term(1)));
         reporter.cause = cause.map(|cause| (cause, 0));
         reporter.observe(&[], 300);

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::AUTHOR;
-use crate::api::server::Shared;
+use crate::api::handles::Handles;
 use crate::backoff::Backoff;
 use crate::consensus::NodeId;
 use crate::counters::ResultNews;
@@ -24,7 +24,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_mins(2);
 
 /// A plea that is lost is repeated by its controller.
-pub(super) async fn carry_pleas(shared: Shared, mut pleas: mpsc::Receiver<(NodeId, Plea)>) {
+pub(super) async fn carry_pleas(shared: Arc<Handles>, mut pleas: mpsc::Receiver<(NodeId, Plea)>) {
     // A snapshot that fails can hold up the only healthy copy.
     let mut backoff = Backoff::new(RETRY_PAUSE, MAX_PAUSE);
     while let Some((leader, plea)) = pleas.recv().await {
@@ -53,8 +53,8 @@ pub(super) async fn carry_pleas(shared: Shared, mut pleas: mpsc::Receiver<(NodeI
 }
 
 /// `is_noted`: whether the data directory says now that the state is doubtful.
-pub(super) async fn follow_news(shared: Shared, mut is_noted: bool) {
-    let mut news = shared.metrics.results.subscribe();
+pub(super) async fn follow_news(shared: Arc<Handles>, mut is_noted: bool) {
+    let mut news = shared.reports.results.subscribe();
     let mut logged = ResultNews::default();
     loop {
         let now = news.borrow_and_update().clone();
@@ -75,8 +75,8 @@ pub(super) async fn follow_news(shared: Shared, mut is_noted: bool) {
                 Err(_stopping) => return,
             }
         }
-        if let Some(orders) = shared.leaving.orders().filter(|_| is_noted && now.is_doubtful) {
-            drop(orders.send(ExtraEvent::DoubtNoted).await);
+        if is_noted && now.is_doubtful {
+            drop(shared.extra_events.send(ExtraEvent::DoubtNoted).await);
         }
         logged = now;
         if timeout(RETRY_PAUSE, news.changed()).await.is_ok_and(|changed| changed.is_err()) {
@@ -87,8 +87,8 @@ pub(super) async fn follow_news(shared: Shared, mut is_noted: bool) {
 
 /// After marks were made void, only a snapshot keeps the accepted results from changing again. After a
 /// change of the surroundings, it spares the next replay all that ran in the old ones.
-pub(super) async fn save_after_voids(shared: Shared) {
-    let mut news = shared.metrics.results.subscribe();
+pub(super) async fn save_after_voids(shared: Arc<Handles>) {
+    let mut news = shared.reports.results.subscribe();
     let mut backoff = Backoff::new(RETRY_PAUSE, MAX_PAUSE);
     let is_due = ResultNews::wants_snapshot;
     while news.wait_for(is_due).await.is_ok() {

@@ -20,9 +20,12 @@ use super::{
     RunError, RunMode, Spawner, StorageOptions, Stored, Tasks, alarms, bootstrap, level_hold, load,
     passed, quota, results, wait_for_stop,
 };
+use crate::api::calls::ClientServer;
 use crate::api::connection_limits::ConnectionLimits;
-use crate::api::server::{self, ClientServer, MAX_SESSION_OPENINGS, Shared};
-use crate::api::{etcd, http};
+use crate::api::handles::{Handles, MAX_SESSION_OPENINGS, Shared};
+use crate::api::operator::{OperatorServer, stored_backups};
+use crate::api::store::StoreClient;
+use crate::api::{etcd, http, rpc};
 use crate::consensus::{self, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
 use crate::counters::Metrics;
 use crate::in_ticks;
@@ -44,6 +47,7 @@ use crate::pipeline::machine_link::{self, KnownMachine, RaftIdentity, notices};
 use crate::pipeline::snapshot_capture::{MAX_SNAPSHOT_REQUESTS, Snapshotter};
 use crate::process::other_cluster;
 use crate::process::tasks::{Extras, PipelineTask, QUEUE_EVENTS, Synced, in_ms, log_events};
+use crate::reports::Reports;
 use crate::session::SessionTable;
 use crate::settings::{Config, Discovery};
 use crate::snapshots::storage::Store;
@@ -157,15 +161,16 @@ impl Opened {
         let Stored { wal, restored, store, session_table } = stored;
         let (failed, failures) = mpsc::channel(1);
         let metrics = Arc::<Metrics>::default();
+        let reports = Reports::of(&metrics);
         let known = restored.snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
         metrics.log_grown_bytes.store(wal.bytes_after(known), Ordering::Relaxed);
         metrics.leader_term.store(restored.hard_state.term.0, Ordering::Relaxed);
         metrics.log_bytes.store(wal.disk_bytes(), Ordering::Relaxed);
-        metrics.backups.send_replace(server::stored_backups(&node.directory));
-        if let Err(error) = metrics.decisions.keep_in(&node.directory.join("decisions")) {
+        reports.backups.send_replace(stored_backups(&node.directory));
+        if let Err(error) = reports.decisions.keep_in(&node.directory.join("decisions")) {
             tracing::warn!(%error, "the history for `outrigger explain` will end with this process");
         }
-        metrics.decide(What::Started);
+        reports.decide(What::Started);
         let (inbox, mut inbox_events) = mpsc::channel(QUEUE_EVENTS);
         let (commits, commits_events) = mpsc::channel(QUEUE_EVENTS);
         let (link, link_events) = mpsc::channel(QUEUE_EVENTS);
@@ -195,7 +200,7 @@ impl Opened {
         let log_time_ms = session_table.as_ref().map_or(0, SessionTable::time_ms);
         let (remembered, to_store) = watch::channel(self.remembered);
         let is_doubted = start_over::is_doubted(&config.data_dir);
-        metrics.results.send_modify(|news| news.is_doubtful = is_doubted);
+        reports.results.send_modify(|news| news.is_doubtful = is_doubted);
         let passed = passed::read(&config.data_dir);
         let second_stage = DigestCommits::new(first, session_table)
             .with_doubt(is_doubted)
@@ -212,7 +217,7 @@ impl Opened {
             .after_time(log_time_ms);
         let (pleas, pleas_queue) = mpsc::channel(1);
         let (extra_events, extras) = Extras::new(link_events, known_machine.clone(), pleas);
-        let leaving = Arc::new(Leaving::new(extra_events.clone()));
+        let leaving = Arc::<Leaving>::default();
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let (mut tasks, real_status) = (Spawner::default(), commits_status.clone());
         if let Some(Jump { after: last, .. }) = self.jump {
@@ -251,6 +256,7 @@ impl Opened {
             last_overview: Arc::default(),
             quota_bytes: config.quota_bytes,
         };
+        let shared = Handles::new(shared, extra_events.clone());
         let senders = Senders::new(SendersContext {
             node: Arc::clone(&node),
             local_snapshots: local_snapshots.clone(),
@@ -302,7 +308,7 @@ impl Opened {
         };
 
         let draining = tasks.spawn(pipeline.run_with(extras, ending, stopping.clone()));
-        tasks.spawn(wait_for_stop(mode, Arc::clone(&leaving), stop));
+        tasks.spawn(wait_for_stop(mode, Arc::clone(&shared), stop));
         tasks.spawn(
             Leaver {
                 leaving,
@@ -318,7 +324,7 @@ impl Opened {
         tasks.spawn(last_snapshot.run());
         tasks.spawn(feed_machine(
             (config.state_machine.clone(), extra_events.clone(), passed),
-            Shared { commits: real_status, ..shared.clone() },
+            Shared { commits: real_status, ..Shared::clone(&shared) },
             empty.then(|| shared.committed.clone()),
             local_snapshots,
             machine_info,
@@ -345,43 +351,50 @@ impl Opened {
         tasks.spawn(self.files.watch(failed.clone()));
         tasks.spawn(watch_hold);
         tasks.spawn(starts::file::keep(Arc::clone(&node), to_store));
-        let observer = || ClientServer::new(shared.clone());
+        let observer = || ClientServer::new(Arc::clone(&shared));
         tasks.spawn(alarms::run(observer(), failed.clone()));
         tasks.spawn(alarms::ask_for_other_cluster(config.clone(), observer(), failed.clone()));
-        tasks.spawn(observer().count_keys());
-        tasks.spawn(observer().watch_history(listeners.etcd.is_some()));
+        let (for_keys, for_history, serves_etcd) =
+            (observer(), observer(), listeners.etcd.is_some());
+        tasks.spawn(async move { StoreClient::of(&for_keys).count_keys().await });
+        tasks.spawn(async move { StoreClient::of(&for_history).watch_history(serves_etcd).await });
         node.gate.begin();
-        tasks.spawn(observer().follow_access());
-        tasks.spawn(observer().review_expiries());
+        tasks.spawn(OperatorServer::new(observer()).follow_access());
+        tasks.spawn(OperatorServer::new(observer()).review_expiries());
         if let Some(https) = config.access.https.clone() {
-            tasks.spawn(http::certificate::follow_expiry(https, Arc::clone(&metrics)));
+            tasks.spawn(http::certificate::follow_expiry(https, Arc::clone(&reports)));
         }
-        tasks.spawn(results::carry_pleas(shared.clone(), pleas_queue));
-        tasks.spawn(results::follow_news(shared.clone(), is_doubted));
-        tasks.spawn(results::save_after_voids(shared.clone()));
-        tasks.spawn(observer().watch_failed_work(extra_events));
-        tasks.spawn(quota::watch(shared.clone(), config.min_free_bytes));
+        tasks.spawn(results::carry_pleas(Arc::clone(&shared), pleas_queue));
+        tasks.spawn(results::follow_news(Arc::clone(&shared), is_doubted));
+        tasks.spawn(results::save_after_voids(Arc::clone(&shared)));
+        tasks.spawn(OperatorServer::new(observer()).watch_failed_work(extra_events));
+        tasks.spawn(quota::watch(Arc::clone(&shared), config.min_free_bytes));
         let mut limits = ConnectionLimits::make();
         if let Some(listener) = listeners.etcd {
             let most;
             (limits, most) = limits.with_etcd();
             let idle_timeout = config.http_idle_timeout;
-            tasks.spawn(etcd::run(listener, shared.clone(), most, idle_timeout, stopping));
+            tasks.spawn(etcd::run(listener, Arc::clone(&shared), most, idle_timeout, stopping));
         }
         let receiver = Arc::clone(&shared.receiver);
         tasks.spawn(async move { receiver.drop_stalled_transfers().await });
-        tasks.spawn(http::run(listeners.http, shared.clone(), limits.http, connections.clone()));
+        tasks.spawn(http::run_with(
+            listeners.http,
+            Arc::clone(&shared),
+            limits.http,
+            connections.clone(),
+        ));
         if let Some(local) = listeners.local {
-            tasks.spawn(server::run(local, shared.clone(), limits));
+            tasks.spawn(rpc::run_with(local, Arc::clone(&shared), limits));
         }
-        tasks.spawn(server::run(listeners.raft, shared, limits));
+        tasks.spawn(rpc::run_with(listeners.raft, shared, limits));
         if empty && (founding || config.bootstrap.is_some()) {
             let (gossip_view, synced) = (gossip_view_seen, synced_seen);
             let creation =
                 bootstrap::bootstrap(config, node, founding, gossip_view, synced, inbox, failed);
             tasks.spawn(creation);
         }
-        Ok(Tasks { all: tasks.0, draining, failures, connections, metrics })
+        Ok(Tasks { all: tasks.0, draining, failures, connections, reports })
     }
 }
 

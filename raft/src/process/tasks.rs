@@ -28,6 +28,7 @@ use crate::process::last_snapshot::Ending;
 pub use crate::process::log_events::{Synced, log_events, token};
 use crate::process::next_batch::NextBatch;
 use crate::process::report::Reporter;
+use crate::reports::Reports;
 use crate::wal::Writer;
 
 /// Maximum number of events that wait for a stage. If the queue is full, clients get `Busy`, and
@@ -112,6 +113,7 @@ impl PipelineTask {
         mut ending: Ending,
         mut stop: watch::Receiver<bool>,
     ) {
+        let reports = Reports::of(&self.metrics);
         let mut drain: Option<Drain> = None;
         let began = std::time::Instant::now();
         let mut ticks = interval(self.tick);
@@ -124,7 +126,7 @@ impl PipelineTask {
         let mut is_broken = true;
         let membership = self.stage.raft().status().membership;
         let mut reporter =
-            Reporter::new(Arc::clone(self.peers.node()), Arc::clone(&self.metrics), &membership);
+            Reporter::new(Arc::clone(self.peers.node()), Arc::clone(&reports), &membership);
         reporter.tick_ms = in_ms(self.tick);
         self.peers.follow_membership(membership);
         while !drain.as_mut().is_some_and(|drain| {
@@ -135,7 +137,7 @@ impl PipelineTask {
                 biased;
                 _ = stop.wait_for(|stop| *stop), if drain.is_none() => {
                     drain = Some(Drain::new(Instant::now()));
-                    self.metrics.decide(What::Stopping);
+                    reports.decide(What::Stopping);
                     events.push(EntriesEvent::Drain);
                     self.committed = watch::Sender::default();
                 }
@@ -143,7 +145,7 @@ impl PipelineTask {
                     events.push(EntriesEvent::Tick);
                     let leads = self.stage.raft().role() == RoleName::Leader;
                     extras.agenda(leads).into_iter().for_each(|event| self.stage.handle_extra(event));
-                    self.publish_results(&extras);
+                    self.publish_results(&extras, &reports);
                     self.peers.close_removed();
                     self.announce_committed();
                 }
@@ -172,7 +174,7 @@ impl PipelineTask {
             let actions = self.stage.run_second_stage(&mut link_events, &mut commits_events, true);
             reporter.report(&actions.events, &actions.send);
             if let Some(state) = actions.machine {
-                self.report_machine(state, &mut is_broken);
+                self.report_machine(state, &mut is_broken, &reports);
             }
             ending.note(&actions);
             let is_replaying = !actions.fetch.is_empty();
@@ -266,13 +268,13 @@ impl PipelineTask {
         self.metrics.snapshots_installed.inc_by(actions.installed);
     }
 
-    fn publish_results(&mut self, extras: &Extras) {
+    fn publish_results(&mut self, extras: &Extras, reports: &Reports) {
         // The key-value store has no checks, and they would cost it a view of the cluster.
         if !Capabilities::of_type(&self.status.borrow().cluster_machine).has_user_code() {
             return;
         }
         let news = self.stage.result_news();
-        self.metrics.results.send_if_modified(|known| std::mem::replace(known, news) != *known);
+        reports.results.send_if_modified(|known| std::mem::replace(known, news) != *known);
         // While the last plea is on its way, its repetition is dropped.
         _ = self.stage.take_plea().map(|plea| extras.pleas.try_send(plea));
     }
@@ -289,7 +291,7 @@ impl PipelineTask {
         self.status.send_if_modified(|known| std::mem::replace(known, status) != *known);
     }
 
-    fn report_machine(&self, state: MachineState, was_broken: &mut bool) {
+    fn report_machine(&self, state: MachineState, was_broken: &mut bool, reports: &Reports) {
         let is_broken = matches!(state, MachineState::Broken { .. });
         if std::mem::replace(was_broken, is_broken) == is_broken {
             return;
@@ -298,12 +300,12 @@ impl PipelineTask {
             let status = self.stage.commits().status();
             let silent = status.is_attached().then_some("it does not answer");
             let reason = status.stall.as_deref().or(silent).unwrap_or(&status.machine).to_owned();
-            self.metrics.decide(What::MachineFails { reason });
+            reports.decide(What::MachineFails { reason });
             tracing::info!(
                 "the state machine is unavailable; this node leads only if no other node can"
             );
         } else {
-            self.metrics.decide(What::MachineWorks);
+            reports.decide(What::MachineWorks);
             tracing::info!("the state machine runs");
         }
     }

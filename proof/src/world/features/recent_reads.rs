@@ -1,4 +1,4 @@
-//! Reads of a known age. Models `network::server::recent`.
+//! Reads of a known age. Models `api::calls::recent`.
 //!
 //! In the history, a read from a copy begins at the time that its node names. So it is linearizable
 //! exactly if the answer is no older than that.

@@ -18,7 +18,7 @@ use super::caller::{Caller, Encoding, Peer, invalid_request, invalid_token, perm
 use crate::api::http::client_certificate::Unusable;
 use crate::api::http::may_be_of_another_site;
 use crate::api::identity::Identity;
-use crate::api::server::StoreError;
+use crate::api::store::StoreError;
 
 const LEADER_HEADERS: [&str; 2] = ["hasleader", "grpc-metadata-hasleader"];
 static TOKEN: HeaderName = HeaderName::from_static("token");

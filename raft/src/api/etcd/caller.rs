@@ -15,10 +15,13 @@ use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 use tonic::Status;
 
+use crate::api::calls::ClientServer;
+use crate::api::handles::Handles;
 use crate::api::http::client_certificate::Presented;
 use crate::api::http::parse_json;
 use crate::api::identity::Barred;
-use crate::api::server::{ClientServer, Shared, Source, StoreError};
+use crate::api::operator::OperatorServer;
+use crate::api::store::{Source, StoreClient, StoreError};
 
 /// Time between two looks at the leader of a stream.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -109,7 +112,15 @@ impl Caller {
         self.known.as_deref().unwrap_or(&self.peer.server)
     }
 
-    pub(super) fn shared(&self) -> &Shared {
+    pub(super) fn store(&self) -> StoreClient<'_> {
+        StoreClient::of(self.server())
+    }
+
+    pub(super) fn operator(&self) -> OperatorServer {
+        OperatorServer::new(self.server().clone())
+    }
+
+    pub(super) fn shared(&self) -> &Handles {
         &self.peer.server.shared
     }
 
@@ -161,7 +172,7 @@ impl Caller {
     }
 
     pub(super) async fn read<C: Call>(&self, source: Source, call: C) -> Result<C::Answer, Status> {
-        Ok(self.server().ask_store(self.deadline(), source, call).await?)
+        Ok(self.store().ask_store(self.deadline(), source, call).await?)
     }
 
     pub(super) async fn revision(&self, source: Source) -> Result<i64, Status> {
@@ -170,15 +181,15 @@ impl Caller {
 
     /// No later answer of this node has a lower revision, except with the events of a watch.
     pub(super) fn told_revision(&self) -> i64 {
-        self.shared().metrics.told_revision.load(Ordering::Relaxed).cast_signed()
+        self.shared().reports.told_revision.load(Ordering::Relaxed).cast_signed()
     }
 
     pub(super) fn header(&self, revision: i64) -> Option<ResponseHeader> {
-        let Shared { node, metrics, .. } = self.shared();
-        metrics.told_revision.fetch_max(revision.try_into().unwrap_or(0), Ordering::Relaxed);
+        let (node, reports) = (&self.shared().node, &self.shared().reports);
+        reports.told_revision.fetch_max(revision.try_into().unwrap_or(0), Ordering::Relaxed);
         // Some clients have no unsigned numbers.
         let cluster_id = u64::try_from(node.cluster().unwrap_or_default() >> 65).ok()?.max(1);
-        let raft_term = metrics.leader_term.load(Ordering::Relaxed).max(1);
+        let raft_term = self.shared().metrics.leader_term.load(Ordering::Relaxed).max(1);
         Some(ResponseHeader { cluster_id, member_id: node.id.0, revision, raft_term })
     }
 

@@ -1,6 +1,5 @@
 //! Members, status and maintenance.
 
-use protocol::client::ClientService;
 use protocol::client::operation::{Operate, Operation, OperationError, OperationOutcome};
 use protocol::compat;
 use protocol::etcd::messages::{
@@ -12,7 +11,8 @@ use tarpc::context::Context;
 use tonic::Status;
 
 use super::caller::Caller;
-use crate::api::server::{Source, StoreError};
+use crate::api::operator::OperatorServer;
+use crate::api::store::{Source, StoreError};
 use crate::pipeline::ask;
 use crate::pipeline::digest_entries::EntriesEvent;
 
@@ -31,7 +31,7 @@ pub(super) async fn members(
     request: MemberListRequest,
 ) -> Result<MemberListResponse, Status> {
     if request.linearizable {
-        caller.server().reach_leader(caller.deadline()).await?;
+        caller.store().reach_leader(caller.deadline()).await?;
     }
     let membership = caller.server().core_status().await.ok_or_else(stopping)?.membership;
     if membership.nodes.is_empty() {
@@ -50,8 +50,8 @@ pub(super) async fn members(
 }
 
 pub(super) async fn status(caller: &Caller, _: Empty) -> Result<StatusResponse, Status> {
-    let failure = caller.server().readiness().await.ok_or_else(stopping)?.health.failure;
-    let status = caller.server().clone().status(tarpc::context::current()).await;
+    let failure = caller.operator().readiness().await.ok_or_else(stopping)?.health.failure;
+    let status = caller.operator().status().await;
     // The status is needed most when the store does not answer.
     let is_attached = caller.shared().commits.borrow().is_attached();
     let revision = if is_attached { caller.revision(Source::ThisNode).await.ok() } else { None };
@@ -105,7 +105,8 @@ pub(super) async fn operate(
     operation: Operation,
 ) -> Result<OperationOutcome, Status> {
     let server = caller.server().clone().for_client(Role::Admin, caller.peer.address.clone());
-    server.operate(context, Operate { operation, forward: true }).await.map_err(|error| {
+    let request = Operate { operation, forward: true };
+    OperatorServer::new(server).operate(context, request).await.map_err(|error| {
         if matches!(error, OperationError::UnknownNode { .. } | OperationError::Learner { .. }) {
             return Status::failed_precondition("etcdserver: bad leader transferee");
         }

@@ -26,9 +26,10 @@ use super::caller::Peer;
 use super::corked::Corked;
 use super::paced::Paced;
 use super::{http2, routes};
+use crate::api::calls::ClientServer;
 use crate::api::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
+use crate::api::handles::Handles;
 use crate::api::http::{https, refuse};
-use crate::api::server::{ClientServer, Shared};
 use crate::pipeline::backlog::Backlog;
 
 /// How a client of HTTP/2 begins.
@@ -38,7 +39,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What all connections share.
 struct Port {
-    shared: Arc<Shared>,
+    shared: Arc<Handles>,
     tls: Option<Arc<ServerConfig>>,
     http1: Builder,
     idle_timeout: Duration,
@@ -48,7 +49,7 @@ struct Port {
 /// Accepts connections until the process stops. Calls in progress are then finished, and streams end.
 pub(crate) async fn run(
     listener: Listener,
-    shared: Shared,
+    shared: Arc<Handles>,
     max_connections: usize,
     idle_timeout: Duration,
     mut stopping: watch::Receiver<bool>,
@@ -62,13 +63,7 @@ pub(crate) async fn run(
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Arc::new(config)
     });
-    let port = Arc::new(Port {
-        shared: shared.into(),
-        tls,
-        http1,
-        idle_timeout,
-        stopping: stopping.clone(),
-    });
+    let port = Arc::new(Port { shared, tls, http1, idle_timeout, stopping: stopping.clone() });
     let slots = Arc::new(Semaphore::new(max_connections));
     let mut silent = SilentConnections::new(max_connections.div_ceil(2));
     loop {

@@ -12,7 +12,7 @@ use protocol::etcd::{Json, inquiry};
 use tonic::Status;
 
 use super::caller::{Encoding, Reply};
-use crate::api::server::Scan;
+use crate::api::store::Scan;
 
 /// Numbers of fields: `TxnResponse.responses`, and in each of these a range or a transaction.
 const RESPONSES: u32 = 3;

@@ -14,7 +14,7 @@ use tonic::Status;
 
 use super::caller::{Caller, Messages};
 use super::ranges;
-use crate::api::server::{Source, StoreError, Watcher};
+use crate::api::store::{Source, StoreError, Watcher};
 
 /// Time to live of the lease of a client that has none.
 const DEFAULT_TTL_S: i64 = 60;
@@ -117,7 +117,7 @@ impl Observer {
             ranges::for_each(caller, Source::Leader, keys.clone().into(), |kv| add(queue, &kv));
         let revision = ResponseHeader::revision(reading.await?.header.as_ref());
         let later = HistoryRequest::new(keys.clone(), revision + 1);
-        self.watcher = Some(caller.server().watch_keys(caller.deadline(), later).await?.0);
+        self.watcher = Some(caller.store().watch_keys(caller.deadline(), later).await?.0);
         Ok(Vec::from_iter(self.news(revision)))
     }
 
@@ -198,7 +198,7 @@ async fn changed(
     header: Option<&ResponseHeader>,
 ) -> Result<(), Status> {
     let request = HistoryRequest::new(keys, ResponseHeader::revision(header) + 1);
-    let (watcher, _) = caller.server().watch_keys(caller.deadline(), request).await?;
+    let (watcher, _) = caller.store().watch_keys(caller.deadline(), request).await?;
     watcher.next().await?;
     Ok(())
 }

@@ -10,6 +10,7 @@ use tonic::Status;
 
 use super::caller::{Caller, Messages, Peer};
 use super::{cluster, json};
+use crate::api::operator::OperatorServer;
 
 const SERVING: u32 = 1;
 const SERVICE_UNKNOWN: u32 = 3;
@@ -53,7 +54,7 @@ pub(super) async fn answer(peer: &Peer, uri: &Uri) -> Option<Response> {
 
 /// As with etcd, a node without room is ready.
 async fn readiness(peer: &Peer) -> Vec<(&'static str, bool)> {
-    let found = peer.server.readiness().await;
+    let found = OperatorServer::new(peer.server.clone()).readiness().await;
     let is_intact = found.as_ref().is_some_and(|it| it.condition.copies.difference.is_none());
     vec![
         ("data_corruption", is_intact),
@@ -63,7 +64,7 @@ async fn readiness(peer: &Peer) -> Vec<(&'static str, bool)> {
 }
 
 async fn health(peer: &Peer, is_serializable: bool, excludes_room: bool) -> Response {
-    let reason = match peer.server.readiness().await {
+    let reason = match OperatorServer::new(peer.server.clone()).readiness().await {
         Some(it) if it.condition.no_room.is_some() && !excludes_room => "ALARM NOSPACE",
         Some(it) if it.is_ready_without_quota || is_serializable => "",
         Some(_) if peer.server.shared.leader.borrow().is_none() => "RAFT NO LEADER",

@@ -11,7 +11,7 @@ use tonic::Status;
 use super::caller::{Caller, Reply};
 use super::kv;
 use super::layout::Layout;
-use crate::api::server::{Found, Source};
+use crate::api::store::{Found, Source};
 
 fn source(is_serializable: bool) -> Source {
     if is_serializable { Source::Nearest } else { Source::Leader }
@@ -19,7 +19,7 @@ fn source(is_serializable: bool) -> Source {
 
 async fn scan_one(caller: &Caller, source: Source, range: RangeRequest) -> Result<Found, Status> {
     let txn = TxnRequest { success: vec![range.into()], ..TxnRequest::default() };
-    Ok(Box::pin(caller.server().scan(caller.deadline(), source, txn)).await?)
+    Ok(Box::pin(caller.store().scan(caller.deadline(), source, txn)).await?)
 }
 
 /// Returns the answer to [`scan_one`].
@@ -55,7 +55,7 @@ pub(super) async fn txn(caller: &Caller, request: TxnRequest) -> Result<Reply, S
     };
     let answer = if request.only_reads() {
         let source = source(is_serializable(&request));
-        match Box::pin(caller.server().scan(caller.deadline(), source, request)).await? {
+        match Box::pin(caller.store().scan(caller.deadline(), source, request)).await? {
             Found::Whole(answer) => completed(answer),
             Found::Long(frame, scan) => {
                 let answer = completed(frame.answer);
@@ -107,7 +107,7 @@ pub(super) async fn hash(
 ) -> Result<HashResponse, Status> {
     let (request, mut hash) =
         (RangeRequest { revision, ..KeyRange::of_prefix("".into()).into() }, 0);
-    caller.server().reach_told_revision(caller.deadline()).await?;
+    caller.store().reach_told_revision(caller.deadline()).await?;
     let add =
         |kv: KeyValue| hash = crc32c::crc32c_append(hash, &kv.encode_length_delimited_to_vec());
     let header = for_each(caller, Source::ThisNode, request, add).await?.header;

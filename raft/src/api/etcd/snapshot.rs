@@ -14,7 +14,7 @@ use tonic::Status;
 
 use super::caller::{Caller, Messages};
 use super::cluster::operate;
-use crate::api::server::Source;
+use crate::api::store::Source;
 use crate::snapshots::storage::{self, PIECE_BYTES, SnapshotReader};
 
 /// Longest time to take the snapshot.

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use tonic::Status;
 
 use super::caller::{Caller, Messages};
-use crate::api::server::{Progress, Source, StoreError, Watcher};
+use crate::api::store::{Progress, Source, StoreError, Watcher};
 
 /// Marks an answer that is about no watch, or about all.
 const NO_WATCH: i64 = -1;
@@ -137,7 +137,7 @@ impl Watches {
         }
         let (from_revision, prev_kv) = (request.start_revision, request.prev_kv);
         let history = HistoryRequest { key, range_end, from_revision, from_page: 0, prev_kv };
-        let (watcher, revision) = match caller.server().watch_keys(caller.deadline(), history).await
+        let (watcher, revision) = match caller.store().watch_keys(caller.deadline(), history).await
         {
             Err(StoreError::Refused(refusal)) => return refuse(refusal.text()),
             // As in etcd, the other watches of the stream go on.

@@ -20,8 +20,10 @@ use tarpc::context::Context;
 use super::body;
 use super::headers::{self, SessionHeaders};
 use super::problem::{Problem, query_problem, refused_by_machine, submit_problem};
+use crate::api::calls::ClientServer;
+use crate::api::handles::Handles;
 use crate::api::identity::Identity;
-use crate::api::server::{ClientServer, Shared};
+use crate::api::operator::OperatorServer;
 use crate::deadline;
 use crate::session::MAX_TTL_MS;
 
@@ -151,12 +153,16 @@ impl Stale {
 }
 
 impl Api {
-    pub(super) fn new(shared: Shared, is_encrypted: bool) -> Self {
+    pub(super) fn new(shared: Arc<Handles>, is_encrypted: bool) -> Self {
         Self { server: ClientServer::new(shared), is_encrypted }
     }
 
-    pub(super) fn shared(&self) -> &Shared {
+    pub(super) fn shared(&self) -> &Handles {
         &self.server.shared
+    }
+
+    pub(super) fn operator(&self) -> OperatorServer {
+        OperatorServer::new(self.server.clone())
     }
 
     /// Returns a server with its own backlog. A connection carries one request at a time.

@@ -9,14 +9,14 @@ use rustls::pki_types::ServerName;
 use rustls::server::Acceptor;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig};
 
-use crate::counters::Metrics;
+use crate::reports::Reports;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs forever. The certificate of this node can be renewed.
-pub(crate) async fn follow_expiry(config: Arc<ServerConfig>, metrics: Arc<Metrics>) {
+pub(crate) async fn follow_expiry(config: Arc<ServerConfig>, reports: Arc<Reports>) {
     loop {
-        metrics.certificate_expiry_s.send_replace(expiry_s(&config));
+        reports.certificate_expiry_s.send_replace(expiry_s(&config));
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }

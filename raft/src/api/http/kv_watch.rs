@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::api::Api;
 use super::problem::{Kind, Problem};
-use crate::api::server::StoreError;
+use crate::api::store::{StoreClient, StoreError};
 
 /// `from`: the first index; 0 for the next change. The stream ends when this node can no longer
 /// promise new changes. The client then continues at another one.
@@ -24,7 +24,8 @@ pub(super) async fn events<F: Fn(u64) -> String + Copy + Send>(
 ) -> Result<impl Stream<Item = String> + use<F>, Problem> {
     let request = HistoryRequest::new(keys, from.try_into().unwrap_or(i64::MAX));
     let deadline = Instant::now() + api.shared().request_timeout;
-    let (watcher, revision) = api.server.watch_keys(deadline, request).await.map_err(|error| {
+    let store = StoreClient::of(&api.server);
+    let (watcher, revision) = store.watch_keys(deadline, request).await.map_err(|error| {
         let kind = match error {
             StoreError::Refused(_) => Kind::BadRequest,
             StoreError::Unsupported(_) => Kind::RefusedByMachine,

@@ -1,7 +1,7 @@
 //! The HTTP port, for clients such as `curl`, and for monitoring.
 //!
 //! `docs/http.md` describes the routes, headers and errors. The handlers translate requests into
-//! calls of [`ClientServer`](crate::api::server), which also serves the raft port. So both
+//! calls of [`ClientServer`](crate::api::calls), which also serves the raft port. So both
 //! ports forward requests in the same way and report the same outcomes.
 //!
 //! | module | content |
@@ -64,7 +64,7 @@ pub(super) use self::connection::refuse;
 use self::connection::Slot;
 use self::routes::Routers;
 use crate::api::connection_limits::{SilentConnections, for_health_checks};
-use crate::api::server::Shared;
+use crate::api::handles::{Handles, Shared};
 
 /// A stopping process closes the port when no client has connected for this time.
 const CLOSE_PAUSE: Duration = Duration::from_millis(20);
@@ -79,6 +79,15 @@ const SPARE_WAIT: Duration = Duration::from_millis(20);
 pub async fn run(
     listener: Listener,
     shared: Shared,
+    max_connections: usize,
+    connections: Connections,
+) {
+    run_with(listener, Handles::of_released(shared), max_connections, connections).await;
+}
+
+pub(crate) async fn run_with(
+    listener: Listener,
+    shared: Arc<Handles>,
     max_connections: usize,
     connections: Connections,
 ) {

@@ -12,7 +12,7 @@ use protocol::machine::timers::{MAX_LISTED, Selection};
 use super::api::Api;
 use super::problem::{Kind, Problem};
 use super::status::{stopping, with_timeout};
-use crate::api::server::CallError;
+use crate::api::operator::CallError;
 
 const TIMERS_LIMIT: Duration = Duration::from_secs(2);
 
@@ -32,7 +32,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
     require-trusted-types-for 'script'";
 
 pub(super) async fn overview(api: Api) -> Result<Response, Problem> {
-    let json = with_timeout(api.server.overview_of_all()).await?.ok_or_else(stopping)?;
+    let json = with_timeout(api.operator().overview_of_all()).await?.ok_or_else(stopping)?;
     Ok(answer("application/json", json))
 }
 
@@ -40,8 +40,9 @@ pub(super) async fn overview(api: Api) -> Result<Response, Problem> {
 pub(super) async fn timers(api: Api) -> Result<Response, Problem> {
     let (due, selection) =
         (Instant::now() + TIMERS_LIMIT, Selection::first(MAX_LISTED, MAX_LISTED));
+    let listed = api.operator().list_timers(due, selection, 0).await;
     #[allow(clippy::wildcard_enum_match_arm, reason = "the same answer for all others")]
-    let timers = api.server.list_timers(due, selection, 0).await.map_err(|error| match error {
+    let timers = listed.map_err(|error| match error {
         CallError::Barred(barred) => barred.into(),
         other => Problem::new(Kind::RefusedByMachine, other.to_string()),
     })?;

@@ -29,12 +29,13 @@ use super::api::Api;
 use super::problem::Problem;
 use super::resources::{Resources, resident_bytes};
 use super::status::{core_status, readiness};
-use crate::api::server::Readiness;
+use crate::api::operator::Readiness;
 use crate::consensus::{RoleName, Status};
 use crate::counters::Metrics;
 use crate::membership::expiries::Report;
 use crate::peer::gossip_link::GossipView;
 use crate::pipeline::digest_commits::CommitsStatus;
+use crate::reports::Reports;
 use crate::snapshots::storage::StoredSnapshot;
 
 const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -52,6 +53,7 @@ pub(super) async fn metrics(State(api): State<Api>) -> Result<Response, Problem>
         commits: api.shared().commits.borrow().clone(),
         gossip_view: api.shared().gossip_view.borrow().clone(),
         metrics: Arc::clone(&api.shared().metrics),
+        reports: Arc::clone(&api.shared().reports),
         expiries: api.shared().node.gate.expiries.report(),
         name: api.shared().node.name.clone(),
         boot: api.shared().node.boot,
@@ -87,6 +89,7 @@ struct Scrape {
     commits: CommitsStatus,
     gossip_view: GossipView,
     metrics: Arc<Metrics>,
+    reports: Arc<Reports>,
     expiries: Arc<Report>,
     name: String,
     boot: u64,
@@ -265,16 +268,16 @@ impl Scrape {
     }
 
     fn encode_store(&self, page: &mut Page<'_>) -> fmt::Result {
-        let (keys, bytes) = self.metrics.ask_store_size().map(|size| (size.keys, size.bytes)).unzip();
+        let (keys, bytes) = self.reports.ask_store_size().map(|size| (size.keys, size.bytes)).unzip();
         page.if_known("outrigger_store_keys", "Keys in the store at its last count", keys)?;
-        let bytes = bytes.or(*self.metrics.tables_bytes.borrow());
+        let bytes = bytes.or(*self.reports.tables_bytes.borrow());
         page.if_known("outrigger_store_bytes", "Size of these keys and values, or of a program's tables", bytes)?;
         page.if_known("outrigger_quota_bytes", "Limit for that size", self.quota_bytes)?;
         page.flag("outrigger_no_room", "1 if writes are refused for a quota or a disk", self.readiness.condition.no_room.is_some())
     }
 
     fn encode_backups(&self, page: &mut Page<'_>) -> fmt::Result {
-        let schedules = self.metrics.backups.borrow().clone();
+        let schedules = self.reports.backups.borrow().clone();
         let values = |value: fn(&Backups) -> Option<u64>| -> Vec<_> {
             schedules.each().filter_map(|(name, it)| Some((name, value(it)?))).collect()
         };
@@ -296,7 +299,7 @@ impl Scrape {
     }
 
     fn encode_failures(&self, page: &mut Page<'_>) -> fmt::Result {
-        let (metrics, expiry_s) = (&self.metrics, *self.metrics.certificate_expiry_s.borrow());
+        let (metrics, expiry_s) = (&self.metrics, *self.reports.certificate_expiry_s.borrow());
         page.metric("outrigger_starts", "How often raft has started with this directory", &ConstCounter::new(self.boot))?;
         page.metric("outrigger_leader_losses", "How often this node has lost a leader that did not hand over", &metrics.leader_losses)?;
         page.metric("outrigger_machine_failures", "How often the state machine has ended, or stopped answering", &metrics.machine_failures)?;

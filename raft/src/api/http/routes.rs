@@ -15,7 +15,7 @@ use super::{
     access, body, cors, health, httpraft, https, kv, kv_json, log, page, prometheus, raw, status,
     tables, watch,
 };
-use crate::api::server::Shared;
+use crate::api::handles::Handles;
 
 fn router(api: Api) -> Router {
     let hold_document = || middleware::map_response_with_state(api.clone(), body::hold_document);
@@ -54,7 +54,7 @@ fn router(api: Api) -> Router {
 /// The routes for each kind of client.
 #[derive(Debug)]
 pub(super) struct Routers {
-    shared: Shared,
+    shared: Arc<Handles>,
     https: Routes,
     http: Routes,
 }
@@ -68,7 +68,7 @@ struct Routes {
 }
 
 impl Routes {
-    fn new(shared: Shared, is_encrypted: bool) -> Self {
+    fn new(shared: Arc<Handles>, is_encrypted: bool) -> Self {
         let api = Api::new(shared, is_encrypted);
         let refuse = middleware::from_fn_with_state(api.clone(), access::refuse_other_sites);
         let require = middleware::from_fn_with_state(api.clone(), access::require_token);
@@ -81,9 +81,9 @@ impl Routes {
 }
 
 impl Routers {
-    pub(super) fn new(shared: Shared) -> Self {
-        let https = Routes::new(shared.clone(), true);
-        Self { https, http: Routes::new(shared.clone(), false), shared }
+    pub(super) fn new(shared: Arc<Handles>) -> Self {
+        let https = Routes::new(Arc::clone(&shared), true);
+        Self { https, http: Routes::new(Arc::clone(&shared), false), shared }
     }
 
     /// Encrypts the connection if the client asks for it, and returns the routes for the client.

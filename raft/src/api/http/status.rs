@@ -4,20 +4,18 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use protocol::client::ClientService;
 use serde_json::{Value, json};
 
 use super::api::Api;
 use super::problem::{Kind, Problem};
-use crate::api::server::Readiness;
+use crate::api::operator::Readiness;
 use crate::consensus::Status;
 
 /// Longest wait for the tasks of this process.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn status(api: Api) -> Result<Json<Value>, Problem> {
-    let status = api.server.clone().status(tarpc::context::current());
-    let mut status = with_timeout(status).await?.to_json();
+    let mut status = with_timeout(api.operator().status()).await?.to_json();
     let Readiness { health, condition, .. } = readiness(&api).await?;
     status["health"] = json!(health);
     status["level"] = json!(condition.level);
@@ -25,8 +23,7 @@ pub(super) async fn status(api: Api) -> Result<Json<Value>, Problem> {
 }
 
 pub(super) async fn members(State(api): State<Api>) -> Result<Json<Value>, Problem> {
-    let members = api.server.clone().members(tarpc::context::current());
-    Ok(Json(json!(with_timeout(members).await?)))
+    Ok(Json(json!(with_timeout(api.operator().members()).await?)))
 }
 
 /// Returns the status of the core. It answers as long as the event loop runs.
@@ -35,7 +32,7 @@ pub(super) async fn core_status(api: &Api) -> Result<Status, Problem> {
 }
 
 pub(super) async fn readiness(api: &Api) -> Result<Readiness, Problem> {
-    with_timeout(api.server.readiness()).await?.ok_or_else(stopping)
+    with_timeout(api.operator().readiness()).await?.ok_or_else(stopping)
 }
 
 pub(super) fn stopping() -> Problem {

@@ -31,7 +31,7 @@ use tokio_rustls::client::TlsStream;
 
 use super::{Connections, https, run};
 use crate::api::client_access::{ClientAccess, ClientAuth};
-use crate::api::server::Shared;
+use crate::api::handles::Shared;
 use crate::command::Kind;
 use crate::consensus::{Entry, Index, LogId, Membership, NodeId, Status, Term};
 use crate::counters::Metrics;

@@ -340,7 +340,7 @@ async fn blocking<T: Send + 'static>(
 mod tests {
     use super::super::tests::take;
     use super::*;
-    use crate::api::server::Shared;
+    use crate::api::handles::Shared;
     use crate::consensus::Index;
 
     #[tokio::test]

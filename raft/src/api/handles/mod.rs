@@ -1,0 +1,72 @@
+//! What all handlers and tasks hold of their node: its queues, its status and its reports.
+
+mod shared;
+mod store_error;
+mod watchers;
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+
+use crate::pipeline::digest_entries::ExtraEvent;
+use crate::reports::Reports;
+pub use shared::{LastOverview, MAX_SESSION_OPENINGS, Shared};
+pub(crate) use store_error::StoreError;
+pub(crate) use watchers::Turn;
+pub use watchers::Watchers;
+
+/// [`Shared`], with all that this released type has no field for. New state of the handlers belongs here.
+#[derive(Debug)]
+pub(crate) struct Handles {
+    shared: Shared,
+    pub(crate) reports: Arc<Reports>,
+    /// The second queue of the first stage, beside [`Shared::inbox`].
+    pub(crate) extra_events: mpsc::Sender<ExtraEvent>,
+}
+
+/// The leader starts no effect until this is dropped.
+#[derive(Debug)]
+pub(crate) struct HeldEffects {
+    _are_finished: watch::Receiver<bool>,
+}
+
+impl Handles {
+    pub(crate) fn new(shared: Shared, extra_events: mpsc::Sender<ExtraEvent>) -> Arc<Self> {
+        Arc::new(Self { reports: Reports::of(&shared.metrics), shared, extra_events })
+    }
+
+    /// For a node that a program has assembled from released parts. Its pipeline reads no second queue,
+    /// so that queue is closed.
+    pub(crate) fn of_released(shared: Shared) -> Arc<Self> {
+        Self::new(shared, mpsc::channel(1).0)
+    }
+
+    /// Call it before a planned change of the leader, because the next one would repeat the effects that
+    /// run. Waits for them at most for `limit`.
+    pub(crate) async fn finish_effects(&self, limit: Duration) -> HeldEffects {
+        let (order, mut finished) = watch::channel(false);
+        let wait = async {
+            self.extra_events.send(ExtraEvent::FinishEffects(order)).await.ok()?;
+            finished.wait_for(|is_so| *is_so).await.ok().map(drop)
+        };
+        if timeout(limit, wait).await.is_err() {
+            tracing::warn!(
+                waited_ms = limit.as_millis(),
+                "effects still run; the next leader repeats them"
+            );
+        }
+        HeldEffects { _are_finished: finished }
+    }
+}
+
+/// A handler need not know which of its handles are released.
+impl Deref for Handles {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
+}

@@ -1,0 +1,108 @@
+//! What a node does for `outrigger save --archive`: it hands out its entries, and the copies of the
+//! program's versions.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use protocol::client::WatchError;
+use protocol::client::archive::{Base64, Point, Stretch, VersionFile};
+use protocol::machine::versions::Version;
+use protocol::task::spawn_blocking;
+use protocol::wall_clock_ms;
+
+use super::OperatorServer;
+use super::error::CallError;
+use crate::archive::VERSIONS;
+use crate::pipeline::entries;
+
+/// An answer ends when it has this size.
+const ANSWER_BYTES: usize = 1 << 20;
+
+impl OperatorServer {
+    pub(super) async fn stretch(&self, due: Instant, from: u64) -> Result<Stretch, CallError> {
+        let (shared, mut stretch, mut bytes) = (&self.shared, Stretch::default(), Vec::new());
+        let committed = shared.committed.borrow().0;
+        stretch.cluster = format!("{:032x}", shared.node.cluster().ok_or(CallError::NoCluster)?);
+        stretch.machine = shared.commits.borrow().cluster_machine.to_string();
+        stretch.committed = Point::new(committed, wall_clock_ms());
+        stretch.leads = *shared.leader.borrow() == Some(shared.node.id);
+        stretch.first = if from == 0 { committed + 1 } else { from };
+        let mut next = stretch.first;
+        while next <= committed && bytes.len() < ANSWER_BYTES {
+            match self.server.entries_until(due, next).await {
+                Ok((read, after)) if after > next => {
+                    bytes.extend_from_slice(&entries::encode(&read));
+                    next = after;
+                }
+                Err(WatchError::Compacted { .. }) if bytes.is_empty() => {
+                    (stretch.first, next) = (committed + 1, committed + 1);
+                }
+                Err(error) if bytes.is_empty() => return Err(error.into()),
+                Ok(_) | Err(_) => break,
+            }
+        }
+        stretch.entries = Base64::of(&bytes);
+        Ok(stretch)
+    }
+
+    pub(super) async fn version_files(
+        &self,
+        version: Version,
+    ) -> Result<Vec<VersionFile>, CallError> {
+        self.in_copy(version, files_in).await
+    }
+
+    pub(super) async fn read_version(
+        &self,
+        version: Version,
+        path: PathBuf,
+        offset: u64,
+    ) -> Result<Base64, CallError> {
+        let read = move |copy: &Path| {
+            // A copy has links to the rest of the program's directory.
+            let path = copy.join(path).canonicalize()?;
+            if !path.starts_with(copy.canonicalize()?) {
+                return Err(io::ErrorKind::NotFound.into());
+            }
+            let (mut file, mut piece) = (File::open(path)?, Vec::new());
+            file.seek(SeekFrom::Start(offset))?;
+            file.take(ANSWER_BYTES as u64).read_to_end(&mut piece)?;
+            Ok(Base64::of(&piece))
+        };
+        self.in_copy(version, read).await
+    }
+
+    async fn in_copy<T: Send + 'static>(
+        &self,
+        version: Version,
+        read: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, CallError> {
+        let copy = self.shared.node.directory.with_file_name(VERSIONS).join(version.to_string());
+        spawn_blocking(move || read(&copy))
+            .await?
+            .map_err(|error| CallError::NoCopy(version, error))
+    }
+}
+
+/// Leaves out links, and what Python has cached.
+fn files_in(copy: &Path) -> io::Result<Vec<VersionFile>> {
+    let (mut unread, mut files) = (vec![PathBuf::new()], Vec::new());
+    while let Some(directory) = unread.pop() {
+        for item in fs::read_dir(copy.join(&directory))? {
+            let item = item?;
+            let (found, path) = (item.metadata()?, directory.join(item.file_name()));
+            if found.is_dir() && item.file_name() != "__pycache__" {
+                unread.push(path);
+            } else if found.is_file() && path.to_str().is_some() {
+                let mut file = VersionFile::default();
+                (file.path, file.bytes) = (path, found.len());
+                file.is_executable = found.permissions().mode() & 0o100 != 0;
+                files.push(file);
+            }
+        }
+    }
+    Ok(files)
+}

@@ -1,0 +1,105 @@
+//! The released services for health checks and for monitoring. New calls of operators are in `requests`.
+
+use bytes::Bytes;
+use protocol::client::NodeStatus;
+use protocol::client::backups::BackupNote;
+use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
+use protocol::client::health::{Comparison, Health, HealthService, MonitorService, Topic};
+use protocol::client::schedules::UNNAMED;
+use protocol::compat::Worded;
+use protocol::level::LevelStatus;
+use protocol::machine::versions::{ProgramStatus, Stage};
+use protocol::token::Role;
+use tarpc::context::Context;
+
+use super::OperatorServer;
+use super::overview::without_data;
+use crate::api::calls::answer_deadline;
+
+impl HealthService for OperatorServer {
+    async fn node_status(self, _: Context) -> NodeStatus {
+        self.status().await
+    }
+
+    async fn health(self, _: Context) -> Health {
+        match self.readiness().await {
+            Some(readiness) => readiness.health,
+            None => {
+                Health { failure: Some("this node is stopping".to_owned()), ..Health::default() }
+            }
+        }
+    }
+}
+
+impl MonitorService for OperatorServer {
+    async fn health(self, context: Context) -> Health {
+        HealthService::health(self, context).await
+    }
+
+    async fn node_status(self, _: Context) -> NodeStatus {
+        self.status().await
+    }
+
+    async fn level(self, _: Context) -> LevelStatus {
+        self.server.condition().await.unwrap_or_default().level
+    }
+
+    async fn program(self, _: Context) -> ProgramStatus {
+        let mut program = self.server.condition().await.unwrap_or_default().program;
+        // It can quote the command of another client.
+        if let (Stage::Refused(reason), false) = (&mut program.stage, self.server.may_see_quotes())
+        {
+            "this client may not read the reason".clone_into(reason);
+        }
+        program
+    }
+
+    async fn compare(self, context: Context) -> Worded<Comparison> {
+        self.check_call(Role::Write, "a comparison of all data")?;
+        Ok(self.compare_until(answer_deadline(context)).await?)
+    }
+
+    async fn effects_status(self, _: Context) -> Option<EffectsStatus> {
+        self.server.condition().await?.effects.filter(|_| self.server.may_see_quotes())
+    }
+
+    async fn effects(self, context: Context, request: EffectsRequest) -> Worded<EffectsAnswer> {
+        let needed = if request == EffectsRequest::List { Role::Read } else { Role::Admin };
+        self.check_call(needed, "the effects")?;
+        if needed == Role::Admin {
+            self.note_operation(format!("effects: {request:?}")).await;
+        }
+        Ok(self.operate_effects(answer_deadline(context), request).await?)
+    }
+
+    async fn report(self, _: Context, topic: Topic) -> Bytes {
+        let (reports, may_see_data) =
+            (&self.shared.reports, self.server.check_unlimited("").is_ok());
+        let json = match topic {
+            Topic::Cluster => return Box::pin(self.overview_of_all()).await.unwrap_or_default(),
+            Topic::Node => {
+                let own = Box::pin(self.own_overview()).await;
+                own.map(|it| serde_json::to_vec(&if may_see_data { it } else { without_data(it) }))
+            }
+            // They quote the errors of programs.
+            Topic::Decisions if !may_see_data => Some(Ok(b"[]".to_vec())),
+            Topic::Decisions => Some(serde_json::to_vec(&reports.decisions.all())),
+            Topic::Backups => Some(serde_json::to_vec(&*reports.backups.borrow())),
+        };
+        json.and_then(Result::ok).unwrap_or_default().into()
+    }
+
+    async fn read_snapshot(self, _: Context, index: u64, offset: u64) -> Worded<Bytes> {
+        self.check_call(Role::Admin, "a snapshot")?;
+        let piece = self.read_piece(index, offset).await?;
+        if offset == 0 {
+            self.note_operation(format!("the snapshot up to entry {index}, to download it")).await;
+        }
+        Ok(piece)
+    }
+
+    async fn note_backup(self, _: Context, note: BackupNote) -> Worded<()> {
+        self.server.check_operator(Role::Admin).map_err(|denied| denied.to_string())?;
+        Ok(self.remember_backup(UNNAMED, note).await?)
+    }
+}

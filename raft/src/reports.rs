@@ -1,0 +1,102 @@
+//! What the tasks and the handlers of a node tell each other, apart from the events of the pipeline.
+//!
+//! Unlike a [metric](crate::counters), a report can decide what the node does: whether a command
+//! waits, which copy answers a read, or whether the node has room for writes.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use protocol::client::decisions::What;
+use protocol::client::overview::StoreSize;
+use protocol::client::schedules::Schedules;
+use tokio::sync::{Notify, watch};
+
+use crate::activity::Activity;
+use crate::counters::{Metrics, ResultNews};
+use crate::decisions::Decisions;
+use crate::intake::Intake;
+
+/// What this node has last seen of its disk and its quota.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RoomReport {
+    pub(crate) disk_free_bytes: Option<u64>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// What the last look at the history of the store has found.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HistoryReport {
+    /// What counts towards the quota.
+    pub(crate) counted_bytes: u64,
+    pub(crate) warning: Option<String>,
+}
+
+/// The reports of one node.
+#[derive(Debug, Default)]
+pub(crate) struct Reports {
+    /// The metrics of the same node.
+    pub(crate) metrics: Arc<Metrics>,
+    /// Where the commands of all ports wait for a place.
+    pub(crate) intake: Arc<Intake>,
+    /// Highest revision that a client of the etcd port was told.
+    pub(crate) told_revision: AtomicU64,
+    pub(crate) activity: Activity,
+    pub(crate) decisions: Decisions,
+    /// What the checks of results have found.
+    pub(crate) results: watch::Sender<ResultNews>,
+    /// When the certificate for HTTPS expires, in seconds since 1970.
+    pub(crate) certificate_expiry_s: watch::Sender<Option<u64>>,
+    pub(crate) backups: watch::Sender<Schedules>,
+    pub(crate) room: watch::Sender<RoomReport>,
+    pub(crate) history: watch::Sender<HistoryReport>,
+    /// The result of the last count, and the wish for another one.
+    pub(crate) store_size: watch::Sender<Option<StoreSize>>,
+    pub(crate) wants_store_size: Notify,
+    /// The size of a program's tables. It is known only with a quota.
+    pub(crate) tables_bytes: watch::Sender<Option<u64>>,
+}
+
+impl Reports {
+    /// Returns the reports of the node that has these metrics. The first caller gets empty reports.
+    ///
+    /// A program can start the ports and the pipeline of a node through released functions, which take
+    /// only the metrics. These parts must still share one intake and one history of decisions.
+    pub(crate) fn of(metrics: &Arc<Metrics>) -> Arc<Self> {
+        static OF_ALL_NODES: Mutex<Vec<Weak<Reports>>> = Mutex::new(Vec::new());
+        let mut all = OF_ALL_NODES.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|reports| reports.strong_count() > 0);
+        let known =
+            all.iter().filter_map(Weak::upgrade).find(|it| Arc::ptr_eq(&it.metrics, metrics));
+        known.unwrap_or_else(|| {
+            let reports = Arc::new(Self { metrics: Arc::clone(metrics), ..Self::default() });
+            all.push(Arc::downgrade(&reports));
+            reports
+        })
+    }
+
+    /// Adds a line to the history of this node.
+    pub(crate) fn decide(&self, what: What) {
+        self.metrics.leader_losses.inc_by(matches!(what, What::LeaderLost { .. }).into());
+        self.metrics.machine_failures.inc_by(matches!(what, What::MachineFails { .. }).into());
+        self.decisions.note(self.metrics.leader_term.load(Ordering::Relaxed), what);
+    }
+
+    /// Returns the last known size of the store, and lets it be counted again.
+    pub(crate) fn ask_store_size(&self) -> Option<StoreSize> {
+        self.wants_store_size.notify_one();
+        *self.store_size.borrow()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_with_the_same_metrics_share_their_reports() {
+        let (ours, theirs) = (Arc::default(), Arc::default());
+        let reports = Reports::of(&ours);
+        assert!(Arc::ptr_eq(&reports, &Reports::of(&ours)));
+        assert!(!Arc::ptr_eq(&reports, &Reports::of(&theirs)));
+    }
+}
