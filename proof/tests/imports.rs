@@ -14,7 +14,7 @@ const LAYERS: [(&str, &str); 8] = [
     (
         "raft",
         "consensus sorted_queue wal command session shown snapshots membership backoff fatal intake activity decisions \
-         counters control checks pipeline peer archive api offline settings process lib main",
+         counters reports control checks pipeline peer archive api offline settings process lib main",
     ),
     (
         "member",
@@ -40,6 +40,10 @@ const LAYERS: [(&str, &str); 8] = [
          sweeper maintenance check scratch save import past provision node cluster=dev cli lib main",
     ),
 ];
+
+/// The rooms of `raft/src/api`, from the ground to the top.
+const ROOMS_OF_API: &str = "client_access connection_limits inbound identity limits handles calls store \
+                            operator rpc http etcd";
 
 /// For each module, those that it names. A module is its path without `.rs`.
 type Imports = BTreeMap<PathBuf, BTreeSet<PathBuf>>;
@@ -115,8 +119,14 @@ fn sources_of(name: &str) -> PathBuf {
 
 /// Returns each import from a higher layer, and each module without a layer.
 fn upward(root: &Path, layers: &str) -> Vec<String> {
+    upward_within(root, root, layers)
+}
+
+/// Like [`upward`], for the modules within one folder of a crate.
+fn upward_within(root: &Path, folder: &Path, layers: &str) -> Vec<String> {
+    let is_within = |module: &PathBuf| module.starts_with(folder) && module != folder;
     let name =
-        |module: &Path| module.strip_prefix(root).expect("it is below").display().to_string();
+        |module: &Path| module.strip_prefix(folder).expect("it is below").display().to_string();
     let layer = |module: &Path| {
         let name = name(module);
         layers
@@ -124,9 +134,9 @@ fn upward(root: &Path, layers: &str) -> Vec<String> {
             .position(|all| all.split('=').any(|it| name.split('/').next() == Some(it)))
     };
     let mut faults = Vec::new();
-    for (module, named) in imports_of(root) {
+    for (module, named) in imports_of(root).into_iter().filter(|(module, _)| is_within(module)) {
         faults.extend(layer(&module).is_none().then(|| format!("{} has no layer", name(&module))));
-        let higher = named.iter().filter(|other| layer(other) > layer(&module));
+        let higher = named.iter().filter(|other| is_within(other) && layer(other) > layer(&module));
         faults.extend(higher.map(|other| format!("{} imports {}", name(&module), name(other))));
     }
     faults
@@ -160,6 +170,15 @@ fn no_module_imports_from_a_higher_one() {
         faults.extend(upward(&sources_of(name), layers).iter().map(|it| format!("{name}: {it}")));
     }
     assert_eq!(faults, [""; 0]);
+}
+
+#[test]
+fn no_room_of_the_api_imports_from_a_higher_one() {
+    let root = sources_of("raft");
+    let api = root.join("api");
+    assert_eq!(upward_within(&root, &api, ROOMS_OF_API), [""; 0]);
+    let upside_down = ROOMS_OF_API.rsplit(' ').collect::<Vec<_>>().join(" ");
+    assert!(upward_within(&root, &api, &upside_down).contains(&"store imports calls".to_owned()));
 }
 
 #[test]
