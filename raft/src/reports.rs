@@ -3,8 +3,8 @@
 //! Unlike a [metric](crate::counters), a report can decide what the node does: whether a command
 //! waits, which copy answers a read, or whether the node has room for writes.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use protocol::client::decisions::What;
 use protocol::client::overview::StoreSize;
@@ -57,21 +57,9 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
-    /// Returns the reports of the node that has these metrics. The first caller gets empty reports.
-    ///
-    /// A program can start the ports and the pipeline of a node through released functions, which take
-    /// only the metrics. These parts must still share one intake and one history of decisions.
-    pub(crate) fn of(metrics: &Arc<Metrics>) -> Arc<Self> {
-        static OF_ALL_NODES: Mutex<Vec<Weak<Reports>>> = Mutex::new(Vec::new());
-        let mut all = OF_ALL_NODES.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|reports| reports.strong_count() > 0);
-        let known =
-            all.iter().filter_map(Weak::upgrade).find(|it| Arc::ptr_eq(&it.metrics, metrics));
-        known.unwrap_or_else(|| {
-            let reports = Arc::new(Self { metrics: Arc::clone(metrics), ..Self::default() });
-            all.push(Arc::downgrade(&reports));
-            reports
-        })
+    /// Returns empty reports for the node that has these metrics.
+    pub(crate) fn new(metrics: &Arc<Metrics>) -> Arc<Self> {
+        Arc::new(Self { metrics: Arc::clone(metrics), ..Self::default() })
     }
 
     /// Adds a line to the history of this node.
@@ -85,18 +73,5 @@ impl Reports {
     pub(crate) fn ask_store_size(&self) -> Option<StoreSize> {
         self.wants_store_size.notify_one();
         *self.store_size.borrow()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parts_with_the_same_metrics_share_their_reports() {
-        let (ours, theirs) = (Arc::default(), Arc::default());
-        let reports = Reports::of(&ours);
-        assert!(Arc::ptr_eq(&reports, &Reports::of(&ours)));
-        assert!(!Arc::ptr_eq(&reports, &Reports::of(&theirs)));
     }
 }

@@ -191,7 +191,7 @@ mod tests {
         let log = tracing_subscriber::fmt().with_writer(std::fs::File::create(&path).unwrap());
         let _log = tracing::subscriber::set_default(log.finish());
         let mut reporter =
-            Reporter::new(shared.node, Reports::of(&shared.metrics), &Membership::default());
+            Reporter::new(shared.node, Reports::new(&shared.metrics), &Membership::default());
         reporter.leader = Some((NodeId(1), Term(1)));
         reporter.cause = cause.map(|cause| (cause, 0));
         reporter.observe(&[], 300);

@@ -161,7 +161,7 @@ impl Opened {
         let Stored { wal, restored, store, session_table } = stored;
         let (failed, failures) = mpsc::channel(1);
         let metrics = Arc::<Metrics>::default();
-        let reports = Reports::of(&metrics);
+        let reports = Reports::new(&metrics);
         let known = restored.snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
         metrics.log_grown_bytes.store(wal.bytes_after(known), Ordering::Relaxed);
         metrics.leader_term.store(restored.hard_state.term.0, Ordering::Relaxed);
@@ -256,7 +256,7 @@ impl Opened {
             last_overview: Arc::default(),
             quota_bytes: config.quota_bytes,
         };
-        let shared = Handles::new(shared, extra_events.clone());
+        let shared = Handles::new(shared, Arc::clone(&reports), extra_events.clone());
         let senders = Senders::new(SendersContext {
             node: Arc::clone(&node),
             local_snapshots: local_snapshots.clone(),
@@ -307,7 +307,8 @@ impl Opened {
             metrics: Arc::clone(&metrics),
         };
 
-        let draining = tasks.spawn(pipeline.run_with(extras, ending, stopping.clone()));
+        let draining =
+            tasks.spawn(pipeline.run_with(extras, Arc::clone(&reports), ending, stopping.clone()));
         tasks.spawn(wait_for_stop(mode, Arc::clone(&shared), stop));
         tasks.spawn(
             Leaver {

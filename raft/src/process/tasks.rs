@@ -104,16 +104,17 @@ impl PipelineTask {
     pub async fn run(self, stop: watch::Receiver<bool>) {
         let machine = watch::Sender::default().subscribe();
         let (_, none) = Extras::new(mpsc::channel(1).1, machine, mpsc::channel(1).0);
-        self.run_with(none, Ending::default(), stop).await;
+        let reports = Reports::new(&self.metrics);
+        self.run_with(none, reports, Ending::default(), stop).await;
     }
 
     pub(super) async fn run_with(
         mut self,
         mut extras: Extras,
+        reports: Arc<Reports>,
         mut ending: Ending,
         mut stop: watch::Receiver<bool>,
     ) {
-        let reports = Reports::of(&self.metrics);
         let mut drain: Option<Drain> = None;
         let began = std::time::Instant::now();
         let mut ticks = interval(self.tick);

@@ -34,14 +34,19 @@ pub(crate) struct HeldEffects {
 }
 
 impl Handles {
-    pub(crate) fn new(shared: Shared, extra_events: mpsc::Sender<ExtraEvent>) -> Arc<Self> {
-        Arc::new(Self { reports: Reports::of(&shared.metrics), shared, extra_events })
+    pub(crate) fn new(
+        shared: Shared,
+        reports: Arc<Reports>,
+        extra_events: mpsc::Sender<ExtraEvent>,
+    ) -> Arc<Self> {
+        Arc::new(Self { shared, reports, extra_events })
     }
 
     /// For a node that a program has assembled from released parts. Its pipeline reads no second queue,
-    /// so that queue is closed.
+    /// so that queue is closed. The released functions take no reports, so each part has its own.
     pub(crate) fn of_released(shared: Shared) -> Arc<Self> {
-        Self::new(shared, mpsc::channel(1).0)
+        let reports = Reports::new(&shared.metrics);
+        Self::new(shared, reports, mpsc::channel(1).0)
     }
 
     /// Call it before a planned change of the leader, because the next one would repeat the effects that
