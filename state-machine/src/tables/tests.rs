@@ -1,10 +1,11 @@
 //! The arguments of each call list what the program asks for.
 
 mod damage_tests;
+mod migrating;
 mod statements;
+mod wal;
 
 use std::io::Read;
-use std::sync::mpsc;
 use std::time::Instant;
 
 use proptest::prelude::*;
@@ -451,73 +452,6 @@ fn schedule_follows_its_zone_and_the_present_version() {
 }
 
 #[test]
-fn migration_rebuilds_a_table_and_keeps_its_children() {
-    let mut node = Node::new();
-    node.run(json!(["INSERT INTO t VALUES (1, 1)", "INSERT INTO child VALUES (1)"]));
-    let rebuild = "CREATE TABLE new (id INTEGER PRIMARY KEY AUTOINCREMENT, v); INSERT INTO new SELECT id, date() FROM t;
-                   DROP TABLE t; ALTER TABLE new RENAME TO t; ALTER TABLE t ADD w DEFAULT 1 CHECK (w > 0);
-                   ALTER TABLE t RENAME w TO x; ALTER TABLE t DROP x; CREATE INDEX i ON t (v); DROP INDEX i;";
-    let saved_on_windows = format!("\u{feff}{}\r\n", SCHEMA.replace('\n', "\r\n"));
-    node.tables.serve(declaration(&[&saved_on_windows, rebuild])).unwrap();
-    assert!(node.tables.agenda().wake_at_ms == Some(0) && node.values().contains("not ended yet"));
-    assert_eq!(node.run(json!(["SELECT v, parent FROM t, child"])), r#"[["2026-01-01",1]]"#);
-    // The way back. Foreign keys are on again.
-    node.tables.serve(declaration(&[SCHEMA])).unwrap();
-    assert_eq!(node.run(json!(["DELETE FROM t", "SELECT * FROM child"])), "[]");
-    let edited = node.tables.serve(declaration(&[SCHEMA, "SELECT 1"])).unwrap_err();
-    assert!(edited.to_string().contains("m2 was edited"), "{edited}");
-}
-
-#[test]
-fn migration_that_fails_on_the_data_changes_nothing_and_its_version_takes_no_snapshot() {
-    let mut node = Node::new();
-    node.run(json!(["INSERT INTO t VALUES (1, 1), (2, 2)", "INSERT INTO child VALUES (1)"]));
-    let (before, snapshot) = (node.checksum(), bytes(node.tables.snapshot()));
-    for (bad, error) in [
-        ("CREATE UNIQUE INDEX i ON t (v > 0)", "UNIQUE"),
-        ("ALTER TABLE t ADD w CHECK (v = 1)", "CHECK"),
-        ("SELECT ';'; -- a; b\n;; SELECT ?; UPDATE t SET v = 1; SELECT 1", "t.v (its statement 3)"),
-        ("SELECT 1; SELEC 2", "syntax error (its statement 2)"),
-        ("DELETE FROM t", "a row of child refers"),
-        ("CREATE INDEX i ON t (date(v))", "non-deterministic"),
-        ("BEGIN", "one transaction"),
-        ("ALTER TABLE t ADD w AS (json(v || '{'))", "malformed JSON"),
-        ("CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN SELECT 1; END", "temporary"),
-        ("ALTER TABLE t RENAME TO outrigger_t", "belongs to the node"),
-        ("DROP TABLE outrigger_work", "belong to the node"),
-    ] {
-        node.tables.serve(declaration(&[SCHEMA, "CREATE TABLE fine (a)", bad])).unwrap();
-        let Err(Fault::Migration { reason, .. }) = node.event(&Event::default()) else {
-            panic!("{bad}")
-        };
-        assert!(reason.contains("m3") && reason.contains(error), "{bad}: {reason}");
-        assert!(
-            matches!(node.restore(&snapshot), Err(RestoreFailure::Machine(it)) if it.to_string().contains(error))
-        );
-        assert_eq!(node.checksum(), before);
-    }
-}
-
-/// Found by review. A switch can give that entry to another version, and a slower node never runs this one.
-#[test]
-fn migration_is_undone_with_the_batch_of_its_entry() {
-    let (mut node, mut slower) = (Node::new(), Node::new());
-    node.run(json!([]));
-    slower.run(json!([]));
-    node.tables.serve(declaration(&[SCHEMA, "CREATE TABLE wrong (a)"])).unwrap();
-    node.batch(&[call(json!(["raise"]))]).unwrap_err();
-    for node in [&mut node, &mut slower] {
-        node.tables.serve(declaration(&[SCHEMA, "CREATE TABLE fine (a)"])).unwrap();
-        let orphan = call(json!(["INSERT INTO child VALUES (7)"]));
-        let rolls_back = call(json!(["INSERT OR ROLLBACK INTO t VALUES (1, 1), (2, 1)"]));
-        let results =
-            node.batch(&[orphan, rolls_back, call(json!(["SELECT * FROM fine"]))]).unwrap();
-        assert!(results[0].contains("FOREIGN KEY") && results[2] == "[]", "{results:?}");
-    }
-    assert_eq!(node.checksum(), slower.checksum());
-}
-
-#[test]
 fn tables_of_a_trial_take_a_snapshot_as_it_is() {
     let (mut node, mut trial) = (Node::new(), Node::new());
     // A copy of several steps.
@@ -527,25 +461,6 @@ fn tables_of_a_trial_take_a_snapshot_as_it_is() {
     trial.restore(&bytes(node.tables.snapshot())).unwrap();
     assert_eq!((trial.checksum(), trial.tables.applied().index), (node.checksum(), 99));
     assert!(trial.run(json!(["INSERT INTO child VALUES (2)"])).contains("FOREIGN KEY"));
-}
-
-#[test]
-fn files_of_migrations_run_by_their_numbers() {
-    let directory = tempfile::tempdir().unwrap();
-    let read = |files: &[(&str, &[u8])]| {
-        for (name, bytes) in files {
-            std::fs::write(directory.path().join(name), bytes).unwrap();
-        }
-        let declaration = Declaration::read(None, &json!({"directory": directory.path()}));
-        let names = |it: Declaration| {
-            it.migrations.into_iter().map(|it| it.name).collect::<Vec<_>>().join(" ")
-        };
-        declaration.map_or_else(|error| error.to_string(), names)
-    };
-    assert!(read(&[("README.md", b""), (".#1.sql", b"")]).contains("has no migration"));
-    assert_eq!(read(&[("10_b.SQL", b""), ("9_a.sql", b"")]), "9_a.sql 10_b.SQL");
-    assert!(read(&[("11.sql", b"\xff\xfe")]).contains("not UTF-8"));
-    assert!(read(&[("11.sql", b""), ("011.sql", b"")]).contains("no other one has"));
 }
 
 #[test]
@@ -596,142 +511,6 @@ fn trial_needs_room_for_its_copies() {
     drop(Tables::open(&node.path().join("machine/tables"), 0, Duration::ZERO).unwrap());
     assert_eq!(check_room(node.path(), 4), Ok(()));
     assert!(check_room(node.path(), 1 << 40).unwrap_err().contains("MiB free"));
-}
-
-/// Bytes that this thread has written.
-fn written_bytes() -> u64 {
-    let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap();
-    counters.lines().find_map(|line| line.strip_prefix("wchar: ")).unwrap().parse().unwrap()
-}
-
-/// Found with 2 GB: the first command after a comparison copied all pages that had changed during it.
-#[test]
-fn no_command_waits_for_the_pages_that_a_long_read_has_held_back() {
-    let mut node = Node::new();
-    node.tables.checkpoint_beside_commands().unwrap();
-    node.run(json!(["INSERT INTO t VALUES (1, 0)"]));
-    let reading = node.tables.comparable();
-    for _ in 0..32 {
-        node.run(json!(["INSERT INTO t (v) VALUES (randomblob(500000))"]));
-    }
-    reading.checksum().unwrap();
-    assert!(node.wal_pages() > 7000);
-    let (began, mut commands) = (Instant::now(), 0);
-    while node.wal_pages() > 7000 {
-        let before = written_bytes();
-        node.run(json!(["UPDATE t SET v = v + 1 WHERE id = 1"]));
-        commands += 1;
-        assert!(written_bytes() - before < 2 << 20, "command {commands}");
-        assert!(began.elapsed() < Duration::from_mins(1), "the WAL does not start again");
-    }
-    let Node { tables, directory, .. } = node;
-    drop(tables);
-    assert!(!directory.path().join("tables.sqlite-wal").exists(), "a connection is left");
-    let kept = Node::open(directory).query(&call(json!(["SELECT count(*), min(v) FROM t"])));
-    assert_eq!(kept, format!("[[33,{commands}]]"));
-}
-
-/// Found with 2 GB: beside a snapshot, commands waited for the sync of the log, and then for this one.
-#[test]
-fn another_thread_makes_the_commands_durable() {
-    let mut node = Node::new();
-    node.run(json!([]));
-    let snapshot = bytes(node.tables.snapshot());
-    for _ in 0..100 {
-        node.run(json!(["INSERT INTO t (v) VALUES (random())"]));
-        let before = written_bytes();
-        node.tables.begin_sync().unwrap();
-        assert_eq!(written_bytes(), before, "this thread has made a commit that waits");
-    }
-    let began = Instant::now();
-    while node.tables.durable_index() < 101 {
-        assert!(began.elapsed() < Duration::from_mins(1), "the last command is not synced");
-        std::thread::yield_now();
-    }
-    node.restore(&snapshot).unwrap();
-    node.run(json!([]));
-    assert_eq!((node.tables.durable_index(), node.tables.applied().index), (99, 100));
-}
-
-/// Found by review: an idle node did not report it, and a later sync counted.
-#[test]
-fn failed_sync_is_reported_and_no_later_one_counts() {
-    let mut node = Node::new();
-    node.run(json!([]));
-    let wal = Arc::clone(&node.tables.syncer.wal);
-    let sound = std::mem::replace(&mut *locked(&wal.file), File::open("/dev/null").unwrap());
-    drop(node.tables.begin_sync());
-    let began = Instant::now();
-    while node.tables.check().is_ok() {
-        assert!(began.elapsed() < Duration::from_mins(1), "the failure is not reported");
-        std::thread::yield_now();
-    }
-    *locked(&wal.file) = sound;
-    assert!(matches!(node.tables.sync(), Err(MachineError::Storage { .. })));
-    assert_eq!(node.tables.durable_index(), 0);
-}
-
-/// A query that says when it has begun, and ends when it is told to.
-struct Held(mpsc::Sender<()>, mpsc::Receiver<()>);
-
-impl Rules for Held {
-    fn run(&self, _: &Run<'_>, _: Instant, _: &mut Reply<'_>) -> Result<End, Broken> {
-        self.0.send(()).unwrap();
-        _ = self.1.recv();
-        Ok(End::Value("null".into()))
-    }
-}
-
-/// Starts a query. Returns what tells of its beginning, and what ends it when it is dropped.
-fn hold_query(node: &Node) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
-    let ((begins, has_begun), (end, ends)) = (mpsc::channel(), mpsc::channel());
-    let mut reader = Reader::new(Arc::clone(node.tables.database()), 0);
-    let declaration = Arc::clone(&node.tables.declaration);
-    std::thread::spawn(move || {
-        reader.answer((&Held(begins, ends), &declaration), b"run {}", 0, Instant::now()).unwrap();
-    });
-    (has_begun, end)
-}
-
-#[test]
-fn queries_leave_a_gap_for_a_long_wal_unless_a_copy_holds_it() {
-    let mut node = Node::new();
-    node.tables.checkpoint_beside_commands().unwrap();
-    node.run(json!(["INSERT INTO t VALUES (1, 0)"]));
-    let (copying, mut query) = (node.tables.comparable(), hold_query(&node));
-    query.0.recv().unwrap();
-    while node.wal_pages() <= checkpoints::MAX_WAL_PAGES {
-        node.run(json!(["INSERT INTO t (v) VALUES (randomblob(500000))"]));
-    }
-    hold_query(&node).0.recv_timeout(Duration::from_mins(1)).expect("it runs beside the first");
-    drop(copying);
-    // From now on, each query ends when the next one has begun, or has waited for many commands.
-    let began = Instant::now();
-    while node.wal_pages() > checkpoints::MAX_WAL_PAGES {
-        let (next, mut earlier) = (hold_query(&node), Some(query));
-        for commands in 0.. {
-            node.run(json!(["UPDATE t SET v = v + 1 WHERE id = 1"]));
-            if next.0.try_recv().is_ok() {
-                break;
-            }
-            earlier.take_if(|_| commands > 100);
-        }
-        query = next;
-        assert!(began.elapsed() < Duration::from_mins(1), "the WAL does not start again");
-    }
-}
-
-#[test]
-fn restore_leaves_no_second_copy_in_the_wal() {
-    let (mut node, mut snapshot) = (Node::new(), Vec::new());
-    for _ in 0..20 {
-        node.run(json!(["INSERT INTO t (v) VALUES (randomblob(500000))"]));
-    }
-    node.tables.snapshot().read_to_end(&mut snapshot).unwrap();
-    let mut empty = Node::new();
-    empty.tables.checkpoint_beside_commands().unwrap();
-    empty.restore(&snapshot).unwrap();
-    assert!(empty.wal_pages() < 10);
 }
 
 #[test]
