@@ -28,7 +28,7 @@ const LAYERS: [(&str, &str); 8] = [
     ),
     (
         "state-machine",
-        "checksum crash_point files mutex attachment=machine any_machine mishaps host worker kv \
+        "checksum crash_point files mutex machine attachment any_machine mishaps host worker kv \
          register server settings tables bindings=daemon=repair=versions state process test_support lib \
          main",
     ),

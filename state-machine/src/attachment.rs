@@ -7,18 +7,8 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use crate::files::{replace_file, sync_directory};
+pub use crate::machine::Attachment;
 use crate::machine::MachineError;
-
-/// Owner of a state machine's data.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Attachment {
-    /// Cluster id.
-    pub cluster: u128,
-    /// Node id; never 0.
-    pub node: u64,
-    /// Highest boot number with which the node's raft has attached. It never decreases.
-    pub boot: u64,
-}
 
 /// Storage for the [`Attachment`].
 pub trait AttachmentStore: Send + 'static {

@@ -19,7 +19,16 @@ pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
 use thiserror::Error;
 use tokio::sync::oneshot;
 
-pub use crate::attachment::Attachment;
+/// Owner of a state machine's data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Attachment {
+    /// Cluster id.
+    pub cluster: u128,
+    /// Node id; never 0.
+    pub node: u64,
+    /// Highest boot number with which the node's raft has attached. It never decreases.
+    pub boot: u64,
+}
 
 /// The names in the tokens or certificates of some entries. They are the same on all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
