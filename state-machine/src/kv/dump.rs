@@ -171,13 +171,13 @@ mod tests {
         body
     }
 
-    fn parse(body: &[u8], piece_bytes: usize) -> Result<Vec<Pair>, String> {
+    fn parse(body: &[u8], piece_bytes: usize) -> Result<Vec<Pair>, RestoreFailure> {
         let mut parser = DumpParser::default();
         let mut pairs = Vec::new();
         for piece in body.chunks(piece_bytes) {
-            pairs.extend(parser.push(piece).map_err(|error| error.to_string())?);
+            pairs.extend(parser.push(piece)?);
         }
-        parser.finish().map_err(|error| error.to_string())?;
+        parser.finish()?;
         Ok(pairs)
     }
 
@@ -186,7 +186,7 @@ mod tests {
         let body = dump(pairs());
         assert_eq!(body[..20], *b"\0\0\x02\0\x01\0\x09\0\0\0a\x07\0\0\0\0\0\0\x001");
         for piece_bytes in 1..=body.len() {
-            assert_eq!(parse(&body, piece_bytes), Ok(pairs()), "pieces of {piece_bytes}");
+            assert_eq!(parse(&body, piece_bytes).unwrap(), pairs(), "pieces of {piece_bytes}");
         }
     }
 
@@ -196,9 +196,9 @@ mod tests {
         let pairs = [("a", &b"1"[..]), ("b", b"")];
         let pairs = pairs.map(|(key, value)| (key.into(), stored::from_format_1(value)));
         for piece_bytes in 1..=body.len() {
-            assert_eq!(parse(body, piece_bytes), Ok(pairs.to_vec()), "pieces of {piece_bytes}");
+            assert_eq!(parse(body, piece_bytes).unwrap(), pairs, "pieces of {piece_bytes}");
         }
-        assert_eq!(parse(b"", 1), Ok(Vec::new()));
+        assert!(parse(b"", 1).unwrap().is_empty());
     }
 
     #[test]
@@ -218,7 +218,7 @@ mod tests {
             bad_sizes([1, 0, 255, 255, 255, 255]),
         ];
         for (body, reason) in cases {
-            assert!(parse(&body, 5).unwrap_err().starts_with(reason), "{reason}");
+            assert!(parse(&body, 5).unwrap_err().to_string().starts_with(reason), "{reason}");
         }
     }
 }

@@ -59,12 +59,11 @@ pub fn import(
         keys.iter().try_for_each(|key| batch.move_key(key, 0, *id))?;
     }
     let (ledger, own) = (batch.ledger, batch.into_changes());
-    let pairs =
-        pairs.map(move |kv| kv.and_then(|kv| stored(kv, revision)).map_err(MachineError::Program));
+    let pairs = pairs.map(move |kv| stored(kv.map_err(MachineError::Program)?, revision));
     Ok(Box::new(DumpReader::new(Box::new(merged(pairs, own.into_iter())), Some(&ledger))))
 }
 
-fn stored(kv: KeyValue, revision: u64) -> Result<(Bytes, Bytes), String> {
+fn stored(kv: KeyValue, revision: u64) -> Result<(Bytes, Bytes), MachineError> {
     let KeyValue { key, create_revision, mod_revision, version, value, lease } = kv;
     let [created, index, version] =
         [create_revision, mod_revision, version].map(i64::cast_unsigned);
@@ -79,5 +78,6 @@ fn stored(kv: KeyValue, revision: u64) -> Result<(Bytes, Bytes), String> {
     } else {
         return Ok((key, Record { index, created, version, lease, value }.encode()));
     };
-    Err(format!("the store cannot have the key \"{}\": {fault}", text(&key[..key.len().min(200)])))
+    let key = text(&key[..key.len().min(200)]);
+    Err(MachineError::Program(format!("the store cannot have the key \"{key}\": {fault}")))
 }

@@ -267,10 +267,10 @@ fn discarded_state_is_not_used_again() {
     }
 }
 
-fn snapshot(program: &Program<Launch>) -> Result<Vec<u8>, String> {
+fn snapshot(program: &Program<Launch>) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    let read = program.snapshot().unwrap().read_to_end(&mut bytes);
-    read.map(|_| bytes).map_err(|error| error.to_string())
+    program.snapshot().unwrap().read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 #[test]
