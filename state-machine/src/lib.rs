@@ -34,6 +34,9 @@ mod checksum;
 mod crash_point;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod daemon;
+mod daemon_error;
+mod directory_lock;
+mod executable;
 mod files;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod host;
@@ -55,6 +58,7 @@ pub mod state;
 mod tables;
 #[cfg(test)]
 mod test_support;
+mod trials;
 mod versions;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod worker;
@@ -65,6 +69,8 @@ pub use tables::{
     CHECKED_VARIABLE, WARNINGS_QUERY, bytes_of_tables, check_room, simulation::simulate_tables,
 };
 #[cfg_attr(not(clippy), doc(hidden))]
-pub use versions::executable::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, has_versions};
+pub use trials::executable::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, has_versions};
 #[cfg_attr(not(clippy), doc(hidden))]
-pub use versions::{needed_command, service::LOAD_VARIABLE};
+pub use trials::service::LOAD_VARIABLE;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub use versions::needed_command;

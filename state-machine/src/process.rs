@@ -17,7 +17,7 @@ use crate::bindings::PROGRAM_VARIABLE;
 use crate::daemon::{self, DaemonError};
 use crate::machine::{Machine, MachineError};
 use crate::settings::{Flags, ProcessConfig, ProcessFlags};
-use crate::versions::executable::{self, EXECUTABLE_VARIABLE};
+use crate::trials::executable::{self, EXECUTABLE_VARIABLE};
 
 /// Runs the program `state-machine`.
 pub fn main() -> ExitCode {

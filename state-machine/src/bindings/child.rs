@@ -18,9 +18,10 @@ use rustix::process::{
 use tracing::info;
 
 use super::error::{ProgramError, SOCKET_VARIABLE};
+use super::lock;
 use super::processes::{spawn, wait_for};
 use super::stderr::LastError;
-use super::{executable, lock};
+use crate::executable;
 use crate::mutex::locked;
 
 /// Set in the environment of a program.

@@ -29,7 +29,6 @@
 //! | [`error`] | errors of a program |
 
 pub mod error;
-pub mod executable;
 pub mod process;
 pub mod program;
 pub mod socket;
@@ -50,6 +49,11 @@ mod running;
 mod snapshot;
 mod stderr;
 pub(crate) mod timing;
+
+/// Finds the file of a program, and says why the system cannot run it.
+pub mod executable {
+    pub use crate::executable::{fault, find};
+}
 
 pub(crate) use child::PROGRAM_VARIABLE;
 pub(crate) use lock::LOCK_FILE;

@@ -14,29 +14,29 @@ use super::workplace::Workplace;
 
 /// What the program's thread and the service tell each other.
 #[derive(Debug, Default)]
-pub(super) struct Situation {
-    pub(super) needed: Option<Version>,
+pub(crate) struct Situation {
+    pub(crate) needed: Option<Version>,
     /// The version that this node offers.
-    pub(super) offered: Option<Version>,
+    pub(crate) offered: Option<Version>,
     /// The version before the needed one that could use the tables, as far as this process knows.
-    pub(super) previous: Option<Version>,
+    pub(crate) previous: Option<Version>,
     /// Whether the migrations of the needed version fail, and whether that is news.
-    pub(super) cannot_migrate: Option<bool>,
+    pub(crate) cannot_migrate: Option<bool>,
     /// What became of the files, when they last ran without a needed version.
-    pub(super) first: Option<Result<Version, VersionError>>,
+    pub(crate) first: Option<Result<Version, VersionError>>,
     /// Starts of the needed version that have failed in a row.
-    pub(super) failed_starts: u32,
+    pub(crate) failed_starts: u32,
     /// The same for restores.
-    pub(super) failed_restores: u32,
+    pub(crate) failed_restores: u32,
     /// Failures of any kind.
-    pub(super) failures: u64,
+    pub(crate) failures: u64,
 }
 
 /// Chooses the version for each start.
 #[derive(Clone, Debug)]
 pub(crate) struct Choice {
-    pub(super) store: Arc<VersionStore>,
-    pub(super) situation: watch::Sender<Situation>,
+    pub(crate) store: Arc<VersionStore>,
+    pub(crate) situation: watch::Sender<Situation>,
 }
 
 /// How a start gets its version.
@@ -58,7 +58,7 @@ impl Plan {
 }
 
 impl Choice {
-    pub(super) fn new(store: Arc<VersionStore>, needed: Option<Version>) -> Self {
+    pub(crate) fn new(store: Arc<VersionStore>, needed: Option<Version>) -> Self {
         Self { store, situation: watch::Sender::new(Situation { needed, ..Situation::default() }) }
     }
 
@@ -76,7 +76,7 @@ impl Choice {
     }
 
     /// Resolves when `raft` names another version than this one.
-    pub(super) async fn needs_other(&self, version: Option<Version>) {
+    pub(crate) async fn needs_other(&self, version: Option<Version>) {
         let is_other = |now: &Situation| now.needed.is_some() && now.needed != version;
         // `self` has the sender.
         drop(self.situation.subscribe().wait_for(is_other).await);

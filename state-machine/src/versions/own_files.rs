@@ -16,7 +16,7 @@ use protocol::machine::versions::Version;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::bindings::executable;
+use crate::executable;
 use crate::tables::Declaration;
 
 const MAX_FILES: usize = 10_000;

@@ -152,7 +152,7 @@ pub(crate) struct VersionStore {
 
 impl VersionStore {
     /// `machine` is the absolute directory of the state machine.
-    pub(super) fn new(machine: &Path, command: Vec<OsString>) -> Self {
+    pub(crate) fn new(machine: &Path, command: Vec<OsString>) -> Self {
         let (directory, writing) = (machine.join(DIRECTORY), Mutex::default());
         Self {
             directory,
@@ -164,7 +164,7 @@ impl VersionStore {
         }
     }
 
-    pub(super) fn of_executable(machine: &Path, file: OsString) -> Self {
+    pub(crate) fn of_executable(machine: &Path, file: OsString) -> Self {
         Self { is_executable: true, ..Self::new(machine, vec![file]) }
     }
 
@@ -174,6 +174,11 @@ impl VersionStore {
         } else {
             Named::by(&self.command)
         }
+    }
+
+    /// Returns whether the command names a file of the program.
+    pub(crate) fn names_files(&self) -> bool {
+        !self.named().files.is_empty()
     }
 
     /// Records what the command of this process has said in `hello`.
@@ -192,31 +197,31 @@ impl VersionStore {
     }
 
     /// Whether there is a copy of the needed version, and this command has started that.
-    pub(super) fn has_needed_of_command(&self) -> bool {
+    pub(crate) fn has_needed_of_command(&self) -> bool {
         let kept = self.needed().and_then(|needed| self.manifest(needed));
         kept.is_some_and(|kept| kept.command == self.command)
     }
 
-    pub(super) fn needed(&self) -> Option<Version> {
+    pub(crate) fn needed(&self) -> Option<Version> {
         Version::parse(fs::read_to_string(self.directory.join(NEEDED)).ok()?.trim())
     }
 
-    pub(super) fn set_needed(&self, version: Version) -> io::Result<()> {
+    pub(crate) fn set_needed(&self, version: Version) -> io::Result<()> {
         create_directory(&self.directory)?;
         replace_file(&self.directory.join(NEEDED), format!("{version}\n").as_bytes())
     }
 
-    pub(super) fn versions(&self) -> Vec<Version> {
+    pub(crate) fn versions(&self) -> Vec<Version> {
         let items = fs::read_dir(&self.directory).into_iter().flatten().flatten();
         items.filter_map(|item| Version::parse(item.file_name().to_str()?)).collect()
     }
 
-    pub(super) fn name(&self, version: Version) -> Option<String> {
+    pub(crate) fn name(&self, version: Version) -> Option<String> {
         Some(self.manifest(version)?.name)
     }
 
     /// Whether the program's files have this version now.
-    pub(super) fn is_present(&self, version: Version) -> bool {
+    pub(crate) fn is_present(&self, version: Version) -> bool {
         self.manifest(version).is_some_and(|kept| {
             let Some((named, _)) = self.originals(&kept) else { return false };
             (kept.named.places(), &kept.named.package) == (named.places(), &named.package)
@@ -235,7 +240,7 @@ impl VersionStore {
     }
 
     /// See [`stamp`]. It also covers the files that `version` has.
-    pub(super) fn stamp(&self, version: Option<Version>) -> u64 {
+    pub(crate) fn stamp(&self, version: Option<Version>) -> u64 {
         let kept = version.and_then(|version| self.manifest(version));
         let named = kept.as_ref().and_then(|kept| self.originals(kept));
         let named = named.map_or_else(|| self.named(), |(named, _)| named);
@@ -291,7 +296,7 @@ impl VersionStore {
     ///
     /// Strays belong to no version, and earlier releases have not looked for them. So those that a node finds
     /// at its first look count as a part of what the cluster runs.
-    pub(super) fn check_strays(&self, version: Version) -> Result<(), VersionError> {
+    pub(crate) fn check_strays(&self, version: Version) -> Result<(), VersionError> {
         let _writing = locked(&self.writing);
         let Some(kept) = self.manifest(version).filter(|it| it.migrations.is_some()) else {
             return Ok(());
@@ -313,14 +318,14 @@ impl VersionStore {
     }
 
     /// Takes a missing version from the node that `--load` has read, if that has it.
-    pub(super) fn take_from_loaded(&self, version: Version) -> Result<(), VersionError> {
+    pub(crate) fn take_from_loaded(&self, version: Version) -> Result<(), VersionError> {
         let node = self.directory.ancestors().nth(2).unwrap_or(&self.directory);
         self.take(version, &Self::of_node(&node.join("raft").join(LOADED_LINK)))
     }
 
     /// Begins with the version that the loaded node has run last. Other files could otherwise
     /// create the data of a durable program in their own way, before `raft` names a version.
-    pub(super) fn begin_like(&self, node: &Path) -> Result<(), VersionError> {
+    pub(crate) fn begin_like(&self, node: &Path) -> Result<(), VersionError> {
         let loaded = Self::of_node(node);
         let Some(version) = loaded.needed().filter(|_| self.needed().is_none()) else {
             return Ok(());
@@ -443,7 +448,7 @@ impl VersionStore {
         file.map_or(Ok(()), |file| Err(VersionError::Mixed { version, file: file.clone() }))
     }
 
-    pub(super) fn is_intact(&self, version: Version) -> bool {
+    pub(crate) fn is_intact(&self, version: Version) -> bool {
         self.manifest(version).is_some_and(|kept| {
             checksum(&copy_roots(&kept, &self.path(version)), &kept.files).ok() == Some(version)
         })

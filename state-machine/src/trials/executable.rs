@@ -37,14 +37,14 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
-use super::choice::{Choice, Plan};
 use super::service::{Keeper, READY_FILE, Starter, TrialEnd};
-use super::store::{DIRECTORY, Introduction, VersionError, VersionStore};
-use super::workplace::Workplace;
-use crate::daemon::{self, DaemonError};
+use crate::daemon_error::DaemonError;
+use crate::directory_lock::lock;
 use crate::files::{create_directory, replace_file};
 use crate::machine::{MachineError, OWN_VERSION};
 use crate::settings::ProcessConfig;
+use crate::versions::choice::{Choice, Plan};
+use crate::versions::{DIRECTORY, Introduction, VersionError, VersionStore, Workplace};
 
 /// For an executable: the path of the program `state-machine`, which keeps its versions.
 pub const KEEPER_VARIABLE: &str = "STARTED_BY_OUTRIGGER";
@@ -100,7 +100,7 @@ pub(crate) fn introduce(name: &str) -> io::Result<()> {
 /// Prefers the path by which this process was started: a link can get another target.
 fn own_file() -> io::Result<PathBuf> {
     let (given, real) = (env::args_os().next().unwrap_or_default(), env::current_exe()?);
-    let found = crate::bindings::executable::find(Path::new(&given));
+    let found = crate::executable::find(Path::new(&given));
     let is_same =
         !real.exists() || found.and_then(|it| it.canonicalize().ok()) == Some(real.clone());
     Ok(if is_same { given.into() } else { real })
@@ -120,7 +120,7 @@ pub(crate) async fn keep(
             command.args(flags).env_remove(KEEPER_VARIABLE).env_remove(EXECUTABLE_VARIABLE).exec();
         return Err(failed(format!("cannot start {}: {error}", file.display())));
     }
-    let _lock = daemon::lock(&config.data_dir.join("machine").join(DIRECTORY))?;
+    let _lock = lock(&config.data_dir.join("machine").join(DIRECTORY))?;
     let flags = without(flags, &["--data-dir", "--ready-file"]);
     let executable = Arc::new(Executable { file, flags, runtime: Handle::current() });
     let keeper = Keeper::new(Arc::<Executable>::clone(&executable), &config)?;

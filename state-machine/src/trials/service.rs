@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
-use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, select_all};
 use protocol::compat::Worded;
 use protocol::large_file;
@@ -24,16 +23,13 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use super::choice::{Choice, Situation};
-use super::store::{VersionError, VersionStore};
-use crate::attachment::{ATTACHMENT_FILE, Attachment};
-use crate::bindings::program::Launcher;
-use crate::bindings::program::with_tables::WithTables;
-use crate::daemon::{DaemonError, Runner, run_machine};
-use crate::machine::Machine;
+use crate::attachment::ATTACHMENT_FILE;
+use crate::daemon_error::DaemonError;
 use crate::mutex::locked;
 use crate::settings::ProcessConfig;
 use crate::tables;
+use crate::versions::choice::{Choice, Situation};
+use crate::versions::{VersionError, VersionStore};
 
 /// For `state-machine`: the source of `--load`, until `raft` has read it.
 pub const LOAD_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_LOAD";
@@ -49,8 +45,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const TRIAL_INTERVAL: Duration = Duration::from_millis(5);
 /// After this many failed starts or restores in a row, a version cannot run.
 const FAILED_STARTS: u32 = 3;
-/// A program that is only asked for its modules belongs to no cluster.
-const NO_OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
 
 /// Resolves when a trial has ended.
 pub(crate) type TrialEnd = BoxFuture<'static, Result<(), DaemonError>>;
@@ -70,33 +64,6 @@ pub(crate) trait Starter: Send + Sync + 'static {
         choice: Choice,
         stop: oneshot::Receiver<()>,
     ) -> TrialEnd;
-}
-
-impl<L: Launcher> Starter for Runner<L> {
-    fn store(&self, machine: &Path) -> VersionStore {
-        VersionStore::new(machine, self.command.clone())
-    }
-
-    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), DaemonError> {
-        let program = self.open(&directory.join("machine"), Some(choice))?;
-        Ok(WithTables::new(program, None).start(&NO_OWNER)?)
-    }
-
-    fn serve_trial(
-        self: Arc<Self>,
-        config: ProcessConfig,
-        choice: Choice,
-        stop: oneshot::Receiver<()>,
-    ) -> TrialEnd {
-        Box::pin(async move {
-            let node = config.data_dir.with_file_name("");
-            let open = |directory: &Path| {
-                let program = self.open(directory, Some(choice))?;
-                Ok(WithTables::for_trial(program, tables::Scrutiny::beside(&node)))
-            };
-            run_machine(config, open, stop.map(drop)).await
-        })
-    }
 }
 
 /// The versions of a node.
@@ -147,7 +114,7 @@ impl Keeper {
 
     /// Whether the command names no file of the program, and the node has never run a version.
     pub(super) fn lacks_files(&self) -> bool {
-        self.choice.needed().is_none() && self.choice.store.named().files.is_empty()
+        self.choice.needed().is_none() && !self.choice.store.names_files()
     }
 
     /// Call it once this process has locked its directory. Ends only with an error.

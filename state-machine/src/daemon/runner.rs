@@ -1,0 +1,115 @@
+//! Puts a program together with its workers and its versions: for the node, and for each trial.
+
+use std::ffi::OsString;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use protocol::machine::versions::Version;
+use tokio::sync::oneshot;
+
+use super::{DaemonError, run_machine, run_with_files};
+use crate::bindings::LOCK_FILE;
+use crate::bindings::effect_workers::{EffectWorkers, Open};
+use crate::bindings::process::CommandLine;
+use crate::bindings::program::successor::Successor;
+use crate::bindings::program::with_tables::WithTables;
+use crate::bindings::program::{Launcher, Program};
+use crate::bindings::query_workers::QueryWorkers;
+use crate::files::create_directory;
+use crate::machine::{Attachment, Machine, MachineError};
+use crate::settings::ProcessConfig;
+use crate::tables;
+use crate::trials::service::{Keeper, Starter, TrialEnd};
+use crate::versions::VersionStore;
+use crate::versions::choice::Choice;
+
+/// A program that is only asked for its modules belongs to no cluster.
+const NO_OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
+
+/// How this process runs a program.
+pub(super) struct Runner<L> {
+    pub(super) command: Vec<OsString>,
+    pub(super) answer_timeout: Duration,
+    pub(super) launcher: fn(CommandLine, &Path, Duration) -> io::Result<L>,
+}
+
+impl<L: Launcher> Runner<L> {
+    /// Prepares the program in the directory of a state machine.
+    pub(super) fn open(
+        &self,
+        directory: &Path,
+        versions: Option<Choice>,
+    ) -> Result<Program<L>, DaemonError> {
+        create_directory(directory).map_err(MachineError::storage("creating a directory"))?;
+        let (command, lock) = (self.command.clone(), directory.join(LOCK_FILE));
+        let launcher =
+            (self.launcher)(CommandLine { command, lock }, directory, self.answer_timeout);
+        let launcher = launcher.map_err(DaemonError::Listen)?;
+        Ok(Program::new(launcher, directory, self.answer_timeout)?.with_versions(versions))
+    }
+}
+
+impl<L: Launcher> Starter for Runner<L> {
+    fn store(&self, machine: &Path) -> VersionStore {
+        VersionStore::new(machine, self.command.clone())
+    }
+
+    fn probe(&self, directory: &Path, choice: Choice) -> Result<(), DaemonError> {
+        let program = self.open(&directory.join("machine"), Some(choice))?;
+        Ok(WithTables::new(program, None).start(&NO_OWNER)?)
+    }
+
+    fn serve_trial(
+        self: Arc<Self>,
+        config: ProcessConfig,
+        choice: Choice,
+        stop: oneshot::Receiver<()>,
+    ) -> TrialEnd {
+        Box::pin(async move {
+            let node = config.data_dir.with_file_name("");
+            let open = |directory: &Path| {
+                let program = self.open(directory, Some(choice))?;
+                Ok(WithTables::for_trial(program, tables::Scrutiny::beside(&node)))
+            };
+            run_machine(config, open, stop.map(drop)).await
+        })
+    }
+}
+
+/// Runs a program that this process starts, and beside it the service for its versions.
+pub(super) async fn run_program<L: Launcher>(
+    config: ProcessConfig,
+    runner: Runner<L>,
+    has_versions: bool,
+    stop: impl Future<Output = ()>,
+) -> Result<(), DaemonError> {
+    let (runner, (locked, is_locked)) = (Arc::new(runner), oneshot::channel());
+    let keeper =
+        has_versions.then(|| Keeper::new(Arc::<Runner<L>>::clone(&runner), &config)).transpose()?;
+    let choice = keeper.as_ref().map(|keeper| keeper.choice.clone());
+    let [effects, queries, next] =
+        ["effects", "queries", "next"].map(|name| config.data_dir.join(name));
+    let open = |directory: &Path| {
+        let _ = locked.send(());
+        let program = runner.open(directory, choice.clone())?;
+        let open_worker = move |directory: &Path, version: Option<Version>| {
+            let choice = choice.as_ref().zip(version).map(|(choice, it)| choice.apart(it));
+            runner.open(directory, choice).map_err(|error| MachineError::Program(error.to_string()))
+        };
+        let open_worker: Arc<Open<L>> = Arc::new(open_worker);
+        let program = program.with_performer(EffectWorkers::new(effects, Arc::clone(&open_worker)));
+        let program = program.with_successor(Successor::new(&next, Arc::clone(&open_worker)));
+        Ok(WithTables::new(program, Some(QueryWorkers::new(queries, open_worker))))
+    };
+    let versions = async {
+        is_locked.await.ok()?;
+        keeper?.run().await.err()
+    };
+    tokio::select! {
+        end = run_with_files(config, open, stop) => end,
+        Some(error) = versions => Err(DaemonError::Listen(error)),
+    }
+}
