@@ -28,9 +28,10 @@ const LAYERS: [(&str, &str); 8] = [
     ),
     (
         "state-machine",
-        "checksum crash_point executable files mutex machine attachment any_machine mishaps host worker kv \
-         register server settings tables versions bindings state repair daemon_error directory_lock \
-         trials daemon process test_support lib main",
+        "checksum crash_point executable files mutex machine attachment any_machine mishaps host \
+         worker kv register server settings tables versions program with_tables own_state \
+         any_program bindings repair daemon_error directory_lock trials daemon process \
+         test_support lib main",
     ),
     ("checked-pages", "page wal pages vfs lib"),
     ("replica", "notice machine replica=thread lib"),

@@ -18,25 +18,54 @@ use crate::machine::{
 };
 
 /// Forwards every call to the state machine inside.
-pub(crate) struct AnyMachine(Box<dyn Machine>);
+pub(crate) struct AnyMachine<H = Boxed>(pub(crate) H);
 
 impl AnyMachine {
     pub(crate) fn new(machine: impl Machine) -> Self {
-        Self(Box::new(machine))
+        Self(Boxed(Box::new(machine)))
+    }
+}
+
+/// Holds the state machine that gets the calls.
+pub(crate) trait Holder: Send + 'static {
+    fn machine(&self) -> &dyn Machine;
+
+    fn machine_mut(&mut self) -> &mut dyn Machine;
+
+    /// Starts the state machine. Only here may another state machine take its place.
+    fn start_machine(&mut self, owner: &Attachment) -> Result<(), MachineError> {
+        self.machine_mut().start(owner)
+    }
+}
+
+/// Holds one state machine of any type.
+pub(crate) struct Boxed(Box<dyn Machine>);
+
+impl Holder for Boxed {
+    fn machine(&self) -> &dyn Machine {
+        &*self.0
+    }
+
+    fn machine_mut(&mut self) -> &mut dyn Machine {
+        &mut *self.0
     }
 }
 
 macro_rules! forward {
-    ($receiver:ty: $($name:ident($($argument:ident: $type:ty),*) $(-> $answer:ty)?;)*) => {$(
+    ($receiver:ty, $inner:ident: $($name:ident($($argument:ident: $type:ty),*) $(-> $answer:ty)?;)*) => {$(
         fn $name(self: $receiver, $($argument: $type),*) $(-> $answer)? {
-            self.0.$name($($argument),*)
+            self.0.$inner().$name($($argument),*)
         }
     )*};
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the inner one")]
-impl Machine for AnyMachine {
-    forward! { &Self:
+impl<H: Holder> Machine for AnyMachine<H> {
+    fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
+        self.0.start_machine(owner)
+    }
+
+    forward! { &Self, machine:
         name() -> &'static str;
         version() -> &'static str;
         program_version() -> Option<Version>;
@@ -66,8 +95,7 @@ impl Machine for AnyMachine {
         validate(command: &Bytes) -> Result<ValidationResult, MachineError>;
     }
 
-    forward! { &mut Self:
-        start(owner: &Attachment) -> Result<(), MachineError>;
+    forward! { &mut Self, machine_mut:
         check() -> Result<Option<Duration>, MachineError>;
         recover(error: MachineError) -> Result<(), MachineError>;
         apply(entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError>;

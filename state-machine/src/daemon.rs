@@ -27,20 +27,21 @@ use tracing::{debug, info, warn};
 
 use self::runner::{Runner, run_program};
 use crate::any_machine::AnyMachine;
+use crate::any_program::any_program;
 use crate::attachment::AttachmentFile;
-use crate::bindings::process::CommandLine;
-use crate::bindings::program::with_tables::WithTables;
-use crate::bindings::socket::SocketLauncher;
 pub use crate::daemon_error::DaemonError;
 use crate::directory_lock::lock;
 use crate::files::replace_file;
 use crate::host::Host;
 use crate::kv::{DiskEngine, Kv, MemoryEngine};
 use crate::machine::{Machine, MachineError};
+use crate::program::process::CommandLine;
+use crate::program::socket::SocketLauncher;
 use crate::register::Register;
 use crate::repair::{self, Repairs};
 use crate::server::Connection;
 use crate::settings::{Config, MachineKind, ProcessConfig};
+use crate::with_tables::Setup;
 use crate::worker::{self, Ended, MachineHandle, Panic};
 
 /// Maximum number of connections at a time. Raft needs two.
@@ -76,7 +77,9 @@ pub(crate) async fn run_with(
         let runner = Runner { command, answer_timeout, launcher };
         if runner.command.is_empty() {
             // It has a supervisor of its own. Its files cannot be moved: it may be running.
-            let open = |directory: &Path| Ok(WithTables::new(runner.open(directory, None)?, None));
+            let open = |directory: &Path| {
+                Ok(any_program(runner.open(directory, None)?, Setup::for_node(None)))
+            };
             return run_machine(process, open, stop).await;
         }
         return run_program(process, runner, versions, stop).await;

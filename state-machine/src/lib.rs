@@ -2,7 +2,7 @@
 //! process that serves them to raft.
 //!
 //! ```text
-//!   raft ══▶ server ─▶ worker (queue, thread) ─▶ Host ─▶ Machine (Kv, Register, Program, or yours)
+//!   raft ══▶ server ─▶ worker (queue, thread) ─▶ Host ─▶ Machine (Kv, Register, a program, or yours)
 //! ```
 //!
 //! | module | content |
@@ -16,9 +16,15 @@
 //! | `repair` | sets damaged data aside, so that raft rebuilds it |
 //! | [`kv`], [`register`] | two state machines |
 //! | `tables` | the database that the node keeps for a program with tables |
-//! | [`bindings`] | programs in other languages |
-//! | `versions` | the copies of a program's versions, and their trials |
-//! | [`worker`], [`server`], [`daemon`], [`settings`], `process`, `any_machine` | the process |
+//! | `versions`, `executable` | the copies of a program's versions; the file that a command names |
+//! | `program` | a program in another language as a child process: its start, its pipe, its effect workers |
+//! | `with_tables` | a program and its tables as a `Machine` |
+//! | `own_state` | a program that owns its state as a `Machine`, and the code of [`state`]; it gets only repairs |
+//! | `any_program` | chooses between these two when the program has answered `hello` |
+//! | [`bindings`] | the public paths of `program` and `own_state` |
+//! | `trials` | offers new versions, and runs them beside the present one |
+//! | [`worker`], [`server`], [`daemon`], [`settings`], `process` | the process |
+//! | `any_machine`, `daemon_error`, `directory_lock` | its one type for all state machines, its errors, and its lock |
 //!
 //! The contract with raft is in [`protocol::machine`].
 //!
@@ -26,6 +32,7 @@
 //! implement [`machine::Machine`], as [`register`] does, and pass it to [`open_and_serve`].
 
 mod any_machine;
+mod any_program;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod attachment;
 #[cfg_attr(not(clippy), doc(hidden))]
@@ -44,7 +51,9 @@ pub mod kv;
 pub mod machine;
 mod mishaps;
 mod mutex;
+mod own_state;
 mod process;
+mod program;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]
 mod recorded;
@@ -54,15 +63,17 @@ mod repair;
 pub mod server;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod settings;
-pub mod state;
 mod tables;
 #[cfg(test)]
 mod test_support;
 mod trials;
 mod versions;
+mod with_tables;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod worker;
 
+#[doc(inline)]
+pub use own_state::state;
 pub use process::{main, open_and_serve, serve};
 #[cfg_attr(not(clippy), doc(hidden))]
 pub use tables::{

@@ -13,9 +13,9 @@ use protocol::shortage;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
-use crate::bindings::PROGRAM_VARIABLE;
 use crate::daemon::{self, DaemonError};
 use crate::machine::{Machine, MachineError};
+use crate::program::PROGRAM_VARIABLE;
 use crate::settings::{Flags, ProcessConfig, ProcessFlags};
 use crate::trials::executable::{self, EXECUTABLE_VARIABLE};
 

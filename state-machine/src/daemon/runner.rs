@@ -11,20 +11,21 @@ use protocol::machine::versions::Version;
 use tokio::sync::oneshot;
 
 use super::{DaemonError, run_machine, run_with_files};
-use crate::bindings::LOCK_FILE;
-use crate::bindings::effect_workers::{EffectWorkers, Open};
-use crate::bindings::process::CommandLine;
-use crate::bindings::program::successor::Successor;
-use crate::bindings::program::with_tables::WithTables;
-use crate::bindings::program::{Launcher, Program};
-use crate::bindings::query_workers::QueryWorkers;
+use crate::any_program::any_program;
 use crate::files::create_directory;
 use crate::machine::{Attachment, Machine, MachineError};
+use crate::program::effect_workers::EffectWorkers;
+use crate::program::instance::successor::Successor;
+use crate::program::instance::{Instance, Open};
+use crate::program::launcher::Launcher;
+use crate::program::lock::LOCK_FILE;
+use crate::program::process::CommandLine;
 use crate::settings::ProcessConfig;
 use crate::tables;
 use crate::trials::service::{Keeper, Starter, TrialEnd};
 use crate::versions::VersionStore;
 use crate::versions::choice::Choice;
+use crate::with_tables::{QueryWorkers, Setup};
 
 /// A program that is only asked for its modules belongs to no cluster.
 const NO_OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };
@@ -42,13 +43,13 @@ impl<L: Launcher> Runner<L> {
         &self,
         directory: &Path,
         versions: Option<Choice>,
-    ) -> Result<Program<L>, DaemonError> {
+    ) -> Result<Instance<L>, DaemonError> {
         create_directory(directory).map_err(MachineError::storage("creating a directory"))?;
         let (command, lock) = (self.command.clone(), directory.join(LOCK_FILE));
         let launcher =
             (self.launcher)(CommandLine { command, lock }, directory, self.answer_timeout);
         let launcher = launcher.map_err(DaemonError::Listen)?;
-        Ok(Program::new(launcher, directory, self.answer_timeout)?.with_versions(versions))
+        Ok(Instance::new(launcher, directory, self.answer_timeout)?.with_versions(versions))
     }
 }
 
@@ -59,7 +60,7 @@ impl<L: Launcher> Starter for Runner<L> {
 
     fn probe(&self, directory: &Path, choice: Choice) -> Result<(), DaemonError> {
         let program = self.open(&directory.join("machine"), Some(choice))?;
-        Ok(WithTables::new(program, None).start(&NO_OWNER)?)
+        Ok(any_program(program, Setup::for_node(None)).start(&NO_OWNER)?)
     }
 
     fn serve_trial(
@@ -72,7 +73,7 @@ impl<L: Launcher> Starter for Runner<L> {
             let node = config.data_dir.with_file_name("");
             let open = |directory: &Path| {
                 let program = self.open(directory, Some(choice))?;
-                Ok(WithTables::for_trial(program, tables::Scrutiny::beside(&node)))
+                Ok(any_program(program, Setup::for_trial(tables::Scrutiny::beside(&node))))
             };
             run_machine(config, open, stop.map(drop)).await
         })
@@ -102,7 +103,7 @@ pub(super) async fn run_program<L: Launcher>(
         let open_worker: Arc<Open<L>> = Arc::new(open_worker);
         let program = program.with_performer(EffectWorkers::new(effects, Arc::clone(&open_worker)));
         let program = program.with_successor(Successor::new(&next, Arc::clone(&open_worker)));
-        Ok(WithTables::new(program, Some(QueryWorkers::new(queries, open_worker))))
+        Ok(any_program(program, Setup::for_node(Some(QueryWorkers::new(queries, open_worker)))))
     };
     let versions = async {
         is_locked.await.ok()?;

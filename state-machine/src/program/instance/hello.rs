@@ -1,0 +1,117 @@
+//! Starts a process of the program, and reads what it says about itself in its answer to `hello`.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+
+use protocol::machine::surroundings::Surroundings;
+use tracing::{info, warn};
+
+use super::{Instance, LOG_TARGET};
+use crate::machine::{Attachment, LogId};
+use crate::program::error::ProgramError;
+use crate::program::frame::MAX_BODY_BYTES;
+use crate::program::launcher::Launcher;
+use crate::program::limits::{DEFAULT_LINE_BYTES, MIN_LINE_BYTES, START_FACTOR};
+use crate::program::message::{Answer, Encoding, MAX_LINE_BYTES, PROTOCOL, Request};
+use crate::program::running::Running;
+use crate::tables::Declaration;
+use crate::versions::choice::{Choice, Plan};
+use crate::versions::{Introduction, Package};
+
+impl<L: Launcher> Instance<L> {
+    /// Returns the new process when it has answered `hello`.
+    pub(super) fn start_process(
+        &mut self,
+        owner: &Attachment,
+    ) -> Result<Running<L::Running>, ProgramError> {
+        let failed = |error| ProgramError::Version(format!("{error}"));
+        let plan = self.versions.as_ref().map(Choice::plan).transpose().map_err(failed)?;
+        let plan = plan.map(|(command, plan)| {
+            self.launcher.set_command(command);
+            plan
+        });
+        let conversation = RefCell::new(self.launcher.launch()?);
+        let encoding = self.launcher.encoding();
+        let mut running = Running {
+            conversation,
+            last_id: Cell::new(0),
+            started: self.launcher.now(),
+            version: None,
+            surroundings: Surroundings::default(),
+            hello: Answer::default(),
+            tables: None,
+            owner: *owner,
+            encoding,
+            max_line_bytes: match encoding {
+                Encoding::Lines => DEFAULT_LINE_BYTES,
+                Encoding::Frames => MAX_BODY_BYTES,
+            },
+            _workplace: plan.as_ref().and_then(Plan::workplace),
+        };
+        let own_directory = self.directory.join("program");
+        let hello = Request::Hello {
+            protocol: PROTOCOL,
+            cluster: format!("{:032x}", owner.cluster),
+            node: format!("{:016x}", owner.node),
+            dir: &own_directory.to_string_lossy(),
+        };
+        // The limit is short at first, because the usual cause of silence is a missing flush.
+        let limit = self.answer_limit * if self.is_hello_slow { START_FACTOR } else { 1 };
+        let answer = running.ask("hello", &hello, limit).inspect_err(|error| {
+            if matches!(error, ProgramError::Silent { .. }) {
+                self.is_hello_slow = true;
+            }
+        })?;
+        let version = answer.protocol.unwrap_or(PROTOCOL[0]);
+        if !(PROTOCOL[0]..=PROTOCOL[1]).contains(&version) {
+            return Err(ProgramError::Protocol(version));
+        }
+        if let Some(bytes) = answer.max_line_bytes {
+            if !(MIN_LINE_BYTES..=MAX_LINE_BYTES).contains(&bytes) {
+                let reason = format!(
+                    "max_line_bytes = {bytes}: must be {MIN_LINE_BYTES} to {MAX_LINE_BYTES}"
+                );
+                return Err(ProgramError::Mismatch { op: "hello", reason });
+            }
+            running.max_line_bytes = bytes;
+        }
+        // A released program may use the name for something else.
+        if answer.asks_for_tables() {
+            let declaration = Declaration::read(answer.name.as_deref(), &answer.tables);
+            running.tables =
+                Some(Arc::new(declaration.map_err(|it| ProgramError::Reported(it.to_string()))?));
+            running.max_line_bytes = MAX_LINE_BYTES;
+        }
+        if let Some((choice, plan)) = self.versions.as_ref().zip(plan) {
+            let modules = answer.modules.as_array().into_iter().flatten();
+            let modules = modules.filter_map(|module| Some(module.as_str()?.into())).collect();
+            let package = Package::from_hello(&answer.package);
+            let migrations = running.tables.as_ref().and_then(|it| it.directory.clone());
+            let introduction =
+                Introduction { name: answer.name.clone(), modules, package, migrations };
+            running.version = choice.started(plan, &introduction).map_err(failed)?;
+        }
+        let parts = answer.surroundings.as_object().into_iter().flatten();
+        let parts = parts.filter_map(|(name, it)| Some((name.clone(), it.as_str()?.to_owned())));
+        running.surroundings = Surroundings::new(parts);
+        if !answer.can("events") && !answer.wake_at_ms.is_null() {
+            warn!(
+                target: LOG_TARGET,
+                "the program gets no wake-ups: its answer to hello needs \"can\": [\"events\"]"
+            );
+        }
+        if answer.applied.is_some() {
+            // The program may have applied entries without making them durable.
+            running.ask("sync", &Request::Sync, self.answer_limit)?;
+        }
+        let applied = LogId::from(answer.applied.unwrap_or_default());
+        if applied.index > i64::MAX.unsigned_abs() {
+            let reason = format!("applied.index = {} is not an index", applied.index);
+            return Err(ProgramError::Mismatch { op: "hello", reason });
+        }
+        let version = answer.version.as_ref().map(|version| &version.0);
+        let applied_index = applied.index;
+        info!(target: LOG_TARGET, name = answer.name, version, applied_index, "program ready");
+        Ok(Running { hello: answer, ..running })
+    }
+}

@@ -1,0 +1,57 @@
+//! A program in any language, as a child process. `docs/machine-protocol.md` is for its authors.
+//!
+//! ```text
+//!   with_tables ─┐             ┌▶ JSON lines ══ stdin, stdout ══ the program
+//!                ├─▶ Instance ─┤
+//!   own_state ───┘             └▶ frames ══ Unix socket ══ the program
+//! ```
+//!
+//! Nothing here is a `Machine`, because nothing here knows where the state is kept.
+//!
+//! | module | content |
+//! |---|---|
+//! | `instance` | starts the needed version, greets it, and starts it again when it fails |
+//! | `failures` | the pause before the next start, and the entry that breaks the program |
+//! | `running` | requests to a running program, and the checks of its answers |
+//! | `launcher`, `performer` | the traits by which simulations replace the processes |
+//! | `effect_workers` | further processes of the program, which perform its effects |
+//! | `process` | the conversation with a running program: requests, answers, deadlines |
+//! | `socket` | waits for a program to connect to the Unix socket |
+//! | `child`, `stderr` | the child process: its start, its end, and what it prints |
+//! | `lock`, `processes` | ends an earlier copy of the program; the processes of the system |
+//! | `message` | requests and answers; their encoding as JSON lines |
+//! | `lines` | reads answers from standard output |
+//! | `frame` | the encoding of requests and answers as frames |
+//! | `late` | requests that may be answered after newer ones |
+//! | `progress` | whether a silent program works or hangs |
+//! | `limits` | the limits for times and lengths |
+//! | `error` | errors of a program |
+
+mod child;
+pub(crate) mod effect_workers;
+pub(crate) mod error;
+mod failures;
+mod frame;
+pub(crate) mod instance;
+mod late;
+pub(crate) mod launcher;
+pub(crate) mod limits;
+mod lines;
+pub(crate) mod lock;
+pub(crate) mod message;
+pub(crate) mod performer;
+pub(crate) mod process;
+pub(crate) mod processes;
+mod progress;
+pub(crate) mod running;
+pub(crate) mod socket;
+mod stderr;
+
+pub(crate) use child::PROGRAM_VARIABLE;
+
+#[cfg(test)]
+#[path = "../../examples/counter.rs"]
+#[allow(dead_code, unreachable_pub, reason = "it is a program of its own")]
+mod counter;
+#[cfg(test)]
+mod golden_tests;

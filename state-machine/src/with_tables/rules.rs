@@ -1,0 +1,34 @@
+//! A program as the [`Rules`] of tables: one run, with all that the program asks for during it.
+
+use std::time::Instant;
+
+use crate::program::error::ProgramError;
+use crate::program::instance::Instance;
+use crate::program::launcher::Launcher;
+use crate::program::message::Answer;
+use crate::tables::{self, Broken, End, Reply, Rules, Run, Said};
+
+impl<L: Launcher> Rules for Instance<L> {
+    fn run(&self, run: &Run<'_>, deadline: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
+        let running = self.running().map_err(|error| Broken::Other(error.to_string()))?;
+        let (id, mut members) = (running.new_id(), tables::request(run));
+        loop {
+            let limit = deadline.checked_duration_since(Instant::now()).ok_or(Broken::Hangs)?;
+            let Answer { ask, value, refused, kind, error, is_too_long, .. } =
+                match running.exchange_members("run", id, &members, limit) {
+                    Ok(answer) => answer,
+                    Err(ProgramError::Silent { .. }) => return Err(Broken::Hangs),
+                    Err(error) => return Err(Broken::Other(error.to_string())),
+                };
+            if is_too_long {
+                // It may have been a request, and then the program waits.
+                return Err(Broken::TooLong);
+            }
+            let [refused, kind, error] = [refused, kind, error].map(|text| text.map(|it| it.0));
+            match (Said { ask, value, refused, kind, error }).into_ask() {
+                Ok(ask) => members = reply(&ask),
+                Err(end) => return Ok(end),
+            }
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! What the tables are opened for: a node, a trial or a test. The purpose decides how they are tended,
+//! and which migrations are checked.
+
+use std::sync::Arc;
+
+use super::query_workers::QueryWorkers;
+use crate::machine::MachineError;
+use crate::program::instance::Instance;
+use crate::program::launcher::Launcher;
+use crate::tables::{self, Scrutiny, Tables};
+
+/// How a program gets its tables. It is fixed before `hello` tells whether the program wants any.
+pub(crate) struct Setup<L: Launcher> {
+    /// `None` in trials: the program answers its queries itself.
+    pub(super) queries: Option<QueryWorkers<L>>,
+    reverses_rows: bool,
+    purpose: Purpose,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Node,
+    Trial(Scrutiny),
+    /// `outrigger check`, or the simulator.
+    Test,
+}
+
+impl<L: Launcher> Setup<L> {
+    pub(crate) fn for_node(queries: Option<QueryWorkers<L>>) -> Self {
+        Self { queries, reverses_rows: false, purpose: Purpose::Node }
+    }
+
+    pub(crate) fn for_trial(scrutiny: Scrutiny) -> Self {
+        Self { queries: None, reverses_rows: false, purpose: Purpose::Trial(scrutiny) }
+    }
+
+    pub(crate) fn for_test(reverses_rows: bool) -> Self {
+        Self { queries: None, reverses_rows, purpose: Purpose::Test }
+    }
+
+    pub(super) fn is_trial(&self) -> bool {
+        matches!(self.purpose, Purpose::Trial(_))
+    }
+
+    /// Prepares the tables for what the running program has declared, if it has declared any.
+    pub(super) fn serve(
+        &self,
+        tables: &mut Tables,
+        program: &Instance<L>,
+    ) -> Result<(), MachineError> {
+        let Some(declaration) = program.declaration() else { return Ok(()) };
+        tables.is_scratch = self.is_trial();
+        if self.queries.is_some() {
+            tables.take_temporary_files()?;
+        }
+        if self.purpose == Purpose::Node {
+            tables.tend()?;
+        }
+        if self.reverses_rows {
+            tables.reverse_rows()?;
+        }
+        let is_started_by_node = self.queries.is_some();
+        // Without an old migration to repeat, a refusal need not wait for the level of an entry.
+        let is_new = is_started_by_node
+            && tables.applied().index == 0
+            && std::env::var_os(tables::CHECKED_VARIABLE).is_some();
+        tables.scrutiny = match self.purpose {
+            Purpose::Node if !is_new => Scrutiny::ByLevel,
+            Purpose::Node | Purpose::Test => Scrutiny::All,
+            Purpose::Trial(scrutiny) => scrutiny,
+        };
+        tables.serve(Arc::clone(declaration))?;
+        if is_started_by_node && tables.must_change() && program.version().is_none() {
+            let reason =
+                "a new migration needs versions: otherwise each node would run it at another entry";
+            return Err(MachineError::Program(reason.to_owned()));
+        }
+        Ok(())
+    }
+}
