@@ -44,7 +44,7 @@ const OWN_LIMITS: [(&str, &str, Size); 12] = [
 ];
 
 /// Lines with an error that is only text. Most are released signatures.
-const MAX_ERRORS_AS_TEXT: usize = 85;
+const MAX_ERRORS_AS_TEXT: usize = 83;
 /// Items with `#[doc(hidden)]`. They are released like all public items, although no user needs them.
 const MAX_HIDDEN_ITEMS: usize = 105;
 

@@ -1,7 +1,8 @@
 //! Counters of this process, updated a few times per request or batch, and never per entry. The
 //! pipeline stages report other values themselves.
 //!
-//! A channel, a queue or other state that tasks share is no metric, and belongs in `reports`.
+//! A channel, a queue or other state that tasks share is no metric, and belongs in `reports`. Only the
+//! public fields are exceptions, because they are released.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

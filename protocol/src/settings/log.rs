@@ -23,6 +23,18 @@ pub const MAX_FILTER_BYTES: usize = 1024;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
+/// Modules that the filters of released versions can name, each with the modules that have its code.
+const SPLIT_MODULES: [(&str, &str); 5] = [
+    ("raft::network", "raft::api raft::peer"),
+    ("raft::api::server", "raft::api::rpc raft::api::calls raft::api::store raft::api::operator"),
+    (
+        "state_machine::bindings",
+        "state_machine::program state_machine::with_tables state_machine::own_state",
+    ),
+    ("state_machine::versions", "state_machine::trials"),
+    ("state_machine::state", "state_machine::own_state::state"),
+];
+
 /// Set once: a process has one log.
 static INSTALLED: OnceLock<Installed> = OnceLock::new();
 
@@ -133,10 +145,20 @@ fn parse(text: &str) -> Result<EnvFilter, BadFilter> {
     // tarpc logs each call. Only `trace`, or a later part with its name, switches it on.
     let is_everything = text.split(',').any(|part| part.trim().eq_ignore_ascii_case("trace"));
     let quiet = if is_everything { "" } else { "tarpc=off," };
-    // Released filters name one module where there are two now.
-    let [api, peer] =
-        ["raft::api", "raft::peer"].map(|it| with_level(text).replace("raft::network", it));
-    Ok(EnvFilter::try_new(format!("{quiet}{api},{peer}"))?)
+    Ok(EnvFilter::try_new(format!("{quiet}{}", with_present_names(&with_level(text))))?)
+}
+
+/// Repeats each part that names a [split module](SPLIT_MODULES) for the modules that have its code.
+fn with_present_names(text: &str) -> String {
+    let mut parts: Vec<_> = text.split(',').map(str::to_owned).collect();
+    for (old, present) in SPLIT_MODULES {
+        for part in std::mem::take(&mut parts) {
+            let further = present.split(' ').filter(|_| part.contains(old));
+            parts.extend(further.map(|name| part.replace(old, name)));
+            parts.push(part);
+        }
+    }
+    parts.join(",")
 }
 
 /// Adds the default to a filter that only names modules. It would switch all other modules off.
@@ -169,6 +191,13 @@ mod tests {
             assert!(tracing::enabled!(target: "raft::peer::peers", Level::DEBUG));
             assert!(tracing::enabled!(target: "raft::api::http", Level::DEBUG));
             assert!(!tracing::enabled!(target: "raft::wal", Level::INFO));
+        });
+        let filter = parse("off,raft::network::server::audit=info,state_machine::bindings=info");
+        tracing::subscriber::with_default(Registry::default().with(filter.unwrap()), || {
+            assert!(tracing::enabled!(target: "raft::api::operator::audit", Level::INFO));
+            assert!(tracing::enabled!(target: "state_machine::program::child", Level::INFO));
+            assert!(tracing::enabled!(target: "state_machine::bindings::program", Level::INFO));
+            assert!(!tracing::enabled!(target: "raft::api::operator::access", Level::INFO));
         });
     }
 

@@ -8,8 +8,8 @@
 //! | [`Checksums`] | When is the whole state compared with the other copies, and which checksums count? |
 //! | [`BrokenEntry`] | Which entry breaks the program each time, and has this copy applied one that all must skip? |
 //!
-//! The second stage owns the [`Checks`], and tells them what it takes and what is applied. A check reads
-//! a [`View`], changes only its own state, and returns a verdict, which the stage carries out. So no
+//! The second stage owns the [`Checks`], and both stages tell them what has happened. A check reads
+//! a [`View`], changes only its own state, and returns a verdict, which the second stage carries out. So no
 //! check can see or change a stage. The controllers get a summary, and decide for the cluster.
 
 mod broken_entry;
@@ -118,7 +118,7 @@ impl Checks {
         &self,
         view: &View<'_>,
         is_snapshot_waiting: bool,
-    ) -> control::Checks<'_> {
+    ) -> control::CheckedResults<'_> {
         let is_awaited = is_snapshot_waiting || self.checksums.withholds(view, &self.results);
         self.results.summary(view, is_awaited, self.checksums.unconfirmed(view, &self.results))
     }

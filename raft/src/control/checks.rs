@@ -50,7 +50,7 @@ pub(crate) enum Confirmation {
 
 /// What the second stage knows about the results of this copy.
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(crate) struct Checks<'a> {
+pub(crate) struct CheckedResults<'a> {
     /// Whether the results of the next entry will be checked.
     pub(crate) is_checked: bool,
     /// Whether the state survives a restart of the program.

@@ -38,7 +38,7 @@ mod upgrade;
 mod view;
 
 pub(crate) use self::actions::{Actions, OwnEntry};
-pub(crate) use self::checks::{Checks, Confirmation, Difference, Unmarked};
+pub(crate) use self::checks::{CheckedResults, Confirmation, Difference, Unmarked};
 pub(crate) use self::clock::Clock;
 pub use self::condition::{Condition, Verdicts, role_name};
 pub(crate) use self::divergence::comparison;

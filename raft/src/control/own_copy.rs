@@ -6,7 +6,7 @@ use protocol::machine::agenda::{self, Agenda};
 use protocol::machine::versions::{self, Offer, Version};
 use serde::{Deserialize, Serialize};
 
-use super::checks::Checks;
+use super::checks::CheckedResults;
 use crate::consensus::Index;
 use crate::session::Sessions;
 
@@ -49,7 +49,7 @@ pub(crate) struct OwnCopy<'a> {
     /// Whether a discarded state does not come back: it is durable, or the snapshot is wrong, too.
     pub(crate) is_beyond_repair: bool,
 
-    pub(crate) checks: Checks<'a>,
+    pub(crate) checks: CheckedResults<'a>,
     pub(crate) findings: Findings,
     /// The newest comparison in the log.
     pub(crate) compared: Index,

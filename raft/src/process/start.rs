@@ -368,7 +368,7 @@ impl Opened {
         tasks.spawn(results::carry_pleas(Arc::clone(&shared), pleas_queue));
         tasks.spawn(results::follow_news(Arc::clone(&shared), is_doubted));
         tasks.spawn(results::save_after_voids(Arc::clone(&shared)));
-        tasks.spawn(OperatorServer::new(observer()).watch_failed_work(extra_events));
+        tasks.spawn(OperatorServer::new(observer()).watch_failed_work());
         tasks.spawn(quota::watch(Arc::clone(&shared), config.min_free_bytes));
         let mut limits = ConnectionLimits::make();
         if let Some(listener) = listeners.etcd {

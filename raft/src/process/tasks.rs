@@ -53,7 +53,8 @@ pub struct PipelineTask {
     pub senders: Senders,
     /// Bytes of log entries to keep although a snapshot contains them.
     pub keep_trailing_bytes: u64,
-    /// Events for the second stage. Results do not wait behind new commands.
+    /// Events for the second stage, which must not wait behind new commands. The link of a process
+    /// has a queue of its own.
     pub commits: mpsc::Receiver<CommitsEvent>,
     /// Calls to the state machine.
     pub calls: mpsc::Sender<MachineCall>,

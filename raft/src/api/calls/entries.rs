@@ -15,7 +15,7 @@ use crate::peer::leaving::unknown;
 use crate::pipeline::StageError;
 
 impl ClientServer {
-    /// Returns when an operator's entry is committed.
+    /// Writes an entry that is no command of a client, and returns when that entry is committed.
     pub(crate) async fn write_entry(
         &self,
         due: Instant,

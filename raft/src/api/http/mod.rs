@@ -1,7 +1,7 @@
 //! The HTTP port, for clients such as `curl`, and for monitoring.
 //!
 //! `docs/http.md` describes the routes, headers and errors. The handlers translate requests into
-//! calls of [`ClientServer`](crate::api::calls), which also serves the raft port. So both
+//! calls of the other rooms of `api`, which also serve the raft port. So both
 //! ports forward requests in the same way and report the same outcomes.
 //!
 //! | module | content |

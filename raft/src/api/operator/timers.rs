@@ -8,7 +8,6 @@ use protocol::compat::Capabilities;
 use protocol::machine::agenda::Event;
 use protocol::machine::timers::{LEVEL, MAX_EVENTS, Selection};
 use protocol::wire::MAX_DEADLINE;
-use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::OperatorServer;
@@ -57,7 +56,8 @@ fn check(can: Capabilities) -> Result<(), Declined> {
 impl OperatorServer {
     /// Tells the controller what has failed, whenever the state may have changed. All nodes do
     /// that, so a new leader warns at once.
-    pub(crate) async fn watch_failed_work(self, controller: mpsc::Sender<ExtraEvent>) {
+    pub(crate) async fn watch_failed_work(self) {
+        let controller = &self.shared.extra_events;
         let (mut commits, mut seen) = (self.shared.commits.clone(), None);
         loop {
             let (status, began) = (commits.borrow_and_update().clone(), Instant::now());

@@ -75,7 +75,7 @@ pub(crate) struct Results {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub(crate) enum Verdict {
-    /// Nothing new speaks against the copy.
+    /// Nothing new speaks against the copy. It may be stopped already.
     Continue,
     /// The copy is stopped. No retry of a client may get a result from this entry on.
     Stop(Index),
@@ -444,8 +444,8 @@ impl Results {
         view: &View<'_>,
         is_awaited: bool,
         unconfirmed: Option<(Index, u64)>,
-    ) -> control::Checks<'_> {
-        control::Checks {
+    ) -> control::CheckedResults<'_> {
+        control::CheckedResults {
             is_checked: view.is_next_checked(),
             is_durable: self.is_durable,
             may_mark: self.may_mark(view),

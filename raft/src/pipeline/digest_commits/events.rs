@@ -18,7 +18,7 @@ use crate::session::SessionTable;
 /// An event for this stage.
 #[derive(Debug)]
 pub enum CommitsEvent {
-    /// From the link to the state machine.
+    /// From a link to the state machine that tells no details.
     Machine(MachineEvent),
     /// A new snapshot needs the session table.
     Capture(Capture),

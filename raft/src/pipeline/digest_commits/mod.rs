@@ -264,7 +264,7 @@ impl DigestCommits {
             if self.can.has_user_code()
                 && (prepared.header.kind == EntryKind::Command || time_ms.is_some())
             {
-                let (checks, view) = self.checks();
+                let (checks, view) = self.checks_mut();
                 checks.results.note_queued(&view, index);
             }
             self.batches.push(prepared);
@@ -311,7 +311,7 @@ impl DigestCommits {
         self.refuse_wrong_machine();
         self.stop_wrong_copy();
         self.follow_switches();
-        let (checks, view) = self.checks();
+        let (checks, view) = self.checks_mut();
         let held = checks.first_held(&view);
         while let Some((sent, entries)) =
             self.batches.next_batch(self.now, self.checks.checksums.wanted, held)

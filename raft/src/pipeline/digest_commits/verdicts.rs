@@ -45,7 +45,7 @@ impl DigestCommits {
     }
 
     /// Returns the checks, to be changed, with their view.
-    pub(in crate::pipeline) fn checks(&mut self) -> (&mut Checks, View<'_>) {
+    pub(in crate::pipeline) fn checks_mut(&mut self) -> (&mut Checks, View<'_>) {
         let copy = self.view().copy;
         (&mut self.checks, View { sessions: &self.sessions, copy })
     }
@@ -55,8 +55,13 @@ impl DigestCommits {
         &mut self,
         run: impl FnOnce(&mut Checks, &View<'_>) -> Verdict,
     ) {
-        let (checks, view) = self.checks();
-        if let Verdict::Stop(entry) = run(checks, &view) {
+        let (checks, view) = self.checks_mut();
+        let verdict = run(checks, &view);
+        self.obey(verdict);
+    }
+
+    fn obey(&mut self, verdict: Verdict) {
+        if let Verdict::Stop(entry) = verdict {
             self.sessions.forget_results_from(entry);
         }
     }
@@ -77,12 +82,12 @@ impl DigestCommits {
         applied: Index,
         snapshot: Option<&SnapshotMeta>,
     ) -> bool {
-        let (checks, view) = self.checks();
+        let (checks, view) = self.checks_mut();
         let Some(repair) = checks.repair(&view, applied, snapshot) else { return false };
         match repair {
             Repair::Restore(snapshot) => self.restore(snapshot),
             Repair::Wait(reason) => self.reason = reason,
-            Repair::Judged(verdict) => self.check(|_, _| verdict),
+            Repair::Judged(verdict) => self.obey(verdict),
             Repair::Discard => self.discard("entries whose results were not checked"),
         }
         true
@@ -98,10 +103,11 @@ impl DigestCommits {
     /// Records that the state machine is disconnected, because `entry` breaks it each time.
     pub(super) fn detach_poisoned(&mut self, entry: Index, reason: &str) {
         let was_taken = self.batches.has_taken(entry);
-        let (checks, view) = self.checks();
+        let (checks, view) = self.checks_mut();
         match checks.broken_entry.note_poison(&view, entry, was_taken, reason) {
             Poisoned::Skipped(reason) => self.detach(&reason),
             Poisoned::Stuck(reason) => {
+                // In this order, because each disconnection ends the last stuck state.
                 self.detach(&reason);
                 self.checks.broken_entry.note_stuck(reason.into());
             }

@@ -79,7 +79,8 @@ impl DigestEntries {
         self.run_second_stage(&mut Vec::new(), events, true)
     }
 
-    /// Does the work of both, and also takes the events of the link with their details.
+    /// Does the work of [`Self::digest_commits`], or with `is_in_bulk` that of [`Self::digest_commits_in_bulk`].
+    /// It also takes the events of the link with their details.
     pub(crate) fn run_second_stage(
         &mut self,
         link: &mut Vec<LinkEvent>,

@@ -244,6 +244,7 @@ pub enum ExtraEvent {
     /// Asks what a rollout must wait for at this node.
     Rollout(oneshot::Sender<Option<String>>),
     /// The surroundings of the state machine that attaches next, and whether its state is durable.
+    /// This and `Traces` are for a link that tells no details with its events, as that of a simulation.
     Machine(Arc<Surroundings>, bool),
     /// They must come before the results of their entries.
     Traces(Vec<protocol::machine::calls::Trace>),

@@ -146,7 +146,7 @@ impl DigestEntries {
         self.autopilot.note_refused(peer, false);
         self.commits.levels.note_of_peer(greeting.level.cluster);
         if let Some((raised, text)) = &greeting.raised {
-            let (checks, view) = self.commits.checks();
+            let (checks, view) = self.commits.checks_mut();
             checks.broken_entry.note_exception(&view, *raised, text, false);
         }
         self.reports.highest_applied = self.reports.highest_applied.max(greeting.program.applied);
