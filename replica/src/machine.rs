@@ -39,6 +39,15 @@ impl<M: Machine> Observed<M> {
     }
 }
 
+/// Writes methods that only call the method of the same name on one field.
+macro_rules! forward {
+    ($receiver:ty, $field:tt: $($name:ident($($argument:ident: $type:ty),*) $(-> $answer:ty)?;)*) => {$(
+        fn $name(self: $receiver, $($argument: $type),*) $(-> $answer)? {
+            self.$field.$name($($argument),*)
+        }
+    )*};
+}
+
 impl<M: Machine> Machine for Observed<M> {
     fn notify(&mut self, notice: &contract::Notice) -> Result<(), MachineError> {
         match notice {
@@ -74,128 +83,41 @@ impl<M: Machine> Machine for Observed<M> {
         Ok(())
     }
 
-    fn name(&self) -> &'static str {
-        self.machine.name()
+    forward! { &Self, machine:
+        name() -> &'static str;
+        version() -> &'static str;
+        is_running() -> bool;
+        poison() -> Option<u64>;
+        applied() -> LogId;
+        is_durable() -> bool;
+        durable_index() -> u64;
+        query(query: &Bytes) -> Result<CommandResult, MachineError>;
+        query_at(query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError>;
+        agenda() -> Option<Agenda>;
+        effects(from: Position, limit: usize) -> Result<Listed, MachineError>;
+        take_traces() -> Vec<Trace>;
+        has_timers() -> bool;
+        timers(selection: &Selection) -> Result<Worded<Listing>, MachineError>;
+        wants_snapshot() -> bool;
+        digest() -> Option<[u8; 32]>;
+        comparable() -> Result<Option<Comparable>, MachineError>;
+        validate_from_bytes() -> u64;
+        validate(command: &Bytes) -> Result<ValidationResult, MachineError>;
     }
 
-    fn version(&self) -> &'static str {
-        self.machine.version()
-    }
-
-    fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
-        self.machine.start(owner)
-    }
-
-    fn is_running(&self) -> bool {
-        self.machine.is_running()
-    }
-
-    fn poison(&self) -> Option<u64> {
-        self.machine.poison()
-    }
-
-    fn check(&mut self) -> Result<Option<Duration>, MachineError> {
-        self.machine.check()
-    }
-
-    fn recover(&mut self, error: MachineError) -> Result<(), MachineError> {
-        self.machine.recover(error)
-    }
-
-    fn applied(&self) -> LogId {
-        self.machine.applied()
-    }
-
-    fn is_durable(&self) -> bool {
-        self.machine.is_durable()
-    }
-
-    fn durable_index(&self) -> u64 {
-        self.machine.durable_index()
-    }
-
-    fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
-        self.machine.apply(entries)
-    }
-
-    fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
-        self.machine.query(query)
-    }
-
-    fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
-        self.machine.query_at(query, time_ms)
-    }
-
-    fn agenda(&self) -> Option<Agenda> {
-        self.machine.agenda()
-    }
-
-    fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
-        self.machine.effects(from, limit)
-    }
-
-    fn take_traces(&self) -> Vec<Trace> {
-        self.machine.take_traces()
-    }
-
-    fn has_timers(&self) -> bool {
-        self.machine.has_timers()
-    }
-
-    fn follow_level(&mut self, level: u16) {
-        self.machine.follow_level(level);
-    }
-
-    fn follow_callers(&mut self, callers: &state_machine::machine::Callers) {
-        self.machine.follow_callers(callers);
-    }
-
-    fn keep_failed_work(&mut self, keeps: bool) {
-        self.machine.keep_failed_work(keeps);
-    }
-
-    fn timers(&self, selection: &Selection) -> Result<Worded<Listing>, MachineError> {
-        self.machine.timers(selection)
-    }
-
-    fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
-        self.machine.perform(effect, attempt)
-    }
-
-    fn sync(&mut self) -> Result<(), MachineError> {
-        self.machine.sync()
-    }
-
-    fn wants_snapshot(&self) -> bool {
-        self.machine.wants_snapshot()
-    }
-
-    fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
-        self.machine.begin_restore()
-    }
-
-    fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
-        self.machine.write_restore(bytes)
-    }
-
-    fn abandon_restore(&mut self) {
-        self.machine.abandon_restore();
-    }
-
-    fn digest(&self) -> Option<[u8; 32]> {
-        self.machine.digest()
-    }
-
-    fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
-        self.machine.comparable()
-    }
-
-    fn validate_from_bytes(&self) -> u64 {
-        self.machine.validate_from_bytes()
-    }
-
-    fn validate(&self, command: &Bytes) -> Result<ValidationResult, MachineError> {
-        self.machine.validate(command)
+    forward! { &mut Self, machine:
+        start(owner: &Attachment) -> Result<(), MachineError>;
+        check() -> Result<Option<Duration>, MachineError>;
+        recover(error: MachineError) -> Result<(), MachineError>;
+        apply(entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError>;
+        follow_level(level: u16);
+        follow_callers(callers: &state_machine::machine::Callers);
+        keep_failed_work(keeps: bool);
+        perform(effect: Effect, attempt: u32) -> Receiver<Attempt>;
+        sync() -> Result<(), MachineError>;
+        begin_restore() -> Result<(), RestoreFailure>;
+        write_restore(bytes: &[u8]) -> Result<(), RestoreFailure>;
+        abandon_restore();
     }
 }
 

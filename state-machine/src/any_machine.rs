@@ -2,6 +2,7 @@
 //! otherwise be compiled again for each kind of state machine.
 
 use std::io::Read;
+use std::ops::DerefMut;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
@@ -18,54 +19,41 @@ use crate::machine::{
 };
 
 /// Forwards every call to the state machine inside.
-pub(crate) struct AnyMachine<H = Boxed>(pub(crate) H);
+pub(crate) struct AnyMachine(pub(crate) Box<dyn Holder>);
 
 impl AnyMachine {
     pub(crate) fn new(machine: impl Machine) -> Self {
-        Self(Boxed(Box::new(machine)))
+        Self(Box::new(Box::new(machine) as Box<dyn Machine>))
     }
 }
 
 /// Holds the state machine that gets the calls.
-pub(crate) trait Holder: Send + 'static {
-    fn machine(&self) -> &dyn Machine;
-
-    fn machine_mut(&mut self) -> &mut dyn Machine;
-
+pub(crate) trait Holder: DerefMut<Target = dyn Machine> + Send + 'static {
     /// Starts the state machine. Only here may another state machine take its place.
     fn start_machine(&mut self, owner: &Attachment) -> Result<(), MachineError> {
-        self.machine_mut().start(owner)
+        self.start(owner)
     }
 }
 
-/// Holds one state machine of any type.
-pub(crate) struct Boxed(Box<dyn Machine>);
+impl Holder for Box<dyn Machine> {}
 
-impl Holder for Boxed {
-    fn machine(&self) -> &dyn Machine {
-        &*self.0
-    }
-
-    fn machine_mut(&mut self) -> &mut dyn Machine {
-        &mut *self.0
-    }
-}
-
+/// Writes methods that only call the method of the same name on one field.
 macro_rules! forward {
-    ($receiver:ty, $inner:ident: $($name:ident($($argument:ident: $type:ty),*) $(-> $answer:ty)?;)*) => {$(
+    ($receiver:ty, $field:tt: $($name:ident($($argument:ident: $type:ty),*) $(-> $answer:ty)?;)*) => {$(
         fn $name(self: $receiver, $($argument: $type),*) $(-> $answer)? {
-            self.0.$inner().$name($($argument),*)
+            self.$field.$name($($argument),*)
         }
     )*};
 }
+pub(crate) use forward;
 
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the inner one")]
-impl<H: Holder> Machine for AnyMachine<H> {
+impl Machine for AnyMachine {
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
         self.0.start_machine(owner)
     }
 
-    forward! { &Self, machine:
+    forward! { &Self, 0:
         name() -> &'static str;
         version() -> &'static str;
         program_version() -> Option<Version>;
@@ -95,7 +83,7 @@ impl<H: Holder> Machine for AnyMachine<H> {
         validate(command: &Bytes) -> Result<ValidationResult, MachineError>;
     }
 
-    forward! { &mut Self, machine_mut:
+    forward! { &mut Self, 0:
         check() -> Result<Option<Duration>, MachineError>;
         recover(error: MachineError) -> Result<(), MachineError>;
         apply(entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError>;

@@ -4,23 +4,24 @@
 //! other. So the choice is made after each start, and the running process is handed over. Before its
 //! first answer, a program counts as one that owns an empty state.
 
+use std::ops::{Deref, DerefMut};
+
 use crate::any_machine::{AnyMachine, Holder};
 use crate::machine::{Attachment, Machine, MachineError};
 use crate::own_state::Program;
-use crate::program::instance::Instance;
-use crate::program::launcher::Launcher;
+use crate::program::{Instance, Launcher};
 use crate::with_tables::{Setup, WithTables, open_tables};
 
 /// Returns the state machine for a program that has not started yet.
 pub(crate) fn any_program<L: Launcher>(program: Instance<L>, setup: Setup<L>) -> impl Machine {
-    AnyMachine(Chosen::OwnState(Program::around(program), setup))
+    AnyMachine(Box::new(Chosen::OwnState(Program::around(program), setup)))
 }
 
 impl<L: Launcher> Program<L> {
     /// Gives it tables, if it asks for them. Their rows without `ORDER BY` can come in reverse.
     #[doc(hidden)]
     pub fn with_tables(self, reverses_rows: bool) -> impl Machine {
-        AnyMachine(Chosen::OwnState(self, Setup::for_test(reverses_rows)))
+        AnyMachine(Box::new(Chosen::OwnState(self, Setup::for_test(reverses_rows))))
     }
 }
 
@@ -45,25 +46,31 @@ impl<L: Launcher> Chosen<L> {
     }
 }
 
+impl<L: Launcher> Deref for Chosen<L> {
+    type Target = dyn Machine;
+
+    fn deref(&self) -> &Self::Target {
+        match self {
+            Self::OwnState(machine, _) => machine,
+            Self::WithTables(machine) => machine,
+            Self::Neither => unreachable!("each handover ends with a state machine"),
+        }
+    }
+}
+
+impl<L: Launcher> DerefMut for Chosen<L> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        match self {
+            Self::OwnState(machine, _) => machine,
+            Self::WithTables(machine) => machine,
+            Self::Neither => unreachable!("each handover ends with a state machine"),
+        }
+    }
+}
+
 impl<L: Launcher> Holder for Chosen<L> {
-    fn machine(&self) -> &dyn Machine {
-        match self {
-            Self::OwnState(machine, _) => machine,
-            Self::WithTables(machine) => machine,
-            Self::Neither => unreachable!("each handover ends with a state machine"),
-        }
-    }
-
-    fn machine_mut(&mut self) -> &mut dyn Machine {
-        match self {
-            Self::OwnState(machine, _) => machine,
-            Self::WithTables(machine) => machine,
-            Self::Neither => unreachable!("each handover ends with a state machine"),
-        }
-    }
-
     fn start_machine(&mut self, owner: &Attachment) -> Result<(), MachineError> {
-        self.machine_mut().start(owner)?;
+        self.start(owner)?;
         match self {
             Self::OwnState(machine, _) if machine.instance().declaration().is_some() => {
                 let tables = open_tables(machine.instance(), owner)

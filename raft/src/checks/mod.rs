@@ -24,7 +24,7 @@ pub(crate) use self::checksums::Checksums;
 pub(crate) use self::results::{Repair, Results, Verdict};
 pub(crate) use self::view::{Progress, View};
 use crate::consensus::{Index, LogId, SnapshotMeta};
-use crate::control::{self, Confirmation, Findings};
+use crate::control::{CheckedResults, Confirmation, Findings};
 
 /// All checks. Its methods are the steps that concern more than one of them.
 #[derive(Debug, Default)]
@@ -44,11 +44,8 @@ impl Checks {
         let is_current = self.broken_entry.applied_quarantined(index).is_none()
             && view.copy.running.zip(named).is_none_or(|(runs, named)| runs == named);
         let trace = self.results.note_applied(index);
-        if !is_current
-            || result.is_none() && trace.is_none()
-            || self.results.is_stopped()
-            || !view.is_checked(index)
-        {
+        let has_run = result.is_some() || trace.is_some();
+        if !is_current || !has_run || self.results.is_stopped() || !view.is_checked(index) {
             return Verdict::Continue;
         }
         if self.results.note_run(view, trace) {
@@ -113,13 +110,9 @@ impl Checks {
         self.checksums.findings(view, &self.results)
     }
 
-    /// Returns what the controllers know about the results. `is_snapshot_waiting`: a snapshot waits for them.
-    pub(crate) fn summary(
-        &self,
-        view: &View<'_>,
-        is_snapshot_waiting: bool,
-    ) -> control::CheckedResults<'_> {
-        let is_awaited = is_snapshot_waiting || self.checksums.withholds(view, &self.results);
+    /// Returns what the controllers know about the results. `snapshot_waits`: a snapshot needs them.
+    pub(crate) fn summary(&self, view: &View<'_>, snapshot_waits: bool) -> CheckedResults<'_> {
+        let is_awaited = snapshot_waits || self.checksums.withholds(view, &self.results);
         self.results.summary(view, is_awaited, self.checksums.unconfirmed(view, &self.results))
     }
 }

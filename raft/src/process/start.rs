@@ -360,15 +360,16 @@ impl Opened {
         tasks.spawn(async move { StoreClient::of(&for_keys).count_keys().await });
         tasks.spawn(async move { StoreClient::of(&for_history).watch_history(serves_etcd).await });
         node.gate.begin();
-        tasks.spawn(OperatorServer::new(observer()).follow_access());
-        tasks.spawn(OperatorServer::new(observer()).review_expiries());
+        let operator = || OperatorServer::new(observer());
+        tasks.spawn(operator().follow_access());
+        tasks.spawn(operator().review_expiries());
         if let Some(https) = config.access.https.clone() {
             tasks.spawn(http::certificate::follow_expiry(https, Arc::clone(&reports)));
         }
         tasks.spawn(results::carry_pleas(Arc::clone(&shared), pleas_queue));
         tasks.spawn(results::follow_news(Arc::clone(&shared), is_doubted));
         tasks.spawn(results::save_after_voids(Arc::clone(&shared)));
-        tasks.spawn(OperatorServer::new(observer()).watch_failed_work());
+        tasks.spawn(operator().watch_failed_work());
         tasks.spawn(quota::watch(Arc::clone(&shared), config.min_free_bytes));
         let mut limits = ConnectionLimits::make();
         if let Some(listener) = listeners.etcd {

@@ -10,9 +10,8 @@ use serde::Deserialize;
 
 use crate::machine::{Agenda, Equality, LogId};
 use crate::mishaps::Mishaps;
-use crate::program::error::ProgramError;
-use crate::program::message::{Answer, Request};
 use crate::program::running::{Conversation, Running};
+use crate::program::{Answer, ProgramError, Request};
 
 /// The state that one process holds. The default stands for no process.
 #[derive(Default)]

@@ -22,18 +22,15 @@ use serde::de::DeserializeOwned;
 use super::held::Held;
 use super::snapshot::{ReceivedState, RestoredState, SnapshotStream};
 use super::timing::Timing;
+use crate::any_machine::forward;
 use crate::machine::{
     Agenda, Attachment, Attempt, Bytes, Callers, CommandResult, Comparable, Effect, Entry, Listed,
     LogId, Machine, MachineError, Notice, Position, RestoreFailure, ValidationResult,
 };
 use crate::mishaps::Mishaps;
-use crate::program::error::ProgramError;
-use crate::program::instance::Instance;
-use crate::program::launcher::Launcher;
 use crate::program::limits::{ENVELOPE_BYTES, too_long};
-use crate::program::message::Request;
-use crate::program::performer::Performer;
 use crate::program::running::{one_result, text};
+use crate::program::{Instance, Launcher, Performer, ProgramError, Request};
 
 /// A snapshot that is being received.
 const RESTORE_FILE: &str = "restore";
@@ -51,7 +48,7 @@ pub struct Program<L: Launcher> {
     callers: Callers,
     mishaps: Mishaps,
     traces: Cell<Vec<Trace>>,
-    /// Checksum of the surroundings at the last start.
+    /// Checksum of the surroundings of the running process, or else of the last one.
     last_surroundings: u32,
 }
 
@@ -199,10 +196,6 @@ impl<L: Launcher> Machine for Program<L> {
         self.instance.version()
     }
 
-    fn surroundings(&self) -> Surroundings {
-        self.instance.surroundings()
-    }
-
     fn is_durable(&self) -> bool {
         self.held.is_durable
     }
@@ -226,14 +219,6 @@ impl<L: Launcher> Machine for Program<L> {
 
     fn recover(&mut self, error: MachineError) -> Result<(), MachineError> {
         self.may_stop(|instance| instance.recover(error))
-    }
-
-    fn is_running(&self) -> bool {
-        self.instance.is_running()
-    }
-
-    fn poison(&self) -> Option<u64> {
-        self.instance.poison()
     }
 
     fn applied(&self) -> LogId {
@@ -295,10 +280,6 @@ impl<L: Launcher> Machine for Program<L> {
             self.list("timers", &Request::Timers(selection))?
         };
         Ok(listing.map(|listing| self.mishaps.complete(listing)))
-    }
-
-    fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
-        self.instance.perform(effect, attempt)
     }
 
     fn sync(&mut self) -> Result<(), MachineError> {
@@ -373,15 +354,16 @@ impl<L: Launcher> Machine for Program<L> {
         drop(fs::remove_file(self.instance.directory().join(RESTORE_FILE)));
     }
 
-    fn validate_from_bytes(&self) -> u64 {
-        self.instance.validate_from_bytes()
+    forward! { &Self, instance:
+        surroundings() -> Surroundings;
+        is_running() -> bool;
+        poison() -> Option<u64>;
+        validate_from_bytes() -> u64;
+        validate(command: &Bytes) -> Result<ValidationResult, MachineError>;
     }
 
-    fn validate(&self, command: &Bytes) -> Result<ValidationResult, MachineError> {
-        self.instance.validate(command)
-    }
-
-    fn notify(&mut self, notice: &Notice) -> Result<(), MachineError> {
-        self.instance.notify(notice)
+    forward! { &mut Self, instance:
+        perform(effect: Effect, attempt: u32) -> Receiver<Attempt>;
+        notify(notice: &Notice) -> Result<(), MachineError>;
     }
 }

@@ -6,7 +6,7 @@
 //!   own_state ───┘             └▶ frames ══ Unix socket ══ the program
 //! ```
 //!
-//! Nothing here is a `Machine`, because nothing here knows where the state is kept.
+//! Nothing here is a `Machine`, because nothing here keeps a state: that is the job of the two rooms on the left.
 //!
 //! | module | content |
 //! |---|---|
@@ -48,6 +48,11 @@ pub(crate) mod socket;
 mod stderr;
 
 pub(crate) use child::PROGRAM_VARIABLE;
+pub(crate) use error::ProgramError;
+pub(crate) use instance::{Instance, Open, not_running};
+pub(crate) use launcher::Launcher;
+pub(crate) use message::{Answer, Request};
+pub(crate) use performer::Performer;
 
 #[cfg(test)]
 #[path = "../../examples/counter.rs"]

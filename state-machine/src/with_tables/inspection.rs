@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 use protocol::machine::inspection::{Inspection, Unfit, WorkKind};
 
 use crate::machine::MachineError;
-use crate::program::instance::Instance;
-use crate::program::launcher::Launcher;
+use crate::program::{Instance, Launcher};
 use crate::tables::Tables;
 
 /// After this time, only the first work of each name is inspected.

@@ -1,8 +1,8 @@
 //! A program and its [`Tables`] as a [`Machine`].
 //!
 //! The tables are the state: they answer for the applied index, snapshots, restores, timers and effects,
-//! and they stay open while the program restarts. The program is asked only to run commands, queries
-//! and effects.
+//! and they stay open while the program restarts. The program only runs code: commands, queries,
+//! effects and validations.
 //!
 //! | module | content |
 //! |---|---|
@@ -36,13 +36,12 @@ use self::query_workers::Job;
 pub(crate) use self::query_workers::QueryWorkers;
 pub(crate) use self::setup::Setup;
 use self::tries::Tries;
+use crate::any_machine::forward;
 use crate::machine::{
     Agenda, Attachment, Attempt, Bytes, Callers, CommandResult, Comparable, Effect, Entry, Listed,
     LogId, Machine, MachineError, Notice, Position, RestoreFailure, ValidationResult,
 };
-use crate::program::error::ProgramError;
-use crate::program::instance::{Instance, not_running};
-use crate::program::launcher::Launcher;
+use crate::program::{Instance, Launcher, ProgramError, not_running};
 use crate::tables::{self, Fault, Reader, Tables};
 
 /// Opens or creates the tables in the directory of this program. The program need not run.
@@ -126,14 +125,6 @@ impl<L: Launcher> Machine for WithTables<L> {
 
     fn program_version(&self) -> Option<Version> {
         self.program.version()
-    }
-
-    fn surroundings(&self) -> Surroundings {
-        self.program.surroundings()
-    }
-
-    fn poison(&self) -> Option<u64> {
-        self.program.poison()
     }
 
     fn is_running(&self) -> bool {
@@ -227,14 +218,6 @@ impl<L: Launcher> Machine for WithTables<L> {
         self.tries.perform((&mut self.program, &self.tables), effect, attempt)
     }
 
-    fn validate_from_bytes(&self) -> u64 {
-        self.program.validate_from_bytes()
-    }
-
-    fn validate(&self, command: &Bytes) -> Result<ValidationResult, MachineError> {
-        self.program.validate(command)
-    }
-
     fn notify(&mut self, notice: &Notice) -> Result<(), MachineError> {
         if let Notice::Leader { here, .. } = notice {
             self.tables.conversion.leads = *here;
@@ -242,19 +225,14 @@ impl<L: Launcher> Machine for WithTables<L> {
         self.program.notify(notice)
     }
 
+    forward! { &Self, program:
+        surroundings() -> Surroundings;
+        poison() -> Option<u64>;
+        validate_from_bytes() -> u64;
+        validate(command: &Bytes) -> Result<ValidationResult, MachineError>;
+    }
+
     // These methods need no running program.
-
-    fn applied(&self) -> LogId {
-        self.tables.applied()
-    }
-
-    fn durable_index(&self) -> u64 {
-        self.tables.durable_index()
-    }
-
-    fn take_traces(&self) -> Vec<Trace> {
-        self.tables.take_traces()
-    }
 
     fn effects(&self, from: Position, limit: usize) -> Result<Listed, MachineError> {
         self.tables.effects(from, limit).map(Ok)
@@ -276,14 +254,6 @@ impl<L: Launcher> Machine for WithTables<L> {
         self.tables.callers.clone_from(callers);
     }
 
-    fn sync(&mut self) -> Result<(), MachineError> {
-        self.tables.sync()
-    }
-
-    fn begin_sync(&mut self) -> Result<(), MachineError> {
-        self.tables.begin_sync()
-    }
-
     fn wants_snapshot(&self) -> bool {
         self.tables.conversion.wants_snapshot.get()
     }
@@ -296,14 +266,6 @@ impl<L: Launcher> Machine for WithTables<L> {
         Ok(Some(self.tables.comparable()))
     }
 
-    fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
-        self.tables.begin_restore()
-    }
-
-    fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
-        self.tables.write_restore(bytes)
-    }
-
     fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
         let outcome = self.tables.finish_restore(applied);
         let is_to_blame = matches!(outcome, Err(RestoreFailure::Machine(MachineError::Program(_))));
@@ -311,7 +273,17 @@ impl<L: Launcher> Machine for WithTables<L> {
         outcome
     }
 
-    fn abandon_restore(&mut self) {
-        self.tables.abandon_restore();
+    forward! { &Self, tables:
+        applied() -> LogId;
+        durable_index() -> u64;
+        take_traces() -> Vec<Trace>;
+    }
+
+    forward! { &mut Self, tables:
+        sync() -> Result<(), MachineError>;
+        begin_sync() -> Result<(), MachineError>;
+        begin_restore() -> Result<(), RestoreFailure>;
+        write_restore(bytes: &[u8]) -> Result<(), RestoreFailure>;
+        abandon_restore();
     }
 }

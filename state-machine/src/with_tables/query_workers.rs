@@ -13,10 +13,9 @@ use tokio::sync::oneshot;
 
 use crate::machine::{Attachment, Bytes, CommandResult, MachineError};
 use crate::mutex::locked;
-use crate::program::instance::{Instance, Open};
-use crate::program::launcher::Launcher;
 use crate::program::lock::{self, LOCK_FILE};
 use crate::program::processes::spawn;
+use crate::program::{Instance, Launcher, Open};
 use crate::tables::{Broken, Database, Reader, query_failed, unavailable};
 
 const MAX_WORKERS: usize = 8;

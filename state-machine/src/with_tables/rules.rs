@@ -2,10 +2,7 @@
 
 use std::time::Instant;
 
-use crate::program::error::ProgramError;
-use crate::program::instance::Instance;
-use crate::program::launcher::Launcher;
-use crate::program::message::Answer;
+use crate::program::{Answer, Instance, Launcher, ProgramError};
 use crate::tables::{self, Broken, End, Reply, Rules, Run, Said};
 
 impl<L: Launcher> Rules for Instance<L> {

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use super::query_workers::QueryWorkers;
 use crate::machine::MachineError;
-use crate::program::instance::Instance;
-use crate::program::launcher::Launcher;
+use crate::program::{Instance, Launcher};
 use crate::tables::{self, Scrutiny, Tables};
 
 /// How a program gets its tables. It is fixed before `hello` tells whether the program wants any.

@@ -10,10 +10,9 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::UNIX_EPOCH;
 
 use crate::machine::{Attempt, Effect, Position, failed_attempt};
-use crate::program::instance::Instance;
-use crate::program::launcher::Launcher;
 use crate::program::performer::no_performer;
 use crate::program::processes::spawn;
+use crate::program::{Instance, Launcher};
 use crate::tables::Tables;
 
 /// Counts beyond twice the waiting effects, before those of ended effects are forgotten.

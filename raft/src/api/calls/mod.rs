@@ -63,15 +63,8 @@ impl ClientServer {
     pub(crate) fn new(shared: Arc<Handles>) -> Self {
         let (backlog, client) = (Backlog::default(), Arc::from("HTTP"));
         let lane = Lane::new(&shared.reports.intake);
-        Self {
-            shared,
-            backlog,
-            lane,
-            role: Role::Write,
-            client,
-            identity: None,
-            forwarded_for: None,
-        }
+        let (role, identity, forwarded_for) = (Role::Write, None, None);
+        Self { shared, backlog, lane, role, client, identity, forwarded_for }
     }
 
     /// Creates a server for a connection of a client or a peer, with a limited backlog.

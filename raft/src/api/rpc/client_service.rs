@@ -91,9 +91,8 @@ impl ClientService for ClientServer {
         let node = self.shared.node.name.clone();
         let Some(wanted) = filter else { return Ok(LogFilter { node, filter: log::filter()? }) };
         let filter = log::set_filter(&wanted)?;
-        OperatorServer::new(self.clone())
-            .note_operation(format!("the log filter {filter} on {node}"))
-            .await;
+        let what = format!("the log filter {filter} on {node}");
+        OperatorServer::new(self.clone()).note_operation(what).await;
         tracing::info!(filter, "log filter set by a client");
         Ok(LogFilter { node, filter })
     }
@@ -115,9 +114,8 @@ impl ClientService for ClientServer {
         if let Some(source) = std::env::var_os(SOURCE_VARIABLE) {
             return Err(CallError::KeySource(source.into()).into());
         }
-        OperatorServer::new(self.clone())
-            .note_operation(format!("other cluster keys on {}", self.shared.node.name))
-            .await;
+        let what = format!("other cluster keys on {}", self.shared.node.name);
+        OperatorServer::new(self.clone()).note_operation(what).await;
         self.shared.key_file.write(&keys).map_err(|error| error.to_string())?;
         tracing::info!(client = self.who(), "cluster key replaced");
         self.shared.node.set_keys(&keys);

@@ -24,7 +24,7 @@ use self::unconfirmed::Unconfirmed;
 use super::View;
 use crate::command::ResultMark;
 use crate::consensus::{Index, LogId, NodeId, Term};
-use crate::control::{self, Difference, Unmarked};
+use crate::control::{CheckedResults, Difference, Unmarked};
 use crate::session::Sessions;
 
 /// Without marks, older results are forgotten.
@@ -359,11 +359,8 @@ impl Results {
         if let Some(suspect) = suspect {
             self.suspect(suspect);
         }
-        if suspect.is_some() || is_replay && is_foreign {
-            self.judge(view)
-        } else {
-            Verdict::Continue
-        }
+        let is_in_question = suspect.is_some() || is_replay && is_foreign;
+        if is_in_question { self.judge(view) } else { Verdict::Continue }
     }
 
     /// Whether the stage has taken all that it knows to be in the log.
@@ -444,8 +441,8 @@ impl Results {
         view: &View<'_>,
         is_awaited: bool,
         unconfirmed: Option<(Index, u64)>,
-    ) -> control::CheckedResults<'_> {
-        control::CheckedResults {
+    ) -> CheckedResults<'_> {
+        CheckedResults {
             is_checked: view.is_next_checked(),
             is_durable: self.is_durable,
             may_mark: self.may_mark(view),

@@ -273,17 +273,13 @@ impl DigestCommits {
 
     /// Adds an entry to the session table, and does what else it demands of this stage.
     fn fold(&mut self, index: Index, command: Option<&Command>) -> CallerAnswer {
-        let mut is_skipped = false;
+        let (mut is_skipped, checksums) = (false, &mut self.checks.checksums);
         match command.filter(|_| index > self.sessions.last_index()) {
-            Some(it) if it.is_comparison() => {
-                self.checks.checksums.note_comparison(index, self.now);
-            }
+            Some(it) if it.is_comparison() => checksums.note_comparison(index, self.now),
             Some(it) if it.kind == Kind::Apply => {
-                (self.checks.checksums.is_touched, self.has_commands) = (true, true);
+                (checksums.is_touched, self.has_commands) = (true, true);
             }
-            Some(it) if it.kind == Kind::Event => {
-                self.checks.checksums.is_touched |= self.can.has_agenda;
-            }
+            Some(it) if it.kind == Kind::Event => checksums.is_touched |= self.can.has_agenda,
             Some(it) if it.kind == Kind::Switch && self.sessions.switches().newest().is_some() => {
                 self.checks.note_switch(it.switch().1.unwrap_or(index));
                 if let Some(entry) =

@@ -7,10 +7,9 @@ use protocol::machine::calls::Trace;
 use super::Program;
 use crate::machine::{CommandResult, Entry, EntryKind, LogId, MAX_TRACES, MachineError};
 use crate::own_state::held::note_failed_work;
-use crate::program::error::ProgramError;
-use crate::program::launcher::Launcher;
 use crate::program::message::{ApplyRequest, is_work};
 use crate::program::running::{check_results, without_error};
+use crate::program::{Launcher, ProgramError};
 
 impl<L: Launcher> Program<L> {
     /// Applies as many entries as fit into one request. Returns their results.

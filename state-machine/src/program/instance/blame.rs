@@ -4,8 +4,7 @@
 use std::ops::RangeInclusive;
 
 use super::Instance;
-use crate::program::error::ProgramError;
-use crate::program::launcher::Launcher;
+use crate::program::{Launcher, ProgramError};
 use crate::versions::choice::Choice;
 
 impl<L: Launcher> Instance<L> {

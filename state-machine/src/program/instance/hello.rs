@@ -8,12 +8,11 @@ use tracing::{info, warn};
 
 use super::{Instance, LOG_TARGET};
 use crate::machine::{Attachment, LogId};
-use crate::program::error::ProgramError;
 use crate::program::frame::MAX_BODY_BYTES;
-use crate::program::launcher::Launcher;
 use crate::program::limits::{DEFAULT_LINE_BYTES, MIN_LINE_BYTES, START_FACTOR};
 use crate::program::message::{Answer, Encoding, MAX_LINE_BYTES, PROTOCOL, Request};
 use crate::program::running::Running;
+use crate::program::{Launcher, ProgramError};
 use crate::tables::Declaration;
 use crate::versions::choice::{Choice, Plan};
 use crate::versions::{Introduction, Package};

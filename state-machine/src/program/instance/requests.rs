@@ -11,12 +11,10 @@ use serde_json::value::RawValue;
 
 use super::Instance;
 use crate::machine::{Attempt, Bytes, Effect, MachineError, Notice, ValidationResult};
-use crate::program::error::ProgramError;
-use crate::program::launcher::Launcher;
 use crate::program::limits::{EFFECT_FACTOR, ENVELOPE_BYTES, MAX_ESCAPE_BYTES, too_long};
-use crate::program::message::Request;
 use crate::program::performer::no_performer;
 use crate::program::running::without_error;
+use crate::program::{Launcher, ProgramError, Request};
 
 #[derive(Serialize)]
 struct Question<'a> {

@@ -12,7 +12,7 @@ use protocol::machine::versions::Version;
 
 use super::Open;
 use crate::machine::Attachment;
-use crate::program::launcher::Launcher;
+use crate::program::Launcher;
 use crate::program::lock::{self, LOCK_FILE};
 use crate::program::processes::spawn;
 use crate::program::running::{Conversation, Running};
