@@ -1,24 +1,35 @@
 #!/usr/bin/env bash
-# Writes small data directories with a release. The tests open them with every later version.
+# Records the data of a release, which the tests open with every later version.
 #
-#   release-fixtures.sh COMMIT [BIN]
+#   release-fixtures.sh COMMIT [BIN_DIR]
 #
-# BIN is a directory with the built programs of COMMIT. Without it, the script builds them.
-# outrigger/tests/releases/README.md describes the result. Needs jq, curl and GNU tar.
+# BIN_DIR has the program `outrigger` of COMMIT. Without it, the script builds that program.
+# The script writes a plain set and a rich set, but never replaces one that exists.
+# outrigger/tests/releases/README.md describes both, and says when to record them.
+# Needs jq, GNU tar, python3 and libfaketime.
 set -euo pipefail
 
 root=$(cd "$(dirname "$(realpath "$0")")/../.." && pwd)
-commit=$(git -C "$root" rev-parse --short=8 "${1:?usage: release-fixtures.sh COMMIT [BIN]}")
-archive=$root/outrigger/tests/releases/$commit.tar
+commit=$(git -C "$root" rev-parse --short=8 "${1:?usage: release-fixtures.sh COMMIT [BIN_DIR]}")
+level=$(git -C "$root" show "$commit:protocol/src/level.rs" | sed -n 's/^pub const KNOWN: Level = \(.*\);$/\1/p')
+if [[ -n ${2:-} ]]; then program=$(realpath -e "$2/outrigger"); else program=$("$root/scripts/checks/build-release.sh" "$commit"); fi
+releases=$root/outrigger/tests/releases
 work=$(mktemp -d)
 out=$work/$commit
-BIN=$(realpath -m "${2:-$work/target/debug}")
 # Nodes of a fixture try these ports until they learn the new ones. No test listens there.
-export BIN PORT_BASE=27900 DATA_DIR=$work/data RAFT_FLAGS='--keep-trailing-mib 0 --keep-snapshots 1'
+export BIN=$work/bin PORT_BASE=27900 DATA_DIR=$work/data
 
-cluster() { "$work/scripts/cluster.sh" "$@" >/dev/null; }
+cluster() { RAFT_FLAGS='--keep-trailing-mib 0 --keep-snapshots 1' "$work/scripts/cluster.sh" "$@" >/dev/null; }
 client() { "$BIN/raft-client" --endpoints-file "$DATA_DIR/endpoints" "$@" >/dev/null; }
 pairs() { "$BIN/raft-client" --endpoints-file "$DATA_DIR/endpoints" --output json LIST | jq -c ".pairs[]"; }
+
+# Replaces a data directory by an archive, without its logs.
+pack() { # DIRECTORY ARCHIVE
+  # Files end with megabytes of zeros, which holes replace.
+  cp -a --sparse=always "$1" "$work/sparse"
+  tar -C "$work/sparse" -czSf "$2" --sort=name --owner=0 --group=0 --exclude={log,run,binaries,'*.log','*.sock'} .
+  rm -rf "$1" "$work/sparse"
+}
 
 write_round() { # NUMBER
   client PUT "k$1" "value $1"
@@ -49,35 +60,41 @@ make_fixture() { # NODES log|snapshots
     rm "$out/$name.jsonl"
   fi
   cluster down
-  # Files end with megabytes of zeros, which holes replace.
-  cp -a --sparse=always "$DATA_DIR" "$work/$name"
-  rm -r "$DATA_DIR"
-  tar -C "$work/$name" -czSf "$out/$name.tar.gz" --sort=name --owner=0 --group=0 \
-    --exclude={log,run,binaries,'*.log','*.sock'} .
+  pack "$DATA_DIR" "$out/$name.tar.gz"
 }
 
-# One node. A command with an idempotency key is in its snapshot, and another one follows.
-make_tables() { # PROGRAM
-  local data=$work/tables
-  outrigger() { "$BIN/outrigger" "$1" --data "$data" "${@:2}" >/dev/null; }
-  add() { curl -fsS -H "Idempotency-Key: $1" -d '{"name": "tea"}' "127.0.0.1:$((PORT_BASE + 3))/v1/call/add" >/dev/null; }
-  outrigger dev --detach --nodes 1 --port-base "$PORT_BASE" -- python3 "$1"
-  add first && outrigger snapshot node1 && add second
-  outrigger stop
-  cp -a --sparse=always "$data" "$data-sparse"
-  tar -C "$data-sparse" -czSf "$out/tables.tar.gz" --sort=name --owner=0 --group=0 --exclude={log,run,'*.log','*.sock'} .
+record_plain_set() { # ARCHIVE
+  local nodes
+  mkdir "$out"
+  for nodes in 1 3; do
+    make_fixture "$nodes" log
+    make_fixture "$nodes" snapshots
+  done
+  tar -cf "$1" --sort=name --owner=0 --group=0 "$commit"
+}
+
+record_rich_set() { # ARCHIVE
+  local name=level-$level-$commit data
+  mkdir "$name"
+  "$root/scripts/checks/rich-set.py" "$program" "$level" "$PORT_BASE" "$name"
+  for data in "$name"/*/; do pack "$data" "${data%/}.tar.gz"; done
+  tar -czf "$1" --sort=name --owner=0 --group=0 "$name"
+}
+
+record() { # plain|rich ARCHIVE
+  if [[ -e $2 ]]; then
+    echo "Kept $2"
+  else
+    "record_$1_set" "$2"
+    echo "Wrote $2"
+  fi
 }
 
 trap '[[ ! -d $DATA_DIR ]] || cluster down; rm -rf "$work"' EXIT
-git -C "$root" archive "$commit" | tar -x -C "$work"
+git -C "$root" archive "$commit" scripts/cluster.sh | tar -x -C "$work"
 cd "$work"
-[[ -n ${2:-} ]] || cargo build --locked --workspace --exclude proof --bins --target-dir target
-mkdir -p "$out"
-for nodes in 1 3; do
-  make_fixture "$nodes" log
-  make_fixture "$nodes" snapshots
-done
-program=examples/python/tables_without_library.py
-[[ ! -f $program ]] || make_tables "$program"
-tar -cf "$archive" --sort=name --owner=0 --group=0 "$commit"
-echo "Wrote $archive"
+mkdir "$BIN"
+ln -s "$program" "$BIN/outrigger"
+ln -s "$program" "$BIN/raft-client"
+record plain "$releases/$commit.tar"
+record rich "$releases/level-$level-$commit.tar.gz"

@@ -1,0 +1,80 @@
+"""The program with tables of the rich sets. Each set has its own copy, so this file may change.
+
+It uses no library, and only what the first release with tables understands.
+"""
+
+import json
+import os
+import sys
+from typing import Any
+
+MIGRATION = """
+CREATE TABLE orders (item TEXT PRIMARY KEY, note TEXT NOT NULL, last_timer TEXT);
+CREATE TABLE events (item TEXT NOT NULL REFERENCES orders, event TEXT NOT NULL);
+CREATE INDEX events_of_item ON events (item);
+"""
+TABLES = {
+    "migrations": [{"name": "orders", "sql": MIGRATION}],
+    "commands": {"order": {}, "cancel": {}},
+    "queries": {"events": {}, "note": {}},
+}
+TWO_CENTURIES_MS = 200 * 365 * 86_400_000
+
+
+def send(**message: Any) -> None:
+    print(json.dumps({"id": request["id"], **message}), flush=True)
+
+
+def ask(**question: Any) -> Any:
+    send(ask=question)
+    reply = json.loads(sys.stdin.buffer.readline())
+    if "error" in reply:
+        raise ValueError(reply["error"])
+    return reply
+
+
+def sql(statement: str, *values: Any) -> Any:
+    return ask(sql=statement, values=values)["rows"]
+
+
+def order(item: str, remind_after_ms: int) -> Any:
+    """Leaves a row of many pages, two timers and an effect. Returns the number of orders."""
+    args = {"item": item}
+    ask(timer="remind", args=args, after_ms=remind_after_ms)
+    last_timer = ask(timer="forget", args=args, after_ms=TWO_CENTURIES_MS)["value"]
+    ask(effect="mail", args=args, then="mailed")
+    sql("INSERT INTO orders VALUES (?, ?, ?)", item, item * 10_000, last_timer)
+    return sql("SELECT count(*) FROM orders")[0][0]
+
+
+def cancel(item: str) -> Any:
+    """Returns whether the last timer of the order was still waiting."""
+    return ask(cancel=sql("SELECT last_timer FROM orders WHERE item = ?", item)[0][0])["value"]
+
+
+def events() -> Any:
+    return [row[0] for row in sql("SELECT item || ': ' || event FROM events ORDER BY 1")]
+
+
+def note(item: str) -> Any:
+    return sql("SELECT note FROM orders WHERE item = ?", item)[0][0]
+
+
+def add_event(item: str) -> None:
+    """Stands for all timers and outcomes, and notes that one of them has run."""
+    outcome = request.get("outcome") or {}
+    sql("INSERT INTO events VALUES (?, ?)", item, " ".join([request["name"], *outcome.values()]))
+
+
+FUNCTIONS: dict[str, Any] = {it.__name__: it for it in (order, cancel, events, note)}
+
+while line := sys.stdin.buffer.readline():
+    request = json.loads(line)
+    if request["op"] == "hello":
+        send(name="orders", can=["tables"], tables=TABLES)
+    elif request["op"] != "perform":
+        send(value=FUNCTIONS.get(request["name"], add_event)(**request["args"]))
+    elif "MAIL_IS_DOWN" in os.environ:
+        send(error="the effect has to wait for a later release")
+    else:
+        send(result=f"about {request['effect']['data']['item']}")
