@@ -1,4 +1,9 @@
-//! The data of every release opens, whole. `tests/releases` has the data.
+//! The data of every release opens, whole. `tests/releases` has the data, and its README says which
+//! tests open which sets.
+//!
+//! This file opens the plain sets, which have the same few keys in clusters of one and three nodes.
+
+mod rich_sets;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +12,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{fail, run, succeed};
+use crate::harness::command::{fail, is_installed, run, succeed};
 use crate::harness::plain_http::ask;
 use crate::harness::ports::{GOSSIP, RAFT};
 use crate::harness::wait::wait_until;
@@ -15,30 +20,53 @@ use crate::harness::wait::wait_until;
 const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
 /// The first digits of all ports in the fixtures.
 const RECORDED_PORTS: &str = "279";
-/// The releases that stand for a version of the formats.
-const OF_FORMATS: [&str; 4] = ["9e7614db", "b8846d1d", "cc7d8ecf", "9c647e73"];
+/// Release 0.0.1, whose store must be converted.
+const OLDEST: &str = "9e7614db";
+/// Release 0.1.0.
+const FIRST_STABLE: &str = "cc7d8ecf";
+/// The last release whose data is recorded.
+const NEWEST: &str = "218279d4";
 const ALL_FIELDS: &[&str] = &["key", "value", "index"];
 
-/// Returns this fixture of each release, as a path without an extension. The files end with the
-/// iterator.
-pub(crate) fn fixtures(name: &str) -> impl Iterator<Item = PathBuf> {
+/// Returns the names of the archives that have this extension, without it.
+fn archives(extension: &str) -> Vec<String> {
+    let files = fs::read_dir(RELEASES).unwrap().map(|item| item.unwrap().file_name());
+    let mut names: Vec<_> =
+        files.filter_map(|file| Some(file.to_str()?.strip_suffix(extension)?.to_owned())).collect();
+    names.sort();
+    assert!(names.len() >= 4);
+    names
+}
+
+/// Returns this fixture of each of these releases, as a path without an extension. The files end
+/// with the iterator.
+fn fixtures_of(commits: Vec<String>, name: &str) -> impl Iterator<Item = PathBuf> {
     let unpacked = tempfile::tempdir().unwrap();
-    let files = fs::read_dir(RELEASES).unwrap().map(|item| item.unwrap().path());
-    let archives: Vec<_> =
-        files.filter(|file| file.extension().is_some_and(|it| it == "tar")).collect();
-    assert!(archives.len() >= 4);
-    archives.into_iter().map(move |archive| {
-        untar(&archive, unpacked.path());
-        unpacked.path().join(archive.file_stem().unwrap()).join(name)
+    commits.into_iter().map(move |commit| {
+        untar(&Path::new(RELEASES).join(format!("{commit}.tar")), unpacked.path());
+        unpacked.path().join(commit).join(name)
     })
 }
 
-/// Like [`fixtures`], for tests that would take minutes with all releases. `ALL_RELEASES=1` asks for all.
+/// Like [`fixtures_of`] all releases.
+pub(crate) fn fixtures(name: &str) -> impl Iterator<Item = PathBuf> {
+    fixtures_of(archives(".tar"), name)
+}
+
+/// Like [`fixtures_of`] the oldest release.
+fn oldest_fixture(name: &str) -> impl Iterator<Item = PathBuf> {
+    fixtures_of(vec![OLDEST.to_owned()], name)
+}
+
+/// Like [`fixtures_of`] the releases with which every way of opening is tried.
 fn few_fixtures(name: &str) -> impl Iterator<Item = PathBuf> {
-    let wants_all = std::env::var_os("ALL_RELEASES").is_some();
-    fixtures(name).filter(move |fixture| {
-        wants_all || OF_FORMATS.iter().any(|it| fixture.with_file_name("").ends_with(it))
-    })
+    let few = [OLDEST, FIRST_STABLE, NEWEST].map(str::to_owned);
+    fixtures_of(if wants_all_releases() { archives(".tar") } else { few.into() }, name)
+}
+
+/// `ALL_RELEASES=1` asks for every way with every release, which takes many minutes.
+fn wants_all_releases() -> bool {
+    std::env::var_os("ALL_RELEASES").is_some()
 }
 
 fn untar(archive: &Path, into: &Path) {
@@ -138,12 +166,19 @@ fn check_dev(nodes: usize, fixtures: impl Iterator<Item = PathBuf>) {
 
 #[test]
 fn slow_dev_opens_one_node_without_a_snapshot() {
-    check_dev(1, fixtures("1-log"));
+    check_dev(1, few_fixtures("1-log"));
 }
 
 #[test]
 fn dev_opens_one_node_with_a_snapshot() {
-    check_dev(1, fixtures("1-snapshots"));
+    check_dev(1, oldest_fixture("1-snapshots"));
+}
+
+/// This fixture has a store, a snapshot and a log, so it has each format that its release writes.
+#[test]
+fn slow_dev_opens_one_node_of_each_later_release() {
+    let later = archives(".tar").into_iter().filter(|commit| commit != OLDEST);
+    check_dev(1, fixtures_of(later.collect(), "1-snapshots"));
 }
 
 #[test]
@@ -156,20 +191,30 @@ fn slow_dev_opens_three_nodes_with_snapshots() {
     check_dev(3, few_fixtures("3-snapshots"));
 }
 
-#[test]
-fn dev_refuses_a_program_for_an_old_store() {
-    for fixture in fixtures("1-log") {
+fn check_refusal_of_a_program(fixtures: impl Iterator<Item = PathBuf>) {
+    for fixture in fixtures {
         let cluster = unpack(&fixture);
         let reason = "has the data of the key-value store";
         fail(&["dev", "--detach", "--data", &cluster.data(), "--", "cat"], reason);
     }
 }
 
+#[test]
+fn dev_refuses_a_program_for_the_oldest_store() {
+    check_refusal_of_a_program(oldest_fixture("1-log"));
+}
+
+#[test]
+fn slow_dev_refuses_a_program_for_later_stores() {
+    let is_later = |fixture: &PathBuf| !fixture.with_file_name("").ends_with(OLDEST);
+    check_refusal_of_a_program(few_fixtures("1-log").filter(is_later));
+}
+
 /// Before the conversion, the nodes would give different answers to the same condition.
 #[test]
 fn conditional_write_is_not_committed_before_the_conversion() {
-    let mut all = fixtures("1-log");
-    let oldest = all.find(|it| it.ends_with("9e7614db/1-log")).unwrap();
+    let mut files = oldest_fixture("1-log");
+    let oldest = files.next().unwrap();
     let mut cluster = unpack(&oldest);
     // The state machine cannot start, so nothing is converted.
     let lock = fs::File::open(format!("{}/node1/machine/lock", cluster.data())).unwrap();
@@ -239,4 +284,32 @@ fn slow_snapshot_of_a_release_loads() {
         let file = files.next().unwrap().unwrap().path();
         check_load(&file, 3, &fixture.with_extension("snapshot.jsonl"));
     }
+}
+
+/// The rich sets restore the tables of each level from their snapshot, so this test does that only on request.
+#[test]
+fn slow_tables_of_each_release_open_with_their_keys() {
+    let program =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/tables_without_library.py");
+    let mut opened = 0;
+    for fixture in fixtures("tables").filter(|it| it.with_extension("tar.gz").exists()) {
+        for is_lost in [false].into_iter().chain(wants_all_releases().then_some(true)) {
+            let Some(cluster) = is_installed("python3").then(|| unpack(&fixture)) else { return };
+            if is_lost {
+                fs::remove_dir_all(format!("{}/node1/machine/tables", cluster.data())).unwrap();
+            }
+            cluster.start(&["--", "python3", program]);
+            // A key answers only for a day, so the recorded ones are read from their table.
+            let keys = "SELECT group_concat(key || '=' || CAST(result AS TEXT) ORDER BY key) \
+                        FROM outrigger_keys";
+            let keys = cluster.client(&["sql", keys]);
+            assert!(keys.contains("first=1,second=2"), "{keys}");
+            for _ in 0..2 {
+                let (key, body) = ("Idempotency-Key: third", r#"{"name": "tea"}"#);
+                assert_eq!(ask(&cluster, 1, "POST /v1/call/add", &[key], body).body, "3");
+            }
+            opened += 1;
+        }
+    }
+    assert!(opened >= 8);
 }

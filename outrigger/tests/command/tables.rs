@@ -5,7 +5,6 @@ use std::fs;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use super::releases::{fixtures, unpack};
 use crate::harness::cluster::Cluster;
 use crate::harness::command::{fail, is_installed, succeed};
 use crate::harness::plain_http::{Http, ask};
@@ -317,33 +316,6 @@ fn quota_refuses_commands_until_an_operator_deletes_rows() {
     cluster.control(&["sql", "--write", "DELETE FROM counts WHERE name = 'large'"]);
     wait_until("commands go on", || add() == 200);
     wait_until("it warns no more", || !cluster.run(&["status", "--all"]).1.contains("quota"));
-}
-
-#[test]
-fn tables_of_each_release_open_with_their_keys_also_from_the_snapshot() {
-    let program =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/tables_without_library.py");
-    let mut opened = 0;
-    for fixture in fixtures("tables").filter(|it| it.with_extension("tar.gz").exists()) {
-        for is_lost in [false, true] {
-            let Some(cluster) = is_installed("python3").then(|| unpack(&fixture)) else { return };
-            if is_lost {
-                fs::remove_dir_all(format!("{}/node1/machine/tables", cluster.data())).unwrap();
-            }
-            cluster.start(&["--", "python3", program]);
-            // A key answers only for a day, so the recorded ones are read from their table.
-            let keys = "SELECT group_concat(key || '=' || CAST(result AS TEXT) ORDER BY key) \
-                        FROM outrigger_keys";
-            let keys = cluster.client(&["sql", keys]);
-            assert!(keys.contains("first=1,second=2"), "{keys}");
-            for _ in 0..2 {
-                let (key, body) = ("Idempotency-Key: third", r#"{"name": "tea"}"#);
-                assert_eq!(ask(&cluster, 1, "POST /v1/call/add", &[key], body).body, "3");
-            }
-            opened += 1;
-        }
-    }
-    assert!(opened > 0);
 }
 
 #[test]

@@ -1,0 +1,289 @@
+//! The rich sets: leases, a history, large values, revocations, timers and effects of each level
+//! still work. `scripts/checks/rich-set.py` has written them, and has noted what the release answered.
+//!
+//! Nothing here depends on the date. Leases, tokens and the waiting timers last for a century or more.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use protocol::level::{CALLERS, KNOWN, Level};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{NEWEST, RELEASES, archives, unpack, untar};
+use crate::command::etcd::{base64, call, connect, events, number, post};
+use crate::command::levels::wait_for_level;
+use crate::harness::cluster::Cluster;
+use crate::harness::command::is_installed;
+use crate::harness::plain_http::ask;
+use crate::harness::wait::wait_until;
+
+/// The first level with leases and a history.
+const FIRST_LEVEL: Level = 3;
+/// The first level with tables.
+const TABLES: Level = 4;
+/// A set has each kind of data twice: in its snapshot, and in the log after that snapshot.
+const PARTS: [&str; 2] = ["snapshot", "log"];
+const LEASE_TTL_S: u64 = 9_000_000_000;
+const CENTURY_S: u64 = 100 * 365 * 86_400;
+/// The code with which etcd refuses a compacted revision.
+const OUT_OF_RANGE: u64 = 11;
+
+/// The archive `level-LEVEL-COMMIT.tar.gz`.
+struct RichSet {
+    level: Level,
+    commit: String,
+}
+
+/// Where the state machine gets its state from.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Source {
+    /// The files that the old state machine has written.
+    OwnFiles,
+    /// The old snapshot and the old log, because those files are lost.
+    SnapshotAndLog,
+}
+
+impl RichSet {
+    fn all() -> impl Iterator<Item = Self> {
+        archives(".tar.gz").into_iter().map(|name| {
+            let (level, commit) = name.strip_prefix("level-").unwrap().split_once('-').unwrap();
+            Self { level: level.parse().unwrap(), commit: commit.to_owned() }
+        })
+    }
+
+    fn newest() -> Self {
+        Self::all().find(|set| set.commit == NEWEST).expect("the newest release has a rich set")
+    }
+
+    fn earlier() -> impl Iterator<Item = Self> {
+        Self::all().filter(|set| set.commit != NEWEST)
+    }
+
+    /// Returns the directory with the files of the set, and the owner of that directory.
+    fn files(&self) -> (PathBuf, TempDir) {
+        let name = format!("level-{}-{}", self.level, self.commit);
+        let unpacked = tempfile::tempdir().unwrap();
+        untar(&Path::new(RELEASES).join(format!("{name}.tar.gz")), unpacked.path());
+        (unpacked.path().join(name), unpacked)
+    }
+}
+
+/// Starts the node of a fixture, and waits for the present level. `state` is the directory that is lost.
+fn open(fixture: &Path, source: Source, state: &str, flags: &[&str]) -> Cluster {
+    let cluster = unpack(fixture);
+    eprintln!("from {source:?}");
+    if source == Source::SnapshotAndLog {
+        fs::remove_dir_all(Path::new(&cluster.directory(1)).join(state)).unwrap();
+    }
+    cluster.start(flags);
+    wait_for_level(&cluster, 1);
+    cluster
+}
+
+/// A node rebuilds what it takes for damaged, and would then pass all other checks.
+fn check_nothing_was_damaged(cluster: &Cluster) {
+    assert!(!Path::new(&cluster.directory(1)).join("machine/damaged").exists());
+}
+
+fn check_store(set: &RichSet, source: Source) {
+    let (files, _owner) = set.files();
+    let recorded = fs::read(files.join("store.json")).unwrap();
+    let recorded: Value = serde_json::from_slice(&recorded).unwrap();
+    let cluster = open(&files.join("store"), source, "machine", &["--etcd"]);
+    check_pairs(&cluster, &recorded);
+    check_history(&cluster, &recorded);
+    if set.level >= CALLERS {
+        check_access(&cluster, &recorded);
+    }
+    check_leases(&cluster, &recorded);
+    check_nothing_was_damaged(&cluster);
+}
+
+/// Compares two lists. The message is cut short, because an item can have megabytes.
+fn check_same(found: &[Value], recorded: &Value) {
+    let recorded = recorded.as_array().unwrap();
+    for (found, recorded) in found.iter().zip(recorded) {
+        assert!(
+            found == recorded,
+            "{:.500} is not {:.500}",
+            found.to_string(),
+            recorded.to_string()
+        );
+    }
+    assert_eq!(found.len(), recorded.len());
+}
+
+/// Each key has its whole value, its revisions, its version and its lease.
+fn check_pairs(cluster: &Cluster, recorded: &Value) {
+    let all = call(cluster, 1, "kv/range", &json!({"key": "AA==", "range_end": "AA=="}));
+    check_same(all["kvs"].as_array().unwrap(), &recorded["pairs"]);
+    for part in PARTS {
+        let large = ask(cluster, 1, &format!("GET /v1/kv/{part}/large"), &[], "").body;
+        assert_eq!(large.len(), recorded[part]["large_bytes"], "{part}");
+    }
+}
+
+fn check_history(cluster: &Cluster, recorded: &Value) {
+    for part in PARTS {
+        let key = base64(&format!("{part}/changed"));
+        let past = json!({"key": key, "revision": recorded[part]["first_revision"]});
+        assert_eq!(call(cluster, 1, "kv/range", &past)["kvs"][0]["value"], base64("first"));
+    }
+    let compacted = json!({"key": base64("compacted"), "revision": recorded["compacted_revision"]});
+    assert_eq!(post(&mut connect(cluster, 1), "kv/range", &[], &compacted).1["code"], OUT_OF_RANGE);
+
+    let (mut watch, first) = (connect(cluster, 1), &recorded["snapshot"]["first_revision"]);
+    let all = json!({"key": "AA==", "range_end": "AA==", "start_revision": first, "prev_kv": true});
+    post(&mut watch, "watch", &[], &json!({"create_request": all}));
+    let changes = &recorded["changes"];
+    check_same(&events(&mut watch, changes.as_array().unwrap().len()), changes);
+
+    if let Some(limit) = recorded.get("history_limit_bytes") {
+        assert_eq!(&report(cluster, "history")["limit_bytes"], limit);
+    }
+}
+
+fn report(cluster: &Cluster, command: &str) -> Value {
+    serde_json::from_str(&cluster.control(&["--output=json", command])).unwrap()
+}
+
+fn check_access(cluster: &Cluster, recorded: &Value) {
+    for part in PARTS {
+        let read = |token: &Value| {
+            let bearer = format!("Authorization: Bearer {}", token.as_str().unwrap());
+            ask(cluster, 1, &format!("GET /v1/kv/{part}/changed"), &[&bearer], "").status
+        };
+        // A node serves no token with a name until it has asked the leader for the revocations.
+        wait_until("the valid token works", || read(&recorded[part]["valid_token"]) == 200);
+        let revoked = recorded[part]["revoked_tokens"].as_array().unwrap();
+        assert_eq!(revoked.iter().map(read).collect::<Vec<_>>(), [401, 401], "{part}");
+    }
+    let access = report(cluster, "access");
+    for (field, value) in recorded["access"].as_object().unwrap() {
+        assert_eq!(&access[field], value, "{field}");
+    }
+}
+
+/// A lease has its time and its keys, and takes only these keys with it. A time to live is a lease, too.
+fn check_leases(cluster: &Cluster, recorded: &Value) {
+    for part in PARTS {
+        let keys = ["a", "b"].map(|key| base64(&format!("{part}/leased/{key}")));
+        let lease = json!({"ID": recorded[part]["lease"], "keys": true});
+        let found = call(cluster, 1, "lease/timetolive", &lease);
+        assert_eq!((&found["keys"], number(&found["grantedTTL"])), (&json!(keys), LEASE_TTL_S));
+        assert!((CENTURY_S..=LEASE_TTL_S).contains(&number(&found["TTL"])), "{found}");
+
+        let all_keys = || {
+            let all = json!({"key": "AA==", "range_end": "AA==", "keys_only": true});
+            call(cluster, 1, "kv/range", &all)["kvs"].as_array().unwrap().clone()
+        };
+        let mut others = all_keys();
+        others.retain(|pair| keys.iter().all(|key| pair["key"] != *key));
+        call(cluster, 1, "lease/revoke", &lease);
+        assert_eq!(all_keys(), others);
+
+        let expiring = json!({"key": base64(&format!("{part}/expiring"))});
+        let lease = json!({"ID": call(cluster, 1, "kv/range", &expiring)["kvs"][0]["lease"]});
+        assert!(number(&call(cluster, 1, "lease/timetolive", &lease)["TTL"]) > CENTURY_S);
+    }
+}
+
+fn check_tables(set: &RichSet, source: Source) {
+    if set.level < TABLES || !is_installed("python3") {
+        return;
+    }
+    let (files, _owner) = set.files();
+    let program = files.join("orders.py");
+    let flags = ["--", "python3", program.to_str().unwrap()];
+    let cluster = open(&files.join("tables"), source, "machine/tables", &flags);
+    check_waiting_work(&cluster);
+    for part in PARTS {
+        let note = ask(&cluster, 1, &format!("GET /v1/query/note?item={part}"), &[], "").body;
+        assert!(note == format!("\"{}\"", part.repeat(10_000)), "{note:.500}");
+    }
+    check_idempotency_keys(&cluster, set.level);
+    check_nothing_was_damaged(&cluster);
+}
+
+/// Each order has left a timer that is due, a timer for two centuries later, and an effect that
+/// could not succeed during the recording. The event `repaired` is from the SQL of an operator.
+fn check_waiting_work(cluster: &Cluster) {
+    let events =
+        || -> Vec<String> { serde_json::from_str(&cluster.client(&["query", "events"])).unwrap() };
+    let expected = ["log", "snapshot"].map(|part| {
+        [&format!("mailed about {part}"), "remind", "repaired"].map(|it| format!("{part}: {it}"))
+    });
+    let expected = expected.concat();
+    wait_until("the timers and the effects have run", || events().len() >= expected.len());
+    assert_eq!(events(), expected);
+
+    let waiting = format!(
+        "SELECT 'waiting: ' || count(*) FROM outrigger_work \
+         WHERE name = 'forget' AND at_ms / 1000 > unixepoch() + {CENTURY_S}"
+    );
+    let waiting = cluster.client(&["sql", &waiting]);
+    assert!(waiting.contains("waiting: 2"), "{waiting}");
+    for part in PARTS {
+        let cancel = json!({"item": part}).to_string();
+        assert_eq!(ask(cluster, 1, "POST /v1/call/cancel", &[], &cancel).body, "true", "{part}");
+    }
+    cluster.until_told(&["timers"], "Waiting timers: none. Failed work: none");
+}
+
+/// A key answers only for a day, so the recorded keys are read from their table.
+fn check_idempotency_keys(cluster: &Cluster, level: Level) {
+    let keys = "SELECT group_concat(caller || '/' || key || '=' || CAST(result AS TEXT) ORDER BY key) \
+                FROM outrigger_keys";
+    let keys = cluster.client(&["sql", keys]);
+    let caller = if level >= CALLERS { "ann" } else { "" };
+    assert!(keys.contains(&format!("{caller}/key-log=2,/key-snapshot=1")), "{keys}");
+    for _ in 0..2 {
+        let (key, args) = ("Idempotency-Key: new", r#"{"item": "new", "remind_after_ms": 0}"#);
+        assert_eq!(ask(cluster, 1, "POST /v1/call/order", &[key], args).body, "3");
+    }
+}
+
+#[test]
+fn each_released_level_has_a_rich_set() {
+    let levels: Vec<_> = RichSet::all().map(|set| set.level).collect();
+    for level in FIRST_LEVEL..KNOWN {
+        assert!(
+            levels.contains(&level),
+            "level {level} has no rich set. Record its last release: \
+             scripts/checks/release-fixtures.sh COMMIT"
+        );
+    }
+    let is_newest = levels.iter().all(|level| *level <= RichSet::newest().level);
+    assert!(is_newest, "set NEWEST in releases.rs to the release that was recorded last");
+}
+
+#[test]
+fn newest_store_opens() {
+    check_store(&RichSet::newest(), Source::OwnFiles);
+}
+
+#[test]
+fn newest_tables_open() {
+    check_tables(&RichSet::newest(), Source::OwnFiles);
+}
+
+#[test]
+fn slow_store_of_each_earlier_level_opens() {
+    RichSet::earlier().for_each(|set| check_store(&set, Source::OwnFiles));
+}
+
+#[test]
+fn slow_tables_of_each_earlier_level_open() {
+    RichSet::earlier().for_each(|set| check_tables(&set, Source::OwnFiles));
+}
+
+#[test]
+fn slow_store_of_each_level_is_rebuilt_from_its_snapshot_and_log() {
+    RichSet::all().for_each(|set| check_store(&set, Source::SnapshotAndLog));
+}
+
+#[test]
+fn slow_tables_of_each_level_are_rebuilt_from_their_snapshot_and_log() {
+    RichSet::all().for_each(|set| check_tables(&set, Source::SnapshotAndLog));
+}
