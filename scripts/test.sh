@@ -21,11 +21,11 @@ usage() {
 all='' long=()
 case ${1:-} in
   '') ;;
-  --all) all=1 ;;
+  --all) all=1 && (($# == 1)) || usage ;;
   --long)
     all=1 long=("${@:2}")
     (($# > 1)) || long=("${long_stages[@]}")
-    for name in "${long[@]}"; do [[ " ${long_stages[*]} " == *" $name "* ]] || usage; done
+    for name in "${long[@]}"; do [[ $name != *' '* && " ${long_stages[*]} " == *" $name "* ]] || usage; done
     ;;
   *) usage ;;
 esac
@@ -251,6 +251,7 @@ scenarios_of_operators() {
   stage full-disk scenario full_disk
   stage web-service web_service
   stage shop scenario_of_the_shop shop 20 --upgrades 1
+  stage tables-damage scenario tables_damage 3
   stage kubernetes kubernetes
 }
 
@@ -274,9 +275,12 @@ every_test() {
 short_scenarios() {
   wait_for release_build
   meanwhile computations
+  # It fails if too little happens, so only work without priority runs beside it.
+  stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci
   meanwhile scenarios_of_operators
   stage smoke env BIN="$packaged" scripts/scenarios/smoke.sh
-  stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci
+  stage mishaps scenario_with_clocks mishaps 0
+  stage effects scenario_with_clocks effects 600
   stage containers containers
   wait_for scenarios_of_operators
   stage chart scenario_of_the_shop chart --short
@@ -298,9 +302,9 @@ long_form() { # STAGE
         "$bin/simulate" --seeds 300 --with tables
       ;;
     nemesis) BIN=$bin scripts/scenarios/nemesis.sh --long ;;
-    mishaps) scenario_with_clocks mishaps 0 ;;
+    mishaps) scenario_with_clocks mishaps 180 ;;
     upgrades) scenario upgrades 20 ;;
-    effects) scenario_with_clocks effects 600 ;;
+    effects) scenario_with_clocks effects 3000 --seconds 120 ;;
     archive) scenario archive 2 --seconds 3 ;;
     shop) scenario_of_the_shop shop 120 ;;
     tables-damage) scenario tables_damage 10 ;;

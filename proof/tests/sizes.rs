@@ -27,9 +27,9 @@ const USUAL: Size = Size { fields: 30, methods: 60 };
 
 /// The types that have another limit. Lower it when a type shrinks, and add no type that is too large.
 const OWN_LIMITS: [(&str, &str, Size); 12] = [
-    ("DigestCommits", "raft/src/pipeline/digest_commits/mod.rs", Size { fields: 32, methods: 75 }),
+    ("DigestCommits", "raft/src/pipeline/digest_commits/mod.rs", Size { fields: 30, methods: 72 }),
     ("DigestEntries", "raft/src/pipeline/digest_entries.rs", Size { fields: 28, methods: 72 }),
-    ("ClientServer", "raft/src/api/calls/mod.rs", Size { methods: 75, ..USUAL }),
+    ("ClientServer", "raft/src/api/calls/mod.rs", Size { methods: 72, ..USUAL }),
     ("OperatorServer", "raft/src/api/operator/mod.rs", Size { methods: 66, ..USUAL }),
     ("Replica", "raft/src/consensus/replica.rs", Size { methods: 70, ..USUAL }),
     ("Swim", "member/src/swim/mod.rs", Size { methods: 69, ..USUAL }),
@@ -45,8 +45,8 @@ const OWN_LIMITS: [(&str, &str, Size); 12] = [
 
 /// Lines with an error that is only text. Most are released signatures.
 const MAX_ERRORS_AS_TEXT: usize = 83;
-/// Items with `#[doc(hidden)]`. They are released like all public items, although no user needs them.
-const MAX_HIDDEN_ITEMS: usize = 105;
+/// Items and modules with `doc(hidden)`. They are released like all public items, although no user needs them.
+const MAX_HIDDEN_ITEMS: usize = 172;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Size {
@@ -195,14 +195,6 @@ fn outgrown_files(sources: &Sources) -> Vec<String> {
     lengths.filter(|(_, lines)| *lines > MAX_FILE_LINES).map(fault).collect()
 }
 
-/// Returns how many lines of the product are selected, given their file.
-fn count_lines(is_selected: impl Fn(&Path, &str) -> bool) -> usize {
-    let count = |(file, text): (&PathBuf, &String)| {
-        text.lines().filter(|line| is_selected(file, line)).count()
-    };
-    sources("src").iter().map(count).sum()
-}
-
 #[test]
 fn no_type_outgrows_its_limit() {
     let faults = outgrown_types(&sources("src"), &OWN_LIMITS);
@@ -220,9 +212,15 @@ fn metrics_hold_no_channel_and_no_shared_state() {
     let text = &sources("src")[Path::new("raft/src/counters.rs")];
     let (_, fields) = text.split_once("pub struct Metrics {").expect("the type is there");
     let fields = fields.lines().take_while(|line| *line != "}");
-    for line in fields.filter(|line| line.starts_with("    pub(")) {
+    // The public fields are released.
+    for line in fields
+        .filter(|line| !line.starts_with("    pub ") && line.contains(": ") && !line.contains("//"))
+    {
+        let is_private = !line.starts_with("    pub(");
+        let has_type =
+            |types: [&str; 2]| types.iter().any(|it| line.ends_with(&format!(": {it},")));
         assert!(
-            line.ends_with(": Counter,") || line.ends_with(": Histogram,"),
+            has_type(["Counter", "Histogram"]) || is_private && has_type(["AtomicU64", "Instant"]),
             "`{}` in `Metrics` is no metric. What tasks tell each other belongs in raft/src/reports.rs.",
             line.trim()
         );
@@ -235,7 +233,9 @@ fn errors_as_text_do_not_spread() {
         line.contains("Worded<")
             || line.split_once("Result<").is_some_and(|it| it.1.contains(", String>"))
     };
-    let lines = count_lines(|file, line| !file.starts_with("member") && is_text(line));
+    let mut sources = sources("src");
+    sources.retain(|file, _| !file.starts_with("member"));
+    let lines = sources.values().flat_map(|text| text.lines()).filter(|line| is_text(line)).count();
     assert!(
         lines <= MAX_ERRORS_AS_TEXT,
         "{lines} lines have an error that is only text, and the limit is {MAX_ERRORS_AS_TEXT}. Give the \
@@ -245,12 +245,14 @@ fn errors_as_text_do_not_spread() {
 
 #[test]
 fn nothing_more_hides_in_released_modules() {
-    let hidden = count_lines(|_, line| line.trim() == "#[doc(hidden)]");
-    let internal = count_lines(|_, line| line.starts_with("pub mod internal"));
-    let items = hidden - internal;
+    let hidden_in = |text: &String| {
+        let items = text.split("doc(hidden)").skip(1).filter_map(|rest| rest.lines().nth(1));
+        items.filter(|item| !item.starts_with("pub mod internal")).count()
+    };
+    let items: usize = sources("src").values().map(hidden_in).sum();
     assert!(
         items <= MAX_HIDDEN_ITEMS,
-        "{items} items have #[doc(hidden)], and the limit is {MAX_HIDDEN_ITEMS}. A hidden item is released \
+        "{items} items have doc(hidden), and the limit is {MAX_HIDDEN_ITEMS}. A hidden item is released \
          for ever, like any public one. Make it private. If another crate of ours needs it, put it into \
          the module `internal` of its crate: see docs/rust-api.md."
     );

@@ -3,7 +3,7 @@
 # Fails if an invariant is violated or too little happened.
 #
 #   scripts/checks/simulate.sh --minutes 10        before a release: 50 cluster hours, 500 seeds (2 cores)
-#   scripts/checks/simulate.sh --seeds 300         for every commit
+#   scripts/checks/simulate.sh --seeds 300         after a change of a stage or a controller
 #   scripts/checks/simulate.sh --effects           every cluster has a program with timers and effects
 set -euo pipefail
 cd "$(dirname "$(realpath "$0")")/../.."

@@ -41,7 +41,7 @@ enum Command {
 
 /// Default time limit of a simulator for one bug.
 const SEEDS_LIMIT: Duration = Duration::from_mins(10);
-/// Number of bugs that the simulators search for in CI.
+/// Number of bugs that the simulators search for in [`Command::Ci`].
 const SELECTED_BUGS: usize = 5;
 
 fn main() -> Result<ExitCode> {
