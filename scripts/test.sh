@@ -9,7 +9,7 @@
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
-long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop tables-damage cinema chart)
+long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop tables-damage cinema static chart)
 
 usage() {
   sed -n '4,6s/^#   //p' "$0"
@@ -31,12 +31,12 @@ case ${1:-} in
 esac
 
 target=${CARGO_TARGET_DIR:-target}
-bin=$target/debug packaged=$target/release compiler=$PWD/scripts/checks/compile.sh
+bin=$target/debug compiler=$PWD/scripts/checks/compile.sh
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 # The build takes longer, but simulations run much faster.
 [[ -z $all ]] || export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
 # With these numbers, the searches still meet each kind of fault.
-((${#long[@]} > 0)) || export SEEDS=${SEEDS:-50} DAMAGE_IMAGES=${DAMAGE_IMAGES:-20000} DAMAGE_FLIPS=${DAMAGE_FLIPS:-20000}
+((${#long[@]} > 0)) || export SEEDS=${SEEDS:-50} DAMAGE_IMAGES=${DAMAGE_IMAGES:-40000} DAMAGE_FLIPS=${DAMAGE_FLIPS:-20000}
 
 work=$(mktemp -d)
 declare -A background=()
@@ -166,12 +166,7 @@ dependencies() {
 }
 
 scenario() { # NAME ARGUMENTS…
-  "scripts/scenarios/$1.py" "${@:2}" --outrigger "$packaged/outrigger"
-}
-
-# No library can be loaded into the static file, so its clock cannot be wrong.
-scenario_with_clocks() { # NAME ARGUMENTS…
-  packaged=$bin scenario "$@"
+  "scripts/scenarios/$1.py" "${@:2}" --outrigger "$bin/outrigger"
 }
 
 web_service() {
@@ -185,7 +180,7 @@ alerts() {
 # Runs with the Python that has Playwright. The limit allows for a busy machine.
 page() {
   lacks chromium page || lacks playwright page ||
-    "$(dirname "$(command -v playwright)")/python3" scripts/scenarios/page.py --late-ms 5000 --outrigger "$packaged/outrigger"
+    "$(dirname "$(command -v playwright)")/python3" scripts/scenarios/page.py --late-ms 5000 --outrigger "$bin/outrigger"
 }
 
 python_package() {
@@ -195,7 +190,7 @@ python_package() {
 
 # Runs with the Python that has msgspec.
 scenario_of_the_shop() { # NAME ARGUMENTS…
-  lacks_module msgspec "$1" || "$python" "scripts/scenarios/$1.py" "${@:2}" --outrigger "$packaged/outrigger"
+  lacks_module msgspec "$1" || "$python" "scripts/scenarios/$1.py" "${@:2}" --outrigger "$bin/outrigger"
 }
 
 kubernetes() {
@@ -211,7 +206,7 @@ chart_templates() {
 # The Dockerfile would build the same program again.
 containers() {
   local code
-  BIN=$packaged scripts/scenarios/e2e-docker.sh --quick | tee "$work/containers"
+  BIN=$bin scripts/scenarios/e2e-docker.sh --quick | tee "$work/containers"
   code=${PIPESTATUS[0]}
   sed -n 's/^skipped: /containers: /p' "$work/containers" >>"$SKIPPED_TESTS"
   ((code == 77)) || return "$code"
@@ -221,19 +216,11 @@ containers() {
 
 examples() {
   stage doc-tests linted test --doc --quiet
-  [[ -n $all ]] || stage smoke env BIN="$bin" scripts/scenarios/smoke.sh # --all takes the static file.
+  stage smoke env BIN="$bin" scripts/scenarios/smoke.sh
   stage python-package python_package
   stage chart-templates chart_templates
   stage typescript env BIN="$bin" scripts/checks/typescript.sh
   stage examples env BIN="$bin" scripts/scenarios/examples.sh
-}
-
-# The program of images, without its optimisation as a whole: that would keep all later stages waiting.
-# That of packages differs also in how it is linked, and resolves names.
-release_build() {
-  renice -n 10 -p "$BASHPID" >/dev/null # Tests have deadlines, and this has none.
-  stage release-build scripts/static.sh release
-  ln -sf outrigger "$packaged/raft-client"
 }
 
 computations() {
@@ -264,7 +251,6 @@ scenario_of_alerts() {
 every_test() {
   stage format format
   stage scripts scripts
-  [[ -z $all ]] || meanwhile release_build
   stage build build
   [[ -z $all ]] || stage earlier-release earlier_release
   meanwhile examples
@@ -273,23 +259,26 @@ every_test() {
 }
 
 short_scenarios() {
-  wait_for release_build
   meanwhile computations
   # It fails if too little happens, so only work without priority runs beside it.
   stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci
   meanwhile scenarios_of_operators
-  stage smoke env BIN="$packaged" scripts/scenarios/smoke.sh
-  stage mishaps scenario_with_clocks mishaps 0
-  stage effects scenario_with_clocks effects 600
+  stage mishaps scenario mishaps 0
+  stage effects scenario effects 600
   stage containers containers
   wait_for scenarios_of_operators
-  stage chart scenario_of_the_shop chart --short
   # These judge by the clock, and make little load.
   meanwhile scenario_of_alerts
   stage page page
   stage explain scenario explain --seed 1
   wait_for scenario_of_alerts
   wait_for computations
+}
+
+# The program of images, without its optimisation as a whole. That of packages differs also in how it is linked,
+# and resolves names.
+static_file() {
+  scripts/static.sh release && ln -sf outrigger "$target/release/raft-client"
 }
 
 long_form() { # STAGE
@@ -302,20 +291,20 @@ long_form() { # STAGE
         "$bin/simulate" --seeds 300 --with tables
       ;;
     nemesis) BIN=$bin scripts/scenarios/nemesis.sh --long ;;
-    mishaps) scenario_with_clocks mishaps 180 ;;
+    mishaps) scenario mishaps 180 ;;
     upgrades) scenario upgrades 20 ;;
-    effects) scenario_with_clocks effects 3000 --seconds 120 ;;
+    effects) scenario effects 3000 --seconds 120 ;;
     archive) scenario archive 2 --seconds 3 ;;
     shop) scenario_of_the_shop shop 120 ;;
     tables-damage) scenario tables_damage 10 ;;
     cinema) scenario cinema --seconds 5 --late-ms 1000 ;;
-    chart) scenario_of_the_shop chart ;;
+    static) static_file && BIN=$target/release scripts/scenarios/smoke.sh && bin=$target/release containers ;;
+    chart) static_file && bin=$target/release scenario_of_the_shop chart ;;
   esac
 }
 
 if ((${#long[@]} > 0)); then
   stage build build
-  [[ ! ${long[*]} =~ upgrades|archive|shop|tables-damage|cinema|chart ]] || stage release-build scripts/static.sh release
   for name in "${long[@]}"; do stage "$name" long_form "$name"; done
 else
   every_test

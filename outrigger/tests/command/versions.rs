@@ -479,10 +479,12 @@ fn dev_upgrades(cluster: &Cluster, program: &[&str], seller: Seller) {
     dev.wait().unwrap();
 }
 
+const ALL_CASES: &[&str] = &["upgrade", "stop", "kill", "follower"];
+
 /// Each case has its own cluster, whose 1,000 commands are in no snapshot so far. The new rule would refuse
 /// most of them. The last case found that `dev` gave up on a node which was about to start over.
-fn thousand_seats_stay_sold(seller: Seller) {
-    for case in ["upgrade", "stop", "kill", "follower"] {
+fn thousand_seats_stay_sold(seller: Seller, cases: &[&str]) {
+    for &case in cases {
         let flags: &[&str] =
             if case == "follower" { &["--raft-flags=--dead-after-ms=3000"] } else { &[] };
         let Some(cluster) = seller.that_sold(500, flags) else { return };
@@ -511,22 +513,23 @@ fn thousand_seats_stay_sold(seller: Seller) {
 
 #[test]
 fn slow_thousand_seats_stay_sold_in_python() {
-    thousand_seats_stay_sold(Seller::Python(CINEMA));
+    thousand_seats_stay_sold(Seller::Python(CINEMA), ALL_CASES);
 }
 
 #[test]
 fn slow_thousand_seats_stay_sold_in_sqlite() {
-    thousand_seats_stay_sold(Seller::Python(DURABLE_CINEMA));
+    thousand_seats_stay_sold(Seller::Python(DURABLE_CINEMA), ALL_CASES);
 }
 
+/// Frames change only the encoding, so the other cases would repeat those of Python.
 #[test]
 fn slow_thousand_seats_stay_sold_with_frames() {
-    thousand_seats_stay_sold(Seller::Frames);
+    thousand_seats_stay_sold(Seller::Frames, &["upgrade"]);
 }
 
 #[test]
 fn slow_thousand_seats_stay_sold_in_rust() {
-    thousand_seats_stay_sold(Seller::Rust);
+    thousand_seats_stay_sold(Seller::Rust, ALL_CASES);
 }
 
 #[test]
