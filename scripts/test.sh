@@ -287,8 +287,8 @@ long_form() { # STAGE
     old-data) ALL_RELEASES=1 tests releases:: ;;
     known-bugs) "$bin/mutants" ci ;;
     worlds)
-      "$bin/simulate" --seeds 300 --chaos 120 && "$bin/simulate" --seeds 300 --with packages &&
-        "$bin/simulate" --seeds 300 --with tables
+      "$bin/simulate" --seeds 300 --chaos 120 && "$bin/simulate" --seeds 300 --chaos 60 --with packages &&
+        "$bin/simulate" --seeds 300 --chaos 60 --with tables
       ;;
     nemesis) BIN=$bin scripts/scenarios/nemesis.sh --long ;;
     mishaps) scenario mishaps 180 ;;
