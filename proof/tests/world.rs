@@ -60,6 +60,14 @@ fn slow_simulated_clusters_with_tables_survive_faults_and_migrations() {
     assert_eq!(coverage.missing_of(Feature::Tables).next(), None);
 }
 
+/// Found by `simulate --with tables`: the operator wiped the leader's disk while another of the three
+/// voters was refused, and then the simulation demanded a leader.
+#[test]
+fn slow_simulated_operator_keeps_a_disk_that_the_majority_needs() {
+    let report = run(34, &Plan::of(34, 60).with(Feature::Tables), false).unwrap();
+    assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
+}
+
 /// Tries seeds until the simulation detects the planted bug. Returns the reported error.
 fn find(plant: PlantedBug) -> String {
     let mut failures = (1..=60).filter_map(|seed| {

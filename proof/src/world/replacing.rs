@@ -1,6 +1,7 @@
 //! Replacement of disks by operators.
 
 use raft::consensus::{LogId, NodeId};
+use raft::pipeline::digest_entries::EntriesEvent;
 use rand::RngExt;
 
 use super::World;
@@ -19,11 +20,18 @@ impl World {
         self.at(pause, Event::Replace(slot, generation));
     }
 
-    /// Another node may have started over since this disk was damaged. An operator leaves a disk that
-    /// still works in place, as long as the majority needs it.
+    /// Another node may have started over since this disk was damaged, or be refused and about to do so.
+    /// An operator leaves a disk that still works in place, as long as the majority needs it.
     pub fn replace_if_spared(&mut self, slot: usize) {
+        let slots = self.slots.len();
+        let is_refused = |other: &usize| {
+            self.ask_stage(*other, EntriesEvent::Condition).is_some_and(|it| it.refusal.is_some())
+        };
+        let refused: Vec<_> = (0..slots).filter(is_refused).collect();
         let here = &self.slots[slot];
-        let stays = |voter| voter != here.node && self.places.contains_key(&voter);
+        let stays = |voter| {
+            voter != here.node && self.places.get(&voter).is_some_and(|at| !refused.contains(at))
+        };
         let members = self.invariants.committed.newest_membership();
         if !here.needs_new_disk && members.is_some_and(|it| !it.is_quorum(stays)) {
             return self.replace_later(slot, SECOND);
