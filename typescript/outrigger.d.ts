@@ -295,7 +295,7 @@ export interface CallOptions {
 export class AppClient {
   /** An endpoint is `host:port` or a URL; one text can have several, with commas. */
   constructor(endpoints?: string | readonly string[], options?: ClientOptions);
-  /** Rejects with the program's `Refused`, or with `Unavailable`, `Committed` or `Unknown`. */
+  /** Rejects with the program's `Refused`, or with `CommandFailed`, `Unavailable`, `Committed` or `Unknown`. */
   call<A, R>(command: Command<A, R>, args: NoInfer<A>, options?: CallOptions): Promise<R>;
   call<R>(command: Command<NoArgs, R>): Promise<R>;
   /** Rejects with the program's `Refused`, or with `QueryFailed` or `Unavailable`. */
@@ -361,6 +361,8 @@ export class InvalidArguments extends Refused {}
 export class InvalidValue extends Refused {}
 /** The idempotency key belongs to another command. */
 export class KeyReused extends Refused {}
+/** The command has thrown an exception, or has taken too long. It has changed nothing. */
+export class CommandFailed extends Refused {}
 /** The query has thrown an exception, or has taken too long. */
 export class QueryFailed extends Refused {}
 /** No node took the request in time. It was not applied, and may work later. */

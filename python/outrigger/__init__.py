@@ -21,6 +21,7 @@ from ._helper import (
 )
 from ._sandbox import Sandbox
 from ._tables import (
+    CommandFailed,
     ConstraintFailed,
     InvalidArguments,
     KeyReused,
@@ -34,8 +35,8 @@ from ._tables import (
 from ._types import InvalidValue
 
 __all__ = [
-    "Answer", "App", "AppClient", "AsyncAppClient", "Client", "Committed", "ConstraintFailed",
-    "DurableMachine", "Effect", "Entry", "InvalidArguments", "InvalidValue", "KeyReused",
-    "Machine", "NotFound", "Outcome", "QueryFailed", "Reader", "Refused", "Sandbox", "Simulation",
-    "SqlError", "Transaction", "Unavailable", "Unknown", "run",
+    "Answer", "App", "AppClient", "AsyncAppClient", "Client", "CommandFailed", "Committed",
+    "ConstraintFailed", "DurableMachine", "Effect", "Entry", "InvalidArguments", "InvalidValue",
+    "KeyReused", "Machine", "NotFound", "Outcome", "QueryFailed", "Reader", "Refused", "Sandbox",
+    "Simulation", "SqlError", "Transaction", "Unavailable", "Unknown", "run",
 ]

@@ -24,6 +24,7 @@ from ._tables import (
     Reader,
     Transaction,
 )
+from ._tracebacks import Tracebacks
 from ._types import Function, describe, encode
 from ._values import Times, Values
 
@@ -33,6 +34,8 @@ F = TypeVar("F", bound=Callable[..., Any])
 _SHORTAGES = (errno.EIO, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOSPC)
 # The package is no part of a version, and replays old entries. So its corrections begin at a level.
 _LEVEL_OF_EXACT_TYPES = 8
+_LEVEL_OF_RESULTS = 9
+_tracebacks = Tracebacks()
 _NO_TIMES = (
     "in SQL, a datetime of this App is another text than CURRENT_TIMESTAMP, so comparisons can miss "
     'rows. Write App(…, times="sqlite"), and convert stored times as docs/tables.md shows. '
@@ -214,6 +217,8 @@ class App:
                 end = {"refused": _text(str(error)), "kind": type(error).__name__}
             else:
                 end = {"error": _text(report(error, request))}
+                if request.level >= _LEVEL_OF_RESULTS and _is_trouble(error):
+                    end["kind"] = "machine"  # Another node may run it.
         has_ended = True
         _send(answers, {"id": request.id, **end})
 
@@ -286,10 +291,18 @@ def _next_line(requests: BufferedReader) -> bytes:
     return requests.readline()
 
 
+def _is_trouble(error: Exception) -> bool:
+    """Whether this machine is to blame, and not the code."""
+    return (isinstance(error, (MemoryError, ModuleNotFoundError))
+            or getattr(error, "errno", None) in _SHORTAGES)
+
+
 def _report(error: Exception, request: Request) -> str:
-    if request.work and getattr(error, "errno", None) in _SHORTAGES:
+    is_shortage = getattr(error, "errno", None) in _SHORTAGES
+    if request.work and is_shortage and request.level < _LEVEL_OF_RESULTS:
         raise error  # The program restarts, and runs it again. About a command, a majority decides.
-    return _helper._report(error)
+    _tracebacks.log(error)
+    return f"{type(error).__name__}: {error}"
 
 
 def _text(text: str) -> str:

@@ -9,7 +9,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 import msgspec
 
 from ._helper import Client, Refused, Unavailable
-from ._tables import Reader, Transaction
+from ._tables import CommandFailed, Reader, Transaction
 from ._types import describe, encode
 
 T = TypeVar("T")
@@ -23,11 +23,12 @@ def refusal(reason: str, scope: dict[str, Any]) -> Refused:
         found = msgspec.json.decode(reason, type=dict[str, str])
         name, detail = found["error"], found["detail"]
     except (msgspec.DecodeError, KeyError):  # It comes from the cluster.
-        return Refused(reason)
+        return (CommandFailed if reason.startswith("not applied: ") else Refused)(reason)
     kinds = [Refused]
     for kind in kinds:  # The list grows meanwhile.
         kinds += kind.__subclasses__()
-    named = [kind for kind in kinds if kind.__name__ == name and kind is not Unavailable]
+    named = [kind for kind in kinds
+             if kind.__name__ == name and kind not in (Unavailable, CommandFailed)]
     own: Any = scope[name] if scope.get(name) in named else (*named, Refused)[0]
     if own.__str__ is not Exception.__str__:  # It may read attributes, which have not travelled.
         own = type(name, (own,), {"__str__": Exception.__str__})
@@ -80,7 +81,7 @@ class _Remote(Caller):
 class AppClient(_Remote):
     """Takes the arguments of `Client`, and repeats a request as that does: it is applied once.
 
-    Raises the program's own `Refused`, or `Unavailable`, `Committed` or `Unknown`.
+    Raises the program's own `Refused`, or `CommandFailed`, `Unavailable`, `Committed` or `Unknown`.
     """
 
     def call(self, command: Callable[Concatenate[Transaction, P], T], /,

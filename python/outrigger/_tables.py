@@ -37,6 +37,10 @@ class KeyReused(Refused):
     """The idempotency key belongs to another command."""
 
 
+class CommandFailed(Refused):
+    """The command has raised an exception, or has taken too long. It has changed nothing."""
+
+
 class QueryFailed(Refused):
     """The query has raised an exception, or has taken too long."""
 

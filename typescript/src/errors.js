@@ -5,6 +5,7 @@ class Named extends Error {
 }
 
 class Refused extends Named {}
+class CommandFailed extends Refused {}
 class ConstraintFailed extends Refused {}
 class InvalidArguments extends Refused {}
 class InvalidValue extends Refused {}
@@ -19,7 +20,7 @@ class SqlError extends Named {}
 /** A minifier has then renamed the classes of the program, too. */
 const IS_MINIFIED = !Named.name.includes('Named');
 nameByKeys({ Committed, ConstraintFailed, InvalidArguments, InvalidValue, KeyReused, NotFound });
-nameByKeys({ QueryFailed, Refused, SqlError, Unavailable, Unknown });
+nameByKeys({ CommandFailed, QueryFailed, Refused, SqlError, Unavailable, Unknown });
 
 /**
  * The name of a class travels to the node and to clients. A bundler changes it, but never a key.
@@ -49,7 +50,8 @@ const REFUSALS = [
  */
 function refusal(reason, own) {
   const { error: name, detail } = objectIn(reason);
-  if (typeof name !== 'string' || typeof detail !== 'string') return new Refused(reason);
+  if (typeof name !== 'string' || typeof detail !== 'string')
+    return new (reason.startsWith('not applied: ') ? CommandFailed : Refused)(reason);
   const kind = [...own, ...REFUSALS].find((it) => it.name === name) ?? Refused;
   // The constructor of the class can have other parameters.
   const error = Reflect.construct(Error, [detail], kind);
@@ -67,6 +69,7 @@ function objectIn(text) {
 }
 
 module.exports = {
+  CommandFailed,
   Committed,
   ConstraintFailed,
   IS_MINIFIED,

@@ -1,6 +1,7 @@
 const { App } = require('./app.js');
 const { AppClient } = require('./client.js');
 const {
+  CommandFailed,
   Committed,
   ConstraintFailed,
   InvalidArguments,
@@ -21,6 +22,7 @@ const { toDate } = require('./values.js');
 module.exports = {
   App,
   AppClient,
+  CommandFailed,
   Committed,
   ConstraintFailed,
   InvalidArguments,

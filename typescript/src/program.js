@@ -9,11 +9,19 @@ const { jsonSchemaOf, rejectPromise } = require('./validators.js');
 /**
  * @typedef {import('./handle.js').Handle} Handle
  * @typedef {{ id?: number, kind: string, name: string, args: object, index: number, time_ms: number,
- *   caller?: string, work?: string, outcome?: { result?: string, error?: string } }} Run
+ *   level?: number, caller?: string, work?: string, outcome?: { result?: string, error?: string } }} Run
  */
 
 /** The node takes only valid text. @param {string} text */
 const toReason = (text) => Buffer.from(text.slice(0, 1 << 16)).toString();
+
+const SHORTAGES = ['EIO', 'EMFILE', 'ENFILE', 'ENOMEM', 'ENOSPC'];
+/** For errors with these codes, this machine is to blame, and not the code. */
+const TROUBLES = [...SHORTAGES, 'MODULE_NOT_FOUND', 'ERR_MODULE_NOT_FOUND'];
+const LEVEL_OF_RESULTS = 9;
+
+/** Whether only this node runs it. @param {Run} run */
+const runsOnce = (run) => (run.level ?? 0) >= LEVEL_OF_RESULTS;
 
 class Program {
   cluster = '';
@@ -77,9 +85,10 @@ class Program {
       // Work that is refused is dropped. A row that is missing may be a bug.
       const isRefused = error instanceof Refused && !(run.work && error instanceof NotFound);
       if (isRefused) notice?.(error);
+      const isTrouble = runsOnce(run) && TROUBLES.includes(/** @type {any} */ (error)?.code);
       const failure = isRefused
         ? { refused: toReason(error.message), kind: error.constructor.name }
-        : { error: toReason(report(error)) };
+        : { error: toReason(report(error)), kind: isTrouble ? 'machine' : undefined };
       end = JSON.stringify(failure).slice(1, -1);
     }
     hasEnded = true;
@@ -165,4 +174,4 @@ function addSchema(schemas, name, schema) {
   return { $ref };
 }
 
-module.exports = { Program };
+module.exports = { Program, SHORTAGES, runsOnce };

@@ -5,8 +5,8 @@ const { inspect } = require('node:util');
 const { describeFiles } = require('./files.js');
 const { parse } = require('./json.js');
 const { Pipe } = require('./pipe.js');
-
-const SHORTAGES = ['EIO', 'EMFILE', 'ENFILE', 'ENOMEM', 'ENOSPC'];
+const { SHORTAGES, runsOnce } = require('./program.js');
+const { Tracebacks } = require('./tracebacks.js');
 
 /** @param {string} name @param {import('./program.js').Program} program */
 function serve(name, program) {
@@ -15,6 +15,7 @@ function serve(name, program) {
     process.exit(1);
   }
   const pipe = new Pipe(0, takeOverOutput());
+  const tracebacks = new Tracebacks();
 
   /** @param {any} request */
   async function answer(request) {
@@ -31,8 +32,10 @@ function serve(name, program) {
     setBlocking(process.stdin, true);
     program.run(request, pipe, (error) => {
       // The program restarts, and runs it again. About a command, a majority decides.
-      if (request.work && SHORTAGES.includes(/** @type {any} */ (error)?.code)) throw error;
-      return report(error);
+      const isShortage = SHORTAGES.includes(/** @type {any} */ (error)?.code);
+      if (request.work && isShortage && !runsOnce(request)) throw error;
+      tracebacks.log(error);
+      return textOf(error);
     });
     setBlocking(process.stdin, false);
   }
@@ -75,6 +78,11 @@ function setBlocking(stream, isOn) {
 /** Logs an exception, and returns its short text. @param {unknown} error */
 function report(error) {
   console.error(error);
+  return textOf(error);
+}
+
+/** @param {unknown} error */
+function textOf(error) {
   if (!(error instanceof Error)) return inspect(error);
   // `fetch` says only "fetch failed".
   return error.cause instanceof Error ? `${error}: ${error.cause}` : `${error}`;

@@ -16,6 +16,7 @@ const ANSWERS = {
   expired: [410, { outcome: 'unknown', detail: 'the session has expired' }],
   denied: [401, { outcome: 'refused', detail: 'no token' }],
   sold_out: [422, { outcome: 'refused', detail: '{"error": "SoldOut", "detail": "no tea"}' }],
+  failed: [422, { outcome: 'refused', detail: 'not applied: the program raised an exception' }],
   proxy_error: [502, 'Bad Gateway'],
 };
 
@@ -96,6 +97,7 @@ test('error holds for all attempts', async (t) => {
     [['reset', 'denied'], 'Unknown'],
     [['proxy_error'], 'Unknown'],
     [['denied'], 'Refused'],
+    [['failed'], 'CommandFailed'],
     [['slow', 'reset'], 'Committed'],
     [['reset', 'not_kept'], 'Committed'],
   ];
