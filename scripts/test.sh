@@ -288,7 +288,7 @@ long_form() { # STAGE
     known-bugs) "$bin/mutants" ci ;;
     worlds)
       "$bin/simulate" --seeds 300 --chaos 120 && "$bin/simulate" --seeds 300 --chaos 60 --with packages &&
-        "$bin/simulate" --seeds 300 --chaos 60 --with tables
+        "$bin/simulate" --seeds 300 --chaos 60 --with tables && "$bin/simulate" --seeds 100 --chaos 60 --with once
       ;;
     nemesis) BIN=$bin scripts/scenarios/nemesis.sh --long ;;
     mishaps) scenario mishaps 180 ;;

@@ -198,7 +198,7 @@ impl Scratch {
                 command.spawn().map_err(|error| anyhow!("cannot start {program}: {error}"))?;
             scratch.processes.push((program, child));
         }
-        runtime()?.block_on(scratch.wait_for(restored.end))?;
+        runtime()?.block_on(scratch.wait_for(&restored))?;
         Ok(scratch)
     }
 
@@ -216,7 +216,7 @@ impl Scratch {
         }))
     }
 
-    async fn wait_for(&mut self, end: u64) -> Result<()> {
+    async fn wait_for(&mut self, &Restored { end, has_results, .. }: &Restored) -> Result<()> {
         while self.endpoint.is_empty() {
             self.pause().await?;
             let ready = fs::read(self.node.ready_file(Program::Raft)).unwrap_or_default();
@@ -225,16 +225,20 @@ impl Scratch {
         }
         let (client, mut catch_up, mut was_normal) =
             (self.client()?, CatchUp::new(), Instant::now());
+        let mut applied = 0;
         loop {
             self.pause().await?;
             let status = client.status().await?;
             let state = status.machine_state();
             // Its first own entry follows all versions and skips, and a query waits for that.
-            if status.applied_index > end && state == MachineState::Attached {
+            // Tables can get there without their program, and then answer SQL.
+            let is_alone = has_results && !state.is_normal() && state != MachineState::Differs;
+            if status.applied_index > end && (state == MachineState::Attached || is_alone) {
                 return Ok(());
             }
             catch_up.observe(&status, end + 1);
-            if state.is_normal() {
+            if std::mem::replace(&mut applied, status.applied_index) < applied || state.is_normal()
+            {
                 was_normal = Instant::now();
             }
             if state == MachineState::Differs

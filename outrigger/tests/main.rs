@@ -66,6 +66,7 @@ mod command {
     mod results;
     mod rollout;
     mod room;
+    mod runs_once;
     mod seeing;
     mod sellers;
     mod settings;

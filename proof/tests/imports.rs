@@ -9,12 +9,12 @@ const LAYERS: [(&str, &str); 8] = [
     (
         "protocol",
         "hex large_file level release shortage spelling task text_file warning_throttle worded keys token=wire \
-         member etcd=kv client=compat=machine settings lib",
+         member etcd=kv client=compat=internal=machine settings lib",
     ),
     (
         "raft",
         "consensus sorted_queue wal command session shown snapshots membership backoff fatal intake activity decisions \
-         counters reports control checks pipeline peer archive api offline settings process lib main",
+         counters reports control checks pipeline peer archive api offline settings process internal lib main",
     ),
     (
         "member",
@@ -28,10 +28,10 @@ const LAYERS: [(&str, &str); 8] = [
     ),
     (
         "state-machine",
-        "checksum crash_point executable files mutex machine attachment any_machine mishaps host \
+        "checksum crash_point executable files mutex machine runs_once attachment any_machine mishaps host \
          worker kv register server settings tables versions program with_tables own_state \
          any_program bindings repair daemon_error directory_lock trials daemon process \
-         test_support lib main",
+         test_support internal lib main",
     ),
     ("checked-pages", "page wal pages vfs lib"),
     ("replica", "notice machine replica=thread lib"),

@@ -9,21 +9,36 @@ use proof::world::{Feature, Plan, PlantedBug, run};
 const CHAOS_SECONDS: u64 = 40;
 /// Every kind of fault must have happened after this many seeds.
 const MOST_SEEDS: u64 = 200;
+/// The longest test shares the cores with all others. In one thread, it would end minutes after them.
+const THREADS: u64 = 4;
 
 /// Runs a fifth of `SEEDS`, and then more seeds until every kind of fault has taken effect. Rare
 /// coincidences need the longer runs of `simulate`, which requires them too.
 #[test]
 fn slow_simulated_clusters_survive_all_faults() {
-    let (mut seed, mut answered, mut coverage) = (0, 0, Coverage::default());
-    while seed < seed_count(250) / 5 || !coverage.missing_faults().is_empty() && seed < MOST_SEEDS {
-        seed += 1;
-        let report = run(seed, &Plan::of(seed, CHAOS_SECONDS), false).unwrap_or_else(|failure| {
+    let survive = |seed| {
+        run(seed, &Plan::of(seed, CHAOS_SECONDS), false).unwrap_or_else(|failure| {
             panic!(
                 "seed {seed}: {failure}\nrepeat it: cargo run -p proof --bin simulate -- --seed {seed} --chaos {CHAOS_SECONDS}"
             )
+        })
+    };
+    let (mut seed, mut answered, mut coverage) = (0, 0, Coverage::default());
+    while seed < seed_count(250) / 5 || !coverage.missing_faults().is_empty() && seed < MOST_SEEDS {
+        let reports = std::thread::scope(|scope| {
+            let threads: Vec<_> = (seed + 1..=seed + THREADS)
+                .map(|seed| scope.spawn(move || survive(seed)))
+                .collect();
+            threads
+                .into_iter()
+                .map(|it| it.join().expect("its message is above"))
+                .collect::<Vec<_>>()
         });
-        answered += report.answered;
-        coverage.add(&report.coverage);
+        seed += THREADS;
+        for report in reports {
+            answered += report.answered;
+            coverage.add(&report.coverage);
+        }
     }
     let missing = coverage.missing_faults();
     assert!(missing.is_empty(), "never happened: {missing:?}\n{coverage}");
@@ -66,6 +81,25 @@ fn slow_simulated_clusters_with_tables_survive_faults_and_migrations() {
 fn slow_simulated_operator_keeps_a_disk_that_the_majority_needs() {
     let report = run(34, &Plan::of(34, 60).with(Feature::Tables), false).unwrap();
     assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
+}
+
+#[test]
+fn slow_simulated_clusters_show_only_the_run_that_counts() {
+    let (mut seed, mut coverage) = (0, Coverage::default());
+    while seed < 2 || coverage.missing_of(Feature::Once).next().is_some() && seed < 20 {
+        seed += 1;
+        let report = run(seed, &Plan::of(seed, CHAOS_SECONDS).with(Feature::Once), false);
+        let repeat = format!("simulate --seed {seed} --chaos {CHAOS_SECONDS} --with once");
+        coverage.add(&report.unwrap_or_else(|failure| panic!("{repeat}: {failure}")).coverage);
+    }
+    assert_eq!(coverage.missing_of(Feature::Once).next(), None, "{coverage}");
+}
+
+/// The simulator has found this: a version kept killing its program, and each death moved the leadership.
+/// So no leader led for long enough to see that a voter was dead, and the switch to the fix waited for that voter.
+#[test]
+fn slow_simulated_cluster_switches_away_from_a_version_that_keeps_dying() {
+    run(15, &Plan::of(15, 30).with(Feature::Once), false).unwrap();
 }
 
 /// Tries seeds until the simulation detects the planted bug. Returns the reported error.

@@ -40,6 +40,15 @@ pub const FIRST_OF_STORE: Level = 2;
 
 const MARK: &str = "+level.";
 
+/// Lets a build for development offer the level after [`KNOWN`], so that tests can run it before it is frozen.
+const UNRELEASED_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_UNRELEASED_LEVEL";
+
+/// An optimised build ignores the variable, because no later release promises to read such data.
+pub(crate) fn offered() -> Level {
+    let goes_ahead = cfg!(debug_assertions) && std::env::var_os(UNRELEASED_VARIABLE).is_some();
+    KNOWN + Level::from(goes_ahead)
+}
+
 /// What a node says about levels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelStatus {
@@ -58,7 +67,7 @@ pub fn store_version() -> String {
 
 /// Returns a version that names the level of this build, too.
 pub fn added_to(version: &str) -> String {
-    format!("{version}{MARK}{KNOWN}")
+    format!("{version}{MARK}{}", offered())
 }
 
 /// Returns why a command is refused.

@@ -10,6 +10,7 @@
 //! | [`etcd`] | revisions, leases and history of that store, in the messages of etcd's API |
 //! | [`level`] | which entries, formats and rules a cluster uses |
 //! | `compat` | what the texts in released messages mean |
+//! | `internal` | what only Outrigger's own crates need: the orders from `raft` to tables |
 //! | `release` | the number of this release, and its commit |
 //! | [`keys`] | the key that all nodes of a cluster share |
 //! | [`token`] | rights of clients on other machines; how a new node gets the key |
@@ -32,6 +33,8 @@ pub mod compat;
 pub mod etcd;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod hex;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod internal;
 pub mod keys;
 pub mod kv;
 #[cfg_attr(not(clippy), doc(hidden))]

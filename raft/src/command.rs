@@ -2,12 +2,12 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back, 8 raise the level, 9 switch the program, 10 event, 11 resume effects, 12 an entry that names itself; 128 more if the entry names its caller |
+//! | 0 | 1 | kind: 1 command, 2 open a session, 3 renew one, 4 close one, 5 quarantine an entry, 6 record the state machine, 7 set the time back, 8 raise the level, 9 switch the program, 10 event, 11 resume effects, 12 an entry that names itself, 13 a part of a result; 128 more if the entry names its caller |
 //! | 1 | 8 | the cluster's time in milliseconds since 1970, big-endian |
 //! | 9 | 8 | session, big-endian; 0 = none. 2: a random number for the id of the new session |
 //! | 17 | 8 | sequence number, big-endian. 6, for `kv`: the index that keys of format 1 get. 7, from level 2 on: how far the time goes back |
 //! | 25 | 8 | `acked_below`: the client has all answers with a lower sequence number, big-endian |
-//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; 9: the version, and the first entry that it applies or 0 for the next one, both big-endian; 10: the event, as JSON; 12: its name and fields, as JSON; else nothing |
+//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; 9: the version, and the first entry that it applies or 0 for the next one, both big-endian; 10: the event, as JSON; 12: its name and fields, as JSON; 13: protobuf; else nothing |
 //!
 //! A caller stands between the header and the rest: its length (1 byte), and its text.
 //!
@@ -16,6 +16,7 @@
 //! Kind 6 with `acked_below` 1 makes all copies compute a checksum. It needs no level: for earlier
 //! releases, it is a second record of the type, which changes nothing.
 
+pub(crate) mod result_entry;
 mod result_mark;
 mod tagged;
 
@@ -25,6 +26,7 @@ use protocol::level::Level;
 use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
 
+pub(crate) use self::result_entry::{Joiner, ResultPart};
 pub(crate) use self::result_mark::{MAX_MARKED_ENTRIES, ResultMark};
 pub(crate) use self::tagged::{MARKS_LEVEL, Tagged};
 use crate::consensus::Index;

@@ -152,6 +152,8 @@ pub struct Metrics {
     pub(crate) leader_losses: Counter,
     /// How often a state machine that worked has failed.
     pub(crate) machine_failures: Counter,
+    /// Commands from the clients of this node at which the program has failed.
+    pub(crate) commands_failed: Counter,
     handed: AtomicU64,
     synced: AtomicU64,
     /// When the log last completed a batch, or got one while it was idle. In milliseconds since
@@ -190,6 +192,7 @@ impl Default for Metrics {
             snapshot_bytes_received: Counter::default(),
             leader_losses: Counter::default(),
             machine_failures: Counter::default(),
+            commands_failed: Counter::default(),
             handed: AtomicU64::new(0),
             synced: AtomicU64::new(0),
             log_moved_ms: AtomicU64::new(0),
@@ -201,6 +204,11 @@ impl Metrics {
     /// Counts a client's command that ended after `took`.
     pub fn note_submit(&self, took: Duration, end: &Result<Submitted, SubmitError>) {
         self.submit_seconds.observe(took.as_secs_f64());
+        if let Ok(Submitted { outcome: Outcome::Refused(reason), .. }) = end
+            && reason.starts_with(protocol::internal::NOT_APPLIED.as_bytes())
+        {
+            self.commands_failed.inc();
+        }
         let counter = match end {
             Ok(Submitted { outcome: Outcome::Done(_) | Outcome::AlreadyApplied, index }) => {
                 self.acknowledged_index.fetch_max(*index, Ordering::Relaxed);

@@ -39,6 +39,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `internal` | what the simulator needs |
 //! | [`process`] | start, tasks, exit codes |
 //! | [`settings`] | flags, environment variables and configuration file |
 //! | [`offline`] | `raft log` and `raft snapshot` |
@@ -78,6 +79,8 @@ mod decisions;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod fatal;
 mod intake;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod internal;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod offline;
 mod peer;

@@ -6,7 +6,7 @@ use protocol::client::overview::size_text;
 use protocol::client::{CommittedEntry, EntryKind};
 use protocol::machine::agenda::Event;
 
-use crate::command::{Command, Kind, Tagged};
+use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, LogId, Membership, NodeId, Payload};
 use crate::session::{public_session_id, session_id};
 
@@ -38,11 +38,9 @@ pub(crate) fn committed_entry(entry: &Entry) -> CommittedEntry {
     };
     let Some(Command { kind, time_ms, session, sequence, body, .. }) = Command::decode(payload)
     else {
-        return Tagged::decode(payload).map_or(without_header(EntryKind::Unknown), |_| {
-            CommittedEntry {
-                time_ms: Command::time_ms_of(payload),
-                ..without_header(EntryKind::Noop)
-            }
+        return own_words(payload).map_or(without_header(EntryKind::Unknown), |_| CommittedEntry {
+            time_ms: Command::time_ms_of(payload),
+            ..without_header(EntryKind::Noop)
         });
     };
     // The entry that opens a session contains the secret from which the session id is computed.
@@ -76,7 +74,7 @@ pub(crate) fn words(entry: &Entry) -> Option<String> {
         Payload::Membership(membership) => return Some(members(membership)),
         Payload::Command(payload) => match Command::decode(payload) {
             Some(command) => command,
-            None => return Tagged::decode(payload).map(|it| it.to_string()),
+            None => return own_words(payload),
         },
     };
     Some(match command.kind {
@@ -126,6 +124,13 @@ pub(crate) fn words(entry: &Entry) -> Option<String> {
         },
         Kind::Resume => "effects are resumed".to_owned(),
     })
+}
+
+/// For the entries that are no [`Command`].
+fn own_words(payload: &Bytes) -> Option<String> {
+    Tagged::decode(payload)
+        .map(|it| it.to_string())
+        .or_else(|| Some(ResultPart::of(payload)?.words()))
 }
 
 fn members(Membership { voters, outgoing, learners, nodes }: &Membership) -> String {

@@ -1,6 +1,7 @@
 //! One type for all state machines. The server, the worker and the host are generic, and would
 //! otherwise be compiled again for each kind of state machine.
 
+use std::any::Any;
 use std::io::Read;
 use std::ops::DerefMut;
 use std::sync::mpsc::Receiver;
@@ -17,13 +18,36 @@ use crate::machine::{
     Agenda, Attachment, Attempt, Bytes, CommandResult, Comparable, Effect, Entry, Listed, LogId,
     Machine, MachineError, Notice, Position, RestoreFailure, ValidationResult,
 };
+use crate::runs_once::RunsOnce;
 
 /// Forwards every call to the state machine inside.
-pub(crate) struct AnyMachine(pub(crate) Box<dyn Holder>);
+pub struct AnyMachine(pub(crate) Box<dyn Holder>);
 
 impl AnyMachine {
-    pub(crate) fn new(machine: impl Machine) -> Self {
-        Self(Box::new(Box::new(machine) as Box<dyn Machine>))
+    /// Takes a state machine. One that has this type already stays as it is, so that its tables stay in reach.
+    pub fn new<M: Machine>(machine: M) -> Self {
+        match (Box::new(machine) as Box<dyn Any>).downcast::<Self>() {
+            Ok(machine) => *machine,
+            Err(other) => {
+                let machine = other.downcast::<M>().expect("the box has this type");
+                Self(Box::new(machine as Box<dyn Machine>))
+            }
+        }
+    }
+
+    /// Returns its tables, if it has some.
+    pub fn runs_once(&mut self) -> Option<&mut dyn RunsOnce> {
+        self.0.runs_once()
+    }
+
+    /// Lets a program that does not start count as one with tables, which then go on without it.
+    pub fn keep_tables(&mut self) {
+        self.0.keep_tables();
+    }
+
+    /// Returns why the program does not run, if its tables go on without it.
+    pub fn lacks_program(&self) -> Option<&str> {
+        self.0.lacks_program()
     }
 }
 
@@ -32,6 +56,16 @@ pub(crate) trait Holder: DerefMut<Target = dyn Machine> + Send + 'static {
     /// Starts the state machine. Only here may another state machine take its place.
     fn start_machine(&mut self, owner: &Attachment) -> Result<(), MachineError> {
         self.start(owner)
+    }
+
+    fn runs_once(&mut self) -> Option<&mut dyn RunsOnce> {
+        None
+    }
+
+    fn keep_tables(&mut self) {}
+
+    fn lacks_program(&self) -> Option<&str> {
+        None
     }
 }
 

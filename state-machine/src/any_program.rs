@@ -2,7 +2,8 @@
 //!
 //! Only the answer to `hello` tells which of the two a program needs, and its next version may need the
 //! other. So the choice is made after each start, and the running process is handed over. Before its
-//! first answer, a program counts as one that owns an empty state.
+//! first answer, a program counts as one that owns an empty state. Only `raft` can know that a program
+//! which does not start has tables.
 
 use std::ops::{Deref, DerefMut};
 
@@ -10,6 +11,7 @@ use crate::any_machine::{AnyMachine, Holder};
 use crate::machine::{Attachment, Machine, MachineError};
 use crate::own_state::Program;
 use crate::program::{Instance, Launcher};
+use crate::runs_once::RunsOnce;
 use crate::with_tables::{Setup, WithTables, open_tables};
 
 /// Returns the state machine for a program that has not started yet.
@@ -69,7 +71,43 @@ impl<L: Launcher> DerefMut for Chosen<L> {
 }
 
 impl<L: Launcher> Holder for Chosen<L> {
+    fn runs_once(&mut self) -> Option<&mut dyn RunsOnce> {
+        if let Self::WithTables(machine) = self { Some(machine) } else { None }
+    }
+
+    fn keep_tables(&mut self) {
+        match self {
+            Self::OwnState(_, setup) => setup.keeps_tables = true,
+            Self::WithTables(machine) => machine.setup.keeps_tables = true,
+            Self::Neither => {}
+        }
+    }
+
+    fn lacks_program(&self) -> Option<&str> {
+        if let Self::WithTables(machine) = self { machine.lacks_program() } else { None }
+    }
+
     fn start_machine(&mut self, owner: &Attachment) -> Result<(), MachineError> {
+        if self.lacks_program().is_some() {
+            return Ok(());
+        }
+        let started = self.start_program(owner);
+        if let (Err(MachineError::Program(_)), Self::OwnState(machine, setup)) = (&started, &*self)
+            && setup.keeps_tables
+        {
+            let tables = open_tables(machine.instance(), owner)?;
+            self.hand_over(|it, setup| Self::WithTables(WithTables::new(it, tables, setup)));
+        }
+        let Self::WithTables(machine) = self else { return started };
+        match (started, std::mem::take(&mut machine.setup.keeps_tables)) {
+            (Err(MachineError::Program(reason)), true) => machine.go_on_alone(*owner, &reason),
+            (started, _) => started,
+        }
+    }
+}
+
+impl<L: Launcher> Chosen<L> {
+    fn start_program(&mut self, owner: &Attachment) -> Result<(), MachineError> {
         self.start(owner)?;
         match self {
             Self::OwnState(machine, _) if machine.instance().declaration().is_some() => {

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`state`] | the small trait `State`, with timers and effects; its `Simulation` for tests |
 //! | [`machine`] | the full trait `Machine` |
+//! | `runs_once` | what tables can do beyond that trait: run entries on the leader, and repeat their writes |
 //! | [`host`] | order, gaps, fencing and snapshots: the same for every state machine |
 //! | `mishaps` | timers and outcomes that have failed or were refused; the rebuild without them |
 //! | `checksum` | the checksum of a state, by which copies are compared |
@@ -25,6 +26,7 @@
 //! | `trials` | offers new versions, and runs them beside the present one |
 //! | [`worker`], [`server`], [`daemon`], [`settings`], `process` | the process |
 //! | `any_machine`, `daemon_error`, `directory_lock` | its one type for all state machines, its errors, and its lock |
+//! | `internal` | what the simulator needs |
 //!
 //! The contract with raft is in [`protocol::machine`].
 //!
@@ -47,6 +49,8 @@ mod executable;
 mod files;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod host;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod internal;
 pub mod kv;
 pub mod machine;
 mod mishaps;
@@ -59,6 +63,7 @@ mod program;
 mod recorded;
 pub mod register;
 mod repair;
+mod runs_once;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod server;
 #[cfg_attr(not(clippy), doc(hidden))]

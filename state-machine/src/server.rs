@@ -4,11 +4,16 @@
 //! Call handlers have no state of their own. If one is dropped, because the caller disconnected or
 //! timed out, only the answer is lost. A snapshot ends with the connection that began it.
 
+mod pieces;
+
+use std::any::Any;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures_util::future::Either;
+use prost::Message as _;
 use protocol::compat::{Capabilities, MachineRequest};
+use protocol::internal::orders::{Answer, Order, Piece};
 use protocol::machine::agenda::Review;
 use protocol::machine::calls::{ApplyAnswer, Call, Description};
 use protocol::machine::queries::Queries;
@@ -24,6 +29,9 @@ use tokio::task;
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
+use self::pieces::{Next, Pieces};
+use crate::any_machine::AnyMachine;
+use crate::host::orders::{OrderError, keep_tables, obey};
 use crate::host::{PinnedSnapshot, SNAPSHOT_IDLE};
 use crate::kv;
 use crate::machine::{Machine, MachineError};
@@ -48,6 +56,7 @@ struct Session {
     snapshot: Mutex<Option<Arc<PinnedSnapshot>>>,
     /// Locked while a piece is read, so that each connection uses at most one thread.
     read_lock: Arc<AsyncMutex<()>>,
+    pieces: Mutex<Pieces>,
 }
 
 impl<M> Clone for Connection<M> {
@@ -108,9 +117,39 @@ impl<M: Machine> Connection<M> {
         }
     }
 
+    /// Takes a piece of an order for tables, and returns a piece of the answer.
+    async fn order(&self, piece: Piece) -> Result<Piece, OrderError> {
+        let (boot, bytes) = (piece.boot, piece.bytes.len());
+        if piece.offset == 0 && piece.bytes == Order::KeepTables(true).into_bytes() {
+            let asked = self.machine.ask(bytes, |host| {
+                keep_tables(host);
+                Ok(Piece::default())
+            });
+            return Ok(asked.await?);
+        }
+        self.check_attached(boot)?;
+        let next = locked(&self.session.pieces).take(piece)?;
+        let order = match next {
+            Next::Reply(piece) => return Ok(piece),
+            Next::Obey(order) => order,
+        };
+        let asked = self.machine.ask(bytes, move |host| {
+            obey(host, (boot, &order), |it| {
+                (it as &mut dyn Any).downcast_mut().and_then(AnyMachine::runs_once)
+            })
+        });
+        let answer = asked.await??.map(Answer::into_bytes).unwrap_or_default();
+        Ok(locked(&self.session.pieces).begin_answer(answer))
+    }
+
     async fn describe(&self, boot: u64) -> Result<CommandResult, AccessError> {
         self.check_attached(boot)?;
-        let describe = |it: &M| Description::new(it.surroundings(), it.is_durable());
+        let describe = |it: &M| {
+            let mut description = Description::new(it.surroundings(), it.is_durable());
+            let lacks_program = (it as &dyn Any).downcast_ref().and_then(AnyMachine::lacks_program);
+            description.lacks_program = lacks_program.map(str::to_owned);
+            description
+        };
         let asked = self.machine.ask(0, move |host| {
             Ok(Some(host.machine()).filter(|it| it.is_running()).map(describe))
         });
@@ -263,6 +302,11 @@ impl<M: Machine> StateMachineService for Connection<M> {
                 self.check_attached(boot)?;
                 Ok(self.machine.ask(bytes, move |host| host.timers(selection)).await??)
             }
+            MachineRequest::Call(Call::Order(piece)) => match self.order(piece).await {
+                Ok(piece) => Ok(CommandResult::Done(piece.encode_to_vec().into())),
+                Err(OrderError::Access(error)) => Err(error.into()),
+                Err(error) => Ok(CommandResult::Refused(error.to_string().into())),
+            },
             MachineRequest::Read(request, time_ms) => self.read(request, time_ms).await,
             MachineRequest::ReadMany(queries) => self.queries(bytes, queries).await,
             MachineRequest::Checksum(index) => Ok(self.checksum(index).await?),

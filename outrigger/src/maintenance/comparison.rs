@@ -2,6 +2,9 @@
 //!
 //! A version can only begin at a snapshot. So the commands after the newest snapshot come first,
 //! and then those before it, from one snapshot to the next, while there are few and time is left.
+//!
+//! A program whose commands run once need not be deterministic, so it cannot repeat its history. Each of
+//! its newest commands runs alone on the present data, and is undone.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -9,18 +12,22 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
+use protocol::internal::{NOT_APPLIED, RESULTS_LEVEL};
 use protocol::level::Level;
 use protocol::machine::CommandResult;
+use protocol::machine::agenda::Event;
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::failure::name_entries;
+use protocol::machine::tables::Invocation;
 use protocol::machine::versions::Version;
-use raft::consensus::Index;
+use raft::consensus::{Index, LogId};
 use raft::snapshots::storage::SnapshotReader;
 use raft_client::NodeStatus;
+use state_machine::machine::Callers;
 use tokio::task::spawn_blocking;
 
 use super::differences::{Answer, Differences, are_equal, commands, one_line, side_by_side};
-use super::history::History;
+use super::history::{History, Recorded};
 use super::nodes::{Change, Node};
 use super::objection::Objection;
 use super::snapshot::{client_of, take_snapshot};
@@ -77,6 +84,9 @@ async fn try_versions(
     let (node, mut history) = read(change).await?;
     state_machine::check_room(&node.description.directory, COPIES_OF_TABLES)
         .map_err(Objection::NoRoom)?;
+    if history.level >= RESULTS_LEVEL && has_tables(node) {
+        return Box::pin(try_each_alone(cluster, change, node, history, terms)).await;
+    }
     let end = history.end;
     if history.has_switch {
         history = save(cluster, change, node, end).await?.unwrap_or(history);
@@ -132,13 +142,62 @@ async fn try_versions(
     }
     print(waiting.as_deref().unwrap_or(waiting::NOT_TRIED));
     if has_tables(node) {
-        let has_run = comparison.differences.compared > 0 || comparison.failure.is_some();
-        let untried = if has_run { "query" } else { "command or query" };
-        print(&format!(
-            "No {untried} of the new version was tried. Only your tests show that they work.\n"
-        ));
+        print(&comparison.untried());
     }
     objection.map_or(Ok(()), Err)
+}
+
+async fn try_each_alone(
+    cluster: &Description,
+    change: &Change,
+    node: &Node,
+    history: History,
+    terms: Terms,
+) -> Result<(), Objection> {
+    let end = history.end;
+    let commands =
+        spawn_blocking(move || history.newest_commands(ENOUGH_COMMANDS)).await.unwrap_or_default();
+    let now = match save(cluster, change, node, end).await? {
+        Some(now) => now,
+        None => read(change).await?.1,
+    };
+    let (old, new) = Box::pin(load_both(change, node, &now)).await?;
+    // Their migrations run at this entry, so that no command repeats them.
+    let (last, mut entry) = (now.start(), Entry::with_event(&Event::default(), now.time_ms.max(1)));
+    entry.header.term = last.term.0;
+    let (last, entry, nobody) =
+        (LogId::new(last.term, last.index.next()), [entry], Callers::default());
+    let migrated = new.apply(last.index.0, &entry, &nobody, now.level).await;
+    migrated
+        .map_err(|fault| Objection::Unusable(format!("fails on the present data:\n{fault}")))?;
+    let old = async {
+        let old = old?;
+        old.apply(last.index.0, &entry, &nobody, now.level).await.map(|_| old)
+    };
+    let trials = match old.await {
+        Ok(old) => [old, new],
+        Err(fault) => {
+            print(&format!(
+                "Nothing is compared, because the old version {fault}\n{}",
+                waiting::NOT_TRIED
+            ));
+            return Ok(());
+        }
+    };
+    let mut comparison = Comparison::new(terms.limit);
+    comparison.run_alone(&trials, last.index.next().0, &now, &commands).await;
+    print(
+        "Each command runs alone on a copy of the present data, and is undone. What the old version answers \
+           differently in two runs does not count.\n",
+    );
+    print(&comparison.to_string());
+    if comparison.failure.is_none() && now.entries.is_empty() {
+        print(&Box::pin(waiting::run_after(last, &trials, &now, terms.limit)).await);
+    } else {
+        print(waiting::NOT_TRIED);
+    }
+    print(&comparison.untried());
+    comparison.objection().map_or(Ok(()), Err)
 }
 
 fn has_tables(node: &Node) -> bool {
@@ -239,7 +298,7 @@ async fn apply_with_both(
     [old, new]: &[Trial; 2],
     first: u64,
     entries: &[Entry],
-    callers: &state_machine::machine::Callers,
+    callers: &Callers,
     level: Level,
 ) -> [Result<Vec<CommandResult>>; 2] {
     let answers = tokio::join!(
@@ -324,6 +383,56 @@ impl Comparison {
         self.gaps.extend(Some(next..=history.end.0).filter(|gap| !gap.is_empty()));
     }
 
+    /// Runs each command as the entry `index`. The old version comes before and after the new one, so that it sees the clock change.
+    async fn run_alone(
+        &mut self,
+        [old, new]: &[Trial; 2],
+        index: u64,
+        now: &History,
+        commands: &[Recorded],
+    ) {
+        let began = Instant::now();
+        for (done, Recorded { index: recorded_at, command, caller }) in commands.iter().enumerate()
+        {
+            if began.elapsed() >= self.time_left {
+                self.late = commands.len() - done;
+                return;
+            }
+            // With its idempotency key, it would get its first answer without a run.
+            let Ok(Invocation { name, args, .. }) = Invocation::parse(command) else { continue };
+            let mut entry = Entry::with_command(format!("{name} {args}"));
+            (entry.header.time_ms, self.first) = (now.time_ms.max(1), *recorded_at);
+            let run =
+                async |trial: &Trial| trial.run(index, &entry, caller.as_deref(), now.level).await;
+            let answers = match (run(old).await, run(new).await, run(old).await) {
+                (Ok(old), Ok(new), Ok(again)) => match failure_in(&new) {
+                    Some(text) if failure_in(&old).or(failure_in(&again)).is_none() => {
+                        [Ok(vec![old]), Err(anyhow!(text))]
+                    }
+                    Some(_) | None => {
+                        self.differences.add_with_noise(*recorded_at, command, [old, again], new);
+                        continue;
+                    }
+                },
+                (Ok(old), Err(error), Ok(again))
+                    if failure_in(&old).or(failure_in(&again)).is_none() =>
+                {
+                    [Ok(vec![old]), Err(error)]
+                }
+                // The new version may be the repair for this very command.
+                (_, _, _) => continue,
+            };
+            return self.failure = Some(Failure::new(*recorded_at, &[entry], answers));
+        }
+    }
+
+    /// Says what no trial of a program with tables shows.
+    fn untried(&self) -> String {
+        let has_run = self.differences.compared > 0 || self.failure.is_some();
+        let untried = if has_run { "query" } else { "command or query" };
+        format!("No {untried} of the new version was tried. Only your tests show that they work.\n")
+    }
+
     fn objection(&self) -> Option<Objection> {
         if let Some(Failure { entries, is_of_new: true, text }) = &self.failure {
             return Some(Objection::Fails { entries: name_entries(entries), shown: text.clone() });
@@ -365,6 +474,14 @@ impl Comparison {
         }
         Ok(running)
     }
+}
+
+/// Returns the error of a command that has raised an exception, or has taken too long.
+fn failure_in(result: &CommandResult) -> Option<String> {
+    let CommandResult::Refused(reason) = result else { return None };
+    let text = String::from_utf8_lossy(reason.strip_prefix(NOT_APPLIED.as_bytes())?);
+    // Its entry is that of the trial.
+    Some(text.rsplit_once(" (at entry ").map_or(&*text, |(error, _)| error).to_owned())
 }
 
 /// Returns the first entries of `rest`: at least one, and otherwise no more than `most`. They have one

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::mem::discriminant;
 
 use anyhow::Result;
 use protocol::machine::CommandResult;
@@ -63,12 +64,21 @@ impl Differences {
         old: CommandResult,
         new: CommandResult,
     ) {
+        self.add_with_noise(index, command, [old.clone(), old], new);
+    }
+
+    /// Takes two answers of the old version. Where they differ, the new version may answer anything.
+    pub(super) fn add_with_noise(
+        &mut self,
+        index: u64,
+        command: &[u8],
+        [old, again]: [CommandResult; 2],
+        new: CommandResult,
+    ) {
         self.compared += 1;
-        if old == new {
-            return;
-        }
+        let Some(quiet) = without_noise(&old, &again, &new) else { return };
         self.different += 1;
-        let Changes { fields, paths } = Changes::between(&old, &new);
+        let Changes { fields, paths } = Changes::between(&old, &quiet);
         let mut are_fields_all = paths.is_empty() && !fields.is_empty();
         for field in fields {
             if self.fields.len() < MAX_GROUPS || self.fields.contains_key(&field) {
@@ -147,6 +157,47 @@ impl fmt::Display for Differences {
         }
         self.write_groups(f)?;
         self.write_fields(f)
+    }
+}
+
+/// Returns `new`, with the values of `old` where `again` has others. `None` if that is the answer `old`.
+fn without_noise(
+    old: &CommandResult,
+    again: &CommandResult,
+    new: &CommandResult,
+) -> Option<CommandResult> {
+    fn quieten(old: &Value, again: &Value, new: &mut Value) {
+        match (old, again, new) {
+            _ if old == again => {}
+            (Value::Object(old), Value::Object(again), Value::Object(new))
+                if old.keys().eq(again.keys()) =>
+            {
+                for (key, new) in new.iter_mut().filter(|(key, _)| old.contains_key(*key)) {
+                    quieten(&old[key], &again[key], new);
+                }
+            }
+            (Value::Array(old), Value::Array(again), Value::Array(new))
+                if old.len() == again.len() =>
+            {
+                old.iter()
+                    .zip(again)
+                    .zip(new)
+                    .for_each(|((old, again), new)| quieten(old, again, new));
+            }
+            (_, _, new) => new.clone_from(old),
+        }
+    }
+    match (old, again, new) {
+        _ if old == new || again == new => None,
+        _ if old == again => Some(new.clone()),
+        (CommandResult::Done(old), CommandResult::Done(again), CommandResult::Done(new)) => {
+            let [old, again, mut new] =
+                [old, again, new].map(|it| serde_json::from_slice(it).unwrap_or(Value::Null));
+            quieten(&old, &again, &mut new);
+            (old != new).then(|| CommandResult::Done(new.to_string().into()))
+        }
+        _ if [old, again].map(discriminant).contains(&discriminant(new)) => None,
+        _ => Some(new.clone()),
     }
 }
 
@@ -301,6 +352,23 @@ mod tests {
   9 answers have the new field `a[].vat`
 "#;
         assert_eq!(differences.to_string(), expected);
+    }
+
+    #[test]
+    fn what_the_old_version_answers_differently_each_time_is_no_difference() {
+        let order = |id, sum| CommandResult::Done(format!(r#"{{"id":"{id}","sum":{sum}}}"#).into());
+        let refused = |why: &'static str| CommandResult::Refused(why.into());
+        for (old, new, different) in [
+            ([order("a", 9), order("b", 9)], order("c", 9), 0),
+            ([order("a", 9), order("b", 9)], order("c", 8), 1),
+            ([order("a", 9), order("a", 9)], order("c", 9), 1),
+            ([order("a", 9), order("b", 9)], refused("no"), 1),
+            ([order("a", 9), refused("not at 1")], refused("not at 2"), 0),
+        ] {
+            let mut differences = Differences::default();
+            differences.add_with_noise(1, b"buy", old, new);
+            assert_eq!(differences.different, different, "{differences}");
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Result;
+use bytes::Bytes;
 use protocol::client::log::name_of;
 use protocol::level::Level;
 use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
@@ -50,6 +51,13 @@ pub(super) struct History {
     pub(super) has_switch: bool,
 }
 
+/// A command of a client.
+pub(super) struct Recorded {
+    pub(super) index: u64,
+    pub(super) command: Bytes,
+    pub(super) caller: Option<String>,
+}
+
 impl History {
     /// Reads from the newest snapshot to the commit index.
     pub(super) fn read(node: &Path, status: &NodeStatus) -> Result<Self> {
@@ -62,10 +70,42 @@ impl History {
 
     /// Reads the part before this one, if the node still has it, and only `version` has applied it.
     pub(super) fn earlier(self, version: Version) -> Result<Option<Self>> {
+        let earliest = earliest_start(&self.source, version)?;
+        self.before(earliest)
+    }
+
+    /// Returns the newest commands that the node still has, beginning with the last one.
+    pub(super) fn newest_commands(self, most: usize) -> Vec<Recorded> {
+        let earliest = Index(self.source.status.first_index.saturating_sub(1));
+        let (mut commands, mut part) = (Vec::new(), Some(self));
+        while let Some(history) = part.take() {
+            let first = history.start().index.next().0;
+            let numbered = history
+                .entries
+                .iter()
+                .enumerate()
+                .rev()
+                .map(|(at, entry)| (first + at as u64, entry));
+            let recorded = numbered
+                .filter(|(_, entry)| entry.header.kind == EntryKind::Command)
+                .map(|(index, entry)| Recorded {
+                    index,
+                    command: entry.command.clone(),
+                    caller: history.callers.of(index).map(str::to_owned),
+                });
+            commands.extend(recorded.take(most - commands.len()));
+            // The node may have deleted the snapshot meanwhile.
+            part =
+                (commands.len() < most).then(|| history.before(earliest).ok().flatten()).flatten();
+        }
+        commands
+    }
+
+    /// Reads the part before this one, unless it begins before `earliest`.
+    fn before(self, earliest: Index) -> Result<Option<Self>> {
         let end = self.start().index;
         let Self { source, entries, .. } = self;
         drop(entries);
-        let earliest = earliest_start(&source, version)?;
         let mut snapshots = source.store.all().into_iter();
         let snapshot = snapshots.rfind(|snapshot| snapshot.meta.last.index < end);
         let is_usable = (earliest..end).contains(&last_of(snapshot.as_ref()).index);
@@ -282,8 +322,6 @@ impl Disk for Untouched {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
 
     fn item(index: u64, kind: Kind, session: u64, body: impl Into<Bytes>) -> Item {

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
+use prost::Message as _;
 use protocol::compat::{Capabilities, MachineRequest, MachineState};
+use protocol::internal::orders::{Answer, Batch, Order, Piece, Ran};
 use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::agenda::{Position, Report, Review};
 use protocol::machine::calls::Call;
@@ -63,15 +65,19 @@ impl Trial {
         let endpoint = Endpoint::Unix(socket.clone());
         let machine = contract::connect(&endpoint, origin, NODE, BOOT, APPLY_LIMIT).await?;
         let trial = Self { _owner: None, machine, socket, origin, can: Capabilities::default() };
+        let info =
+            trial.attach_while(|reason| MachineState::of(reason) == MachineState::Starting).await?;
+        Ok(Self { can: Capabilities::of(&info.name, &info.version), ..trial })
+    }
+
+    /// Tries again while the program does not run, for a reason that `may_pass`.
+    async fn attach_while(&self, may_pass: fn(&str) -> bool) -> Result<Info> {
         let since = Instant::now();
         loop {
-            match trial.attach(STALL_LIMIT).await? {
-                Ok(info) => {
-                    return Ok(Self { can: Capabilities::of(&info.name, &info.version), ..trial });
-                }
+            match self.attach(STALL_LIMIT).await? {
+                Ok(info) => return Ok(info),
                 Err(AttachError::NotRunning { reason, .. })
-                    if MachineState::of(&reason) == MachineState::Starting
-                        && since.elapsed() < STALL_LIMIT =>
+                    if may_pass(&reason) && since.elapsed() < STALL_LIMIT =>
                 {
                     tokio::time::sleep(INTERVAL).await;
                 }
@@ -206,6 +212,41 @@ impl Trial {
         // The node limits each call of a program with tables. Their migrations can take long.
         let limit = if self.can.has_tables { MAX_DEADLINE } else { APPLY_LIMIT };
         Ok(self.call(self.machine.client.apply(within(limit), request)).await?.results)
+    }
+
+    /// Lets a program with tables run a command as the next entry, `index`. Its next call undoes that.
+    pub(super) async fn run(
+        &self,
+        index: u64,
+        command: &Entry,
+        caller: Option<&str>,
+        level: Level,
+    ) -> Result<CommandResult> {
+        let mut blob = EntryBlobBuilder::new();
+        blob.name_level(level);
+        caller.inspect(|name| blob.name_caller(name));
+        blob.push(&command.header, &command.command);
+        let entries = blob.finish().as_bytes().clone();
+        let order =
+            Order::Run(Batch { first_index: index, entries, ..Batch::default() }).into_bytes();
+        let (mut next, mut answer) = (Piece::of(&order, 0, BOOT), Vec::new());
+        loop {
+            let piece =
+                Piece::decode(self.ask(MachineRequest::Call(Call::Order(next.clone()))).await?)?;
+            answer.extend_from_slice(&piece.bytes);
+            next = match (next.has_more, piece.has_more) {
+                (true, _) => Piece::of(&order, next.end(), BOOT),
+                (false, true) => Piece { boot: BOOT, offset: piece.end(), ..Piece::default() },
+                (false, false) => break,
+            };
+        }
+        // The command may have ended the program.
+        self.attach_while(|_| true).await?;
+        match Answer::from_bytes(answer.into()) {
+            Some(Answer::Ran(Ran { setback: Some(setback), .. })) => bail!(setback.reason),
+            Some(Answer::Ran(ran)) => Ok(ran.runs.first().context("it has not run")?.result()),
+            Some(Answer::Repeated(_)) | None => bail!("its answer is invalid"),
+        }
     }
 
     /// Returns the warning of one of these entries. A trial lets a program drop work that fails, and warn:

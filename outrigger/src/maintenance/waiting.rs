@@ -80,8 +80,18 @@ struct Preview<'a> {
 
 /// Returns what was tried and found. The trials have applied all of `history`. `limit` is the
 /// time that its commands had.
-pub(super) async fn run([old, new]: &[Trial; 2], history: &History, limit: Duration) -> String {
-    let (last, time_ms, deadline) = (history.last(), history.time_ms, Instant::now());
+pub(super) async fn run(trials: &[Trial; 2], history: &History, limit: Duration) -> String {
+    run_after(history.last(), trials, history, limit).await
+}
+
+/// The same for trials that have applied further entries, up to `last`.
+pub(super) async fn run_after(
+    last: LogId,
+    [old, new]: &[Trial; 2],
+    history: &History,
+    limit: Duration,
+) -> String {
+    let (time_ms, deadline) = (history.time_ms, Instant::now());
     let (level, limit, text) = (history.level, (limit / 2).min(LONGEST_LIMIT), String::new());
     let mut preview = Preview { old, new, last, time_ms, level, limit, deadline, text };
     match preview.run().await {

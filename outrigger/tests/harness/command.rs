@@ -104,7 +104,11 @@ pub(crate) fn outrigger() -> Command {
 }
 
 pub(crate) fn run(words: &[&str]) -> (bool, String) {
-    let mut command = outrigger();
+    run_as(outrigger(), words)
+}
+
+/// Like [`run`], for a command with variables of its own.
+pub(crate) fn run_as(mut command: Command, words: &[&str]) -> (bool, String) {
     if words[0] == "dev" {
         let settings = SMALL.lines().filter_map(|line| line.trim().split_once(" = "));
         command

@@ -267,8 +267,13 @@ impl World {
             in_progress.shown = shown(&mut reply, in_progress.asked);
         }
         match reply {
-            Reply::Applied(index, outcome) => {
+            Reply::Applied(index, mut outcome) => {
+                let is_command = matches!(in_progress.task, Task::Operation { .. });
                 self.check_acknowledged(index);
+                if is_command && self.has_failed(index, &mut outcome) {
+                    self.clients.answered += 1;
+                    return self.end(number, Outcome::Refused { at: self.now });
+                }
                 self.finish(number, Some(index), &outcome);
             }
             Reply::Read(_, outcome) => self.finish(number, None, &outcome),

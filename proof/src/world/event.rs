@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::client::operator::Plea;
+use protocol::internal::orders::{Answer, Order};
 use protocol::machine::{Applied, Attach, Restoring, SnapshotChunk, SnapshotInfo};
 use raft::command::Kind;
 use raft::consensus::{Envelope, NodeId, SnapshotMeta, Term};
@@ -280,6 +281,8 @@ pub enum MachineWork {
     Stray(Attach),
     /// A task of the second stage.
     Task(MachineCall),
+    /// An order for its tables.
+    Order(Order),
     /// A step of a restore.
     Restore(RestoreStep),
     /// Pins the state for a snapshot.
@@ -308,6 +311,8 @@ pub enum LinkEvent {
     Attached(u64, ExtraEvent, MachineEvent),
     /// The answer to a batch, and the agenda in it.
     Applied(u64, Applied, Vec<ExtraEvent>),
+    /// The answer to an order.
+    Answer(u64, Answer),
     /// The connection is closed.
     Down(u64, String),
     /// The state machine rejected the attachment or the snapshot.

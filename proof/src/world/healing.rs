@@ -112,9 +112,15 @@ impl World {
         if self.plan.has(Feature::Tables) {
             self.check_timers_in_tables();
         }
+        if self.plan.has(Feature::Once) {
+            self.check_mails_end();
+        }
         self.require("agreement of all state machines", AGREEMENT, Self::machines_agree);
         if self.plan.has(Feature::Tables) {
             (0..self.slots.len()).for_each(|slot| self.check_rows(slot));
+        }
+        if self.plan.has(Feature::Once) {
+            self.check_luck();
         }
         self.check_snapshot_count();
         self.check_answers();

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use protocol::internal::RESULTS_LEVEL;
+use protocol::level::KNOWN;
 use raft::consensus::{Config, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
 use raft::counters::{Metrics, ResultNews};
 use raft::membership::autopilot::Autopilot;
@@ -159,6 +161,7 @@ impl World {
         let log_time_ms = self.invariants.newest_stamp_ms(&core).unwrap_or(log_time_ms);
         let membership = Arc::new(core.status().membership);
         let commits = DigestCommits::new(first, session_table)
+            .with_known_level(if self.plan.has(Feature::Once) { RESULTS_LEVEL } else { KNOWN })
             .with_doubt(here.is_doubted)
             .with_passed(here.passed)
             .with_machine_timeout(self.plan.machine_timeout_ticks)
@@ -182,6 +185,7 @@ impl World {
             inbox: Vec::new(),
             is_scheduled: false,
             commits_inbox: Vec::new(),
+            answers: Vec::new(),
             log,
             planned: here.shadow.clone(),
             membership,

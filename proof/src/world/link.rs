@@ -165,6 +165,10 @@ impl World {
                 }
                 self.on_applied(slot, applied);
             }
+            LinkEvent::Answer(attachment, answer) if attachment == current && raft.link.is_up => {
+                raft.answers.push(answer);
+                self.schedule_pipeline(slot);
+            }
             LinkEvent::Down(attachment, reason) if attachment == current => {
                 let pause = self.rng.random_range(20 * MS..500 * MS);
                 self.link_down(slot, &reason, pause);
@@ -180,6 +184,7 @@ impl World {
             LinkEvent::Event(..)
             | LinkEvent::Attached(..)
             | LinkEvent::Applied(..)
+            | LinkEvent::Answer(..)
             | LinkEvent::Down(..)
             | LinkEvent::Refused(..)
             | LinkEvent::Restoring(..) => {}
@@ -212,6 +217,7 @@ impl World {
             MachineWork::Stray(attach) => self.attach_stray(slot, &attach),
             MachineWork::Attach(node) => self.attach_machine(slot, ticket, node.0, boot),
             MachineWork::Task(MachineCall { task, .. }) => self.run_task(slot, ticket, boot, task),
+            MachineWork::Order(order) => self.obey_order(slot, ticket, boot, order),
             MachineWork::Restore(step) => self.restore_machine(slot, ticket, boot, step),
             MachineWork::Pin => self.pin(slot, ticket, boot),
             MachineWork::ReadPinned(snapshot, offset) => {
@@ -247,7 +253,7 @@ impl World {
         let event = match answer {
             Ok(Info { applied_term, applied_index, name, version, .. }) => {
                 let applied = LogId::new(Term(applied_term), Index(applied_index));
-                let attachment = ticket.1;
+                let (attachment, version) = (ticket.1, self.announced(version));
                 let event = MachineEvent::Attached { attachment, applied, name, version };
                 let Some(process) = &self.slots[slot].machine else { return Ok(()) };
                 let machine = process.host.machine();
@@ -337,7 +343,16 @@ impl World {
             MachineTask::Review(review) => {
                 let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
                 let answer = machine.host.review(boot, &review);
+                if let Ok(Ok(report)) = &answer {
+                    let applied = machine.host.machine().applied().index;
+                    let early = report.listed.iter().find(|(position, _)| position.0 > applied);
+                    assert!(
+                        early.is_none(),
+                        "slot {slot} lists an effect of a run that may not count"
+                    );
+                }
                 self.check_attempts(slot);
+                self.check_mails(slot);
                 let event = match answer? {
                     Ok(report) => LinkEvent::Event(ticket.1, MachineEvent::Reviewed(report.into())),
                     Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),

@@ -145,8 +145,9 @@ impl Plan {
         self.features.contains(&feature)
             && match feature {
                 Feature::Comparisons => self.has_versions && has_engine,
-                Feature::Tables => self.has_versions,
-                Feature::Quarantine => self.has_programs,
+                Feature::Tables | Feature::Once => self.has_versions,
+                // Its exceptions are those of each copy.
+                Feature::Quarantine => self.has_programs && !self.features.contains(&Feature::Once),
                 // A planted violation would pass the checks of answers by.
                 Feature::Packages => self.has_programs && has_engine && self.plant.is_none(),
                 Feature::Leases => !self.has_programs,
@@ -166,6 +167,7 @@ impl Plan {
         match feature {
             Feature::Comparisons => self.with_versions(),
             Feature::Tables => Self { has_agenda: false, ..self.with_versions() },
+            Feature::Once => self.with(Feature::Tables),
             Feature::Quarantine | Feature::Packages => Self { has_programs: true, ..self },
             Feature::Leases => {
                 Self { has_programs: false, has_versions: false, has_agenda: false, ..self }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use protocol::internal::orders::Answer;
 use raft::consensus::{Envelope, Membership, NodeId, Token};
 use raft::counters::{Metrics, ResultNews};
 use raft::pipeline::digest_commits::CommitsEvent;
@@ -64,6 +65,8 @@ pub struct RaftProcess {
     pub is_scheduled: bool,
     /// Events for the second stage.
     pub commits_inbox: Vec<CommitsEvent>,
+    /// The answers to its orders.
+    pub answers: Vec<Answer>,
     pub log: Log,
     /// Expected contents of the log after all pending writes.
     pub planned: Shadow,

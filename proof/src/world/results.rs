@@ -8,6 +8,7 @@ use rand::RngExt;
 
 use super::World;
 use super::event::{Body, Event};
+use super::features::Feature;
 
 impl World {
     /// Passes on what the checks have found, once a tick.
@@ -27,6 +28,9 @@ impl World {
             raft.entries.handle_extra(ExtraEvent::DoubtNoted);
         }
         match difference {
+            Some(text) if before.difference.is_none() && self.plan.has(Feature::Once) => {
+                self.check_unrepeated(slot, &text);
+            }
             Some(text) if before.difference.is_none() => self.check_stop(slot, &text),
             None if wants_snapshot => self.begin_snapshot(slot),
             Some(_) | None => {}

@@ -133,7 +133,7 @@ impl World {
         if self.plan.has_versions {
             self.at(4 * SECOND, Event::Upgrade);
         }
-        for feature in Feature::ALL {
+        for feature in Feature::ALL.into_iter().chain([Feature::Once]) {
             if self.plan.has(feature) {
                 self.at(4 * SECOND, Event::Feature(feature));
             }
@@ -148,7 +148,10 @@ fn new_slot(seed: u64, slot: usize, plan: &Plan, epoch: Instant, rng: &mut super
     let shelf = plan.has_versions.then(|| Shelf::new(FIRST_VERSION, ignores_copies));
     let hides_results = plan.plant == Some(PlantedBug::HideResults);
     let attempts = plan.has_agenda.then(|| Attempts::new(hides_results));
-    let script = || Script::new(epoch, stream(seed, &format!("program {slot}")), shelf, attempts);
+    let script = || {
+        let rng = stream(seed, &format!("program {slot}"));
+        Script::new(epoch, rng, shelf, attempts, plan.has(Feature::Once))
+    };
     Slot {
         node: node_id(seed, slot, 0),
         generation: 0,

@@ -1,6 +1,7 @@
 //! Runs the two stages and carries out their actions, like the real task around them.
 
 use raft::consensus::{Event as CoreEvent, Message, RoleName};
+use raft::internal::{self, LinkCall};
 use raft::pipeline::digest_commits::CommitsEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 use raft::process::tasks::token;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::World;
-use super::event::{Event, Process};
+use super::event::{Event, MachineWork, Process};
 use super::invariants::Before;
 use super::queue::MS;
 
@@ -40,7 +41,7 @@ impl World {
         self.schedule_pipeline(slot);
     }
 
-    fn schedule_pipeline(&mut self, slot: usize) {
+    pub fn schedule_pipeline(&mut self, slot: usize) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         if !std::mem::replace(&mut raft.is_scheduled, true) {
             // Events that arrive before then are handled in the same batch.
@@ -55,12 +56,19 @@ impl World {
         raft.is_scheduled = false;
         let mut events = std::mem::take(&mut raft.inbox);
         let mut commits_events = std::mem::take(&mut raft.commits_inbox);
+        let answers = std::mem::take(&mut raft.answers);
         self.run_first_stage(slot, &mut events);
-        self.run_stage(slot, |stage| stage.digest_commits_in_bulk(&mut commits_events));
+        self.run_stage(slot, |stage| internal::digest_commits(stage, answers, &mut commits_events));
         while let Some(raft) = &mut self.slots[slot].raft
-            && let Some(call) = raft.entries.next_call()
+            && let Some(call) = internal::next_link_call(&mut raft.entries)
         {
-            self.execute_call(slot, call);
+            match call {
+                LinkCall::Task(call) => self.execute_call(slot, call),
+                LinkCall::Order(of, order) if of == raft.link.attachment && raft.link.is_up => {
+                    self.send_to_machine(slot, MachineWork::Order(order));
+                }
+                LinkCall::Order(..) | LinkCall::KeepTables => {}
+            }
         }
         self.answer_peers(slot);
         self.answer_callers(slot);

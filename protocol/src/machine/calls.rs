@@ -12,6 +12,7 @@ use super::entries::EntryBlob;
 use super::surroundings::Surroundings;
 use super::timers::Selection;
 use super::{Applied, Apply, CommandResult};
+use crate::internal::orders::Piece;
 
 /// A call. Its answer is the `Done` of a query; `Refused` says why it was not executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +24,8 @@ pub enum Call {
     Describe(u64),
     /// With the boot counter from `attach`. Returns a [`Listing`](super::timers::Listing).
     Timers(u64, Selection),
+    /// Only for Outrigger's own tables: a piece of an order. Returns a piece of its answer.
+    Order(Piece),
 }
 
 /// The answer to [`Call::Describe`]. It holds until the next `attach`.
@@ -33,6 +36,8 @@ pub struct Description {
     pub surroundings: Surroundings,
     /// The state survives a restart of the program.
     pub is_durable: bool,
+    /// Why the program does not run, if its tables are attached without it.
+    pub lacks_program: Option<String>,
 }
 
 /// The answer to [`Call::Apply`].
@@ -77,6 +82,7 @@ impl Call {
             }
             Self::Describe(boot) => request.describe = Some(Describe { boot }),
             Self::Timers(boot, selection) => request.timers = Some(Timers { boot, selection }),
+            Self::Order(piece) => request.order = Some(piece),
         }
         let mut bytes = Vec::with_capacity(1 + request.encoded_len());
         bytes.push(first_byte);
@@ -85,7 +91,10 @@ impl Call {
     }
 
     pub(crate) fn decode(bytes: Bytes) -> Option<Self> {
-        let Request { apply, describe, timers } = Request::decode(bytes).ok()?;
+        let Request { apply, describe, timers, order } = Request::decode(bytes).ok()?;
+        if let Some(piece) = order {
+            return Some(Self::Order(piece));
+        }
         if let Some(Timers { boot, selection }) = timers {
             return Some(Self::Timers(boot, selection));
         }
@@ -140,21 +149,23 @@ impl ApplyAnswer {
 impl Description {
     /// Joins the parts.
     pub fn new(surroundings: Surroundings, is_durable: bool) -> Self {
-        Self { surroundings, is_durable }
+        Self { surroundings, is_durable, lacks_program: None }
     }
 
     /// Returns its bytes.
     pub fn encode(&self) -> Bytes {
         let parts = self.surroundings.parts().map(|(name, it)| (name.to_owned(), it.to_owned()));
-        Described { surroundings: parts.collect(), is_durable: self.is_durable }
+        let (is_durable, lacks_program) = (self.is_durable, self.lacks_program.clone());
+        Described { surroundings: parts.collect(), is_durable, lacks_program }
             .encode_to_vec()
             .into()
     }
 
     /// Returns `None` for bytes that are no such answer.
     pub fn decode(bytes: Bytes) -> Option<Self> {
-        let Described { surroundings, is_durable } = Described::decode(bytes).ok()?;
-        Some(Self::new(Surroundings::new(surroundings), is_durable))
+        let Described { surroundings, is_durable, lacks_program } =
+            Described::decode(bytes).ok()?;
+        Some(Self { surroundings: Surroundings::new(surroundings), is_durable, lacks_program })
     }
 }
 
@@ -167,6 +178,8 @@ struct Request {
     describe: Option<Describe>,
     #[prost(message, optional, tag = 3)]
     timers: Option<Timers>,
+    #[prost(message, optional, tag = 4)]
+    order: Option<Piece>,
 }
 
 #[derive(Message)]
@@ -189,6 +202,8 @@ struct Described {
     surroundings: BTreeMap<String, String>,
     #[prost(bool, tag = 2)]
     is_durable: bool,
+    #[prost(string, optional, tag = 3)]
+    lacks_program: Option<String>,
 }
 
 #[derive(Message)]

@@ -14,7 +14,7 @@ use tokio::runtime::Runtime;
 use super::late::Late;
 use super::name::Kind;
 use super::{ArchiveError, NewFile, Origin};
-use crate::command::Command;
+use crate::command::{Command, Tagged};
 use crate::consensus::{Entry, Index, LogId, Payload, Term};
 use crate::pipeline::entries;
 
@@ -59,6 +59,7 @@ impl Link {
             time_ms: entries.iter().find_map(stamp_ms),
             ..Collected::default()
         };
+        new.begins_results = entries.iter().find(|it| begins_results(it)).map(|it| it.id.index.0);
         for (index, late) in entries.iter().filter_map(|it| Some((it.id.index.0, Late::of(it)?))) {
             new.has_decisions = true;
             new.reaches = new.reaches.into_iter().chain(late.reaches()).min();
@@ -111,6 +112,10 @@ fn invalid() -> CallError {
     CallError::NoAnswer("its answer is invalid".to_owned())
 }
 
+fn begins_results(entry: &Entry) -> bool {
+    matches!(&entry.payload, Payload::Command(it) if Tagged::begins_results(it))
+}
+
 pub(super) fn stamp_ms(entry: &Entry) -> Option<u64> {
     let Payload::Command(payload) = &entry.payload else { return None };
     Some(Command::time_ms_of(payload)).filter(|time_ms| *time_ms > 0)
@@ -135,6 +140,8 @@ pub struct Collected {
     /// The earliest entry that they skip, or give to another version.
     reaches: Option<u64>,
     recompute: Option<(u64, u64)>,
+    /// The entry at which results begin. Only a later backup can be restored without the program.
+    begins_results: Option<u64>,
     bytes: Vec<u8>,
     time_ms: Option<u64>,
     has_decisions: bool,
@@ -148,7 +155,9 @@ impl Collected {
 
     /// Whether a backup up to this entry does not lead past them.
     pub fn outdate(&self, backup: u64) -> bool {
-        self.recompute.is_some() || self.reaches.is_some_and(|entry| entry <= backup)
+        self.recompute.is_some()
+            || self.reaches.is_some_and(|entry| entry <= backup)
+            || self.begins_results.is_some_and(|entry| entry > backup)
     }
 
     /// Adds those that follow.
@@ -161,6 +170,7 @@ impl Collected {
         self.reaches = self.reaches.into_iter().chain(later.reaches).min();
         let both = self.recompute.zip(later.recompute).map(|((from, _), (_, to))| (from, to));
         self.recompute = both.or(self.recompute).or(later.recompute);
+        self.begins_results = self.begins_results.or(later.begins_results);
         self.has_decisions |= later.has_decisions;
         self.bytes.extend(later.bytes);
     }

@@ -37,7 +37,10 @@ impl Late {
                 Tagged::Void { by: None } => Some(Self::Void),
                 Tagged::Void { by: Some(_) } => Some(Self::Recompute),
                 Tagged::Access(change) => Some(Self::Access(change)),
-                Tagged::Results(_) | Tagged::Operation(_) | Tagged::SqlResult { .. } => None,
+                Tagged::Results(_)
+                | Tagged::Operation(_)
+                | Tagged::SqlResult { .. }
+                | Tagged::ResultsBegin {} => None,
             },
         }
     }

@@ -19,6 +19,7 @@
 
 mod catalogue;
 mod collecting;
+mod cut;
 mod error;
 mod file;
 mod late;

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::Write;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use protocol::client::log::Moment;
 use protocol::machine::versions::Version;
 
 use super::collecting::stamp_ms;
+use super::cut::Cut;
 use super::file::{Header, OpenFile};
 use super::late::Late;
 use super::name::Kind;
@@ -48,6 +50,8 @@ pub struct Restored {
     pub is_end: bool,
     /// Whether entries are missing after the newest backup. They may have revoked tokens.
     pub may_lack_revocations: bool,
+    /// Whether its log has what the commands wrote, so that its tables may do without their program.
+    pub has_results: bool,
 }
 
 /// Deletes a directory if [`Archive::restore`] has written it.
@@ -76,10 +80,27 @@ impl Archive {
     pub fn restore(&self, moment: Option<Moment>, into: &Path) -> Result<Restored, ArchiveError> {
         let found = self.entry_at(moment)?;
         let plan = self.plan(found.index)?;
-        let mut node = Node::create(self, &plan, into)?;
-        self.read_entries(&plan, |entries| node.append(entries))?;
+        let (mut node, mut cut) = Node::create(self, &plan, into)?;
+        self.read_entries(plan.backup.last + 1..=plan.last, |entries| {
+            cut.follow(&entries);
+            node.append(entries).map(|()| true)
+        })?;
+        if cut.needs_more() {
+            self.read_entries(plan.last + 1..=u64::MAX, |entries| {
+                cut.follow(&entries);
+                Ok(cut.needs_more())
+            })?;
+        }
+        let LogId { term, index } = node.log.last();
+        let entry = |(index, payload)| Entry {
+            id: LogId::new(term, Index(index)),
+            payload: Payload::Command(payload),
+        };
+        let (reach, results) = (cut.reach, cut.finish(node.time_ms));
+        let has_results = !results.is_empty();
+        node.append((index.0 + 1..).zip(results).map(entry).collect())?;
         let point = Point::new(plan.last, node.time_ms);
-        let (versions, late) = plan.consequences(node.log.last(), node.time_ms);
+        let (versions, late) = plan.consequences(node.log.last(), reach, node.time_ms);
         node.append(late)?;
         for version in versions.iter().collect::<BTreeSet<_>>() {
             self.write_version(*version, into)?;
@@ -95,6 +116,7 @@ impl Archive {
             end: node.log.last().index.0,
             machine: node.machine,
             is_end: found.is_end,
+            has_results,
             may_lack_revocations: self.files.spans().last().map(|(_, last)| last.index) != end,
         })
     }
@@ -104,20 +126,24 @@ impl Archive {
     /// # Errors
     /// See [`ArchiveError`].
     pub fn check_entries(&self, last: u64) -> Result<(), ArchiveError> {
-        self.read_entries(&self.plan(self.entry_at(Some(Moment::Index(last)))?.index)?, |_| Ok(()))
+        let plan = self.plan(self.entry_at(Some(Moment::Index(last)))?.index)?;
+        self.read_entries(plan.backup.last + 1..=plan.last, |_| Ok(true))
     }
 
+    /// Reads these entries, as far as they have no gap, and while `take` wants more.
     fn read_entries(
         &self,
-        plan: &Plan,
-        mut take: impl FnMut(Vec<Entry>) -> Result<(), ArchiveError>,
+        wanted: RangeInclusive<u64>,
+        mut take: impl FnMut(Vec<Entry>) -> Result<bool, ArchiveError>,
     ) -> Result<(), ArchiveError> {
-        let mut next = plan.backup.last + 1;
+        let (mut next, last) = wanted.into_inner();
         for name in self.files.entries() {
-            if (name.first..=name.last).contains(&next) && next <= plan.last {
+            if (name.first..=name.last).contains(&next) && next <= last {
                 let mut entries = self.entries_of(name)?.0;
-                entries.retain(|entry| (next..=plan.last).contains(&entry.id.index.0));
-                take(entries)?;
+                entries.retain(|entry| (next..=last).contains(&entry.id.index.0));
+                if !take(entries)? {
+                    break;
+                }
                 next = name.last + 1;
             }
         }
@@ -187,8 +213,13 @@ impl Archive {
 
 impl Plan {
     /// Returns the versions that the node needs, the first one first; and the entries that follow
-    /// `end`, which is the last one that is restored.
-    fn consequences(&self, mut end: LogId, time_ms: u64) -> (Vec<Version>, Vec<Entry>) {
+    /// `end`, which is the last one that is restored. Runs from the entries up to `reach` are restored, too.
+    fn consequences(
+        &self,
+        mut end: LogId,
+        reach: Index,
+        time_ms: u64,
+    ) -> (Vec<Version>, Vec<Entry>) {
         let (mut versions, mut entries) = (Vec::from_iter(self.header.version), Vec::new());
         for (entry, late) in &self.late {
             let is_later = entry.id.index.0 > self.last;
@@ -196,6 +227,7 @@ impl Plan {
                 || match late {
                     // Otherwise the backup has the state that the cluster had at that time.
                     _ if late.reaches().is_some_and(|from| from <= self.backup.last) => false,
+                    Late::Switch(..) if entry.id.index < reach => true,
                     Late::Skip(from) | Late::Switch(_, from) => *from <= self.last,
                     Late::Unproven(version) => *version == versions.last().copied(),
                     Late::Void => true,
@@ -229,7 +261,11 @@ struct Node<'a> {
 
 impl<'a> Node<'a> {
     /// Writes the snapshot, and an empty log after it.
-    fn create(archive: &Archive, plan: &Plan, directory: &'a Path) -> Result<Self, ArchiveError> {
+    fn create(
+        archive: &Archive,
+        plan: &Plan,
+        directory: &'a Path,
+    ) -> Result<(Self, Cut), ArchiveError> {
         let disk: Arc<dyn Disk> = Arc::new(RealDisk);
         let mut data_dir = DataDir::open(&directory.join("raft")).map_err(failed(directory))?;
         let (mut backup, path) =
@@ -241,6 +277,7 @@ impl<'a> Node<'a> {
         let mut table = SessionTable::decode(&table).map_err(|error| backup.damaged(error))?;
         let state = open()?;
         let (meta, cluster, time_ms) = (state.meta().clone(), state.cluster(), table.time_ms());
+        let cut = Cut::new(table.clone(), meta.last.index, Index(plan.last));
         table.access = Arc::new(plan.access.clone());
         let mut sessions = Sessions::from_table(table.up_to(Index(plan.last)));
         sessions.compacted(meta.last.index);
@@ -269,7 +306,7 @@ impl<'a> Node<'a> {
             time_ms,
         };
         node.write(Vec::new())?;
-        Ok(node)
+        Ok((node, cut))
     }
 
     fn append(&mut self, entries: Vec<Entry>) -> Result<(), ArchiveError> {

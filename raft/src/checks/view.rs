@@ -54,6 +54,7 @@ impl View<'_> {
     /// Whether results of this entry are marked and checked.
     pub(super) fn is_checked(&self, entry: Index) -> bool {
         self.copy.can.has_user_code()
+            && !self.sessions.runs_once(entry)
             && self.sessions.level_at(entry) >= MARKS_LEVEL
             && !self.sessions.proofs().is_unproven(self.sessions.version_at(entry))
     }

@@ -45,9 +45,16 @@ pub(crate) enum Tagged {
         /// The number of changed rows, or why it was refused.
         result: Result<u64, String>,
     },
+    /// Only the leader runs the later commands and events, and each gets a [result](super::ResultPart).
+    /// The leader has applied all earlier entries.
+    ResultsBegin {},
 }
 
 impl Tagged {
+    pub(crate) fn begins_results(payload: &[u8]) -> bool {
+        matches!(Self::decode(payload), Some(Self::ResultsBegin {}))
+    }
+
     /// The first level that has this entry.
     pub(crate) fn level(&self) -> Level {
         match self {
@@ -55,6 +62,7 @@ impl Tagged {
             Self::Access(change) => change.level(),
             Self::Operation(_) => level::CALLERS,
             Self::SqlResult { .. } => level::SOUND_TABLES,
+            Self::ResultsBegin {} => protocol::internal::RESULTS_LEVEL,
         }
     }
 
@@ -89,6 +97,7 @@ impl fmt::Display for Tagged {
             }
             Self::Unproven { .. } => f.write_str("the results of this version are not checked"),
             Self::Void { .. } => f.write_str("the checksums of earlier results are void"),
+            Self::ResultsBegin {} => f.write_str("from here on, only the leader runs a command"),
             Self::Access(change) => change.fmt(f),
             Self::Operation(what) => write!(f, "asks for: {what}"),
             Self::SqlResult { entry, statement, result: Ok(rows) } => {

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use protocol::compat::Capabilities;
-use protocol::level::{Level, SOUND_TABLES};
+use protocol::internal::RESULTS_LEVEL;
+use protocol::level::Level;
 
 use super::actions::{Actions, OwnEntry};
 use super::view::View;
@@ -58,8 +59,8 @@ impl Levels {
     fn is_rising(&self, view: &View<'_>) -> bool {
         let machine = view.copy.attached.unwrap_or(view.sessions.machine());
         let known = view.peers().chain([view.status.id]).filter_map(|it| self.known(view, it));
-        let wanted = if view.copy.has_tables { SOUND_TABLES } else { MARKS_LEVEL };
-        let reachable = known.fold(wanted, Level::min);
+        let wanted = if view.copy.has_tables { RESULTS_LEVEL } else { MARKS_LEVEL };
+        let reachable = known.fold(wanted.min(view.copy.offered_level), Level::min);
         !view.copy.has_commands
             && reachable >= MARKS_LEVEL
             && view.sessions.level() < reachable

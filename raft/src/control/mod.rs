@@ -16,6 +16,7 @@
 //! only when the cluster has that level.
 
 mod actions;
+mod begin;
 mod checks;
 mod clock;
 mod condition;
@@ -66,6 +67,8 @@ pub(crate) struct Controllers {
     pub(crate) timers: timers::Timers,
     pub(crate) quota: quota::Quota,
     pub(crate) proposer: Proposer,
+    /// Whether clients must wait a moment, because results are about to begin.
+    pub(crate) awaits_begin: bool,
     /// The commit index that the followers were told last.
     told: Index,
 }
@@ -86,12 +89,16 @@ impl Controllers {
         }
         self.results.run(view, &mut actions);
         self.quota.run(view);
-        if !(self.level.delays_commands && view.copy.has_tables) {
+        self.awaits_begin = begin::is_due(view);
+        if !(self.awaits_begin || self.level.delays_commands && view.copy.has_tables) {
             self.timers.run(view, &mut actions);
         }
         timers::set_time_back(view, &mut actions);
         self.tell_commit_index(view, &mut actions);
         self.proposer.select(view, &mut actions.propose);
+        if self.awaits_begin {
+            begin::run(view, &mut actions);
+        }
         actions
     }
 

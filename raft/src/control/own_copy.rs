@@ -30,6 +30,8 @@ pub(crate) struct OwnCopy<'a> {
     pub(crate) has_commands: bool,
 
     pub(crate) level: LevelStatus,
+    /// The highest level that this `raft` knows.
+    pub(crate) offered_level: Level,
     /// The level in this node's log. A wrong one from a peer is not passed on.
     pub(crate) logged_level: Level,
     /// Why it gets nothing until an upgrade.

@@ -55,6 +55,10 @@ fn candidate(view: &View<'_>) -> Result<Wish, Stage> {
     let OwnFiles { report, trial } = view.reports.files.as_ref().ok_or(Stage::Unversioned)?;
     let refused = || report.problem.clone().map_or(Stage::Trying, Stage::Refused);
     let Offer { version, recompute, by_operator, .. } = report.offer.ok_or_else(refused)?;
+    if recompute && view.sessions.resolution().is_some() {
+        let reason = "no command runs again, because the log has what each one wrote. Upgrade without --recompute";
+        return Err(Stage::Refused(reason.to_owned()));
+    }
     let Versions { needed, current, .. } = view.copy.versions;
     let stuck = stuck_with_others(view);
     let replaces = stuck.map_or(current, |entry| view.sessions.version_at(entry));

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::report::{
     Report, hard_state_text, id_json, membership_json, membership_text, printable,
 };
-use crate::command::{Command, Kind, Tagged};
+use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, Payload};
 use crate::wal::{Item, LogState};
 
@@ -72,6 +72,12 @@ fn print_entry<W: Write>(entry: &Entry, report: &mut Report<W>) -> io::Result<()
                 ("command", text, json)
             } else if let Some(tagged) = Tagged::decode(payload) {
                 ("tagged", tagged.to_string(), json!({"body": tagged}))
+            } else if let Some(part) = ResultPart::of(payload) {
+                (
+                    "result",
+                    printable(part.words().as_bytes()),
+                    json!({"last": part.last, "bytes": payload.len()}),
+                )
             } else {
                 let text = format!("{} bytes that are not a raft command", payload.len());
                 ("unknown", text, json!({"bytes": payload.len()}))

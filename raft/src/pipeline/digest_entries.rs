@@ -6,7 +6,7 @@
 //! callers get `Busy`, and the timers continue.
 
 mod admission;
-mod committed;
+pub(crate) mod committed;
 mod controllers;
 mod events;
 mod freshness;
@@ -164,7 +164,7 @@ impl DigestEntries {
     /// Handles all events in the queue. `clock_ms` is the wall clock, used only for time stamps.
     /// The ticks serve as the steady clock.
     pub fn handle(&mut self, events: &mut Vec<EntriesEvent>, clock_ms: u64) -> EntriesActions {
-        self.handle_at(events, clock_ms, self.running_ms())
+        self.handle_at(events, clock_ms, self.now * self.tick_ms)
     }
 
     /// Like [`DigestEntries::handle`], with a steady clock that also counts while ticks are missed.
@@ -385,11 +385,6 @@ impl DigestEntries {
                 self.run_autopilot(actions);
             }
         }
-    }
-
-    /// Time since the start, without the time in which this process was suspended.
-    fn running_ms(&self) -> u64 {
-        self.now * self.tick_ms
     }
 
     fn is_refused(&self) -> bool {

@@ -6,7 +6,7 @@
 
 use protocol::level::{Level, LevelStatus};
 
-use crate::command::{Command, Kind, Tagged};
+use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, Index, Payload};
 
 /// The level of the cluster, and the highest level that each of its parts knows.
@@ -16,7 +16,7 @@ pub(super) struct Levels {
     cluster: Level,
     /// The same without the peers.
     pub(super) own: Level,
-    raft: Level,
+    pub(super) raft: Level,
     has_attached: bool,
     /// `None` if the rules of the state machine do not depend on the level.
     machine: Option<Level>,
@@ -52,7 +52,9 @@ impl Levels {
     pub(super) fn admit(&mut self, entry: &Entry, command: Option<&Command>) -> bool {
         match (command, &entry.payload) {
             (Some(raise), _) if raise.kind == Kind::Level => self.note_committed(raise.level()),
-            (None, Payload::Command(payload)) if Tagged::decode(payload).is_none() => {
+            (None, Payload::Command(payload))
+                if Tagged::decode(payload).is_none() && ResultPart::of(payload).is_none() =>
+            {
                 self.unreadable.get_or_insert(entry.id.index);
             }
             _ => {}
@@ -88,7 +90,7 @@ mod tests {
     fn node_stops_at_a_tagged_entry_only_if_it_does_not_know_the_name() {
         let known = r#"{"void":{}}"#;
         for (kind, body, is_read) in
-            [(12, known, true), (12, r#"{"other":{}}"#, false), (12, "", false), (13, known, false)]
+            [(12, known, true), (12, r#"{"other":{}}"#, false), (12, "", false), (14, known, false)]
         {
             let payload = [&[kind; HEADER_BYTES][..], body.as_bytes()].concat();
             let id = LogId { term: Term(1), index: Index(5) };

@@ -39,7 +39,7 @@ use crate::peer::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
 use crate::peer::peer_search::{Introductions, PeerSearch};
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::{Receiver, Senders, SendersContext};
-use crate::pipeline::digest_commits::{self, DigestCommits, LinkEvent, MachineCall, Passed};
+use crate::pipeline::digest_commits::{self, DigestCommits, LinkCall, LinkEvent, Passed};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::machine_link::versions::VersionLink;
@@ -203,6 +203,7 @@ impl Opened {
         reports.results.send_modify(|news| news.is_doubtful = is_doubted);
         let passed = passed::read(&config.data_dir);
         let second_stage = DigestCommits::new(first, session_table)
+            .with_known_level(protocol::internal::known_level())
             .with_doubt(is_doubted)
             .with_passed(passed)
             .with_loading(self.jump.is_some(), scratch_time_ms())
@@ -216,7 +217,8 @@ impl Opened {
             .with_ports(in_ms(config.request_timeout), etcd_url(&config, listeners.ports))
             .after_time(log_time_ms);
         let (pleas, pleas_queue) = mpsc::channel(1);
-        let (extra_events, extras) = Extras::new(link_events, known_machine.clone(), pleas);
+        let (extra_events, extras) =
+            Extras::new(link_events, Some(calls), known_machine.clone(), pleas);
         let leaving = Arc::<Leaving>::default();
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let (mut tasks, real_status) = (Spawner::default(), commits_status.clone());
@@ -299,7 +301,7 @@ impl Opened {
             senders,
             keep_trailing_bytes: config.keep_trailing_bytes,
             commits: commits_events,
-            calls,
+            calls: mpsc::channel(1).0,
             status,
             leader,
             committed,
@@ -500,7 +502,7 @@ async fn feed_machine(
     local_snapshots: LocalSnapshots,
     machine_info: watch::Sender<KnownMachine>,
     events: mpsc::Sender<LinkEvent>,
-    calls: mpsc::Receiver<MachineCall>,
+    calls: mpsc::Receiver<LinkCall>,
 ) {
     let ours = node.known_cluster().await;
     if let Some(mut committed) = first_commit

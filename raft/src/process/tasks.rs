@@ -20,7 +20,10 @@ pub use crate::fatal::FatalError;
 use crate::membership::autopilot::GossipMember;
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::Senders;
-use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, LinkEvent, MachineCall};
+use crate::pipeline::digest_commits::{
+    CommitsEvent, CommitsStatus, LinkCall, LinkEvent, MachineCall,
+};
+use crate::pipeline::digest_entries::committed::next_link_call;
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, ExtraEvent};
 use crate::pipeline::machine_link::KnownMachine;
 use crate::process::drain::{Drain, Unfinished};
@@ -56,7 +59,7 @@ pub struct PipelineTask {
     /// Events for the second stage, which must not wait behind new commands. The link of a process
     /// has a queue of its own.
     pub commits: mpsc::Receiver<CommitsEvent>,
-    /// Calls to the state machine.
+    /// Calls to the state machine. The link of a process has a queue of its own.
     pub calls: mpsc::Sender<MachineCall>,
     /// Status of the second stage, for the other tasks; sent only when it changes.
     pub status: watch::Sender<CommitsStatus>,
@@ -75,6 +78,8 @@ pub struct PipelineTask {
 pub(super) struct Extras {
     queue: mpsc::Receiver<ExtraEvent>,
     link: mpsc::Receiver<LinkEvent>,
+    /// It takes the place of [`PipelineTask::calls`], which can have no orders.
+    calls: Option<mpsc::Sender<LinkCall>>,
     machine: watch::Receiver<KnownMachine>,
     pleas: mpsc::Sender<(NodeId, Plea)>,
 }
@@ -82,11 +87,12 @@ pub(super) struct Extras {
 impl Extras {
     pub(super) fn new(
         link: mpsc::Receiver<LinkEvent>,
+        calls: Option<mpsc::Sender<LinkCall>>,
         machine: watch::Receiver<KnownMachine>,
         pleas: mpsc::Sender<(NodeId, Plea)>,
     ) -> (mpsc::Sender<ExtraEvent>, Self) {
         let (sender, queue) = mpsc::channel(QUEUE_EVENTS);
-        (sender, Self { queue, link, machine, pleas })
+        (sender, Self { queue, link, calls, machine, pleas })
     }
 
     fn agenda(&self, leads: bool) -> Option<ExtraEvent> {
@@ -104,7 +110,7 @@ impl PipelineTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
     pub async fn run(self, stop: watch::Receiver<bool>) {
         let machine = watch::Sender::default().subscribe();
-        let (_, none) = Extras::new(mpsc::channel(1).1, machine, mpsc::channel(1).0);
+        let (_, none) = Extras::new(mpsc::channel(1).1, None, machine, mpsc::channel(1).0);
         let reports = Reports::new(&self.metrics);
         self.run_with(none, reports, Ending::default(), stop).await;
     }
@@ -181,7 +187,7 @@ impl PipelineTask {
             ending.note(&actions);
             let is_replaying = !actions.fetch.is_empty();
             self.execute(actions);
-            self.publish_commits();
+            self.publish_commits(extras.calls.as_ref());
             if is_replaying {
                 // The log may answer at once, again and again. Timers and connections must run, too.
                 yield_now().await;
@@ -282,11 +288,17 @@ impl PipelineTask {
     }
 
     /// Passes on the calls and the status of the second stage.
-    fn publish_commits(&mut self) {
-        while self.calls.capacity() > 0
-            && let Some(call) = self.stage.next_call()
+    fn publish_commits(&mut self, own: Option<&mpsc::Sender<LinkCall>>) {
+        while let Some(calls) = own.filter(|calls| calls.capacity() > 0)
+            && let Some(call) = next_link_call(&mut self.stage)
         {
             // If the queue is closed, the process is stopping.
+            drop(calls.try_send(call));
+        }
+        while own.is_none()
+            && self.calls.capacity() > 0
+            && let Some(call) = self.stage.next_call()
+        {
             drop(self.calls.try_send(call));
         }
         let status = self.stage.commits().status();

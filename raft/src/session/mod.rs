@@ -21,6 +21,7 @@
 //! Snapshots contain the table as a [`SessionTable`].
 
 mod proofs;
+mod resolution;
 mod results;
 mod switches;
 mod table;
@@ -40,12 +41,13 @@ use protocol::machine::versions::Version;
 use ring::digest;
 
 pub(crate) use self::proofs::Proofs;
+pub(crate) use self::resolution::Resolution;
 pub(crate) use self::switches::{Switch, Switches};
 pub use self::table::{SessionTable, SessionTableError, SessionTableHeader};
 
 use self::results::ResultSizes;
 use self::window::{Applied, EvictionOrder, HAD_COMMANDS, Session};
-use crate::command::{Command, Kind, MARKS_LEVEL, Tagged};
+use crate::command::{Command, Kind, MARKS_LEVEL, ResultPart, Tagged};
 use crate::consensus::Index;
 
 /// Maximum number of sessions. At this number, a new session evicts another one.
@@ -215,9 +217,32 @@ impl Sessions {
     /// Processes a committed entry that names itself. Call it once for each, in log order.
     pub(crate) fn fold_tagged(&mut self, index: Index, entry: &Tagged) {
         self.table.proofs.fold(index, entry);
-        if let Tagged::Access(change) = entry {
+        if let Tagged::ResultsBegin {} = entry {
+            self.table.resolution.get_or_insert_with(|| Resolution::begin(index));
+        } else if let Tagged::Access(change) = entry {
             Arc::make_mut(&mut self.table.access).fold(index.0, change);
         }
+    }
+
+    /// Processes a committed part of a result. Call it once for each, in log order.
+    pub(crate) fn fold_result(&mut self, index: Index, part: &ResultPart) {
+        self.table.resolution.iter_mut().for_each(|it| it.fold(index, part));
+    }
+
+    /// `None` until results have begun.
+    pub(crate) fn resolution(&self) -> Option<&Resolution> {
+        self.table.resolution.as_ref()
+    }
+
+    /// Whether only the leader runs this entry, if it is a command or an event.
+    pub(crate) fn runs_once(&self, index: Index) -> bool {
+        self.resolution().is_some_and(|it| it.begun_at < index)
+    }
+
+    /// Whether the program runs at this entry, which has this command.
+    pub(crate) fn needs_result(&self, index: Index, command: Option<&Command>) -> bool {
+        command.is_some_and(|it| it.kind == Kind::Apply || it.event().is_some())
+            && !self.skips(index)
     }
 
     pub(crate) fn access(&self) -> &Arc<Access> {
@@ -257,6 +282,7 @@ impl Sessions {
         self.table.skips_known_after = self.table.skips_known_after.max(base);
         self.table.switches.compacted(base);
         self.table.proofs.compacted(base);
+        self.table.resolution.iter_mut().for_each(|it| it.compacted(base));
     }
 
     /// Records that the table contains the committed entry `index`. An entry without a command has
@@ -308,6 +334,11 @@ impl Sessions {
             Kind::Level => {
                 self.table.raises.resize(command.level().max(self.level()).into(), index);
                 Verdict::LevelRaised
+            }
+            Kind::Switch if let Some(resolution) = &mut self.table.resolution => {
+                let (from, version) = (resolution.switch(index), command.switch().0);
+                self.table.switches.add(Switch { from, version });
+                Verdict::Switched
             }
             Kind::Switch => {
                 let (version, from) = command.switch();
@@ -374,9 +405,17 @@ impl Sessions {
             let reason = format!("entry {entry} is not before entry {index}");
             return Verdict::Refused(SubmitError::Refused { reason });
         }
+        match &mut self.table.resolution {
+            Some(resolution) if entry <= resolution.resolved => {
+                let reason = format!("entry {entry} has its result, and an answer never changes");
+                return Verdict::Refused(SubmitError::Refused { reason });
+            }
+            Some(resolution) => resolution.claim(index),
+            None if self.table.skipped.contains(&entry) => {}
+            None => self.void_marks(entry, index),
+        }
         if !self.skips(entry) {
             self.replace_result(entry, &quarantined_outcome(entry));
-            self.void_marks(entry, index);
         }
         Verdict::Quarantined(entry)
     }

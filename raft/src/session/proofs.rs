@@ -52,7 +52,10 @@ impl Proofs {
                 self.void(Index(0), index);
                 self.accepted = by.map(|node| (node, index)).or(self.accepted);
             }
-            Tagged::Access(_) | Tagged::Operation(_) | Tagged::SqlResult { .. } => {}
+            Tagged::Access(_)
+            | Tagged::Operation(_)
+            | Tagged::SqlResult { .. }
+            | Tagged::ResultsBegin {} => {}
         }
     }
 

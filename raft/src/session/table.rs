@@ -2,7 +2,7 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 2 | version: 8 once access has changed, else 7 with proofs, else 6 while effects are held, else 5 with versions of a program, else 3 at level 0, else 4 |
+//! | 0 | 2 | version: 9 once results have begun, else 8 once access has changed, else 7 with proofs, else 6 while effects are held, else 5 with versions of a program, else 3 at level 0, else 4 |
 //! | 2 | 8 | last entry in the table |
 //! | 10 | 8 | log time, milliseconds since 1970 |
 //! | 18 | 4 | number of sessions |
@@ -21,6 +21,8 @@
 //! | … | … | the proofs, as JSON |
 //! | … | 4 | length of the [`Access`]; from version 8 on |
 //! | … | … | the access, as JSON |
+//! | … | 4 | length of the [resolution](super::resolution); from version 9 on |
+//! | … | … | the resolution, as JSON |
 //!
 //! A session:
 //!
@@ -58,13 +60,15 @@ use protocol::level::Level;
 use protocol::machine::versions::Version;
 
 use super::proofs::Proofs;
+use super::resolution::Resolution;
 use super::switches::{Switch, Switches};
 use super::window::{Applied, Session};
 use super::{MAX_REMEMBERED_COMMANDS, MAX_SESSIONS, MAX_TTL_MS};
 use crate::consensus::{Index, SnapshotMeta};
 use crate::sorted_queue::SortedQueue;
 
-const VERSION: u16 = 8;
+const VERSION: u16 = 9;
+const WITHOUT_RESULTS: u16 = 8;
 const WITHOUT_ACCESS: u16 = 7;
 const WITHOUT_PROOFS: u16 = 6;
 const WITHOUT_HOLD: u16 = 5;
@@ -99,6 +103,7 @@ pub struct SessionTable {
     pub(super) proofs: Proofs,
     /// It never goes back, also not with a restore.
     pub(crate) access: Arc<Access>,
+    pub(super) resolution: Option<Resolution>,
 }
 
 /// Summary of a session table, from its first bytes.
@@ -175,10 +180,10 @@ impl SessionTable {
         })
     }
 
-    /// Returns a table up to this entry. Only log time, level, state machine and access stay.
+    /// Returns a table up to this entry. Only log time, level, state machine, access and resolution stay.
     pub(crate) fn without_sessions(self, last_index: Index) -> Self {
-        let Self { time_ms, machine, raises, access, .. } = self.up_to(last_index);
-        Self { last_index, time_ms, machine, raises, access, ..Self::default() }
+        let Self { time_ms, machine, raises, access, resolution, .. } = self.up_to(last_index);
+        Self { last_index, time_ms, machine, raises, access, resolution, ..Self::default() }
     }
 
     /// Returns the table for a log that ends at `last`. If the table is newer, drops the sessions,
@@ -189,6 +194,7 @@ impl SessionTable {
             self.open.clear();
             self.raises.retain(|raise| *raise <= last);
             self.switches.0.retain(|switch| switch.from <= last.next());
+            self.resolution = self.resolution.and_then(|it| it.up_to(last));
             self.last_index = last;
             self.skips_known_after = self.skips_known_after.min(last);
         }
@@ -221,7 +227,8 @@ impl SessionTable {
         let mut buffer = Vec::new();
         // The level decides, not this program: every member must be able to install the snapshot.
         let version = match (self.level(), self.switches.newest()) {
-            _ if self.access.changed_at > 0 => VERSION,
+            _ if self.resolution.is_some() => VERSION,
+            _ if self.access.changed_at > 0 => WITHOUT_RESULTS,
             _ if self.proofs != Proofs::default() => WITHOUT_ACCESS,
             // A loaded cluster begins with this node alone.
             _ if self.holds_effects => WITHOUT_PROOFS,
@@ -258,6 +265,9 @@ impl SessionTable {
         }
         if version > WITHOUT_ACCESS {
             put_json(&mut buffer, &self.access);
+        }
+        if version > WITHOUT_RESULTS {
+            put_json(&mut buffer, &self.resolution);
         }
         buffer
     }
@@ -431,8 +441,16 @@ impl Decoder<'_> {
         if self.version > WITHOUT_ACCESS {
             let length = self.reader.count()?;
             let access = serde_json::from_slice(self.reader.take(length)?).ok();
-            let access = access.filter(|it: &Arc<Access>| it.changed_at > 0);
+            let access = access
+                .filter(|it: &Arc<Access>| it.changed_at > 0 || self.version > WITHOUT_RESULTS);
             self.table.access = access.ok_or(self.reader.malformed("not the access"))?;
+        }
+        if self.version > WITHOUT_RESULTS {
+            let length = self.reader.count()?;
+            let resolution = serde_json::from_slice(self.reader.take(length)?).ok();
+            self.table.resolution =
+                resolution.filter(|it: &Resolution| it.fits(self.table.last_index));
+            self.reader.require(self.table.resolution.is_some(), "not the resolution")?;
         }
         let at_end = self.reader.offset == self.reader.bytes.len();
         self.reader.require(at_end, "there is data after the end")?;

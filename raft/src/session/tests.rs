@@ -476,8 +476,11 @@ proptest! {
 fn invalid_session_table_is_refused_with_reason() {
     let (_, table) = table_of(&[]);
     let mut bytes = table.encode();
-    bytes[0] = 9;
-    assert_eq!(SessionTable::decode(&bytes), Err(SessionTableError::UnknownVersion { version: 9 }));
+    bytes[0] = 99;
+    assert_eq!(
+        SessionTable::decode(&bytes),
+        Err(SessionTableError::UnknownVersion { version: 99 })
+    );
     let what = |bytes: &[u8]| match SessionTable::decode(bytes) {
         Err(SessionTableError::Malformed { what, .. }) => what,
         other => panic!("{other:?}"),

@@ -8,6 +8,7 @@
 //! process ends, and the call is not acknowledged.
 
 mod attempts;
+pub(crate) mod orders;
 mod pinned;
 mod results;
 mod transfer;

@@ -99,6 +99,11 @@ impl Failures {
         (self.in_a_row, self.is_excused) = (0, true);
     }
 
+    /// Gives the next failure the shortest pause.
+    pub(super) fn forgive(&mut self) {
+        self.in_a_row = 0;
+    }
+
     /// Records that the program has applied all entries up to this one.
     pub(super) fn passed(&mut self, index: u64) {
         if self.suspects.as_ref().is_some_and(|suspects| *suspects.end() <= index) {

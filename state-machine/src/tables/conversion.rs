@@ -89,6 +89,7 @@ impl Tables {
         if locked(&self.database.examined).take_if(is_due).is_none() && self.time_ms > 0 {
             return Ok(());
         }
+        self.undo().map_err(failure(DOING))?;
         let (began, new) = (Instant::now(), self.database.path.with_file_name(CONVERTED));
         match self.write_converted(&new).inspect_err(|_| drop(large_file::remove(&new))) {
             Ok(()) => self.replace_file(&new)?,

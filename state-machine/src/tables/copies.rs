@@ -47,6 +47,7 @@ type Stream = Box<dyn Read + Send>;
 type Reading = fn(&Sql, &Database) -> rusqlite::Result<io::Result<Stream>>;
 
 /// Keeps the present state readable. Its stream is made at the first read, which is on another thread.
+#[allow(clippy::large_enum_variant, reason = "each one has a box of its own")]
 enum Pinned {
     Waiting { sql: Sql, database: Arc<Database>, read: Reading, _copying: Arc<()> },
     Read(Stream),
@@ -234,6 +235,7 @@ impl Tables {
             MachineError::Program(_) => error.into(),
         })?;
         let doing = "restoring the tables";
+        self.undo().map_err(failure(doing))?;
         self.forget_examination();
         let is_other_format = Pages::of(&self.restored()).is_some() != self.pages.is_some();
         if is_other_format || self.is_scratch && Arc::strong_count(&self.database) == 1 {

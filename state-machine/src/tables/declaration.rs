@@ -14,6 +14,7 @@ use serde_json::{Map, Value};
 
 pub(crate) use self::strays::Stray;
 use super::schedules::Schedules;
+use super::writes::Migration;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -31,13 +32,6 @@ pub(crate) struct Declaration {
     pub(super) schemas: Map<String, Value>,
     /// What the program's library has to tell its author.
     pub(super) warnings: Vec<String>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(super) struct Migration {
-    pub(super) name: String,
-    /// As it was saved.
-    pub(super) sql: String,
 }
 
 impl Migration {

@@ -115,6 +115,7 @@ impl Tables {
     pub(super) fn replace_file(&mut self, new: &Path) -> Result<(), MachineError> {
         let (doing, database) = ("replacing the tables", Arc::clone(&self.database));
         let (was_tended, directory) = (self.watch.take().is_some(), new.with_file_name(""));
+        drop(self.reader.take());
         let mut file = locked(&database.file);
         let rename = || {
             File::open(new)?.sync_all()?;

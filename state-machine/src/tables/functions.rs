@@ -98,7 +98,7 @@ impl Functions {
         })?;
         // As in SQLite, abs() must not overflow.
         db.create_scalar_function("random", 0, changing, move |_| {
-            Ok(random(&mut locked(&second)).cast_signed().max(-i64::MAX))
+            Ok(random(&mut locked(&second))?.cast_signed().max(-i64::MAX))
         })?;
         let originals = Arc::clone(&self.originals);
         db.create_scalar_function("randomblob", 1, changing, move |call| {
@@ -113,8 +113,12 @@ impl Functions {
                 return Err(Error::UserFunctionError("string or blob too big".into()));
             }
             let mut guard = locked(&third);
-            let all = std::iter::repeat_with(|| random(&mut guard).to_le_bytes());
-            Ok(all.flatten().take(bytes).collect::<Vec<_>>())
+            let mut blob = Vec::with_capacity(bytes.next_multiple_of(size_of::<u64>()));
+            while blob.len() < bytes {
+                blob.extend(random(&mut guard)?.to_le_bytes());
+            }
+            blob.truncate(bytes);
+            Ok(blob)
         })?;
         self.declared.set(Some(manner));
         Ok(())
@@ -131,9 +135,13 @@ pub(super) fn passed_on(error: Error) -> Error {
 }
 
 /// Copies of all releases must get the same numbers.
-fn random(guard: &mut Guard) -> u64 {
+fn random(guard: &mut Guard) -> Result<u64> {
+    if let Some(secret) = &mut guard.secret {
+        let of_machine = rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_IOERR);
+        return secret.draw().ok_or(Error::SqliteFailure(of_machine, None));
+    }
     guard.seed = guard.seed.wrapping_add(1);
-    xxh3_64(&guard.seed.to_le_bytes())
+    Ok(xxh3_64(&guard.seed.to_le_bytes()))
 }
 
 impl Originals {

@@ -1,8 +1,11 @@
 //! Refuses the SQL that lives outside of the database, or can differ between copies.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use rusqlite::hooks::AuthAction;
+
+use super::secret::Secret;
 
 /// Begins the names of the node's tables.
 pub(super) const RESERVED: &str = "outrigger_";
@@ -17,12 +20,14 @@ pub(super) enum Mode {
     /// Like a query, but it may read the node's tables.
     Operator,
     Migration,
+    /// A statement of the leader's node, from the log. It may change only rows of the node's tables.
+    Bookkeeping,
 }
 
 impl Mode {
     /// Tells its statements from those of other modes.
     pub(super) fn comment(self) -> &'static str {
-        ["/*0*/", "/*1*/", "/*2*/", "/*3*/", "/*4*/"][self as usize]
+        ["/*0*/", "/*1*/", "/*2*/", "/*3*/", "/*4*/", "/*5*/"][self as usize]
     }
 }
 
@@ -36,6 +41,10 @@ pub(super) struct Guard {
     pub(super) caller: Option<String>,
     /// From it, the next random number follows.
     pub(super) seed: u64,
+    /// It takes the place of `seed` once results have begun.
+    pub(super) secret: Option<Secret>,
+    /// The tables that the statement of a command can change, if SQLite has just prepared it.
+    pub(super) touched: BTreeSet<String>,
     /// Why the statement was not allowed.
     pub(super) denial: Option<&'static str>,
     /// After the largest rowid, SQLite would choose random ones.
@@ -47,6 +56,17 @@ pub(super) struct Guard {
 }
 
 impl Guard {
+    /// Call it for each action that SQLite prepares, also for those of triggers and foreign keys.
+    pub(super) fn note(&mut self, action: &AuthAction<'_>) {
+        if let AuthAction::Insert { table_name }
+        | AuthAction::Update { table_name, .. }
+        | AuthAction::Delete { table_name } = *action
+            && self.mode == Mode::Command
+        {
+            self.touched.insert(table_name.to_owned());
+        }
+    }
+
     /// Returns why an action is not allowed.
     pub(super) fn denial_of(&self, action: &AuthAction<'_>) -> Option<&'static str> {
         let is_checked = self.mode == Mode::Migration && self.is_checked;
@@ -61,6 +81,7 @@ const PRAGMA: &str =
 const OUTSIDE: &str = "ATTACH, ANALYZE, and temporary and virtual tables are not allowed";
 const SCHEMA: &str = "only a migration may change the schema";
 const OWN: &str = "names that begin with outrigger_ belong to the node";
+const OF_PROGRAM: &str = "a statement of the node must not use the tables of the program";
 const READ_ONLY: &str = "a query cannot write; use a command";
 const OF_CONNECTION: &str =
     "changes(), total_changes() and last_insert_rowid() are not allowed; use RETURNING";
@@ -141,6 +162,7 @@ fn of_read(mode: Mode, table: &str, column: &str) -> Option<&'static str> {
     match mode {
         Mode::Operator => None,
         _ if is_of_file || is_page => Some(OF_COPY),
+        Mode::Bookkeeping => (!begins(table, RESERVED)).then_some(OF_PROGRAM),
         Mode::Node | Mode::Command | Mode::Query | Mode::Migration => {
             begins(table, RESERVED).then_some(OWN)
         }
@@ -151,6 +173,7 @@ fn of_write(mode: Mode, table: &str) -> Option<&'static str> {
     match mode {
         // SQLite asks this before it asks about a change of the schema. It refuses a direct write itself.
         _ if ["sqlite_master", "sqlite_temp_master"].contains(&table) => None,
+        Mode::Bookkeeping => (!begins(table, RESERVED)).then_some(OF_PROGRAM),
         _ if begins(table, RESERVED) => Some(OWN),
         Mode::Query => Some(READ_ONLY),
         Mode::Operator => Some("this statement writes. An admin can allow that with --write"),

@@ -60,7 +60,7 @@ pub(super) fn store(
     };
     let ended = "DELETE FROM outrigger_keys WHERE rowid IN \
                  (SELECT rowid FROM outrigger_keys WHERE end_ms <= ? ORDER BY end_ms, rowid LIMIT 4)";
-    sql.own(ended)?.execute([time_ms.cast_signed()])?;
+    sql.change(ended, params![time_ms.cast_signed()])?;
     let (is_refused, end_ms) =
         (matches!(result, CommandResult::Refused(_)), time_ms.saturating_add(LIFE_MS));
     let values = params![
@@ -72,5 +72,5 @@ pub(super) fn store(
         &bytes[..],
         end_ms.cast_signed()
     ];
-    sql.own("REPLACE INTO outrigger_keys VALUES (?, ?, ?, ?, ?, ?, ?)")?.execute(values).map(drop)
+    sql.change("REPLACE INTO outrigger_keys VALUES (?, ?, ?, ?, ?, ?, ?)", values).map(drop)
 }

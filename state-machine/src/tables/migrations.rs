@@ -24,10 +24,11 @@ use rusqlite::{Batch, Connection, ErrorCode, OpenFlags, OptionalExtension, param
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::declaration::{Declaration, Migration, Stray};
+use super::declaration::{Declaration, Stray};
 use super::guard::Mode;
 use super::sql::{Failure, Sql, failure, quoted};
 use super::values::MAX_VALUE_BYTES;
+use super::writes::Migration;
 use super::{DIRECTORY, FILE, Scrutiny, Tables};
 use crate::machine::MachineError;
 
@@ -35,7 +36,7 @@ use crate::machine::MachineError;
 pub const CHECKED_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_CHECKED_MIGRATIONS";
 
 /// Time for all new migrations. Commands wait meanwhile.
-const LIMIT: Duration = Duration::from_mins(30);
+pub(super) const LIMIT: Duration = Duration::from_mins(30);
 const DOING: &str = "migrating the tables";
 /// With a line of these words and a name, a later migration says that a cluster has already run that one.
 /// A test or a new cluster cannot know that, and its author may no longer edit it.
@@ -111,22 +112,35 @@ impl Tables {
     /// Runs the migrations that the tables of a snapshot lack, and undoes them. Returns whether there are some.
     pub(super) fn try_migrations(&self, sql: &Sql, time_ms: u64) -> Result<bool, MachineError> {
         let pending = Pending::of(sql, &self.declaration, self.scrutiny.unchecked())?;
-        pending.try_out(time_ms).map(|()| !pending.is_empty())
+        // The log has them, and before them perhaps the repair of the data at which they would fail now.
+        if self.is_scratch || self.level < protocol::internal::RESULTS_LEVEL {
+            pending.try_out(time_ms)?;
+        }
+        Ok(!pending.is_empty())
     }
 
     /// Call it first in a transaction. The guard has the entry at which they run.
-    pub(super) fn run_migrations(&self) -> Result<(), MachineError> {
+    /// Returns those that have run.
+    pub(super) fn run_migrations(&self) -> Result<Vec<&Migration>, MachineError> {
         let is_new = self.scrutiny == Scrutiny::ByLevel && self.level >= level::SOUND_TABLES;
         // Later, the version store knows which strays an upgrade adds.
         if is_new && count_done(&self.sql.db).map_err(failure(DOING))? == 0 {
             refuse_strays(&self.declaration)?;
         }
         let unchecked = if is_new { 0 } else { self.scrutiny.unchecked() };
-        Ok(Pending::of(&self.sql, &self.declaration, unchecked)?.apply()?)
+        let pending = Pending::of(&self.sql, &self.declaration, unchecked)?;
+        pending.apply(Some(LIMIT))?;
+        Ok(pending.all().collect())
     }
 }
 
-fn count_done(db: &Connection) -> rusqlite::Result<usize> {
+/// Executes migrations that the leader has run, without their checks and without a time limit. The
+/// guard has their entry. [`MachineError::Program`] says that they fail here.
+pub(super) fn repeat(sql: &Sql, migrations: &[Migration]) -> Result<(), MachineError> {
+    Ok(Pending { sql, unchecked: migrations, checked: &[] }.apply(None)?)
+}
+
+pub(super) fn count_done(db: &Connection) -> rusqlite::Result<usize> {
     let count = "SELECT count(*) FROM outrigger_migrations";
     db.query_one(count, [], |row| row.get::<_, u32>(0)).map(|count| count as usize)
 }
@@ -243,16 +257,16 @@ impl<'a> Pending<'a> {
     fn try_at(&self, time_ms: u64) -> Result<(), Stop> {
         self.sql.guard().time_ms = time_ms;
         self.sql.order("BEGIN IMMEDIATE")?;
-        let outcome = self.apply();
+        let outcome = self.apply(Some(LIMIT));
         self.sql.roll_back().and_then(|()| self.sql.note_schema())?;
         outcome
     }
 
-    fn apply(&self) -> Result<(), Stop> {
+    fn apply(&self, limit: Option<Duration>) -> Result<(), Stop> {
         let (sql, Some(last)) = (self.sql, self.all().last()) else { return Ok(()) };
         // The pragma does nothing in a transaction, where it could lose count of broken keys. None is broken yet.
         let enforce = |is_on| sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, is_on);
-        sql.guard().deadline = Some(Instant::now() + LIMIT);
+        sql.guard().deadline = limit.map(|limit| Instant::now() + limit);
         enforce(false)?;
         let outcome = self.run_all(&last.name);
         enforce(true)?;

@@ -1,18 +1,22 @@
 //! Programs with tables: the node keeps the data in SQLite, and the program has only [`Rules`].
 //!
 //! ```text
-//!  entries ─▶ batch ─ run ─▶ the program
-//!               ▲             │ statements, timers, effects
-//!               │             ▼
-//!               └─ result ── run ─▶ sql, work ─▶ tables.sqlite ◀─ queries, copies
+//!  entries ─▶ once, batch ─▶ entry ─ run ─▶ the program
+//!               │                            │ statements, timers, effects
+//!               │ writes                     ▼
+//!               ▼                           run ─▶ sql, work ─▶ tables.sqlite ◀─ queries, copies
+//!            the log ─▶ repeat ─────────────────────▲
 //! ```
 //!
 //! | module | content |
 //! |---|---|
 //! | `declaration` | what a program says about itself; its migrations |
-//! | `batch` | entries in one transaction: due timers, events, commands |
+//! | `entry` | what one entry does: due timers, and then its event or its command |
+//! | `once` | the leader runs entries in a transaction that stays open |
+//! | `writes`, `repeat` | the statements that an entry has written; each copy executes them, without the program |
+//! | `batch` | before results have begun: each copy runs the entries, in one transaction |
 //! | `run` | one call of the program, and what it may ask for |
-//! | `sql`, `guard`, `functions`, `values`, `parameters` | the statements of a program, the same on all copies |
+//! | `sql`, `guard`, `functions`, `secret`, `values`, `parameters` | the statements of a program, the same on all copies |
 //! | `alarm` | stops a statement at its time limit |
 //! | `work`, `schedules`, `keys`, `same_json` | timers and effects, schedules, and idempotency keys, as rows |
 //! | `migrations` | brings the schema to that of the program |
@@ -32,17 +36,21 @@ mod checksum;
 mod conversion;
 mod copies;
 mod declaration;
+mod entry;
 mod file;
 mod functions;
 mod guard;
 mod keys;
 mod migrations;
+mod once;
 mod openapi;
 mod parameters;
 mod queries;
+mod repeat;
 mod run;
 mod same_json;
 mod schedules;
+mod secret;
 pub(crate) mod simulation;
 mod sql;
 mod syncs;
@@ -51,6 +59,7 @@ mod tests;
 mod values;
 mod watch;
 mod work;
+mod writes;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -67,12 +76,14 @@ use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
 use rusqlite::Connection;
 
-pub(crate) use self::batch::Fault;
+pub(crate) use self::batch::{Fault, has_time};
 pub(crate) use self::declaration::{Declaration, Stray};
 pub use self::migrations::CHECKED_VARIABLE;
+pub(crate) use self::once::{Terms, run_once};
 pub use self::queries::WARNINGS_QUERY;
 pub(crate) use self::queries::{QUERY_LIMIT, Reader, query_failed, unavailable};
-pub(crate) use self::run::{Broken, End, Reply, Rules, Run, Said, request};
+pub(crate) use self::repeat::repeat;
+pub(crate) use self::run::{Broken, End, OneRequest, Reply, Rules, Run, Said, request};
 use self::sql::{Sql, failure};
 use self::syncs::Syncer;
 use crate::files::{create_directory, sync_directory};
@@ -180,6 +191,10 @@ pub(crate) struct Tables {
     stuck: BTreeMap<(u64, u64), Option<String>>,
     traces: Cell<Vec<Trace>>,
     restoring: Option<File>,
+    /// What the leader has run, until the log says whether it counts.
+    uncommitted: Option<repeat::Uncommitted>,
+    /// Reads while `sql` has a transaction open.
+    reader: Cell<Option<Sql>>,
 }
 
 impl Tables {
@@ -221,6 +236,8 @@ impl Tables {
             stuck: BTreeMap::new(),
             traces: Cell::default(),
             restoring: None,
+            uncommitted: None,
+            reader: Cell::default(),
         };
         tables.load().map_err(failure(doing))?;
         tables.force_sync()?;
@@ -230,6 +247,7 @@ impl Tables {
 
     /// Takes the program that has just started. Its migrations run at the next entry with a time.
     pub(crate) fn serve(&mut self, declaration: Arc<Declaration>) -> Result<(), MachineError> {
+        self.undo().map_err(failure("undoing a batch"))?;
         schedules::admit(&declaration.schedules, self.scrutiny, &self.database.path)?;
         self.is_behind = self.admit_migrations(&declaration)?;
         self.declaration = declaration;
@@ -254,6 +272,30 @@ impl Tables {
         self.agenda.wake_at_ms = work::next_due(&self.sql)?;
         self.agenda.effects = work::count_effects(&self.sql)?;
         Ok(())
+    }
+
+    /// Rolls back what is not committed. Call it before anything else than a run uses the writer.
+    fn undo(&mut self) -> rusqlite::Result<()> {
+        self.uncommitted = None;
+        // The transaction may have had migrations, also one that SQLite has ended.
+        self.sql.roll_back().and_then(|()| self.sql.note_schema())
+    }
+
+    /// Calls `read` with a connection that sees no run whose result may not count.
+    fn committed<T>(&self, read: impl FnOnce(&Sql) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
+        if self.sql.db.is_autocommit() {
+            return read(&self.sql);
+        }
+        let reader = self.database.connect(self.reader.take())?;
+        let outcome = read(&reader);
+        self.reader.set(Some(reader));
+        outcome
+    }
+
+    fn follow_level(&self) {
+        let has_old_rules = self.level < level::SOUND_TABLES;
+        self.sql.has_old_rules.set(has_old_rules);
+        self.database.has_old_rules.store(has_old_rules, Ordering::Relaxed);
     }
 
     pub(crate) fn database(&self) -> &Arc<Database> {
@@ -306,23 +348,24 @@ impl Tables {
         from: Position,
         limit: usize,
     ) -> Result<Vec<Effect>, MachineError> {
-        work::effects(&self.sql, self.cluster, from, limit).map_err(failure("listing the effects"))
+        let effects = self.committed(|sql| work::effects(sql, self.cluster, from, limit));
+        effects.map_err(failure("listing the effects"))
     }
 
     /// Whether an effect is given up if this attempt fails, which begins at `now_ms`.
     pub(crate) fn is_last_try(&self, id: &str, attempt: u32, now_ms: u64) -> bool {
         // After an error, a later attempt decides.
-        Position::of(id)
-            .is_some_and(|at| work::is_last_try(&self.sql, at, attempt, now_ms).unwrap_or(false))
+        let is_last = |at| self.committed(|sql| work::is_last_try(sql, at, attempt, now_ms));
+        Position::of(id).is_some_and(|at| is_last(at).unwrap_or(false))
     }
 
     pub(crate) fn timers(&self, selection: &Selection) -> Result<Listing, MachineError> {
-        let list = || {
-            let mut listing = work::list(&self.sql, self.cluster, selection)?;
-            listing.plans = schedules::plans(&self.sql, &self.declaration.schedules, self.time_ms)?;
+        let list = |sql: &Sql| {
+            let mut listing = work::list(sql, self.cluster, selection)?;
+            listing.plans = schedules::plans(sql, &self.declaration.schedules, self.time_ms)?;
             Ok(listing)
         };
-        Ok(self.mishaps.complete(list().map_err(failure("listing the timers"))?))
+        Ok(self.mishaps.complete(self.committed(list).map_err(failure("listing the timers"))?))
     }
 }
 

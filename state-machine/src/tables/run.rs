@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use protocol::internal::RESULTS_LEVEL;
 use protocol::level::Level;
 use protocol::machine::MAX_RESULT_BYTES;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
@@ -17,6 +18,7 @@ use super::guard::Mode;
 use super::sql::{CONSTRAINT, Failure, INVALID_VALUE, LAST_ROWID, Sql, rejected};
 use super::values;
 use super::work::{self, MAX_ARGS_BYTES, NewEffect};
+use super::writes::{Journal, MAX_RUN_BYTES};
 use crate::machine::Position;
 
 /// After the time of a run, a program has this long to end it.
@@ -64,6 +66,13 @@ pub(crate) struct Run<'a> {
     /// Of the entry, from level 8 on. A library is no part of a version, so its corrections wait for a level.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) level: Option<Level>,
+}
+
+impl Run<'_> {
+    /// Whether the program's library knows that it may blame its machine for an error.
+    pub(crate) fn may_name_trouble(&self) -> bool {
+        self.level >= Some(RESULTS_LEVEL)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -121,7 +130,7 @@ impl Said {
 }
 
 /// In place of a program: asks for what the arguments say, and ends with the reply.
-pub(super) struct OneRequest;
+pub(crate) struct OneRequest;
 
 impl Rules for OneRequest {
     fn run(&self, run: &Run<'_>, _: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
@@ -238,6 +247,15 @@ impl<'a> Answers<'a> {
                 Ok(Err(Failure::Machine(why))) => self.ended = Some(Err(why)),
                 Ok(_) if self.sql.guard().has_last_rowid => {
                     self.ended = refused(CONSTRAINT, LAST_ROWID.to_owned());
+                }
+                Ok(_)
+                    if self.sql.journal.borrow().as_ref().is_some_and(Journal::is_run_too_long) =>
+                {
+                    let why = format!(
+                        "its writing statements and their values have more than {} MiB. Split the work",
+                        MAX_RUN_BYTES >> 20
+                    );
+                    self.ended = Some(Ok(Ran::Ended(End::Raised(why))));
                 }
                 Ok(Ok(answer)) => return answer,
                 // OR ROLLBACK, and RAISE(ROLLBACK) in a trigger, leave nothing that the program could go on with.

@@ -171,13 +171,14 @@ pub(super) fn follow(
     time_ms: u64,
 ) -> Result<()> {
     let rule = all.get(&plan.name).map(|it| &it.rule);
-    sql.own("DELETE FROM outrigger_work WHERE name = ? AND rule IS NOT NULL AND rule IS NOT ?")?
-        .execute(params![plan.name, rule])?;
+    let outdated =
+        "DELETE FROM outrigger_work WHERE name = ? AND rule IS NOT NULL AND rule IS NOT ?";
+    sql.change(outdated, params![plan.name, rule])?;
     if let Some(at_ms) = plan.at_ms.filter(|at_ms| *at_ms > time_ms && rule == Some(&plan.rule)) {
         let [entry, number, at_ms] = [at.0, at.1, at_ms].map(u64::cast_signed);
         let insert = "INSERT OR IGNORE INTO outrigger_work (entry, number, name, args, at_ms, rule) \
                       VALUES (?, ?, ?, '{}', ?, ?)";
-        sql.own(insert)?.execute(params![entry, number, plan.name, at_ms, plan.rule])?;
+        sql.change(insert, params![entry, number, plan.name, at_ms, plan.rule])?;
     }
     Ok(())
 }

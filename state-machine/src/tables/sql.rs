@@ -1,7 +1,7 @@
 //! A connection to the database, for the statements of the node and those of a program.
 
 use std::borrow::Cow;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -12,17 +12,19 @@ use rusqlite::hooks::{AuthContext, Authorization};
 use rusqlite::limits::Limit;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{
-    CachedStatement, Connection, Error, ErrorCode, InterruptHandle, OpenFlags, StatementStatus,
-    params_from_iter,
+    CachedStatement, Connection, Error, ErrorCode, InterruptHandle, OpenFlags, OptionalExtension,
+    Row, StatementStatus, ToSql, params_from_iter,
 };
 use serde_json::value::RawValue;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use super::alarm::Alarm;
 use super::functions::Functions;
 use super::guard::{self, Guard, Mode};
 use super::parameters;
+use super::secret::Secret;
 use super::values::{self, MAX_VALUE_BYTES};
+use super::writes::{Journal, Touched};
 use crate::machine::MachineError;
 use crate::mutex::locked;
 
@@ -59,6 +61,9 @@ pub(super) struct Sql {
     defers: Cell<bool>,
     /// Whether a table has AUTOINCREMENT.
     counts: Cell<bool>,
+    /// Notes the writes while the leader runs an entry.
+    pub(super) journal: RefCell<Option<Journal>>,
+    touched: RefCell<Touched>,
 }
 
 /// Why a statement of a program has no rows.
@@ -73,6 +78,23 @@ pub(super) enum Failure {
     TimeIsOver,
     /// The disk, the memory or the file of this node.
     Machine(Error),
+}
+
+/// The answer to a statement, as members of a JSON object.
+type Rows = Result<Vec<u8>, Failure>;
+
+/// What a statement that can write has done.
+pub(super) struct Written {
+    changes: u64,
+    /// The extended code of its error, or 0.
+    code: i32,
+    /// Of all that it has given. `None` if the node has undone the statement.
+    pub(super) checksum: Option<u64>,
+}
+
+/// Sums up the rows or the error code of a statement, and its number of changes. The log keeps that.
+pub(super) fn checksum_of(answer: &[u8], changes: u64) -> u64 {
+    xxh3_64_with_seed(answer, changes)
 }
 
 /// Returns a function for `map_err` that adds the failed operation.
@@ -151,6 +173,7 @@ impl Sql {
         let [first, second, third] = [(); 3].map(|()| Arc::clone(&guard));
         db.authorizer(Some(move |it: AuthContext<'_>| {
             let mut guard = locked(&first);
+            guard.note(&it.action);
             let denial = guard.denial_of(&it.action);
             guard.denial = guard.denial.or(denial);
             if denial.is_some() { Authorization::Deny } else { Authorization::Allow }
@@ -169,7 +192,18 @@ impl Sql {
         }))?;
         let interrupt = Arc::new(db.get_interrupt_handle());
         let [has_old_rules, defers, counts] = [false; 3].map(Cell::new);
-        Ok(Self { db, guard, functions, interrupt, has_old_rules, defers, counts })
+        let (journal, touched) = (RefCell::default(), RefCell::default());
+        Ok(Self {
+            db,
+            guard,
+            functions,
+            interrupt,
+            has_old_rules,
+            defers,
+            counts,
+            journal,
+            touched,
+        })
     }
 
     pub(super) fn reverse_rows(&self) -> rusqlite::Result<()> {
@@ -188,6 +222,37 @@ impl Sql {
     /// Runs a statement of the node that has no values.
     pub(super) fn order(&self, text: &'static str) -> rusqlite::Result<()> {
         self.own(text)?.execute([]).map(drop)
+    }
+
+    /// Runs a statement by which an entry changes the node's tables. Returns the number of changed rows.
+    pub(super) fn change(
+        &self,
+        text: &'static str,
+        values: &[&dyn ToSql],
+    ) -> rusqlite::Result<u64> {
+        let changes = self.own(text)?.execute(values)? as u64;
+        self.note_change(text, values, changes).map(|()| changes)
+    }
+
+    /// Like [`Self::change`], for a statement that deletes at most one row, and returns it.
+    pub(super) fn take_row<T>(
+        &self,
+        text: &'static str,
+        values: &[&dyn ToSql],
+        read: impl FnOnce(&Row<'_>) -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<Option<T>> {
+        let row = self.own(text)?.query_one(values, read).optional()?;
+        self.note_change(text, values, row.is_some().into()).map(|()| row)
+    }
+
+    fn note_change(&self, text: &str, values: &[&dyn ToSql], changes: u64) -> rusqlite::Result<()> {
+        let mut journal = self.journal.borrow_mut();
+        let Some(journal) = journal.as_mut().filter(|_| changes > 0) else { return Ok(()) };
+        // Only SQLite can tell what a `ToSql` binds.
+        let mut echo = self.own("SELECT ?")?;
+        let values = values.iter().map(|it| echo.query_one([it], |row| Ok(row.get_ref(0)?.into())));
+        journal.note_own(text, values.collect::<rusqlite::Result<_>>()?, changes);
+        Ok(())
     }
 
     /// Ends the transaction, unless SQLite has done so.
@@ -274,7 +339,7 @@ impl Sql {
     }
 
     /// Runs one statement of a program. Returns the members `columns`, `rows` and `changes` of a JSON
-    /// object. One that can write is added to `writes`.
+    /// object. One that can write is added to `writes`, and to the journal.
     pub(super) fn statement(
         &self,
         mode: Mode,
@@ -293,6 +358,32 @@ impl Sql {
         if text.contains('\0') || text.matches(';').count() > MAX_SEMICOLONS {
             return Err(rejected("send one statement at a time, and pass text as a value"));
         }
+        let mut journal = self.journal.borrow_mut();
+        self.guard().secret = journal.is_some().then(Secret::default);
+        let (outcome, written) = self.execute(mode, text, &values)?;
+        let Some(Written { changes, code, checksum }) = written else { return outcome };
+        if let Some(journal) = journal.as_mut() {
+            if let Some(checksum) = checksum {
+                let touched = self.touched.borrow();
+                journal.note(text, &values, checksum, &self.guard(), touched.of(text));
+            }
+            return outcome;
+        }
+        let head =
+            [text.into(), ValueRef::Integer(changes.cast_signed()), ValueRef::Integer(code.into())];
+        head.into_iter()
+            .chain(values.iter().map(ValueRef::from))
+            .for_each(|it| values::add(writes, it));
+        outcome
+    }
+
+    /// Does the work of [`Self::statement`]. The outer error is a failure of the node's own statements.
+    pub(super) fn execute(
+        &self,
+        mode: Mode,
+        text: &str,
+        values: &[Value],
+    ) -> Result<(Rows, Option<Written>), Failure> {
         let has_old_rules = self.has_old_rules.get();
         let numbered =
             if has_old_rules { Cow::from(text) } else { parameters::by_number(text, values.len()) };
@@ -311,11 +402,16 @@ impl Sql {
                 self.order("SAVEPOINT statement")?;
                 (self.guard().mode, has_savepoint) = (mode, true);
             }
-            rows(&mut statement, &values)
+            rows(&mut statement, values)
         });
+        let touched = std::mem::take(&mut self.guard().touched);
+        if !self.touched.borrow_mut().note(text, touched) {
+            self.db.flush_prepared_statement_cache();
+        }
+        let is_undone = has_savepoint && matches!(outcome, Ok(Err(_)));
         // After the other failures, the whole batch is undone.
         if has_savepoint && matches!(outcome, Ok(_) | Err(Failure::Rejected { .. })) {
-            self.end_savepoint(matches!(outcome, Ok(Err(_)))).map_err(Failure::Machine)?;
+            self.end_savepoint(is_undone).map_err(Failure::Machine)?;
         }
         let mut outcome = outcome.flatten();
         if can_write && outcome.is_ok() && self.has_counted_all().map_err(Failure::Machine)? {
@@ -324,21 +420,18 @@ impl Sql {
         // Otherwise SQLite may still have the number of an earlier statement.
         let has_changed = outcome.is_ok() && self.db.total_changes() != before;
         let changes = if has_changed { self.db.changes() } else { 0 };
-        if can_write {
-            let code = if let Err(Failure::Rejected { code, .. }) = outcome { code } else { 0 };
-            let head = [
-                ValueRef::from(text),
-                ValueRef::Integer(changes.cast_signed()),
-                ValueRef::Integer(code.into()),
-            ];
-            head.into_iter()
-                .chain(values.iter().map(ValueRef::from))
-                .for_each(|it| values::add(writes, it));
-        }
         if let Ok(json) = &mut outcome {
             write!(json, r#","changes":{changes}"#).expect("memory can be written");
         }
-        outcome
+        let written = can_write.then(|| {
+            let code = if let Err(Failure::Rejected { code, .. }) = outcome { code } else { 0 };
+            // With the rows of triggers, and those that `OR FAIL` keeps.
+            let all_changes = self.db.total_changes().wrapping_sub(before);
+            let checksum =
+                checksum_of(outcome.as_deref().unwrap_or(&code.to_le_bytes()), all_changes);
+            Written { changes, code, checksum: (!is_undone).then_some(checksum) }
+        });
+        Ok((outcome, written))
     }
 
     /// Ends the savepoint of a statement, unless that has ended the transaction.

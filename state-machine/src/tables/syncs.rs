@@ -94,6 +94,7 @@ impl Tables {
 
     /// Begins with a new syncer, because a restored state can have a lower index, and another file.
     pub(super) fn force_sync(&mut self) -> Result<(), MachineError> {
+        self.undo().map_err(failure(DOING))?;
         let commit = format!(
             "PRAGMA synchronous = FULL; PRAGMA user_version = {}; PRAGMA synchronous = NORMAL",
             self.format()

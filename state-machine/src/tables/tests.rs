@@ -2,6 +2,7 @@
 
 mod damage_tests;
 mod migrating;
+mod running_once;
 mod statements;
 mod wal;
 

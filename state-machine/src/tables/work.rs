@@ -18,7 +18,7 @@ const SHOWN_CHARS: usize = 200;
 /// A call that no client has sent, taken out of its table.
 #[derive(Debug)]
 pub(super) struct Task {
-    at: Position,
+    pub(super) at: Position,
     pub(super) name: String,
     pub(super) args: Box<RawValue>,
     /// The name of the effect that it follows, and its outcome.
@@ -106,7 +106,7 @@ impl Task {
         ];
         let insert = "INSERT INTO outrigger_work (entry, number, name, args, effect, outcome, failed_entry, failed_ms, \
                       attempts) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
-        sql.own(insert)?.execute(values).map(drop)
+        sql.change(insert, values).map(drop)
     }
 }
 
@@ -139,15 +139,14 @@ pub(super) fn add_timer(
     let [entry, number] = key(at);
     let insert =
         "INSERT INTO outrigger_work (entry, number, name, args, at_ms) VALUES (?, ?, ?, ?, ?)";
-    sql.own(insert)?
-        .execute(params![entry, number, name, args.get(), at_ms.cast_signed()])
-        .map(drop)
+    sql.change(insert, params![entry, number, name, args.get(), at_ms.cast_signed()]).map(drop)
 }
 
 /// Removes a timer, also one that has failed. Returns whether there was one.
 pub(super) fn cancel(sql: &Sql, at: Position) -> Result<bool> {
     let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND effect IS NULL AND rule IS NULL";
-    Ok(sql.own(delete)?.execute(key(at))? > 0)
+    let [entry, number] = key(at);
+    Ok(sql.change(delete, params![entry, number])? > 0)
 }
 
 pub(super) fn next_due(sql: &Sql) -> Result<Option<u64>> {
@@ -167,25 +166,25 @@ pub(super) fn take(sql: &Sql, at: Position, has_failed: bool) -> Result<Option<T
     let [entry, number] = key(at);
     let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND (at_ms IS NULL) = ? \
                   RETURNING entry, number, name, args, effect, outcome, attempts, rule";
-    sql.own(delete)?.query_one(params![entry, number, has_failed], Task::of).optional()
+    sql.take_row(delete, params![entry, number, has_failed], Task::of)
 }
 
 pub(super) fn set_error(sql: &Sql, at: Position, error: Option<&str>) -> Result<()> {
     let [entry, number] = key(at);
     let update =
         "UPDATE outrigger_work SET error = ? WHERE entry = ? AND number = ? AND at_ms IS NULL";
-    sql.own(update)?.execute(params![error, entry, number]).map(drop)
+    sql.change(update, params![error, entry, number]).map(drop)
 }
 
 /// The cluster's time was set back. What waits keeps its distance, and schedules are planned again.
 pub(super) fn set_back(sql: &Sql, back_ms: u64) -> Result<()> {
-    sql.order("DELETE FROM outrigger_work WHERE rule IS NOT NULL")?;
+    sql.change("DELETE FROM outrigger_work WHERE rule IS NOT NULL", &[])?;
     for update in [
         "UPDATE outrigger_work SET at_ms = max(at_ms - ?, 0) WHERE at_ms IS NOT NULL",
         "UPDATE outrigger_effects SET give_up_ms = give_up_ms - ?",
         "UPDATE outrigger_keys SET end_ms = end_ms - ?",
     ] {
-        sql.own(update)?.execute([back_ms.cast_signed()])?;
+        sql.change(update, params![back_ms.cast_signed()])?;
     }
     Ok(())
 }
@@ -236,9 +235,7 @@ pub(super) fn add_effect(sql: &Sql, at: Position, it: &NewEffect<'_>) -> Result<
         give_up_ms,
         it.then
     ];
-    sql.own("INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?)")?
-        .execute(values)
-        .map(drop)
+    sql.change("INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?)", values).map(drop)
 }
 
 pub(super) fn count_effects(sql: &Sql) -> Result<u64> {
@@ -279,7 +276,7 @@ impl Tables {
     /// After an error, it counts as waiting.
     pub(crate) fn has_effect(&self, at: Position) -> bool {
         let select = "SELECT 1 FROM outrigger_effects WHERE entry = ? AND number = ?";
-        self.sql.own(select).and_then(|mut it| it.exists(key(at))).unwrap_or(true)
+        self.committed(|sql| sql.own(select)?.exists(key(at))).unwrap_or(true)
     }
 
     /// Visits all work that waits or has failed. A schedule is no such work: it ends with its version.
@@ -314,8 +311,9 @@ pub(super) fn end_effect(sql: &Sql, at: Position, event: &Event) -> Result<Optio
     let outcome = serde_json::value::to_raw_value(&outcome).expect("strings can be encoded");
     let delete =
         "DELETE FROM outrigger_effects WHERE entry = ? AND number = ? RETURNING next, args, name";
-    let ended =
-        sql.own(delete)?.query_one(key(at), |row| Ok((row.get(0)?, json_at(row, 1)?, row.get(2)?)));
-    let Some((Some(name), args, effect)) = ended.optional()? else { return Ok(None) };
+    let ([entry, number], read) =
+        (key(at), |row: &Row<'_>| Ok((row.get(0)?, json_at(row, 1)?, row.get(2)?)));
+    let ended = sql.take_row(delete, params![entry, number], read)?;
+    let Some((Some(name), args, effect)) = ended else { return Ok(None) };
     Ok(Some(Task { at, name, args, after: Some((effect, outcome)), attempts: 0, rule: None }))
 }

@@ -7,12 +7,16 @@
 //! | module | content |
 //! |---|---|
 //! | `setup` | what the tables are opened for: a node, a trial or a test |
+//! | `once` | the orders of a cluster in which only the leader runs the program |
+//! | `alone` | in such a cluster, the tables go on while the program does not start |
 //! | `rules` | one run of the program, as the tables call it |
 //! | `query_workers` | further processes of the program, which answer its queries |
 //! | `tries` | gives up an effect after its last try |
 //! | `inspection` | asks a new version whether it could begin the work that waits |
 
+mod alone;
 mod inspection;
+mod once;
 mod query_workers;
 mod rules;
 mod setup;
@@ -31,6 +35,7 @@ use protocol::machine::versions::Version;
 use protocol::machine::{PROGRAM_TYPE, failure};
 use tokio::sync::oneshot;
 
+use self::alone::Alone;
 use self::inspection::inspect_all;
 use self::query_workers::Job;
 pub(crate) use self::query_workers::QueryWorkers;
@@ -57,16 +62,17 @@ pub(crate) fn open_tables<L: Launcher>(
 pub(crate) struct WithTables<L: Launcher> {
     program: Instance<L>,
     tables: Tables,
-    setup: Setup<L>,
+    pub(crate) setup: Setup<L>,
     tries: Tries,
-    /// A command has failed, but not its program. `raft` learns of that when it attaches again.
+    alone: Option<Alone>,
+    /// The program runs, but `raft` must attach again: to learn that a command has failed, or that the program is back.
     is_paused: bool,
 }
 
 impl<L: Launcher> WithTables<L> {
     /// If the program runs already, call [`Self::follow_declaration`] next.
     pub(crate) fn new(program: Instance<L>, tables: Tables, setup: Setup<L>) -> Self {
-        Self { program, tables, setup, tries: Tries::default(), is_paused: false }
+        Self { program, tables, setup, tries: Tries::default(), alone: None, is_paused: false }
     }
 
     /// Closes the tables, and returns the rest.
@@ -128,7 +134,7 @@ impl<L: Launcher> Machine for WithTables<L> {
     }
 
     fn is_running(&self) -> bool {
-        self.program.is_running() && !self.is_paused
+        self.program.is_running() && !self.is_paused || self.alone.is_some()
     }
 
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
@@ -155,10 +161,14 @@ impl<L: Launcher> Machine for WithTables<L> {
     fn check(&mut self) -> Result<Option<Duration>, MachineError> {
         self.tables.check()?;
         self.tables.convert_if_due()?;
+        if self.alone.is_some() {
+            return self.look_for_program().map(Some);
+        }
         self.program.check().inspect_err(|_| self.is_paused = false)
     }
 
     fn recover(&mut self, error: MachineError) -> Result<(), MachineError> {
+        self.alone = None;
         if self.is_paused && matches!(error, MachineError::Program(_)) {
             return Ok(());
         }
@@ -170,7 +180,7 @@ impl<L: Launcher> Machine for WithTables<L> {
     }
 
     fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
-        if !self.is_running() {
+        if !self.is_running() || self.alone.is_some() && entries.iter().any(tables::has_time) {
             return Err(not_running());
         }
         self.tables.convert_if_due()?;
@@ -188,6 +198,9 @@ impl<L: Launcher> Machine for WithTables<L> {
         if self.setup.is_trial() && query == protocol::machine::inspection::QUERY {
             let found = serde_json::json!(inspect_all(&self.program, &self.tables)?);
             return Ok(CommandResult::Done(found.to_string().into()));
+        }
+        if let Some(alone) = &self.alone {
+            return Ok(alone.answer(&self.tables, query, time_ms));
         }
         let declaration = self.program.declaration().ok_or_else(not_running)?;
         let mut reader =
@@ -229,7 +242,15 @@ impl<L: Launcher> Machine for WithTables<L> {
         surroundings() -> Surroundings;
         poison() -> Option<u64>;
         validate_from_bytes() -> u64;
-        validate(command: &Bytes) -> Result<ValidationResult, MachineError>;
+    }
+
+    fn validate(&self, command: &Bytes) -> Result<ValidationResult, MachineError> {
+        // The run of a command that the program would not accept refuses it, too.
+        if self.alone.is_some() {
+            Ok(ValidationResult::Accepted)
+        } else {
+            self.program.validate(command)
+        }
     }
 
     // These methods need no running program.

@@ -5,6 +5,9 @@ use std::time::Instant;
 use crate::program::{Answer, Instance, Launcher, ProgramError};
 use crate::tables::{self, Broken, End, Reply, Rules, Run, Said};
 
+/// The kind of an error for which the program blames its machine, such as a missing module.
+const TROUBLE: &str = "machine";
+
 impl<L: Launcher> Rules for Instance<L> {
     fn run(&self, run: &Run<'_>, deadline: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
         let running = self.running().map_err(|error| Broken::Other(error.to_string()))?;
@@ -22,6 +25,11 @@ impl<L: Launcher> Rules for Instance<L> {
                 return Err(Broken::TooLong);
             }
             let [refused, kind, error] = [refused, kind, error].map(|text| text.map(|it| it.0));
+            if let Some(error) = error.as_ref().filter(|_| kind.as_deref() == Some(TROUBLE))
+                && run.may_name_trouble()
+            {
+                return Err(Broken::Other(format!("its machine has a trouble: {error}")));
+            }
             match (Said { ask, value, refused, kind, error }).into_ask() {
                 Ok(ask) => members = reply(&ask),
                 Err(end) => return Ok(end),

@@ -14,6 +14,8 @@ pub(crate) struct Setup<L: Launcher> {
     pub(super) queries: Option<QueryWorkers<L>>,
     reverses_rows: bool,
     purpose: Purpose,
+    /// Whether `raft` wants the tables alone, if the next start of the program fails.
+    pub(crate) keeps_tables: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,28 +28,23 @@ enum Purpose {
 
 impl<L: Launcher> Setup<L> {
     pub(crate) fn for_node(queries: Option<QueryWorkers<L>>) -> Self {
-        Self { queries, reverses_rows: false, purpose: Purpose::Node }
+        Self { queries, reverses_rows: false, purpose: Purpose::Node, keeps_tables: false }
     }
 
     pub(crate) fn for_trial(scrutiny: Scrutiny) -> Self {
-        Self { queries: None, reverses_rows: false, purpose: Purpose::Trial(scrutiny) }
+        Self { purpose: Purpose::Trial(scrutiny), ..Self::for_node(None) }
     }
 
     pub(crate) fn for_test(reverses_rows: bool) -> Self {
-        Self { queries: None, reverses_rows, purpose: Purpose::Test }
+        Self { reverses_rows, purpose: Purpose::Test, ..Self::for_node(None) }
     }
 
     pub(super) fn is_trial(&self) -> bool {
         matches!(self.purpose, Purpose::Trial(_))
     }
 
-    /// Prepares the tables for what the running program has declared, if it has declared any.
-    pub(super) fn serve(
-        &self,
-        tables: &mut Tables,
-        program: &Instance<L>,
-    ) -> Result<(), MachineError> {
-        let Some(declaration) = program.declaration() else { return Ok(()) };
+    /// Prepares the tables for their purpose.
+    pub(super) fn tend(&self, tables: &mut Tables) -> Result<(), MachineError> {
         tables.is_scratch = self.is_trial();
         if self.queries.is_some() {
             tables.take_temporary_files()?;
@@ -58,6 +55,17 @@ impl<L: Launcher> Setup<L> {
         if self.reverses_rows {
             tables.reverse_rows()?;
         }
+        Ok(())
+    }
+
+    /// Prepares the tables for what the running program has declared, if it has declared any.
+    pub(super) fn serve(
+        &self,
+        tables: &mut Tables,
+        program: &Instance<L>,
+    ) -> Result<(), MachineError> {
+        let Some(declaration) = program.declaration() else { return Ok(()) };
+        self.tend(tables)?;
         let is_started_by_node = self.queries.is_some();
         // Without an old migration to repeat, a refusal need not wait for the level of an entry.
         let is_new = is_started_by_node

@@ -10,10 +10,12 @@
 //! | `recent_reads` | no answer is older than its node says |
 //! | `packages` | a copy with other rules is stopped and restored, and no answer changes |
 //! | `tables` | all copies have the same rows; a refused command leaves none; a timer fires once |
+//! | `once` | each run gives another result, but clients, rows and effects show only the one that the log has |
 
 mod comparisons;
 mod exceptions;
 mod leases;
+mod once;
 mod packages;
 mod recent_reads;
 mod room;
@@ -52,6 +54,8 @@ pub enum Feature {
     Packages,
     /// The program has tables and migrations. No seed draws this, because it is slow.
     Tables,
+    /// Only the leader runs the program with tables, and each run gives another result. No seed draws this either.
+    Once,
 }
 
 impl Feature {
@@ -75,6 +79,7 @@ impl Feature {
             Self::RecentReads => recent_reads::COUNTERS,
             Self::Packages => packages::COUNTERS,
             Self::Tables => tables::COUNTERS,
+            Self::Once => once::COUNTERS,
         }
     }
 }
@@ -86,6 +91,7 @@ pub struct Features {
     room: room::Room,
     leases: leases::Leases,
     packages: packages::Packages,
+    pub once: once::Once,
     rng: Rng,
 }
 
@@ -97,6 +103,7 @@ impl Features {
             room: room::Room::default(),
             leases: leases::Leases::default(),
             packages: packages::Packages::default(),
+            once: once::Once::new(seed),
             rng: stream(seed, "features"),
         }
     }
@@ -112,6 +119,7 @@ impl World {
             Feature::Quarantine => self.exercise_exceptions(),
             Feature::Room if self.is_fault_due(15) => self.fault_lack_of_room(),
             Feature::Leases => self.use_leases(),
+            Feature::Once => self.exercise_once(),
             Feature::Packages => self.exercise_packages(),
             Feature::RecentReads if self.is_fault_due(15) => self.fault_cut_off_two(),
             Feature::Comparisons | Feature::Room | Feature::RecentReads | Feature::Tables => {}
@@ -157,7 +165,7 @@ impl World {
         if self.plan.has(Feature::Leases) {
             self.features.leases.follow(index, one, &command, &mut self.coverage);
         }
-        if command.kind == Kind::Quarantine {
+        if command.kind == Kind::Quarantine && !self.plan.has(Feature::Once) {
             self.check_quarantine(command.quarantined().0);
         } else if command.kind == Kind::Apply && self.plan.has(Feature::Room) {
             self.check_room_for(index, &command.body);

@@ -70,9 +70,14 @@ struct Mark {
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Tagged {
-    Results { last: u64, surroundings: u32 },
+    Results {
+        last: u64,
+        surroundings: u32,
+    },
     Unproven {},
     Void {},
+    #[serde(rename = "results-begin")]
+    ResultsBegin {},
 }
 
 /// Removes the place of the state from the answer to a query, and returns it.
@@ -188,6 +193,7 @@ impl World {
                 answers.marks.push(Mark { entry, last, leader, committed });
             }
             Tagged::Unproven {} => panic!("entry {entry} ends the checks of a sound program"),
+            Tagged::ResultsBegin {} => {}
             Tagged::Void {} => {
                 assert!(answers.may_recompute, "entry {entry} voids marks, but nobody has asked");
                 answers.recomputed_at = self.now;

@@ -9,6 +9,7 @@ use raft::pipeline::digest_entries::EntriesActions;
 use super::super::coverage::{SWITCHES, SWITCHES_BACK};
 use super::super::machine::{FIRST_VERSION, UNFIT_VERSION};
 use super::log_matching::{Written, digest_of};
+use super::results_count::Results;
 use super::{Before, World};
 use crate::kv_program::refuses;
 use crate::support::invariants::{Durable, check_overlap};
@@ -22,6 +23,7 @@ pub struct Committed {
     switches: Vec<(Index, Version)>,
     /// The time of the last command.
     time_ms: u64,
+    pub results: Results,
 }
 
 /// A committed entry.
@@ -111,7 +113,12 @@ impl Committed {
         }
         if let Some((version, from)) = one.written.switch {
             assert_ne!(version, UNFIT_VERSION, "the cluster switches without a trial");
+            // It claims all entries that lack a result.
+            let from = self.results.resolved.map(Index::next).or(from);
             self.switches.push((from.unwrap_or(self.last().next().next()), version));
+        }
+        if let Some(payload) = &one.written.payload {
+            self.results.follow(self.last().next(), payload);
         }
         self.entries.push(one);
     }

@@ -39,6 +39,11 @@ impl Effects {
         self.ended.contains_key(&position)
     }
 
+    /// Records the outcome of an attempt that has no other checks.
+    pub fn note_outcome(&mut self, position: Position, event: Event) {
+        self.outcomes.entry(position).or_default().push(event);
+    }
+
     /// Checks the last state of the program, in which nothing waits.
     pub fn check_complete(&self, plans: &Plans) {
         self.receipts.check_complete(plans).unwrap_or_else(|error| panic!("{error}"));

@@ -11,6 +11,7 @@
 //! | `log_matching` | logs that share an entry are equal before it; no leader truncates its log |
 //! | `machines_agree` | every state machine gets the committed entries in order and reaches the same state; each entry is applied by the version that the log names |
 //! | `nothing_goes_back` | disks never lose durable data, also across restarts; the log is dropped only up to a durable snapshot |
+//! | `results_count` | once results have begun, no entry gets a second result, and none gets one after its quarantine |
 
 mod answers_stay;
 mod committed_entries_are_durable;
@@ -19,6 +20,7 @@ mod effects_happen;
 mod log_matching;
 mod machines_agree;
 mod nothing_goes_back;
+mod results_count;
 
 use std::sync::Arc;
 

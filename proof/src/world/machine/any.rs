@@ -5,6 +5,7 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use bytes::Bytes;
+use protocol::internal::orders::{Ran, Repeated, Repetition, Run, Setback};
 use protocol::machine::CommandResult;
 use protocol::machine::calls::Trace;
 use protocol::machine::entries::Entry;
@@ -12,6 +13,7 @@ use protocol::machine::failure::SWITCHING;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 use state_machine::attachment::Attachment;
+use state_machine::internal::{AnyMachine as Boxed, RunsOnce};
 use state_machine::machine::{
     Agenda, Attempt, Comparable, Effect, Listed, LogId, Machine, MachineError, Position,
     RestoreFailure,
@@ -21,11 +23,7 @@ use super::{MachineDisk, Script, SharedState, Shelf, new_program, tables};
 
 /// Passes all calls on. A program also has what is needed to start another version of it.
 /// The last field is its version, which names the level of a store.
-pub struct AnyMachine(
-    pub Box<dyn Machine>,
-    pub Option<(Script, MachineDisk, SharedState)>,
-    pub &'static str,
-);
+pub struct AnyMachine(pub Boxed, pub Option<(Script, MachineDisk, SharedState)>, pub &'static str);
 
 impl AnyMachine {
     fn shelf<T>(&self, with: impl FnOnce(&mut Shelf) -> T) -> Option<T> {
@@ -53,6 +51,32 @@ impl AnyMachine {
         }
         Ok(needed)
     }
+}
+
+impl RunsOnce for AnyMachine {
+    fn run(
+        &mut self,
+        entries: &[Entry],
+        given_up: &[Setback],
+        budget: Duration,
+    ) -> Result<Ran, MachineError> {
+        let (script, disk, _) = self.1.as_ref().expect("it is a program");
+        disk.use_space()?;
+        let tables = self.0.runs_once().expect("it has tables");
+        let mut ran =
+            script.with_luck(|| tables.run(&tables::invocations(entries), given_up, budget))?;
+        for run in &mut ran.runs {
+            *run = Run::new(run.index, tables::unwrapped(run.result()), run.writes.clone());
+        }
+        Ok(ran)
+    }
+
+    fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError> {
+        self.disk_of_tables().map_or(Ok(()), MachineDisk::use_space)?;
+        self.0.runs_once().expect("it has tables").repeat(repetition)
+    }
+
+    fn go_back(&mut self, _: Version) {}
 }
 
 impl Machine for AnyMachine {

@@ -16,6 +16,7 @@ use protocol::kv::command::{Command, decode_value};
 use protocol::machine::CommandResult;
 use state_machine::attachment::Attachment;
 use state_machine::host::{Host, PinnedSnapshot};
+use state_machine::internal::AnyMachine as Boxed;
 use state_machine::kv::Kv;
 use state_machine::machine::{Comparable, Machine, MachineError};
 
@@ -26,6 +27,7 @@ pub use self::performer::{Attempts, Begun, EFFECT_FAULTS, LOST_ATTEMPTS};
 use self::program::new_program;
 pub use self::program::{PROGRAM_FAULTS, Script, breaks_at};
 pub use self::shelf::{BREAKING_VERSION, FIRST_VERSION, Shelf, UNFIT_VERSION};
+pub use self::tables::is_bad_luck;
 
 /// Identifies the receiver of an answer: start number of raft, and attachment.
 pub type Ticket = (u64, u64);
@@ -51,9 +53,9 @@ impl MachineProcess {
     ) -> Result<Self, MachineError> {
         let view = SharedState::default();
         let setting = script.map(|script| (script.clone(), disk.clone(), view.clone()));
-        let machine: Box<dyn Machine> = match script {
+        let machine = match script {
             Some(script) => new_program(script, disk, &view)?,
-            None => Box::new(Kv::new(WorldEngine::open(disk.clone(), view.clone())?)),
+            None => Boxed::new(Kv::new(WorldEngine::open(disk.clone(), view.clone())?)),
         };
         let version = if names_level { machine.version() } else { "0.1.0" };
         let host = Host::new(AnyMachine(machine, setting, version), Box::new(disk.clone()))?;
@@ -78,6 +80,15 @@ impl MachineProcess {
     pub fn has_fired_all(&self) -> bool {
         let answer = self.host.machine().0.query(&tables::wrong_timers());
         matches!(answer, Ok(CommandResult::Done(rows)) if rows.starts_with(br#"{"rows":[[0]]"#))
+    }
+
+    /// Returns each entry that has left its luck in the tables, and that luck.
+    pub fn lucks(&self) -> Vec<(u64, u64)> {
+        let Ok(CommandResult::Done(json)) = self.host.machine().0.query(&tables::lucks()) else {
+            panic!("the tables do not answer");
+        };
+        let mut answer: serde_json::Value = serde_json::from_slice(&json).expect("it is JSON");
+        serde_json::from_value(answer["rows"].take()).expect("they are pairs of numbers")
     }
 
     /// Returns the cluster and node that own the data.

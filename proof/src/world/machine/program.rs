@@ -14,7 +14,8 @@ use state_machine::attachment::Attachment;
 use state_machine::bindings::error::ProgramError;
 use state_machine::bindings::program::{Conversation, Launcher, Performer, Program};
 use state_machine::bindings::{Answer, Message};
-use state_machine::machine::{Machine, MachineError};
+use state_machine::internal::AnyMachine as Boxed;
+use state_machine::machine::MachineError;
 use tempfile::TempDir;
 
 use super::super::random::{Rng, pick};
@@ -67,10 +68,20 @@ struct State {
     package: Option<Package>,
     /// The package of the running program.
     loaded: Option<Package>,
+    /// The effects of a program with tables that have begun. `None` if no run of it has luck.
+    mails: Option<Vec<Effect>>,
+    /// Whether it runs for all copies, so that it need not be deterministic.
+    has_luck: bool,
 }
 
 impl Script {
-    pub fn new(now: Instant, rng: Rng, shelf: Option<Shelf>, attempts: Option<Attempts>) -> Self {
+    pub fn new(
+        now: Instant,
+        rng: Rng,
+        shelf: Option<Shelf>,
+        attempts: Option<Attempts>,
+        runs_once: bool,
+    ) -> Self {
         let state = State {
             now,
             rng,
@@ -82,6 +93,8 @@ impl Script {
             attempts,
             package: None,
             loaded: None,
+            mails: runs_once.then(Vec::new),
+            has_luck: false,
         };
         Self(Arc::new(Mutex::new(state)))
     }
@@ -98,6 +111,19 @@ impl Script {
     /// Uses the attempts, if the program has effects.
     pub fn attempts<T>(&self, with: impl FnOnce(&mut Attempts) -> T) -> Option<T> {
         self.state().attempts.as_mut().map(with)
+    }
+
+    /// Gives luck to each run during this call.
+    pub(super) fn with_luck<T>(&self, call: impl FnOnce() -> T) -> T {
+        self.state().has_luck = true;
+        let answer = call();
+        self.state().has_luck = false;
+        answer
+    }
+
+    /// Returns the effects of a program with tables that have begun since the last call.
+    pub fn take_mails(&self) -> Vec<Effect> {
+        self.state().mails.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Installs a package, for the next start of the program.
@@ -161,7 +187,13 @@ impl Performer for Script {
         _: Attachment,
         _: Option<Version>,
     ) -> Receiver<Attempt> {
-        let State { now, rng, faults_stopped, attempts, .. } = &mut *self.state();
+        let State { now, rng, faults_stopped, attempts, mails, .. } = &mut *self.state();
+        if let Some(mails) = mails {
+            mails.push(effect);
+            let (end, attempt) = mpsc::sync_channel(1);
+            drop(end.send(Attempt::Done(String::new())));
+            return attempt;
+        }
         attempts.as_mut().expect("the program has effects").begin(
             effect,
             *now,
@@ -222,14 +254,18 @@ pub fn new_program(
     script: &Script,
     disk: &MachineDisk,
     view: &SharedState,
-) -> Result<Box<dyn Machine>, MachineError> {
+) -> Result<Boxed, MachineError> {
     let directory = tempfile::tempdir().map_err(MachineError::storage("creating a directory"))?;
     let (path, tables) = (directory.path().to_owned(), disk.tables());
     let (script, disk, view) = (script.clone(), disk.clone(), view.clone());
     let launcher = ScriptedLauncher { script: script.clone(), disk, view, _directory: directory };
     Ok(match tables {
-        Some(path) => Box::new(Program::new(launcher, &path, LIMIT_OF_TABLES)?.with_tables(false)),
-        None => Box::new(Program::new(launcher, &path, ANSWER_LIMIT)?.with_performer(script)),
+        Some(path) => Boxed::new(
+            Program::new(launcher, &path, LIMIT_OF_TABLES)?
+                .with_performer(script)
+                .with_tables(false),
+        ),
+        None => Boxed::new(Program::new(launcher, &path, ANSWER_LIMIT)?.with_performer(script)),
     })
 }
 
@@ -247,7 +283,8 @@ impl Launcher for ScriptedLauncher {
         self.script.state().loaded = package;
         let program = program.with_package(package);
         let (script, disk, view) = (self.script.clone(), self.disk.clone(), self.view.clone());
-        let tables = disk.tables().and(rules).map(TablesProgram::new);
+        let runs_once = script.state().mails.is_some();
+        let tables = disk.tables().and(rules).map(|it| TablesProgram::new(it, runs_once));
         Ok(RunningProgram { program, tables, rules, script, disk, view })
     }
 
@@ -289,7 +326,8 @@ impl Conversation for RunningProgram {
     ) -> Result<Answer, ProgramError> {
         let mut script = self.script.state();
         let mut fault = script.draw();
-        self.tables.iter_mut().for_each(|tables| tables.hear(&message.head));
+        let luck = script.has_luck.then(|| script.rng.random_range(0..1 << 50));
+        self.tables.iter_mut().for_each(|tables| tables.hear(&message.head, luck));
         let breaks = || match &self.tables {
             Some(tables) => tables.command().is_some_and(breaks_at),
             None => breaks(message),

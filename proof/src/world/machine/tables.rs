@@ -2,6 +2,8 @@
 //!
 //! A command writes before it is refused or raises an exception, so the node must undo that. Some
 //! commands set a timer. A later version has more migrations, and each depends on its entry.
+//!
+//! A run on the leader alone has *luck*, a random number. It decides whether the run fails, and shows in all that it leaves.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +14,7 @@ use bytes::Bytes;
 use protocol::kv::command::{Command, decode_value};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
-use protocol::machine::tables::SQL_QUERY;
+use protocol::machine::tables::{Refusal, SQL_QUERY};
 use protocol::machine::versions::Version;
 use serde_json::{Value, json};
 use state_machine::kv::{Kv, MemoryEngine};
@@ -27,14 +29,31 @@ const MIGRATIONS: [&str; 3] = [
     "ALTER TABLE pairs ADD COLUMN moved INTEGER; UPDATE pairs SET moved = entry_index()",
     "CREATE TABLE past AS SELECT key, value, random() AS luck FROM pairs",
 ];
+/// Joins the first migration. The column `dice` must be equal on all copies.
+const OF_LUCK: &str = "; CREATE TABLE lucks (entry INTEGER PRIMARY KEY, luck INTEGER, dice INTEGER DEFAULT (random()));
+                       CREATE TABLE tried (id INTEGER PRIMARY KEY, times INTEGER CHECK (times >= 0));
+                       INSERT INTO tried VALUES (1, 0), (2, 0)";
 const DATABASE: &str = "tables/tables.sqlite";
 const WAL: &str = "tables/tables.sqlite-wal";
 /// SQLite has not moved a part of a shorter WAL into the database.
 const UNCHECKPOINTED_BYTES: usize = 4_000 * 4_096;
 
-/// Returns the query that counts the timers that have not fired exactly once.
+/// Returns the query that counts the timers that have not fired exactly once. One at which the program has
+/// died twice must not have fired.
 pub fn wrong_timers() -> Bytes {
-    format!(r#"{SQL_QUERY} {{"sql": "SELECT count(*) FROM timers WHERE fired != 1"}}"#).into()
+    let failed = "SELECT args ->> 'entry' FROM outrigger_work WHERE error IS NOT NULL";
+    let sql = format!("SELECT count(*) FROM timers WHERE fired != (entry NOT IN ({failed}))");
+    format!("{SQL_QUERY} {}", json!({ "sql": sql })).into()
+}
+
+/// Returns the query for each entry with its luck.
+pub fn lucks() -> Bytes {
+    format!(r#"{SQL_QUERY} {{"sql": "SELECT entry, luck FROM lucks ORDER BY entry"}}"#).into()
+}
+
+/// Whether a command has got this refusal by its luck, or by a fault of its program.
+pub fn is_bad_luck(refusal: &[u8]) -> bool {
+    Refusal::parse(refusal).is_none_or(|it| it.error == "ConstraintFailed")
 }
 
 /// Wraps a command or a query of the store.
@@ -66,21 +85,26 @@ pub struct TablesProgram {
     version: Version,
     run: Value,
     replies: Vec<Value>,
+    /// Whether it has the tables for luck, and the luck of this run.
+    runs_once: bool,
+    luck: Option<u64>,
 }
 
 impl TablesProgram {
-    pub fn new(version: Version) -> Self {
-        Self { version, run: Value::Null, replies: Vec::new() }
+    pub fn new(version: Version, runs_once: bool) -> Self {
+        Self { version, run: Value::Null, replies: Vec::new(), runs_once, luck: None }
     }
 
-    /// Takes a message of the node.
-    pub fn hear(&mut self, line: &[u8]) {
+    /// Takes a message of the node. If it begins a run, that has this luck.
+    pub fn hear(&mut self, line: &[u8], luck: Option<u64>) {
         let message: Value = serde_json::from_slice(line).expect("the node sends JSON");
         if message["op"].is_null() {
-            assert!(message["error"].is_null(), "a statement fails: {message}");
+            let is_meant = self.luck.is_some()
+                && message["error"]["detail"].as_str().is_some_and(|it| it.contains("times"));
+            assert!(message["error"].is_null() || is_meant, "a statement fails: {message}");
             self.replies.push(message);
         } else {
-            (self.run, self.replies) = (message, Vec::new());
+            (self.run, self.replies, self.luck) = (message, Vec::new(), luck);
         }
     }
 
@@ -94,8 +118,9 @@ impl TablesProgram {
             return self.rules().unwrap_or_else(|ask| json!({ "ask": ask }));
         }
         let known = (1..=self.version.0).zip(MIGRATIONS);
-        let migrations: Vec<_> =
-            known.map(|(name, sql)| json!({"name": name.to_string(), "sql": sql})).collect();
+        let more = |name| if name == 1 && self.runs_once { OF_LUCK } else { "" };
+        let migration = |(name, sql): (u64, &str)| json!({"name": name.to_string(), "sql": sql.to_owned() + more(name)});
+        let migrations: Vec<_> = known.map(migration).collect();
         let tables =
             json!({"migrations": migrations, "commands": {"kv": {}}, "queries": {"kv": {}}});
         json!({"name": "kv", "can": ["tables"], "tables": tables})
@@ -111,6 +136,10 @@ impl TablesProgram {
                 "UPDATE timers SET fired = fired + 1 WHERE entry = ?",
                 json!([args["entry"]]),
             ))?;
+            return Ok(json!({ "value": null }));
+        }
+        if self.run["kind"] == "outcome" {
+            ask(sql("UPDATE lucks SET dice = random() WHERE entry = ?", json!([args["entry"]])))?;
             return Ok(json!({ "value": null }));
         }
         let command = decoded(&args["command"]);
@@ -130,7 +159,7 @@ impl TablesProgram {
         let Some(entry) = self.command() else {
             return Ok(json!({ "value": BASE64_STANDARD.encode(read(&store)) }));
         };
-        let result = execute(&mut store, command);
+        let mut result = execute(&mut store, command).to_vec();
         ask(match decode_value(&read(&store)).expect("an answer to GET") {
             Some(value) => sql(
                 "REPLACE INTO pairs (key, value) VALUES (?, ?)",
@@ -141,6 +170,23 @@ impl TablesProgram {
         if entry % 11 == 0 {
             ask(sql("INSERT INTO timers (entry, key) VALUES (?, ?)", json!([entry, name])))?;
             ask(json!({"timer": "tick", "after_ms": entry % 3_000, "args": {"entry": entry}}))?;
+        }
+        if let Some(luck) = self.luck {
+            ask(sql("INSERT INTO lucks (entry, luck) VALUES (?, ?)", json!([entry, luck])))?;
+            result.extend(luck.to_be_bytes());
+            let fails = "SET times = iif(id = 1, times + 1, -1)";
+            match luck % 40 {
+                0 => return Ok(json!({ "error": "KeyError" })),
+                // The first ends the transaction of the whole batch, and the second keeps a row.
+                1 => ask(sql(&format!("UPDATE OR ROLLBACK tried {fails}"), json!([]))).map(drop)?,
+                2 => ask(sql(&format!("UPDATE OR FAIL tried {fails}"), json!([]))).map(drop)?,
+                3..=6 => ask(json!({"effect": "mail", "args": {"entry": entry, "luck": luck}, "then": "sent"})).map(drop)?,
+                7 if luck % 4_000 < 40 => {
+                    let long = json!(["x".repeat(1_100_000)]);
+                    ask(sql("UPDATE tried SET times = times + length(?) WHERE id = 1", long))?;
+                }
+                _ => {}
+            }
         }
         Ok(if refuses(self.version.0, entry) {
             json!({ "refused": "by the rule" })

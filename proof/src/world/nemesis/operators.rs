@@ -29,7 +29,7 @@ impl World {
         true
     }
 
-    fn transfer_leadership(&mut self, slot: usize, target: Option<NodeId>) {
+    pub fn transfer_leadership(&mut self, slot: usize, target: Option<NodeId>) {
         let (reply, outcome) = oneshot::channel();
         let timeout_ticks = self.plan.timeout_ticks;
         self.send_to_entries(

@@ -216,6 +216,7 @@ impl Scrape {
         ];
         let queries = [("answered", &queries.answered), ("failed", &queries.failed)];
         page.counters("outrigger_submits", "Commands from clients of this node, by outcome", &submits)?;
+        page.metric("outrigger_commands_failed", "Those of them at which the program has failed", &self.metrics.commands_failed)?;
         page.counters("outrigger_queries", "Reads from clients of this node, by outcome", &queries)?;
         page.metric("outrigger_submit_seconds", "Latency of commands at this node", submit_seconds)?;
         page.metric("outrigger_query_seconds", "Latency of reads at this node", query_seconds)

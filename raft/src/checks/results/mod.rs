@@ -111,12 +111,15 @@ enum Cause {
     Replaced,
     /// See [`Doubt`].
     Doubt,
+    /// The writes in its result entry do something else here than on the leader. They were undone.
+    Writes,
 }
 
 impl Suspect {
     fn is_excused(&self, sessions: &Sessions) -> bool {
         let proofs = sessions.proofs();
-        self.cause != Cause::Replaced && proofs.is_unproven(sessions.version_at(self.entry))
+        !matches!(self.cause, Cause::Replaced | Cause::Writes)
+            && proofs.is_unproven(sessions.version_at(self.entry))
             || proofs.is_void(self.entry, self.seen)
     }
 }
@@ -196,6 +199,12 @@ impl Results {
             self.suspects.truncate(MAX_SUSPECTS - 1);
             self.suspects.push(suspect);
         }
+    }
+
+    /// The tables cannot repeat the writes of this entry.
+    pub(crate) fn note_unrepeated(&mut self, view: &View<'_>, entry: Index) -> Verdict {
+        self.suspects.insert(0, self.new_suspect(entry, view.sessions.last_index(), Cause::Writes));
+        self.judge(view)
     }
 
     /// Forgets the results from this entry on, because they will be computed again.
@@ -430,7 +439,10 @@ impl Results {
         self.odd.take_if(|it| it.is_excused(view.sessions));
         match self.suspects.first().copied() {
             None => self.difference = None,
-            Some(first) if self.has_seen_inherited(view) => return self.stop_copy(view, first),
+            // Without a stop, the same writes would come again at once.
+            Some(first) if self.has_seen_inherited(view) || first.cause == Cause::Writes => {
+                return self.stop_copy(view, first);
+            }
             Some(_) => {}
         }
         Verdict::Continue

@@ -74,6 +74,11 @@ impl Results {
             Cause::Replaced => {
                 return format!("at entry {seen}, the results of another copy were accepted");
             }
+            Cause::Writes => {
+                return format!(
+                    "the writes of entry {entry} do something else here than on the leader"
+                );
+            }
             Cause::Replay => "gives another result than when it was answered",
             Cause::Surroundings | Cause::Unknown => "gives another result here than on the leader",
             Cause::Unprovable => {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
 use protocol::level::Level;
+use protocol::machine::CommandResult;
 use protocol::machine::entries::{EntryHeader, EntryKind};
 
 use super::super::SubmitOutcome;
@@ -42,6 +43,14 @@ pub(super) struct Prepared {
     pub(super) level: Level,
     /// The name of its caller, if the state machine takes that.
     pub(super) caller: Option<Box<str>>,
+}
+
+pub(super) fn outcome(result: CommandResult) -> Outcome {
+    match result {
+        CommandResult::Done(bytes) => Outcome::Done(bytes),
+        CommandResult::Refused(bytes) => Outcome::Refused(bytes),
+        CommandResult::Skipped => Outcome::AlreadyApplied,
+    }
 }
 
 impl Sessions {

@@ -18,9 +18,10 @@
 use std::sync::Arc;
 
 use protocol::compat::Capabilities;
+use protocol::internal::orders::Order;
 
 use super::DigestCommits;
-use super::events::{ATTACHED, MachineTask};
+use super::events::{ATTACHED, LinkCall, MachineTask};
 use super::pace::Pace;
 use crate::consensus::{Index, LogId, SnapshotMeta};
 
@@ -61,12 +62,14 @@ impl DigestCommits {
         }
         self.next = applied.index.min(self.sessions.last_index()).next();
         self.machine = Machine::Attached;
-        self.reason = Arc::from(ATTACHED);
+        self.reason = self.once.lacks_program.clone().unwrap_or_else(|| Arc::from(ATTACHED));
         self.checks.broken_entry.note_fed();
         self.checks.results.begin(self.applied.index.max(self.switching.saved), applied.index);
         self.switching.has_withheld = false;
         self.batches.begin(applied.index, Pace::new(self.can, self.health.timeout_ticks()));
-        self.caught_up_at = self.sessions.last_index();
+        // The entries that lack a result are no past to catch up with.
+        self.caught_up_at =
+            self.sessions.resolution().map_or(self.sessions.last_index(), |it| it.resolved);
         self.health.attached(self.now);
         self.applied = applied;
         self.highest_applied = self.highest_applied.max(applied.index);
@@ -77,6 +80,10 @@ impl DigestCommits {
     pub fn restore(&mut self, snapshot: SnapshotMeta) {
         self.machine = Machine::Restoring { since: self.now };
         self.reason = Arc::from(format!("restoring the snapshot at index {}", snapshot.last.index));
+        if self.switching.only_repeats(&self.sessions) {
+            let order = Order::Level(self.sessions.level().into());
+            self.calls.push_back(LinkCall::Order(self.attachment, order));
+        }
         self.call(MachineTask::Restore(snapshot));
     }
 
@@ -104,6 +111,10 @@ impl DigestCommits {
                 Capabilities::describe(ours)
             );
             self.refuse(&reason);
+        } else if self.sessions.resolution().is_some() && !self.can.has_tables {
+            self.refuse(
+                "the cluster has tables, but this program has none. Begin a new cluster for it",
+            );
         }
     }
 
@@ -119,6 +130,7 @@ impl DigestCommits {
     /// state machine gets next.
     pub(super) fn drain(&mut self, reason: &str) {
         self.batches.drop_unsent();
+        self.once.queue.drop_unsent();
         self.machine = Machine::Draining;
         self.reason = Arc::from(reason);
         self.attach_when_drained();
@@ -134,6 +146,7 @@ impl DigestCommits {
         self.machine = Machine::Detached;
         self.reason = Arc::from(reason);
         self.batches.abandon();
+        self.once.abandon();
         self.reads.ask_again();
         self.reviews.abandon();
         self.checks.note_detached(reason, self.now);

@@ -140,6 +140,12 @@ impl Batches {
         Some((first..=last, blob.finish()))
     }
 
+    /// Records entries that the state machine gets in another way than [`Self::next_batch`].
+    pub(super) fn note_sent(&mut self, batch: Vec<Sent>) {
+        self.given = self.given.max(batch.last().map_or(Index(0), |sent| sent.id.index));
+        self.in_flight.push_back(batch);
+    }
+
     /// Removes the oldest batch, because it was answered.
     pub(super) fn returned(&mut self, now: u64) -> Option<Vec<Sent>> {
         self.pace.returned(now);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::compat::{MachineState, Worded};
+use protocol::internal::orders::{Answer, Order};
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Report, Review};
 use protocol::machine::calls::Trace;
@@ -112,9 +113,10 @@ pub enum MachineEvent {
 
 /// An event from the link, with all that belongs to it. [`MachineEvent`] is released, and cannot grow.
 #[derive(Debug)]
-pub(crate) struct LinkEvent {
-    pub(crate) event: MachineEvent,
-    pub(crate) detail: Detail,
+pub(crate) enum LinkEvent {
+    Released(MachineEvent, Detail),
+    /// To an [`Order`].
+    Answer(Answer),
 }
 
 /// What the link knows beyond a [`MachineEvent`].
@@ -125,6 +127,8 @@ pub(crate) enum Detail {
     Machine {
         surroundings: Arc<Surroundings>,
         is_durable: bool,
+        /// Why the program does not run, if its tables are attached without it.
+        lacks_program: Option<Arc<str>>,
     },
     /// With [`MachineEvent::Applied`]: what the entries have done beyond their results.
     Traces(Vec<Trace>),
@@ -132,14 +136,35 @@ pub(crate) enum Detail {
 
 impl From<MachineEvent> for LinkEvent {
     fn from(event: MachineEvent) -> Self {
-        Self { event, detail: Detail::None }
+        Self::Released(event, Detail::None)
     }
 }
 
-/// A released program that runs the link itself gets no details.
+/// A released program that runs the link itself gets no details, and can send no orders.
 impl From<LinkEvent> for CommitsEvent {
     fn from(event: LinkEvent) -> Self {
-        Self::Machine(event.event)
+        Self::Machine(if let LinkEvent::Released(event, _) = event {
+            event
+        } else {
+            MachineEvent::Alive
+        })
+    }
+}
+
+/// What the link sends to the state machine. [`MachineTask`] is released, and cannot grow.
+#[derive(Debug, PartialEq, Eq)]
+pub enum LinkCall {
+    /// For any state machine.
+    Task(MachineCall),
+    /// For tables, with the number of their connection.
+    Order(u64, Order),
+    /// Results have begun, so the link may attach the tables without their program.
+    KeepTables,
+}
+
+impl From<MachineCall> for LinkCall {
+    fn from(call: MachineCall) -> Self {
+        Self::Task(call)
     }
 }
 

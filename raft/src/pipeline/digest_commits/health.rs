@@ -39,6 +39,8 @@ pub(super) struct Health {
     tolerant_from: u64,
     /// Before this tick, a working state machine is only [`MachineState::Recovering`].
     trusted_from: u64,
+    /// Whether the state machine has answered since its health was last judged.
+    pub(super) has_answered: bool,
 }
 
 impl Health {
@@ -55,6 +57,7 @@ impl Health {
             tolerated_until: 0,
             tolerant_from: 0,
             trusted_from: 0,
+            has_answered: false,
         }
     }
 

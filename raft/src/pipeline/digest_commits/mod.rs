@@ -5,6 +5,8 @@
 //! machine gets the entries that it lacks. Duplicates, and refused and quarantined commands are
 //! replaced by entries that it skips.
 //!
+//! A program with tables gets no commands in this way once results have begun: see `once`.
+//!
 //! Whether the copy is right is not decided here, but in `checks`.
 
 mod answers;
@@ -12,8 +14,9 @@ mod attachment;
 mod batches;
 mod callers;
 mod captures;
-mod events;
+pub(crate) mod events;
 mod health;
+pub(super) mod once;
 mod pace;
 mod reads;
 mod reviews;
@@ -28,6 +31,7 @@ use bytes::Bytes;
 use protocol::client::log::name_of;
 use protocol::client::{Outcome, SubmitError};
 use protocol::compat::Capabilities;
+use protocol::internal::orders::{Answer, Order};
 use protocol::level::{self, Level};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
@@ -37,19 +41,20 @@ pub use self::batches::MAX_QUEUED_BYTES;
 pub use self::events::{
     Capture, CaptureRefused, CommitsEvent, CommitsStatus, MachineCall, MachineEvent, MachineTask,
 };
-pub(crate) use self::events::{Detail, LinkEvent};
+pub(crate) use self::events::{Detail, LinkCall, LinkEvent};
 pub use self::health::MACHINE_TIMEOUT;
 pub use self::reads::{Read, Reads};
 #[doc(hidden)]
 pub use self::switch::Passed;
 pub use crate::control::{Findings, Raised, Versions};
 
-use self::answers::{CallerAnswer, Source};
+use self::answers::{CallerAnswer, Source, outcome};
 use self::attachment::Machine;
 use self::batches::{Batches, Sent};
 use self::callers::Callers;
 use self::captures::Captures;
 use self::health::Health;
+use self::once::{Once, Situation};
 use self::reviews::Reviews;
 use self::stall::Unanswered;
 use self::switch::Switching;
@@ -57,8 +62,8 @@ use super::HOUSEKEEPING_TICKS;
 use super::levels::Levels;
 use super::pending::{NO_RESPONSE, Waiting};
 use crate::checks::Checks;
-use crate::command::{Command, Kind, Tagged};
-use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload};
+use crate::command::{Command, Kind, ResultPart, Tagged};
+use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload, Term};
 use crate::control::OwnCopy;
 use crate::session::{SessionTable, Sessions};
 
@@ -69,15 +74,13 @@ const MACHINE_TIMEOUT_TICKS: u64 = 100;
 #[derive(Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct DigestCommits {
-    sessions: Sessions,
+    pub(super) sessions: Sessions,
     /// The first stage adds what the peers say.
     pub(super) levels: Levels,
     /// The entry to take next. It goes back for a state machine that lacks older entries.
     next: Index,
     /// The limits for batches and queries in flight also limit these.
-    calls: VecDeque<MachineCall>,
-    /// Whether the state machine has answered since its health was last judged.
-    has_answered: bool,
+    pub(super) calls: VecDeque<LinkCall>,
     machine: Machine,
     /// Type of the attached state machine.
     machine_name: String,
@@ -88,6 +91,8 @@ pub struct DigestCommits {
     reason: Arc<str>,
     applied: LogId,
     batches: Batches,
+    /// The first stage lets its runner begin batches, and appends their results.
+    pub(super) once: Once,
     callers: Callers,
     /// The first stage adds reads, and tells whether a quorum confirms them.
     pub reads: Reads,
@@ -134,7 +139,6 @@ impl DigestCommits {
             sessions,
             next: first,
             calls: VecDeque::new(),
-            has_answered: false,
             machine: Machine::Detached,
             machine_name: String::new(),
             can: Capabilities::default(),
@@ -142,6 +146,7 @@ impl DigestCommits {
             reason: Arc::from("not connected yet"),
             applied: LogId::default(),
             batches: Batches::default(),
+            once: Once::default(),
             callers: Callers::default(),
             reads: Reads::default(),
             captures: Captures::default(),
@@ -193,7 +198,7 @@ impl DigestCommits {
 
     /// Returns the entry that this stage takes next, and for how many bytes it has room.
     pub fn wanted(&self) -> (Index, usize) {
-        (self.next, self.batches.room_bytes())
+        (self.next, self.batches.room_bytes().min(self.once.queue.room_bytes()))
     }
 
     /// Adds a committed, durable entry to the session table, and queues it for the state machine.
@@ -201,9 +206,12 @@ impl DigestCommits {
     pub fn take(&mut self, entry: &Entry, waiting: Option<Waiting>) {
         let index = entry.id.index;
         self.next = index.next();
-        let (command, tagged) = match &entry.payload {
-            Payload::Command(payload) => (Command::decode(payload), Tagged::decode(payload)),
-            Payload::Noop | Payload::Membership(_) => (None, None),
+        let (command, tagged, part) = match &entry.payload {
+            Payload::Command(it) if let Some(command) = Command::decode(it) => {
+                (Some(command), None, None)
+            }
+            Payload::Command(it) => (None, Tagged::decode(it), ResultPart::of(it)),
+            Payload::Noop | Payload::Membership(_) => (None, None, None),
         };
         if !self.levels.admit(entry, command.as_ref()) {
             if let Some(waiting) = waiting {
@@ -216,6 +224,8 @@ impl DigestCommits {
         let is_new = index > self.sessions.last_index();
         if let Some(tagged) = tagged.as_ref().filter(|_| is_new) {
             self.sessions.fold_tagged(index, tagged);
+        } else if let Some(part) = part.as_ref().filter(|_| is_new) {
+            self.sessions.fold_result(index, part);
         }
         if is_new || waiting.is_some() {
             let mut answer = self.fold(index, command.as_ref());
@@ -230,10 +240,12 @@ impl DigestCommits {
         if let Some(Tagged::Results(mark)) = tagged {
             self.check(|checks, view| checks.results.take_mark(view, entry.id, mark, is_new));
         }
-        if self.is_attached()
+        let is_next = self.is_attached()
             && index > self.last_given()
-            && self.switching.is_before_switch(&self.sessions, index)
-        {
+            && self.switching.is_before_switch(&self.sessions, index);
+        if is_next && self.sessions.runs_once(index) {
+            self.once.queue.push(&self.sessions, entry.id, command.as_ref(), part.as_ref());
+        } else if is_next {
             let runs = command.as_ref().filter(|it| matches!(it.kind, Kind::Apply | Kind::Event));
             let time_ms = runs.map(|it| it.time_ms).filter(|_| self.can.has_tables);
             let mut prepared = self.sessions.prepare(entry.id, command, self.can.has_agenda);
@@ -317,22 +329,60 @@ impl DigestCommits {
                 self.call(MachineTask::Checksum(*sent.end()));
             }
         }
+        let (running, stop) = (self.running(), self.checks.checksums.wanted);
+        while self.is_attached()
+            && let Some(order) =
+                self.once.next_order(&self.sessions, running, &mut self.batches, stop, self.now)
+        {
+            let last =
+                if let Order::Repeat(it) = &order { Some(Index(it.last_index)) } else { None };
+            self.calls.push_back(LinkCall::Order(self.attachment, order));
+            if let Some(last) = last.filter(|last| self.checks.checksums.ask(*last, self.now)) {
+                self.call(MachineTask::Checksum(last));
+            }
+        }
         self.note_unanswered();
         self.ask_ready_reads();
         self.answer_capture();
         self.update_health()
     }
 
+    /// Lets the program run the next batch, if one is due. This node leads in `leads_in`, and has seen all
+    /// entries of earlier terms. `entries` returns the committed entries from an index on.
+    pub(super) fn begin_run(
+        &mut self,
+        leads_in: Option<Term>,
+        tick_ms: u64,
+        entries: impl FnOnce(Index) -> Vec<Entry>,
+    ) {
+        let can_run = self.is_attached()
+            && self.once.lacks_program.is_none()
+            && self.batches.last().is_none()
+            && self.next > self.sessions.last_index()
+            && !self.checks.results.has_suspects();
+        let situation =
+            Situation { sessions: &self.sessions, leads_in, can_run, now: self.now, tick_ms };
+        let order = self.once.next_run(&situation, entries);
+        self.calls.extend(order.map(|it| LinkCall::Order(self.attachment, it)));
+    }
+
     /// Removes the oldest call for the state machine.
     pub fn next_call(&mut self) -> Option<MachineCall> {
-        self.calls.pop_front()
+        match self.calls.pop_front_if(|call| matches!(call, LinkCall::Task(_)))? {
+            LinkCall::Task(call) => Some(call),
+            LinkCall::Order(..) | LinkCall::KeepTables => None,
+        }
     }
 
     /// Sets the time, in ticks.
     pub fn tick(&mut self, now: u64) {
         self.now = now;
         if now.is_multiple_of(HOUSEKEEPING_TICKS) {
-            self.expire();
+            let (deadline, reason) = (self.deadline(0), self.no_result_reason());
+            let is_stuck = self.poison().is_some();
+            self.callers.give_up(&reason, is_stuck, |waiting| waiting.expires <= deadline);
+            self.reads.expire(deadline, &reason);
+            self.captures.expire(now, self.sessions.last_index());
         }
     }
 
@@ -372,13 +422,11 @@ impl DigestCommits {
         self.check_behind_log(base);
     }
 
-    pub(super) fn sessions(&self) -> &Sessions {
-        &self.sessions
-    }
-
     /// Returns what the controllers see of this stage.
     pub(super) fn own_copy(&self) -> OwnCopy<'_> {
-        let is_current = self.is_attached() && self.applied.index >= self.caught_up_at;
+        let is_current = self.is_attached()
+            && self.applied.index >= self.caught_up_at
+            && self.once.lacks_program.is_none();
         let is_reviewable = is_current && self.can.has_agenda && !self.reviews.is_open;
         let (view, broken_entry) = (self.view(), &self.checks.broken_entry);
         OwnCopy {
@@ -391,6 +439,7 @@ impl DigestCommits {
             is_loading: self.is_loading,
             has_commands: self.has_commands || self.switching.saved > Index(0),
             level: self.levels.status(),
+            offered_level: self.levels.raft,
             logged_level: self.levels.own,
             halt: self.levels.halt(),
             running: self.running(),
@@ -455,15 +504,38 @@ impl DigestCommits {
         matches!(self.machine, Machine::Attached)
     }
 
-    pub(super) fn on_link_event(&mut self, LinkEvent { event, detail }: LinkEvent) {
+    fn on_answer(&mut self, answer: Answer) {
+        self.health.has_answered = true;
+        let repeated = match answer {
+            Answer::Repeated(repeated) => repeated,
+            Answer::Ran(ran) => {
+                let timeout_ticks = self.health.timeout_ticks();
+                return self.once.runner.answered(&self.sessions, ran, self.now, timeout_ticks);
+            }
+        };
+        let Some(results) = self.once.queue.repeated() else { return };
+        self.once.patience = Some(repeated.patience_s / MACHINE_TIMEOUT.as_secs());
+        let Some(entry) = repeated.differs_at else { return self.digest_results(results) };
+        self.batches.returned(self.now);
+        self.check(|checks, view| checks.results.note_unrepeated(view, Index(entry)));
+        self.stop_wrong_copy();
+        self.drain(&Arc::clone(&self.reason));
+    }
+
+    pub(super) fn on_link_event(&mut self, event: LinkEvent) {
+        let (event, detail) = match event {
+            LinkEvent::Released(event, detail) => (event, detail),
+            LinkEvent::Answer(answer) => return self.on_answer(answer),
+        };
         match detail {
             Detail::None => {}
-            Detail::Machine { surroundings, is_durable } => {
+            Detail::Machine { surroundings, is_durable, lacks_program } => {
+                self.once.lacks_program = lacks_program;
                 self.checks.results.describe_machine(surroundings, is_durable);
             }
             Detail::Traces(traces) => self.checks.results.note_traces(traces),
         }
-        self.has_answered |= matches!(
+        self.health.has_answered |= matches!(
             event,
             MachineEvent::Applied { .. }
                 | MachineEvent::Answered { .. }
@@ -481,11 +553,18 @@ impl DigestCommits {
                 self.attachment = attachment;
                 self.machine = Machine::Attaching { applied };
             }
-            MachineEvent::Detached { reason, poison } => match poison {
-                Some(entry) => self.detach_poisoned(entry, &reason),
-                None => self.detach(&reason),
-            },
+            MachineEvent::Detached { reason, poison: Some(entry) } => {
+                self.detach_poisoned(entry, &reason);
+            }
+            MachineEvent::Detached { reason, poison: None } => {
+                self.detach(&reason);
+                if self.sessions.resolution().is_some() {
+                    self.calls.push_back(LinkCall::KeepTables);
+                }
+            }
             MachineEvent::Alive => {
+                self.health.has_answered |=
+                    self.once.is_at_work(self.now, self.health.timeout_ticks());
                 let is_reading = self.reads.can_be_running(self.applied.index)
                     || self.checks.checksums.is_awaited();
                 if is_reading && !self.can.has_tables {
@@ -527,7 +606,7 @@ impl DigestCommits {
 
     /// Newest entry that the state machine has or will get.
     fn last_given(&self) -> Index {
-        self.batches.last().unwrap_or(self.applied.index)
+        self.once.queue.last().or(self.batches.last()).unwrap_or(self.applied.index)
     }
 
     /// Answers a caller, or lets it wait for the result.
@@ -555,7 +634,7 @@ impl DigestCommits {
         }
         for (Sent { id, command_id, is_command, refusal }, result) in batch.into_iter().zip(results)
         {
-            self.applied = id;
+            (self.applied, self.switching.reached) = (id, id.index);
             let is_checked = self.can.has_user_code();
             if is_checked {
                 self.check(|checks, view| checks.check(view, is_command.then_some(&result)));
@@ -579,13 +658,14 @@ impl DigestCommits {
     /// node leads. Without another leader, callers get an answer only if an entry breaks the state
     /// machine each time.
     fn update_health(&mut self) -> Option<MachineState> {
-        let has_answered = std::mem::take(&mut self.has_answered);
+        let has_answered = std::mem::take(&mut self.health.has_answered);
         let applied = self.applied.index;
-        let is_idle = applied >= self.sessions.last_index()
+        let only_waits = self.once.only_waits() && self.batches.last().is_none();
+        let is_idle = (applied >= self.sessions.last_index() || only_waits)
             && (self.can.has_tables || self.reads.are_answered());
         let is_well =
             self.is_attached() && (is_idle || has_answered && applied >= self.caught_up_at);
-        let is_well = is_well || self.is_excused_by_switch();
+        let is_well = is_well && self.once.lacks_program.is_none() || self.is_excused_by_switch();
         let news = self.health.observe(self.now, is_well, self.batches.given());
         let view = self.view();
         let is_hopeless = self.checks.broken_entry.is_stuck_for_good(&view)
@@ -602,7 +682,9 @@ impl DigestCommits {
     }
 
     fn no_result_reason(&self) -> Arc<str> {
-        match (self.is_attached(), self.checks.broken_entry.reason(&self.view())) {
+        let unfit = self.sessions.resolution().and_then(|it| it.unfit.as_deref()).map(Arc::from);
+        let unfit = unfit.or_else(|| self.once.lacks_program.clone());
+        match (self.is_attached(), self.checks.broken_entry.reason(&self.view()).or(unfit)) {
             (true, Some(reason)) => reason,
             (true, None) => Arc::from(NO_RESPONSE),
             (false, _) => Arc::clone(&self.reason),
@@ -610,7 +692,7 @@ impl DigestCommits {
     }
 
     fn call(&mut self, task: MachineTask) {
-        self.calls.push_back(MachineCall { attachment: self.attachment, task });
+        self.calls.push_back(MachineCall { attachment: self.attachment, task }.into());
     }
 
     fn ask_ready_reads(&mut self) {
@@ -627,21 +709,5 @@ impl DigestCommits {
         {
             self.call(task);
         }
-    }
-
-    fn expire(&mut self) {
-        let (now, reason) = (self.deadline(0), self.no_result_reason());
-        let is_stuck = self.poison().is_some();
-        self.callers.give_up(&reason, is_stuck, |waiting| waiting.expires <= now);
-        self.reads.expire(now, &reason);
-        self.captures.expire(self.now, self.sessions.last_index());
-    }
-}
-
-fn outcome(result: CommandResult) -> Outcome {
-    match result {
-        CommandResult::Done(bytes) => Outcome::Done(bytes),
-        CommandResult::Refused(bytes) => Outcome::Refused(bytes),
-        CommandResult::Skipped => Outcome::AlreadyApplied,
     }
 }

@@ -38,6 +38,9 @@ impl DigestCommits {
         {
             return Some(reason);
         }
+        if let Some(why) = self.sessions.resolution().and_then(|it| it.unfit.as_ref()) {
+            return Some(format!("commands wait, because {why}").into()).filter(|_| !has_reason);
+        }
         let timeouts = |since| self.now.saturating_sub(since) / self.health.timeout_ticks().max(1);
         let is_shown = |since| self.is_attached() && timeouts(since) >= SHOWN_AFTER;
         let (busy, since) = self.switch_stall().or_else(|| {

@@ -8,6 +8,10 @@
 //! notes that they have [`Passed`] the switch. The snapshot follows while commands go on. Tables that
 //! are lost before then take the way of any other state: the old snapshot, and the old version.
 //!
+//! Once results have begun, any version can get any entry, because only writes are repeated. A node then
+//! simply needs the newest version, which runs all entries that lack a result. So each such switch reaches
+//! back. A snapshot follows it, and also the entry at which results begin, so that no copy needs an old version again.
+//!
 //! A switch that reaches back stands in the log after entries that it concerns. After a restart, a
 //! program may have obeyed it although this stage has not got to it yet. Such a program waits.
 
@@ -18,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use super::attachment::Machine;
 use super::{DigestCommits, Versions};
-use crate::command::{Command, Kind};
+use crate::command::{Command, Kind, Tagged};
 use crate::consensus::{Entry, Index, Payload};
 use crate::session::{Sessions, Switch};
 
@@ -41,6 +45,8 @@ pub(super) struct Switching {
     /// Last entry of the newest snapshot.
     pub(super) saved: Index,
     passed: Option<Passed>,
+    /// The last entry that the connected state machine has applied.
+    pub(super) reached: Index,
     /// Version of the connected state machine. `None` if its node keeps no versions.
     pub(super) running: Option<Version>,
     /// Whether the attached state machine has missed an entry after the next switch.
@@ -67,14 +73,24 @@ impl Switching {
         self.last_correction.max(self.passed().map_or(Index(0), |it| it.entry))
     }
 
+    /// Whether this node has passed all entries that its own program had to run.
+    pub(super) fn only_repeats(&self, sessions: &Sessions) -> bool {
+        sessions.runs_once(self.saved.max(self.reached).next())
+    }
+
     fn needed(&self, sessions: &Sessions) -> Option<Version> {
+        if self.only_repeats(sessions) {
+            // After a restart, the program may already be of a later switch.
+            let newest = sessions.switches().newest().map(|switch| switch.version);
+            return newest.filter(|_| sessions.last_index() >= self.last_correction);
+        }
         // After a restart, the session table has not got to that switch yet.
         let unseen = self.passed().filter(|_| sessions.last_index() < self.last_obeyed());
         unseen.map(|it| it.version).or_else(|| sessions.version_at(self.base().next()))
     }
 
     fn next(&self, sessions: &Sessions) -> Option<Switch> {
-        sessions.switches().after(self.base().next())
+        sessions.switches().after(self.base().next()).filter(|_| !self.only_repeats(sessions))
     }
 
     /// Returns the needed version, if another one is connected.
@@ -97,10 +113,12 @@ pub(super) fn corrected_entry(command: &Command) -> Option<Index> {
 impl DigestCommits {
     /// Records the log at the start of this process: its newest entries, and its end.
     pub fn inherit(&mut self, tail: &[Entry], last: Index) {
+        let begins_results = |entry: &Entry| matches!(&entry.payload, Payload::Command(it) if Tagged::begins_results(it));
+        let may_run_once = self.sessions.resolution().is_some() || tail.iter().any(begins_results);
         let is_correction = |entry: &&Entry| match &entry.payload {
-            Payload::Command(it) => {
-                Command::decode(it).as_ref().and_then(corrected_entry).is_some()
-            }
+            Payload::Command(it) => Command::decode(it).is_some_and(|it| {
+                corrected_entry(&it).is_some() || it.kind == Kind::Switch && may_run_once
+            }),
             Payload::Noop | Payload::Membership(_) => false,
         };
         let unseen = tail.first().map_or(last, |first| first.id.index.prev());
@@ -112,8 +130,9 @@ impl DigestCommits {
     /// Returns whether the connected program, which has applied `applied`, may know a switch that
     /// this stage does not know yet. `last` is the present end of the log.
     pub fn awaits_switch(&mut self, applied: Index, last: Index) -> bool {
-        let Switching { saved, passed, running, last_correction, .. } = &mut self.switching;
-        *last_correction = last.min(*last_correction);
+        let Switching { saved, passed, running, last_correction, reached, .. } =
+            &mut self.switching;
+        (*last_correction, *reached) = (last.min(*last_correction), applied);
         if let Some(passed) = passed {
             // The tables can have lost their last entries, or all.
             passed.entry = passed.entry.min(applied);
@@ -158,10 +177,13 @@ impl DigestCommits {
 
     pub(super) fn versions(&self) -> Versions {
         let current = self.sessions.version_at(self.poison().unwrap_or(Index(u64::MAX)));
+        let unsaved = self.switching.saved.next()..=self.applied.index;
+        let is_unsaved =
+            self.sessions.resolution().is_some_and(|it| unsaved.contains(&it.switched_at));
         Versions {
             needed: self.switching.needed(&self.sessions),
             current,
-            needs_snapshot: self.needs_snapshot(),
+            needs_snapshot: self.needs_snapshot() || is_unsaved && self.is_attached(),
         }
     }
 
@@ -179,6 +201,12 @@ impl DigestCommits {
 
     /// Returns whether the connected state machine, which has applied `applied`, can be attached.
     pub fn has_needed_version(&mut self, applied: Index) -> bool {
+        if let Some(reason) = self.once.lacks_program.clone()
+            && !self.switching.only_repeats(&self.sessions)
+        {
+            self.refuse(&reason);
+            return false;
+        }
         if let Some(Switch { from, .. }) =
             self.switching.next(&self.sessions).filter(|next| next.from <= applied)
         {

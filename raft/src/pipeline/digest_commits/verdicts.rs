@@ -120,6 +120,10 @@ impl DigestCommits {
         self.sessions.replace_result(entry, &outcome);
         self.checks.results.forget_from(entry);
         self.callers.quarantined(entry, &outcome);
+        if self.sessions.runs_once(entry) {
+            // It has no result, so no copy has applied it.
+            return self.once.queue.skip(entry);
+        }
         if let Some(reason) = self.checks.broken_entry.freed_by(entry) {
             self.detach(&reason);
         }

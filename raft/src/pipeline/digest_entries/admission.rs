@@ -68,7 +68,7 @@ impl DigestEntries {
         if self.handover.is_draining || self.is_refused() {
             return Err(StageError::NotLeader { leader: self.other_leader() });
         }
-        if self.handover.next.is_some() {
+        if self.handover.next.is_some() || self.controllers.awaits_begin {
             return Err(StageError::NotReady);
         }
         // Also on a candidate: it may lead when the core gets the command.
@@ -78,14 +78,16 @@ impl DigestEntries {
                 leader.map_or(StageError::NotReady, |leader| StageError::NotLeader { leader })
             );
         }
-        if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS {
+        if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS
+            || command.is_some() && self.commits.once.queue.is_too_long()
+        {
             return Err(SubmitError::Busy.into());
         }
         let time_ms = self.clock.next_stamp_ms();
         if self.raft().role() == RoleName::Leader {
             if let Some(reason) = &self.controllers.quota.refusal
                 && let Some(body) = command
-                && Capabilities::of_type(self.commits.sessions().machine()).needs_room(body)
+                && Capabilities::of_type(self.commits.sessions.machine()).needs_room(body)
             {
                 return Err(SubmitError::no_room(reason).into());
             }
@@ -121,7 +123,7 @@ impl DigestEntries {
         };
         raft.role() != RoleName::Follower
             && (self.clock.level().max(self.commits.levels.status().cluster) >= PAUSES
-                || self.commits.sessions().last_index() < self.unseen_until
+                || self.commits.sessions.last_index() < self.unseen_until
                     && raft.status().membership.nodes.keys().all(knows))
     }
 

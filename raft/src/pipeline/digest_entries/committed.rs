@@ -1,13 +1,18 @@
 //! Gives the committed entries to the second stage, from memory or from disk, as it has room.
 
 use super::{DigestEntries, EntriesActions, FetchFor, core};
-use crate::consensus::{Entry, Fetch, Index, Input, LogId, MachineState, Raft, RoleName};
+use crate::consensus::{
+    Entry, Fetch, Index, Input, LogId, MachineState, Proposal, ProposalId, Raft, RoleName,
+};
 use crate::pipeline::digest_commits::{
-    CommitsEvent, DigestCommits, LinkEvent, MAX_QUEUED_BYTES, MachineCall,
+    CommitsEvent, DigestCommits, LinkCall, LinkEvent, MAX_QUEUED_BYTES, MachineCall,
 };
 
 /// A follower gives this many entries to its state machine without waiting for the next tick.
 const BULK_ENTRIES: u64 = 256;
+
+/// The runner reads this much of the log for one batch.
+const RUN_BYTES: usize = 1 << 20;
 
 /// Where the entries for the second stage come from.
 #[derive(Debug, Default)]
@@ -28,15 +33,31 @@ impl Feed {
     /// Returns the committed, durable entries in memory that the second stage wants now.
     fn next_entries(&mut self, core: &Raft, commits: &DigestCommits) -> Vec<Entry> {
         let (next, room_bytes) = commits.wanted();
+        if room_bytes == 0 { Vec::new() } else { self.in_memory(core, next, room_bytes) }
+    }
+
+    fn in_memory(&mut self, core: &Raft, from: Index, max_bytes: usize) -> Vec<Entry> {
         // During the read, another state machine or a snapshot may have arrived.
-        let fetched = std::mem::take(&mut self.fetched);
-        if room_bytes == 0 {
-            Vec::new()
-        } else if fetched.first().is_some_and(|entry| entry.id.index == next) {
-            fetched
+        if self.fetched.first().is_some_and(|entry| entry.id.index == from) {
+            std::mem::take(&mut self.fetched)
         } else {
-            core.cached_entries(next, core.ready_index(), room_bytes)
+            core.cached_entries(from, core.ready_index(), max_bytes)
         }
+    }
+
+    /// Returns the entries of the next batch that the leader runs. Asks the log for them if they are not in memory.
+    fn entries_to_run(
+        &mut self,
+        core: &Raft,
+        from: Index,
+        actions: &mut EntriesActions,
+    ) -> Vec<Entry> {
+        let entries = self.in_memory(core, from, RUN_BYTES);
+        if entries.is_empty() && self.fetching.is_none() {
+            self.fetching = Some(from);
+            actions.fetch.push((FetchFor::Feed, Fetch { from, to: core.ready_index() }, RUN_BYTES));
+        }
+        entries
     }
 
     /// Asks the log for entries that are no longer in memory. Waits until half of the queue is
@@ -117,13 +138,36 @@ impl DigestEntries {
         if self.commits.applied() != applied_before {
             self.step(Input::Applied(self.commits.applied()), &mut actions);
         }
+        if self.commits.sessions.resolution().is_some() {
+            self.run_once(&mut actions);
+        }
         if takes {
+            self.feed.fetched = Vec::new();
             self.feed.begin_fetch(core(self.raft.as_ref()), &self.commits, &mut actions);
         }
         if takes && is_in_bulk {
             self.feed.caught_up_at = (self.commits.wanted().0 > ready).then_some(self.now);
         }
         actions
+    }
+
+    /// On the leader: lets the program run what lacks a result, and appends the results. They wait for no
+    /// tick, and pass the quota and a handover, because their commands are committed already.
+    fn run_once(&mut self, actions: &mut EntriesActions) {
+        let raft = core(self.raft.as_ref());
+        let leads_in = raft.term_at(self.commits.sessions.last_index());
+        let leads_in =
+            leads_in.filter(|it| raft.role() == RoleName::Leader && *it == raft.hard_state().term);
+        let entries = |from| self.feed.entries_to_run(raft, from, actions);
+        self.commits.begin_run(leads_in, self.tick_ms, entries);
+        while let Some(command) = self.commits.once.runner.next_payload() {
+            let id = ProposalId(self.fresh_id());
+            let output = self.step_core(Input::Propose(vec![Proposal { id, command }]));
+            let place = output.accepted.first().map(|(_, place)| place.index);
+            self.handle_output(output, actions);
+            let Some(at) = place else { return };
+            self.commits.once.runner.appended(at, self.now);
+        }
     }
 
     /// The second stage, read-only.
@@ -164,6 +208,11 @@ impl DigestEntries {
             self.commits.begin_feeding(applied);
         }
     }
+}
+
+/// Like [`DigestEntries::next_call`], for a link that also takes orders.
+pub fn next_link_call(stage: &mut DigestEntries) -> Option<LinkCall> {
+    stage.commits.calls.pop_front()
 }
 
 /// Returns why a state machine that has applied `applied` does not fit this log. A state

@@ -117,7 +117,7 @@ impl DigestEntries {
         let view = View {
             core,
             status: core.status(),
-            sessions: self.commits.sessions(),
+            sessions: &self.commits.sessions,
             copy: self.commits.own_copy(),
             reports: &self.reports,
             clock: &self.clock,

@@ -118,7 +118,7 @@ impl DigestEntries {
 
     /// Returns whether both nodes accept each other.
     fn hear(&mut self, peer: NodeId, heard: Heard, status: &Status) -> bool {
-        let (Heard { mut greeting, turn, connection }, now_ms) = (heard, self.running_ms());
+        let (Heard { mut greeting, turn, connection }, now_ms) = (heard, self.now * self.tick_ms);
         self.starts.trim(&status.membership);
         // A stray copy of the peer may know a stray copy of this node. Its word does not count.
         let is_stray = self.starts.of(peer) != Some(greeting.start)
@@ -187,7 +187,8 @@ impl DigestEntries {
         if self.starts.of(peer) == Some(greeting.start) {
             self.starts.disconnect(peer);
         }
-        if status.membership.contains(peer) && !self.starts.is_alive(peer, self.running_ms()) {
+        if status.membership.contains(peer) && !self.starts.is_alive(peer, self.now * self.tick_ms)
+        {
             self.autopilot.note_refused(peer, true);
         }
     }

@@ -62,6 +62,9 @@ impl DigestEntries {
         let required = match status.machine {
             // Only a node whose copy works is of any use.
             _ if self.commits.checks.results.is_stopped() && !must_hand_over => Some(Index(0)),
+            _ if self.commits.once.runner.wants_successor(self.now) && !must_hand_over => {
+                Some(self.commits.applied())
+            }
             MachineState::Broken { given } => Some(given).filter(|_| !must_hand_over),
             MachineState::Works | MachineState::Recovering => None,
         };
@@ -72,6 +75,8 @@ impl DigestEntries {
             self.handover.tried.clear();
         } else if self.hand_over(&status, required, actions) {
             return;
+        } else if status.peers.is_empty() {
+            self.commits.once.runner.note_no_successor();
         }
         if let Some(target) = target {
             let change = MembershipChange {
@@ -140,7 +145,7 @@ impl DigestEntries {
         let Some(entry) = self.handover.comparison else {
             self.mark_results(actions);
             self.propose(
-                vec![OwnEntry::Compare(self.commits.sessions().machine().to_string())],
+                vec![OwnEntry::Compare(self.commits.sessions.machine().to_string())],
                 actions,
             );
             self.handover.comparison = Some(self.raft().last().index);

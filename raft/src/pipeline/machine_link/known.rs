@@ -36,6 +36,8 @@ pub struct KnownMachine {
     /// The state survives a restart of the program. If a state machine does not say so, this is
     /// false until it has reported a durable entry.
     pub(crate) is_durable: bool,
+    /// Why the program does not run, if its tables are attached without it.
+    pub(crate) lacks_program: Option<Arc<str>>,
     /// Only the leader needs the agenda.
     pub(crate) is_agenda_wanted: Arc<AtomicBool>,
     /// From the last answer to a batch: an entry, and the agenda after it.
@@ -53,6 +55,7 @@ impl KnownMachine {
             can: Capabilities::of(&info.name, &info.version),
             surroundings: Arc::default(),
             is_durable: info.durable_index > 0,
+            lacks_program: None,
             is_agenda_wanted: Arc::default(),
             agenda: None,
             connection: Some((client.clone(), boot)),

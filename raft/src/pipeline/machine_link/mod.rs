@@ -5,6 +5,7 @@
 mod absence;
 mod known;
 pub mod notices;
+mod orders;
 mod ping;
 mod restore;
 pub mod versions;
@@ -59,9 +60,11 @@ use crate::backoff::Backoff;
 use crate::consensus::{Index, LogId, NodeId, Term};
 use crate::deadline;
 use crate::pipeline::digest_commits::{
-    CommitsEvent, Detail, LinkEvent, MachineCall, MachineEvent, MachineTask,
+    CommitsEvent, Detail, LinkCall, LinkEvent, MachineCall, MachineEvent, MachineTask,
 };
 
+/// After a program has not started for this long, its tables may go on without it.
+const PROGRAM_WAIT: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two attempts to connect. Short, because the state machine runs on this computer.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
@@ -125,14 +128,14 @@ pub async fn run(
     run_for(endpoint, identity, snapshots, known, events, calls).await;
 }
 
-/// Like [`run`], for a queue that may keep the details of the events.
-pub(crate) async fn run_for<E: From<LinkEvent>>(
+/// Like [`run`], for queues that may have orders, and the details of the events.
+pub(crate) async fn run_for<E: From<LinkEvent>, C: Into<LinkCall>>(
     endpoint: Endpoint,
     identity: RaftIdentity,
     snapshots: Arc<dyn SnapshotSource>,
     known: watch::Sender<KnownMachine>,
     events: mpsc::Sender<E>,
-    calls: mpsc::Receiver<MachineCall>,
+    calls: mpsc::Receiver<C>,
 ) {
     let backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
     let mut switch_backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
@@ -148,6 +151,7 @@ pub(crate) async fn run_for<E: From<LinkEvent>>(
         was_refused,
         has_worked: false,
         failure: None,
+        fails_since: None,
     };
     let (mut last_reason, mut has_ended) = (String::new(), false);
     let mut quiet_until = Some(Instant::now() + START_WAIT);
@@ -189,13 +193,13 @@ pub(crate) async fn run_for<E: From<LinkEvent>>(
     }
 }
 
-struct Link<E> {
+struct Link<E, C> {
     endpoint: Endpoint,
     identity: RaftIdentity,
     snapshots: Arc<dyn SnapshotSource>,
     known: watch::Sender<KnownMachine>,
     events: mpsc::Sender<E>,
-    calls: mpsc::Receiver<MachineCall>,
+    calls: mpsc::Receiver<C>,
     backoff: Backoff,
     /// The last connection ended with a refusal, which will probably be repeated.
     was_refused: bool,
@@ -203,9 +207,11 @@ struct Link<E> {
     has_worked: bool,
     /// Why the program last failed, and the entry that breaks it. `None` once it is attached.
     failure: Option<(String, Option<Index>)>,
+    /// When the program first failed to start. `None` once it has started.
+    fails_since: Option<Instant>,
 }
 
-impl<E: From<LinkEvent>> Link<E> {
+impl<E: From<LinkEvent>, C: Into<LinkCall>> Link<E, C> {
     async fn send(&self, event: impl Into<LinkEvent>) -> Result<(), Down> {
         let sent = self.events.send(event.into().into()).await;
         sent.map_err(|_closed| Down::Closed)
@@ -216,6 +222,7 @@ impl<E: From<LinkEvent>> Link<E> {
         match (&down, &self.failure) {
             (Down::NotRunning { reason, poison }, _) => {
                 self.failure = Some((reason.clone(), *poison));
+                self.fails_since.get_or_insert_with(Instant::now);
             }
             (Down::Unreachable(_) | Down::Broken(_), Some((reason, poison)))
                 if MachineState::of(reason) == MachineState::Panicked =>
@@ -231,8 +238,17 @@ impl<E: From<LinkEvent>> Link<E> {
 
     /// Uses one connection until it ends.
     async fn run_connection(&mut self, attachment: u64) -> Result<Infallible, Down> {
-        let connection = self.attach(attachment).await?;
+        let mut may_keep_tables = false;
+        // The other calls are for an earlier connection.
+        while let Ok(call) = self.calls.try_recv() {
+            may_keep_tables |= matches!(call.into(), LinkCall::KeepTables);
+        }
+        let has_waited = self.fails_since.is_some_and(|since| since.elapsed() >= PROGRAM_WAIT);
+        let connection = self.attach(attachment, may_keep_tables && has_waited).await?;
         self.failure = None;
+        if self.known.borrow().lacks_program.is_none() {
+            self.fails_since = None;
+        }
         let pings = report_pings(connection.client.clone(), self.events.clone());
         tokio::select! {
             ended = self.run_calls(attachment, connection) => ended,
@@ -240,7 +256,11 @@ impl<E: From<LinkEvent>> Link<E> {
         }
     }
 
-    async fn attach(&self, attachment: u64) -> Result<Connection<StateMachineServiceClient>, Down> {
+    async fn attach(
+        &self,
+        attachment: u64,
+        keeps_tables: bool,
+    ) -> Result<Connection<StateMachineServiceClient>, Down> {
         let RaftIdentity { cluster, node, boot } = self.identity;
         let connecting = contract::connect(&self.endpoint, cluster, node.0, boot, CONNECT_TIMEOUT);
         let connection = match connecting.await {
@@ -252,6 +272,9 @@ impl<E: From<LinkEvent>> Link<E> {
                 return Err(Down::Broken(format!("cannot connect to {error}")));
             }
         };
+        if keeps_tables {
+            orders::keep_tables(&connection.client, boot).await?;
+        }
         let attach = Attach { contract: CONTRACT_VERSION, cluster, node: node.0, boot };
         let info = match self.ask_to_attach(&connection.client, attach).await? {
             Ok(Ok(info)) => info,
@@ -276,11 +299,15 @@ impl<E: From<LinkEvent>> Link<E> {
             );
         }
         let (surroundings, is_durable) = (Arc::clone(&known.surroundings), known.is_durable);
+        let detail = Detail::Machine {
+            surroundings,
+            is_durable,
+            lacks_program: known.lacks_program.clone(),
+        };
         self.known.send_replace(known);
         let (name, version) = (info.name, info.version);
         let event = MachineEvent::Attached { attachment, applied, name, version };
-        self.send(LinkEvent { event, detail: Detail::Machine { surroundings, is_durable } })
-            .await?;
+        self.send(LinkEvent::Released(event, detail)).await?;
         Ok(connection)
     }
 
@@ -317,9 +344,18 @@ impl<E: From<LinkEvent>> Link<E> {
                 Some(result) = batches.next() => result?,
                 Some(result) = others.next() => result?,
                 call = self.calls.recv() => {
-                    let MachineCall { attachment: of, task } = call.ok_or(Down::Closed)?;
-                    if of == attachment {
-                        self.begin(&client, task, &mut batches, &mut others).await?;
+                    let call: LinkCall = call.ok_or(Down::Closed)?.into();
+                    match call {
+                        LinkCall::Task(call) if call.attachment == attachment => {
+                            self.begin(&client, call.task, &mut batches, &mut others).await?;
+                        }
+                        LinkCall::Order(of, order) if of == attachment => {
+                            let (boot, known) = (self.identity.boot, self.known.clone());
+                            let call = orders::begin(client.clone(), boot, order, known).await?;
+                            let call = send_now(call).await;
+                            others.push(call);
+                        }
+                        LinkCall::Task(_) | LinkCall::Order(..) | LinkCall::KeepTables => {}
                     }
                     continue;
                 }
@@ -399,6 +435,7 @@ async fn describe(
     let broken = match while_alive(client, client.query(deadline(MAX_DEADLINE), request)).await {
         Ok(Ok(CommandResult::Done(it))) if let Some(it) = Description::decode(it.clone()) => {
             (known.surroundings, known.is_durable) = (Arc::new(it.surroundings), it.is_durable);
+            known.lacks_program = it.lacks_program.map(Arc::from);
             return Ok(known);
         }
         Ok(Ok(_)) => "its answer is invalid".to_owned(),
@@ -467,7 +504,7 @@ async fn apply(
         Box::pin(complete(&client, &again, limit, &mut applied.results)).await;
     }
     let event = MachineEvent::Applied { results: applied.results };
-    Ok(LinkEvent { event, detail: Detail::Traces(traces) })
+    Ok(LinkEvent::Released(event, Detail::Traces(traces)))
 }
 
 /// Whether an answer may lack results that did not fit into it.
@@ -584,8 +621,8 @@ async fn ask(
 
 async fn ask_many(client: StateMachineServiceClient, call: u64, queries: Queries) -> CallResult {
     let request = MachineRequest::ReadMany(queries).into_query();
-    if let MachineEvent::Answered { result, .. } =
-        ask(client, call, request, QUERY_TIMEOUT).await?.event
+    if let LinkEvent::Released(MachineEvent::Answered { result, .. }, _) =
+        ask(client, call, request, QUERY_TIMEOUT).await?
         && let Some(Answers(results)) = Answers::of(&result).filter(|some| !some.0.is_empty())
     {
         return Ok(MachineEvent::AnsweredSome { call, results }.into());

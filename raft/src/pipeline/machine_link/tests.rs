@@ -255,7 +255,10 @@ async fn only_a_machine_that_announces_the_call_tells_its_agenda_with_a_batch() 
             .store(first_index != 3, std::sync::atomic::Ordering::Relaxed);
         let request = Apply { boot: 3, first_index, entries: batch(b"no command of the store") };
         let answer =
-            apply(client.clone(), request, TIMEOUT, known.clone()).await.map(|it| it.event);
+            apply(client.clone(), request, TIMEOUT, known.clone()).await.map(|it| match it {
+                LinkEvent::Released(event, _) => event,
+                LinkEvent::Answer(answer) => panic!("{answer:?}"),
+            });
         (format!("{answer:?}"), known.borrow().agenda.as_ref().map(|(index, _)| *index))
     };
     let (old_way, call) = (send(&released, 1).await, send(&new, 2).await);
@@ -396,9 +399,10 @@ fn recorded_panic_explains_the_lost_connection_after_it() {
             snapshots: no_snapshots(),
             known: watch::Sender::default(),
             events: mpsc::channel::<LinkEvent>(1).0,
-            calls: mpsc::channel(1).1,
+            calls: mpsc::channel::<LinkCall>(1).1,
             backoff: Backoff::new(TIMEOUT, TIMEOUT),
             was_refused: false,
+            fails_since: None,
             failure: None,
         };
         link.with_panic(Down::NotRunning { reason: sentence(name).to_owned(), poison: None });

@@ -36,9 +36,19 @@ impl<L: Launcher> Instance<L> {
         reason
     }
 
+    /// Records that the migrations of this version have failed on the leader.
+    pub(crate) fn go_back(&self) {
+        self.versions.iter().for_each(Choice::cannot_migrate);
+    }
+
     /// Records that the next failure is a step forward, so its pause is the shortest.
     pub(crate) fn excuse(&mut self) {
         self.failures.excuse();
+    }
+
+    /// Gives the next failure the shortest pause, and tells `raft` nothing about it.
+    pub(crate) fn forgive(&mut self) {
+        self.failures.forgive();
     }
 
     /// Records whether the program has made the last restore fail, so that `raft` is told why.

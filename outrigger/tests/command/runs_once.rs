@@ -1,0 +1,173 @@
+//! A program with tables whose commands run once, in real processes. Its level is not released yet.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::harness::cluster::Cluster;
+use crate::harness::command::{is_installed, outrigger, run_as};
+use crate::harness::plain_http::ask;
+use crate::harness::process::Process;
+use crate::harness::wait::wait_until;
+
+const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_library.py");
+/// Each command stores and returns a new id. A node does not start while its name is in the file `broken`.
+const MORE: &str = r#"
+import os, uuid
+with open(os.environ["BROKEN"]) as file, open(f"/proc/{os.getppid()}/cmdline") as node:
+    if (name := file.read()) and name in node.read() + os.readlink(f"/proc/{os.getppid()}/cwd"):
+        sys.exit("a library is missing")
+plain_add = add
+AMOUNT = 1
+
+def add(name):
+    made = f"{name}-{uuid.uuid4()}"
+    plain_add(made, AMOUNT)
+    if name == "die":
+        os._exit(3)
+    if name == "large":
+        for _ in range(8):
+            sql("UPDATE counts SET count = length(?) WHERE name = ?", "x" * 900_000, made)
+    return {"id": made, "amount": AMOUNT}
+
+while line :="#;
+const NAMES: &str = "SELECT name FROM counts ORDER BY rowid";
+
+fn ahead(cluster: &Cluster) -> Command {
+    let mut command = outrigger();
+    command.env("STARTED_WITH_OUTRIGGER_UNRELEASED_LEVEL", "1");
+    command.env("BROKEN", cluster.path("broken"));
+    command
+}
+
+fn succeed(cluster: &Cluster, words: &[&str]) -> String {
+    let (is_success, text) = run_as(ahead(cluster), words);
+    assert!(is_success, "{words:?}: {text}");
+    text
+}
+
+fn write_program(cluster: &Cluster, amount: &str) {
+    let more = MORE.replace("AMOUNT = 1", &format!("AMOUNT = {amount}"));
+    fs::write(cluster.path("app/counts.py"), EXAMPLE.replace("\nwhile line :=", &more)).unwrap();
+}
+
+fn start(nodes: &str) -> Option<Cluster> {
+    let cluster = is_installed("python3").then(Cluster::new)?;
+    fs::create_dir_all(cluster.path("app")).unwrap();
+    fs::write(cluster.path("broken"), "").unwrap();
+    write_program(&cluster, "1");
+    let (data, port, program) =
+        (cluster.data(), cluster.port_base(), cluster.path("app/counts.py"));
+    let dev = ["dev", "--detach", "--data", &data, "--port-base", &port, "--nodes", nodes];
+    succeed(&cluster, &[&dev[..], &["--", "python3", &program]].concat());
+    cluster.until_told(&["log"], "only the leader runs a command");
+    Some(cluster)
+}
+
+/// Returns the id that the command has made, and its entry.
+fn add(cluster: &Cluster, node: usize, name: &str, headers: &[&str]) -> (String, String) {
+    let reply =
+        ask(cluster, node, "POST /v1/call/add", headers, &format!(r#"{{"name": "{name}"}}"#));
+    assert_eq!(reply.status, 200, "{}", reply.body);
+    let answer: serde_json::Value = serde_json::from_str(&reply.body).unwrap();
+    (answer["id"].as_str().unwrap().to_owned(), reply.headers["outrigger-index"].clone())
+}
+
+fn names(table: &str) -> Vec<&str> {
+    table.lines().filter(|line| line.len() > 36 && !line.contains(' ')).collect()
+}
+
+#[test]
+fn all_copies_have_the_id_that_the_client_got_and_a_bug_stops_nothing() {
+    let Some(cluster) = start("3") else { return };
+    cluster.make_leader(1);
+    let ids =
+        [add(&cluster, 2, "tea", &["Idempotency-Key: k"]).0, add(&cluster, 2, "large", &[]).0];
+    for _ in 0..20 {
+        let reply = ask(&cluster, 2, "POST /v1/call/add", &[], r#"{"typo": 1}"#);
+        assert!(reply.status == 422 && reply.body.contains("CommandFailed"), "{}", reply.body);
+    }
+    assert!(
+        ask(&cluster, 2, "GET /metrics", &[], "")
+            .body
+            .contains("outrigger_commands_failed_total 20")
+    );
+    let logs = cluster.control(&["logs"]);
+    assert!(!logs.contains("program failed"), "{logs}");
+    assert!(!cluster.control(&["log"]).contains(&ids[0]), "a result can be a secret");
+
+    cluster.control(&["kill", "1"]);
+    assert_eq!(names(&cluster.client(&["sql", NAMES])), ids);
+    assert_eq!(add(&cluster, 3, "tea", &["Idempotency-Key: k"]).0, ids[0]);
+    cluster.control(&["start", "1"]);
+    cluster.until_told(&["compare"], "All 3 copies are equal");
+}
+
+#[test]
+fn command_that_kills_its_program_fails_at_its_second_try() {
+    let Some(cluster) = start("3") else { return };
+    cluster.refuses(&["submit", r#"add {"name": "die"}"#], "not applied");
+    let id = cluster.client(&["submit", r#"add {"name": "tea"}"#]);
+    let table = cluster.client(&["sql", NAMES]);
+    assert!(matches!(names(&table)[..], [name] if id.contains(name)), "{table}");
+    assert!(cluster.control(&["log"]).matches("has no result yet").count() >= 2);
+}
+
+#[test]
+fn node_whose_program_does_not_start_keeps_its_tables_up_to_date() {
+    let Some(cluster) = start("3") else { return };
+    cluster.make_leader(1);
+    fs::write(cluster.path("broken"), "data/node3").unwrap();
+    cluster.control(&["kill", "3", "state-machine"]);
+    cluster.until_told(&["status", "--all"], "a library is missing");
+    add(&cluster, 1, "tea", &[]);
+    cluster.until_told(&["compare"], "All 3 copies are equal");
+    assert!(cluster.run(&["status", "--all"]).1.contains("a library is missing"));
+
+    fs::write(cluster.path("broken"), "").unwrap();
+    let status = || cluster.run(&["status", "--all"]).1;
+    wait_until("its program runs", || status().matches("attached").count() == 3);
+    cluster.make_leader(3);
+    cluster.client(&["submit", r#"add {"name": "milk"}"#]);
+}
+
+#[test]
+fn slow_archive_gives_the_rows_of_each_moment_without_the_program() {
+    let Some(cluster) = start("1") else { return };
+    let (log, archive) = (cluster.path("archiver.log"), cluster.path("archive"));
+    let mut save = ahead(&cluster);
+    save.args(["save", "--archive", &archive, "--data", &cluster.data()]);
+    let output = fs::File::options().create(true).append(true).open(&log).unwrap();
+    let _archiver = Process::spawn(save.stdout(output), Path::new(&log));
+    wait_until("a backup", || fs::read_to_string(&log).unwrap().contains("Saved and tried"));
+    // Several of them share a result entry.
+    let mut added = std::thread::scope(|scope| {
+        [(); 8].map(|()| scope.spawn(|| add(&cluster, 1, "tea", &[]))).map(|it| it.join().unwrap())
+    });
+    added.sort_by_key(|(_, entry)| entry.parse::<u64>().unwrap());
+    add(&cluster, 1, "last", &[]);
+    cluster.until_told(&["log", "--archive", &archive], r#""last""#);
+
+    fs::write(cluster.path("broken"), "/").unwrap();
+    for count in [1, 4, 8] {
+        let table = succeed(&cluster, &["as-of", &archive, &added[count - 1].1, "sql", NAMES]);
+        let ids: Vec<_> = added[..count].iter().map(|(id, _)| id).collect();
+        assert_eq!(names(&table), ids, "{table}");
+    }
+}
+
+#[test]
+fn trial_of_an_upgrade_shows_a_new_rule_and_a_new_bug_but_no_new_id() {
+    let Some(cluster) = start("1") else { return };
+    let first = add(&cluster, 1, "tea", &["Idempotency-Key: k"]).0;
+    cluster.refuses(&["submit", r#"add {"name": "die"}"#], "not applied");
+    write_program(&cluster, "1 # Only a comment.");
+    assert!(cluster.control(&["upgrade"]).contains("Compared 1 command: no answer differs"));
+    write_program(&cluster, "{1}");
+    cluster.refuses(&["upgrade"], "(fails) the program raised an exception: TypeError");
+    write_program(&cluster, "2");
+    assert!(cluster.control(&["upgrade"]).contains("1 answer differs"));
+    let second = add(&cluster, 1, "tea", &[]).0;
+    assert_eq!(names(&cluster.client(&["sql", NAMES])), [first, second]);
+    assert_eq!(cluster.client(&["sql", "SELECT sum(count) AS n FROM counts"]), "n\n3\n");
+}

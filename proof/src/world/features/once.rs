@@ -1,0 +1,276 @@
+//! A command runs once. Each run of [the program](super::super::machine) draws its *luck*, and puts that into its result,
+//! into a row, and into its effect. Only the luck of the result that counts may show anywhere.
+//!
+//! Half of the clusters begin as an earlier release, and get the level under load.
+
+use std::collections::BTreeMap;
+
+use bytes::Buf as _;
+use protocol::client::Outcome;
+use protocol::internal::RESULTS_LEVEL;
+use protocol::internal::orders::{Answer, Order};
+use protocol::level::KNOWN;
+use protocol::machine::CommandResult;
+use protocol::machine::agenda::{Event as Happening, Position};
+use protocol::machine::entries::EntryBlob;
+use raft::command::{Command, Kind};
+use raft::consensus::Index;
+use rand::RngExt;
+use state_machine::internal::obey;
+use state_machine::machine::{Machine as _, MachineError};
+
+use super::super::World;
+use super::super::event::LinkEvent;
+use super::super::machine::{Ticket, is_bad_luck};
+use super::super::queue::{SECOND, Time};
+use super::Feature;
+
+const BEGUN: &str = "clusters in which results have begun under load";
+const VOID: &str = "results that do not count";
+const LONG: &str = "results in several parts";
+const SETBACKS: &str = "runs that have ended without a result";
+const FAILED: &str = "commands that have failed on the leader alone";
+const QUARANTINED: &str = "commands that were quarantined before their result";
+const STRUCK: &str = "leaders that were struck between a run and its commit";
+const UNREPEATED: &str = "copies that could not repeat a result";
+const MAILS: &str = "effects of runs that count";
+pub(super) const COUNTERS: &[&str] =
+    &[BEGUN, VOID, LONG, SETBACKS, FAILED, QUARANTINED, STRUCK, UNREPEATED, MAILS];
+
+pub struct Once {
+    /// From this time on, a state machine that attaches knows the level.
+    upgrade_at: Time,
+    /// How many machines were restarted for that.
+    upgraded: usize,
+    /// The slot that was last given writes which it cannot repeat, and when.
+    spoiled: Option<(usize, Time)>,
+}
+
+impl Once {
+    pub(super) fn new(seed: u64) -> Self {
+        let upgrade_at = if seed.is_multiple_of(2) { 0 } else { (5 + seed % 10) * SECOND };
+        Self { upgrade_at, upgraded: 0, spoiled: None }
+    }
+}
+
+/// Removes the luck from the end of a result, and returns it.
+fn take_luck(result: &mut bytes::Bytes) -> u64 {
+    result.split_off(result.len() - size_of::<u64>()).get_u64()
+}
+
+impl World {
+    /// Returns the version that an attaching state machine announces.
+    pub fn announced(&self, version: String) -> String {
+        if !self.plan.has(Feature::Once) || self.now < self.features.once.upgrade_at {
+            return version;
+        }
+        version.replace(&format!("+level.{KNOWN}"), &format!("+level.{RESULTS_LEVEL}"))
+    }
+
+    pub(super) fn exercise_once(&mut self) {
+        let Once { upgrade_at, upgraded, .. } = self.features.once;
+        if upgrade_at > 0 && self.now >= upgrade_at && upgraded < self.slots.len() {
+            self.features.once.upgraded += 1;
+            self.kill_machine(upgraded);
+        }
+        if self.is_fault_due(2) {
+            self.quarantine_newest();
+        }
+    }
+
+    /// An operator quarantines the newest entry, whatever it is. It may have its result by then. An event
+    /// stays, because the leader would not write its outcome again.
+    fn quarantine_newest(&mut self) {
+        let committed = &self.invariants.committed;
+        let entry = committed.last();
+        if committed.results.resolved.is_some()
+            && committed.get(entry).is_some_and(|it| it.written.event.is_none())
+            && let Some(slot) = self.leader()
+        {
+            self.submit_and_forget(slot, Kind::Quarantine, Command::quarantine_body(entry));
+        }
+    }
+
+    /// Carries out an order in the state machine process.
+    pub fn obey_order(
+        &mut self,
+        slot: usize,
+        ticket: Ticket,
+        boot: u64,
+        mut order: Order,
+    ) -> Result<(), MachineError> {
+        match &mut order {
+            Order::Run(batch) => {
+                self.check_fed(
+                    slot,
+                    Index(batch.first_index),
+                    &EntryBlob::from_bytes(batch.entries.clone()),
+                );
+            }
+            Order::Repeat(repetition) => {
+                if let Some(last) = repetition.writes.last_mut().filter(|_| self.may_spoil(slot)) {
+                    last.writes = "no writes".into();
+                }
+            }
+            Order::Level(_) => {}
+            Order::GoBack(_) | Order::KeepTables(_) => {
+                panic!("no migration fails, and each program starts")
+            }
+        }
+        let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
+        let answer = obey(&mut machine.host, (boot, &order), |it| Some(it))?;
+        let (place, is_running) = (machine.place(), machine.host.machine().is_running());
+        let event = match answer {
+            Ok(Some(answer)) => {
+                match &answer {
+                    Answer::Ran(ran) if ran.setback.is_some() => self.coverage.count(SETBACKS),
+                    Answer::Ran(_) => {}
+                    Answer::Repeated(_) => self.check_state(slot, place),
+                }
+                LinkEvent::Answer(ticket.1, answer)
+            }
+            Ok(None) => return Ok(()),
+            Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
+        };
+        self.reply_from_machine(slot, ticket, event);
+        if !is_running {
+            return Err(MachineError::Program("the program has ended".to_owned()));
+        }
+        if self.leader() == Some(slot) {
+            self.strike(slot);
+        }
+        Ok(())
+    }
+
+    /// A run and its commit are close together, so other faults seldom come between.
+    fn strike(&mut self, slot: usize) {
+        if self.nemesis.stopped || !self.features.rng.random_ratio(1, 800) {
+            return;
+        }
+        self.coverage.count(STRUCK);
+        match self.features.rng.random_range(0..4) {
+            0 => self.kill_machine(slot),
+            1 => self.kill_raft(slot),
+            2 => self.cut_power(slot),
+            _ => self.transfer_leadership(slot, None),
+        }
+    }
+
+    /// One copy at a time, because only an operator could help if none were left.
+    fn may_spoil(&mut self, slot: usize) -> bool {
+        let is_quiet = self.features.once.spoiled.is_none_or(|(_, at)| self.now > at + 10 * SECOND);
+        let members = self.invariants.committed.newest_membership();
+        let may = self.features.rng.random_ratio(1, 3_000)
+            && is_quiet
+            && !self.nemesis.stopped
+            && members.is_some_and(|it| it.voters.len() >= 3)
+            && !(0..self.slots.len()).any(|other| self.is_stopped(other));
+        if may {
+            self.features.once.spoiled = Some((slot, self.now));
+        }
+        may
+    }
+
+    /// Checks that only the copy is stopped which could not repeat a result.
+    pub fn check_unrepeated(&mut self, slot: usize, text: &str) {
+        self.coverage.count(UNREPEATED);
+        // After a restart, the node only knows that its copy was in doubt.
+        let is_of_writes =
+            text.contains("the writes of entry") || text.contains("before the restart");
+        let spoiled = self.features.once.spoiled.map(|(slot, _)| slot);
+        assert!(spoiled == Some(slot) && is_of_writes, "slot {slot} is stopped: {text}");
+    }
+
+    /// Checks the effects that have begun since the last call.
+    pub fn check_mails(&mut self, slot: usize) {
+        let mails = self.slots[slot].script.as_ref().map(super::Script::take_mails);
+        for effect in mails.into_iter().flatten() {
+            let position = Position::of(&effect.id).expect("the host has checked the id");
+            let luck = serde_json::from_str::<BTreeMap<String, u64>>(effect.data.get())
+                .expect("it is JSON")["luck"];
+            let counted = match self.invariants.committed.results.of(position.0).cloned() {
+                Some(CommandResult::Done(mut result)) => Some(take_luck(&mut result)),
+                Some(_) | None => None,
+            };
+            assert_eq!(
+                counted,
+                Some(luck),
+                "slot {slot} performs {}, of a run that does not count",
+                effect.id
+            );
+            self.invariants
+                .effects
+                .note_outcome(position, Happening::outcome(&effect.id, Ok(String::new())));
+            self.coverage.count(MAILS);
+        }
+    }
+
+    /// Checks what a client is told about its command, and removes the luck. Returns whether the command
+    /// has changed nothing, for another reason than the rule of its version.
+    pub fn has_failed(&mut self, entry: u64, said: &mut Outcome) -> bool {
+        let results = &self.invariants.committed.results;
+        if results.is_quarantined(entry) {
+            assert!(
+                !matches!(said, Outcome::Done(_)),
+                "entry {entry} is quarantined, but its client gets {said:?}"
+            );
+            self.coverage.count(QUARANTINED);
+            return true;
+        }
+        match (results.of(entry), &mut *said) {
+            (None, _) | (Some(CommandResult::Done(_)), Outcome::AlreadyApplied) => false,
+            (Some(CommandResult::Done(counted)), Outcome::Done(told)) if counted == told => {
+                take_luck(told);
+                false
+            }
+            (Some(CommandResult::Refused(counted)), told)
+                if *told == Outcome::AlreadyApplied
+                    || *told == Outcome::Refused(counted.clone()) =>
+            {
+                let has_failed = is_bad_luck(counted);
+                if has_failed {
+                    self.coverage.count(FAILED);
+                }
+                has_failed
+            }
+            (counted, told) => {
+                panic!("entry {entry} has the result {counted:?}, but its client gets {told:?}")
+            }
+        }
+    }
+
+    /// Requires a row for each command whose result is a value, with the luck of that result, and no other row.
+    pub fn check_luck(&mut self) {
+        let results = &self.invariants.committed.results;
+        assert!(results.resolved.is_some(), "results have not begun");
+        let luck = |(entry, result): (u64, &CommandResult)| {
+            let CommandResult::Done(result) = result else { return None };
+            Some((entry, take_luck(&mut result.clone())))
+        };
+        let counted: Vec<_> = results.all().filter_map(luck).collect();
+        let slot = self.leader().expect("there is a leader");
+        let rows = self.slots[slot].machine.as_ref().expect("its machine runs").lucks();
+        let first_difference = counted.iter().zip(&rows).find(|(counted, row)| counted != row);
+        assert_eq!(
+            (first_difference, counted.len()),
+            (None, rows.len()),
+            "the rows are of other runs"
+        );
+        let seen = [
+            (VOID, results.void),
+            (LONG, results.long),
+            (BEGUN, self.features.once.upgraded as u64),
+        ];
+        for (what, _) in seen.into_iter().filter(|(_, count)| *count > 0) {
+            self.coverage.count(what);
+        }
+    }
+
+    /// Requires that no effect waits any more.
+    pub fn check_mails_end(&mut self) {
+        self.require("end of all effects", 30 * SECOND, |world| {
+            let machine = world.leader().and_then(|slot| world.slots[slot].machine.as_ref());
+            machine.and_then(|it| it.host.machine().agenda()).is_some_and(|it| it.effects == 0)
+        });
+    }
+}

@@ -1,0 +1,160 @@
+//! A moment is the index of a command, but its writes stand later in the log. So a restore ends the log with
+//! one result entry of its own, which has the runs up to that moment and no later one. Without that entry, the
+//! loading node would run these commands again, and they could get other results than their clients have.
+//!
+//! A command whose result is not in the archive is quarantined, so that a client who asks again learns that
+//! it was not applied.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use protocol::internal::orders::{Ran, Run};
+
+use crate::command::{Command, Joiner, Kind, ResultPart, Tagged};
+use crate::consensus::{Entry, Index, Payload};
+use crate::session::{SessionTable, Sessions};
+
+/// Follows the log of an archive from a backup on, beyond the moment.
+pub(super) struct Cut {
+    moment: Index,
+    /// It knows which results count.
+    sessions: Sessions,
+    joiner: Joiner,
+    /// The results so far cover the entries up to here.
+    covered: Index,
+    /// The commands and events up to the moment that have no run so far.
+    waiting: BTreeSet<Index>,
+    /// The runs up to the moment that stand after it.
+    runs: Vec<Run>,
+    /// The entry that has the last of them. A switch before it has chosen the version of that run.
+    pub(super) reach: Index,
+}
+
+impl Cut {
+    /// Begins with the session table of the backup, which can be newer than its last entry.
+    pub(super) fn new(table: SessionTable, backup: Index, moment: Index) -> Self {
+        let (sessions, joiner) = (Sessions::from_table(table), Joiner::default());
+        Self {
+            moment,
+            sessions,
+            joiner,
+            covered: backup,
+            waiting: BTreeSet::new(),
+            runs: Vec::new(),
+            reach: moment,
+        }
+    }
+
+    /// Takes the next entries.
+    pub(super) fn follow(&mut self, entries: &[Entry]) {
+        for entry in entries {
+            self.take(entry);
+        }
+    }
+
+    fn take(&mut self, entry: &Entry) {
+        let (index, sessions) = (entry.id.index, &mut self.sessions);
+        let payload =
+            if let Payload::Command(payload) = &entry.payload { Some(payload) } else { None };
+        let part = payload.and_then(ResultPart::of);
+        let command = payload.and_then(Command::decode);
+        if index > sessions.last_index() {
+            sessions.advance(index);
+            if let Some(command) = &command {
+                sessions.fold(index, command);
+            } else if let Some(tagged) = payload.and_then(|it| Tagged::decode(it)) {
+                sessions.fold_tagged(index, &tagged);
+            } else if let Some(part) = &part {
+                sessions.fold_result(index, part);
+            }
+        }
+        if index <= self.moment
+            && sessions.runs_once(index)
+            && sessions.needs_result(index, command.as_ref())
+        {
+            self.waiting.insert(index);
+        }
+        if let Some((part, runs)) =
+            part.and_then(|part| self.joiner.add(&part).map(|runs| (part, runs)))
+            && sessions.resolution().is_some_and(|it| it.counts(index))
+        {
+            self.covered = self.covered.max(Index(part.last));
+            for run in runs.into_iter().filter(|run| run.index <= self.moment.0) {
+                self.waiting.remove(&Index(run.index));
+                if index > self.moment {
+                    self.runs.push(run);
+                    self.reach = index;
+                }
+            }
+        }
+    }
+
+    /// Call it after the moment: whether a later entry can still have a run that belongs to it.
+    pub(super) fn needs_more(&self) -> bool {
+        self.waiting.last().is_some_and(|last| *last > self.covered)
+    }
+
+    /// Returns the payloads of the entries that follow the moment, which has this time.
+    pub(super) fn finish(self, time_ms: u64) -> Vec<Bytes> {
+        let quarantine = |entry| {
+            let (kind, body) = (Kind::Quarantine, Command::quarantine_body(entry));
+            Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body }.encode()
+        };
+        let mut payloads: Vec<_> = self.waiting.into_iter().map(quarantine).collect();
+        if self.sessions.runs_once(self.moment.next()) {
+            let seen = Index(self.moment.0 + payloads.len() as u64);
+            let ran = Ran { last_index: self.moment.0, runs: self.runs, setback: None };
+            payloads.extend(ResultPart::payloads(seen, ran));
+        }
+        payloads
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::machine::CommandResult;
+
+    use super::*;
+    use crate::consensus::{LogId, Term};
+
+    /// Returns the commands whose runs a restore adds after this moment, and how many it quarantines. Entries 2 to 4 are commands,
+    /// and the log then has a result for the first two, and one that does not count.
+    fn added_at(moment: u64) -> (Vec<u64>, usize) {
+        let command = Command {
+            kind: Kind::Apply,
+            time_ms: 1,
+            session: 0,
+            sequence: 0,
+            acked_below: 0,
+            body: "c".into(),
+        };
+        let result = |indexes: &[u64]| {
+            let runs = indexes.iter().map(|it| Run::new(*it, CommandResult::Skipped, Bytes::new()));
+            let ran =
+                Ran { last_index: indexes[indexes.len() - 1], runs: runs.collect(), setback: None };
+            ResultPart::payloads(Index(4), ran).remove(0)
+        };
+        let [begin, command] = [Tagged::ResultsBegin {}.encode(), command.encode()];
+        let log =
+            [begin, command.clone(), command.clone(), command, result(&[2, 3]), result(&[2, 3, 4])];
+        let entry = |(index, it)| Entry {
+            id: LogId::new(Term(1), Index(index)),
+            payload: Payload::Command(it),
+        };
+        let mut cut = Cut::new(SessionTable::default(), Index(0), Index(moment));
+        cut.follow(&(1..).zip(log).map(entry).collect::<Vec<_>>());
+        let mut joiner = Joiner::default();
+        let added = cut.finish(1);
+        let runs = added.iter().filter_map(|it| joiner.add(&ResultPart::of(it)?));
+        (
+            runs.flatten().map(|run| run.index).collect(),
+            added.iter().filter_map(Command::decode).count(),
+        )
+    }
+
+    #[test]
+    fn restore_ends_with_the_runs_that_count_up_to_its_moment() {
+        let expected = [(vec![], 0), (vec![2], 0), (vec![2, 3], 0), (vec![2, 3], 1), (vec![], 1)];
+        assert_eq!([1, 2, 3, 4, 5].map(added_at), expected);
+    }
+}

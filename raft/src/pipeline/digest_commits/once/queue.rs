@@ -1,0 +1,180 @@
+//! The entries after the last applied one, each with its run as soon as the log has that.
+//!
+//! A copy applies everything before the first entry that lacks a result. So snapshots, reads and
+//! compaction need to know nothing about results.
+
+use std::collections::VecDeque;
+
+use protocol::internal::orders::{EntryWrites, Repetition, Run};
+use protocol::machine::CommandResult;
+
+use super::super::batches::{MAX_QUEUED_BYTES, Sent};
+use crate::command::{Command, Joiner, ResultPart};
+use crate::consensus::{Index, LogId};
+use crate::session::{CommandId, Sessions};
+
+/// With more entries behind one that lacks a result, the leader lets new commands wait.
+const MAX_WAITING_ENTRIES: usize = 1 << 18;
+/// A repetition takes no further entry from this size on. It is more than the leader runs in one batch, so
+/// that the leader can commit its open transaction.
+const REPETITION_BYTES: usize = 2 << 20;
+
+#[derive(Debug)]
+struct Queued {
+    id: LogId,
+    command_id: Option<CommandId>,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    /// It changes nothing.
+    Passes,
+    Waits,
+    /// With whether an operator has accepted that its writes do something else here.
+    Ran(Box<Run>, bool),
+}
+
+/// The entries that the tables have not got yet, without a gap.
+#[derive(Debug, Default)]
+pub(in crate::pipeline) struct Queue {
+    entries: VecDeque<Queued>,
+    /// How many are before the first one that waits, and their size.
+    ready: usize,
+    ready_bytes: usize,
+    joiner: Joiner,
+    /// The results of the repetition in flight.
+    results: Option<Vec<CommandResult>>,
+}
+
+impl Queued {
+    fn weight_bytes(&self) -> usize {
+        let of_run = if let State::Ran(run, _) = &self.state {
+            prost::Message::encoded_len(&**run)
+        } else {
+            0
+        };
+        size_of::<Self>() + of_run
+    }
+}
+
+impl Queue {
+    /// Adds the next entry, which the session table has. `command` or `part` is its decoded payload.
+    pub(in super::super) fn push(
+        &mut self,
+        sessions: &Sessions,
+        id: LogId,
+        command: Option<&Command>,
+        part: Option<&ResultPart>,
+    ) {
+        let waits = sessions.needs_result(id.index, command);
+        let command_id =
+            command.filter(|_| waits).and_then(|it| CommandId::new(it.session, it.sequence));
+        let state = if waits { State::Waits } else { State::Passes };
+        self.entries.push_back(Queued { id, command_id, state });
+        if let Some((part, runs)) = part.and_then(|part| Some((part, self.joiner.add(part)?)))
+            && sessions.resolution().is_some_and(|it| it.counts(id.index))
+        {
+            self.resolve(sessions, id.index, Index(part.last), runs);
+        }
+        self.advance();
+    }
+
+    /// Gives the entries up to `last` their runs, from the result entry `at`.
+    fn resolve(&mut self, sessions: &Sessions, at: Index, last: Index, runs: Vec<Run>) {
+        let mut runs = runs.into_iter().peekable();
+        let covered = self.entries.range_mut(self.ready..).take_while(|it| it.id.index <= last);
+        for entry in covered.filter(|it| matches!(it.state, State::Waits)) {
+            let index = entry.id.index;
+            while runs.next_if(|run| run.index < index.0).is_some() {}
+            // Only a restore writes a result that leaves a command out.
+            entry.state = runs.next_if(|run| run.index == index.0).map_or(State::Passes, |run| {
+                State::Ran(Box::new(run), sessions.proofs().is_void(index, at))
+            });
+        }
+    }
+
+    /// Lets a quarantined entry pass.
+    pub(in super::super) fn skip(&mut self, entry: Index) {
+        if let Ok(place) = self.entries.binary_search_by_key(&entry, |it| it.id.index) {
+            (self.entries[place].state, self.entries[place].command_id) = (State::Passes, None);
+            self.advance();
+        }
+    }
+
+    fn advance(&mut self) {
+        while let Some(next) =
+            self.entries.get(self.ready).filter(|it| !matches!(it.state, State::Waits))
+        {
+            self.ready_bytes += next.weight_bytes();
+            self.ready += 1;
+        }
+    }
+
+    /// The newest entry.
+    pub(in super::super) fn last(&self) -> Option<Index> {
+        Some(self.entries.back()?.id.index)
+    }
+
+    /// Entries that wait take no room, because their results stand behind them in the log.
+    pub(in super::super) fn room_bytes(&self) -> usize {
+        MAX_QUEUED_BYTES.saturating_sub(self.ready_bytes)
+    }
+
+    pub(in crate::pipeline) fn is_too_long(&self) -> bool {
+        self.entries.len() - self.ready > MAX_WAITING_ENTRIES
+    }
+
+    pub(super) fn is_repeating(&self) -> bool {
+        self.results.is_some()
+    }
+
+    /// Returns the oldest entry without a result, if the tables have applied all before it.
+    pub(super) fn next_to_run(&self) -> Option<Index> {
+        Some(self.entries.front().filter(|_| self.ready == 0 && !self.is_repeating())?.id.index)
+    }
+
+    /// Removes the entries of the next repetition. It ends at `stop`.
+    pub(in super::super) fn next_repetition(
+        &mut self,
+        sessions: &Sessions,
+        stop: Option<Index>,
+    ) -> Option<(Vec<Sent>, Repetition)> {
+        let (mut sent, mut results, mut writes, mut bytes) =
+            (Vec::new(), Vec::new(), Vec::new(), 0);
+        while self.ready > 0
+            && bytes < REPETITION_BYTES
+            && let Some(entry) = self.entries.pop_front()
+        {
+            let (weight, id) = (entry.weight_bytes(), entry.id);
+            (self.ready, self.ready_bytes, bytes) =
+                (self.ready - 1, self.ready_bytes - weight, bytes + weight);
+            sent.push(Sent { id, command_id: entry.command_id, is_command: false, refusal: None });
+            results.push(if let State::Ran(run, may_differ) = entry.state {
+                let result = run.result();
+                writes.push(EntryWrites { index: run.index, writes: run.writes, may_differ });
+                result
+            } else {
+                CommandResult::Skipped
+            });
+            if stop == Some(id.index) {
+                break;
+            }
+        }
+        let (first_index, last) = (sent.first()?.id.index.0, sent.last()?.id);
+        let (last_index, last_term) = (last.index.0, last.term.0);
+        self.results = Some(results);
+        let level = sessions.level_at(last.index).into();
+        Some((sent, Repetition { first_index, last_index, last_term, level, writes }))
+    }
+
+    /// Returns the results of the repetition that has ended.
+    pub(in super::super) fn repeated(&mut self) -> Option<Vec<CommandResult>> {
+        self.results.take()
+    }
+
+    /// Drops all entries that are not in flight.
+    pub(in super::super) fn drop_unsent(&mut self) {
+        *self = Self { results: self.results.take(), ..Self::default() };
+    }
+}

@@ -1,0 +1,198 @@
+//! On the leader: gives the oldest entries without a result to the program, and turns its answer into
+//! result entries.
+//!
+//! One batch is under way at a time, so the tables have no other uncommitted state than one transaction.
+//! What arrives meanwhile makes the next batch larger. Nothing here decides whether a result counts:
+//! [the session table](crate::session) does, by how far the leader had seen the log.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use protocol::client::log::name_of;
+use protocol::internal::orders::{Batch, Cause, Order, Ran};
+use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
+use protocol::machine::entries::{EntryBlobBuilder, EntryHeader};
+
+use super::queue::Queue;
+use crate::command::{Command, ResultPart};
+use crate::consensus::{Entry, Index, Payload, Term};
+use crate::session::Sessions;
+
+/// Size at which a batch is closed.
+const BATCH_BYTES: usize = 1 << 20;
+/// A batch may run for the time of this many rounds through the log, within the next two limits.
+const ROUNDS: u64 = 4;
+const MIN_BUDGET_MS: u64 = 20;
+const MAX_BUDGET_MS: u64 = 250;
+/// Migrations of a program without versions are tried again after this many timeouts of the state machine.
+const MIGRATION_PAUSE: u64 = 5;
+/// Once another machine has done no better, the leader stays for this many of these timeouts. Otherwise a bug
+/// that many commands meet would move the leadership so often that no leader could switch to its fix.
+const STAY: u64 = 30;
+
+/// What the runner sees of its node. Times are in ticks.
+pub(in crate::pipeline) struct Situation<'a> {
+    pub(in crate::pipeline) sessions: &'a Sessions,
+    /// The term in which this node leads, if it has seen all entries of earlier terms.
+    pub(in crate::pipeline) leads_in: Option<Term>,
+    /// Whether the program of the newest version runs, on a copy that has got the whole committed log.
+    pub(in crate::pipeline) can_run: bool,
+    pub(in crate::pipeline) now: u64,
+    pub(in crate::pipeline) tick_ms: u64,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::pipeline) struct Runner {
+    term: Option<Term>,
+    state: State,
+    /// Ticks that the last result has needed for its commit.
+    round: u64,
+    /// No batch begins before this tick.
+    paused_until: u64,
+    /// Whether that pause is for a successor, who may not have the trouble of this machine.
+    hopes_for_successor: bool,
+    /// Before this tick, it hopes for none.
+    stays_until: u64,
+}
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    Idle,
+    /// The program has a batch. This node had seen the log up to here.
+    Running { seen: Index },
+    /// The payloads that the core has not taken yet.
+    Appending(VecDeque<Bytes>),
+    /// The last part is at this index.
+    Committing { at: Index, since: u64 },
+}
+
+impl Runner {
+    pub(super) fn is_running(&self) -> bool {
+        matches!(self.state, State::Running { .. })
+    }
+
+    pub(super) fn abandon_run(&mut self) {
+        if self.is_running() {
+            self.state = State::Idle;
+        }
+    }
+
+    /// Whether another node should lead, because the program of this one has just died in a run.
+    pub(in crate::pipeline) fn wants_successor(&self, now: u64) -> bool {
+        self.hopes_for_successor && now < self.paused_until && matches!(self.state, State::Idle)
+    }
+
+    /// Returns the first entry of the next batch, if one is due.
+    pub(in crate::pipeline) fn due(
+        &mut self,
+        situation: &Situation<'_>,
+        queue: &Queue,
+    ) -> Option<Index> {
+        let Situation { sessions, leads_in, now, .. } = *situation;
+        // The answer to a running batch must not be taken for that of the next one.
+        if std::mem::replace(&mut self.term, leads_in) != leads_in && !self.is_running() {
+            *self = Self { term: leads_in, ..Self::default() };
+        }
+        if let State::Committing { at, since } = self.state
+            && at <= sessions.last_index()
+        {
+            (self.state, self.round) = (State::Idle, now - since);
+        }
+        // The nodes go back to the previous version. If a try succeeded meanwhile, that would meet a newer schema.
+        let is_unfit =
+            sessions.resolution()?.unfit.is_some() && sessions.switches().newest().is_some();
+        let is_free = matches!(self.state, State::Idle) && now >= self.paused_until;
+        queue
+            .next_to_run()
+            .filter(|_| is_free && leads_in.is_some() && situation.can_run && !is_unfit)
+    }
+
+    /// Returns the order that runs the first of these entries, which begin with the due one.
+    pub(in crate::pipeline) fn begin(
+        &mut self,
+        situation: &Situation<'_>,
+        entries: &[Entry],
+    ) -> Option<Order> {
+        let (sessions, first) = (situation.sessions, entries.first()?.id.index);
+        let (level, mut blob, mut runs) = (sessions.level_at(first), EntryBlobBuilder::new(), 0);
+        blob.name_level(level);
+        let belongs = |index| index <= sessions.last_index() && sessions.level_at(index) == level;
+        for Entry { id, payload } in entries.iter().take_while(|it| belongs(it.id.index)) {
+            let payload =
+                if let Payload::Command(payload) = payload { Some(payload) } else { None };
+            let command = payload.and_then(Command::decode);
+            if sessions.needs_result(id.index, command.as_ref()) {
+                runs += 1;
+                payload
+                    .and_then(|it| name_of(Command::caller_of(it)?))
+                    .inspect(|it| blob.name_caller(it));
+            }
+            let prepared = sessions.prepare(*id, command, true);
+            blob.push(&EntryHeader { session: 0, ..prepared.header }, &prepared.command);
+            if runs == MAX_PROGRAM_BATCH_COMMANDS || blob.len_bytes() >= BATCH_BYTES {
+                break;
+            }
+        }
+        let given_up = sessions.resolution()?.given_up();
+        let budget_ms =
+            (ROUNDS * self.round * situation.tick_ms).clamp(MIN_BUDGET_MS, MAX_BUDGET_MS);
+        self.state = State::Running { seen: sessions.last_index() };
+        let entries = blob.finish().as_bytes().clone();
+        Some(Order::Run(Batch { first_index: first.0, entries, given_up, budget_ms }))
+    }
+
+    /// Takes the answer to the running batch.
+    pub(in super::super) fn answered(
+        &mut self,
+        sessions: &Sessions,
+        ran: Ran,
+        now: u64,
+        timeout_ticks: u64,
+    ) {
+        let State::Running { seen } = self.state else { return };
+        if self.term.is_none() || ran.runs.is_empty() && ran.setback.is_none() {
+            self.state = State::Idle;
+            return;
+        }
+        if let Some((setback, resolution)) = ran.setback.as_ref().zip(sessions.resolution()) {
+            tracing::warn!(
+                entry = setback.entry,
+                reason = setback.reason,
+                "a run has ended without a result"
+            );
+            let may_move = setback.cause() == Cause::Machine && now >= self.stays_until;
+            self.hopes_for_successor = may_move && !resolution.has_noted(setback);
+            if may_move && !self.hopes_for_successor {
+                self.stays_until = now + STAY * timeout_ticks;
+            }
+            let is_for_good =
+                setback.cause() == Cause::Migrations && sessions.switches().newest().is_none();
+            let timeouts =
+                if is_for_good { MIGRATION_PAUSE } else { self.hopes_for_successor.into() };
+            self.paused_until = now + timeouts * timeout_ticks;
+        }
+        self.state = State::Appending(ResultPart::payloads(seen, ran).into());
+    }
+
+    /// Returns the next entry for the log. Call [`Self::appended`] if the core takes it.
+    pub(in crate::pipeline) fn next_payload(&self) -> Option<Bytes> {
+        if let State::Appending(payloads) = &self.state { payloads.front().cloned() } else { None }
+    }
+
+    pub(in crate::pipeline) fn appended(&mut self, at: Index, now: u64) {
+        if let State::Appending(payloads) = &mut self.state
+            && payloads.pop_front().is_some()
+            && payloads.is_empty()
+        {
+            self.state = State::Committing { at, since: now };
+        }
+    }
+
+    /// No other node can take over, so this one need not wait.
+    pub(in crate::pipeline) fn note_no_successor(&mut self) {
+        if std::mem::take(&mut self.hopes_for_successor) {
+            self.paused_until = 0;
+        }
+    }
+}

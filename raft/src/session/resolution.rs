@@ -1,0 +1,188 @@
+//! Which [result entries](ResultPart) count, and up to which entry the commands and events have a result.
+//!
+//! The leader runs the oldest entries that lack a result, as far as it has seen the log. So its result counts
+//! unless the log has since got another result that counts, a quarantine or a switch. The last two claim
+//! entries that lack a result, and never reach behind one.
+
+use std::collections::BTreeSet;
+
+use protocol::internal::orders::{Cause, Setback};
+use serde::{Deserialize, Serialize};
+
+use crate::command::ResultPart;
+use crate::consensus::Index;
+
+/// Exists once results have begun. Snapshots contain it as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Resolution {
+    /// The entries up to here have run on every copy.
+    pub(crate) begun_at: Index,
+    /// No entry up to here lacks a result.
+    pub(crate) resolved: Index,
+    /// The newest switch, or else `begun_at`.
+    pub(crate) switched_at: Index,
+    /// A result counts only if its leader has seen this entry.
+    changed_at: Index,
+    /// The last parts of the results that do not count. A replay must pass them by, too.
+    void: BTreeSet<Index>,
+    /// The setbacks of the entries after `resolved`.
+    notes: Vec<Note>,
+    /// Why the migrations of the newest version fail.
+    pub(crate) unfit: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Note {
+    entry: Index,
+    work: Option<String>,
+    reason: String,
+    /// Whether this run has had a second setback.
+    is_given_up: bool,
+}
+
+impl Resolution {
+    pub(super) fn begin(at: Index) -> Self {
+        let (void, notes) = (BTreeSet::new(), Vec::new());
+        Self {
+            begun_at: at,
+            resolved: at,
+            switched_at: at,
+            changed_at: at,
+            void,
+            notes,
+            unfit: None,
+        }
+    }
+
+    pub(super) fn fold(&mut self, index: Index, part: &ResultPart) {
+        if part.has_more {
+            return;
+        } else if Index(part.seen) < self.changed_at {
+            self.void.insert(index);
+            return;
+        }
+        (self.changed_at, self.unfit) = (index, None);
+        self.resolved = self.resolved.max(Index(part.last));
+        self.notes.retain(|note| note.entry > self.resolved);
+        let Some(setback) = &part.setback else { return };
+        let Setback { entry, work, reason, .. } = setback.clone();
+        if setback.cause() == Cause::Migrations {
+            self.unfit = Some(reason);
+        } else if let Some(note) = self.notes.iter_mut().find(|note| note.is_of(setback)) {
+            (note.reason, note.is_given_up) = (reason, true);
+        } else {
+            self.notes.push(Note { entry: Index(entry), work, reason, is_given_up: false });
+        }
+    }
+
+    /// The quarantine at this index takes an entry from the runs that are under way.
+    pub(super) fn claim(&mut self, index: Index) {
+        self.changed_at = index;
+    }
+
+    /// The switch at this index gives all entries without a result to another version, which gets its
+    /// own tries. Returns the first of these entries.
+    pub(super) fn switch(&mut self, index: Index) -> Index {
+        (self.changed_at, self.switched_at, self.unfit) = (index, index, None);
+        self.notes.clear();
+        self.resolved.next()
+    }
+
+    /// Whether the result whose last part has this index counts.
+    pub(crate) fn counts(&self, index: Index) -> bool {
+        !self.void.contains(&index)
+    }
+
+    /// Whether the log has an earlier setback of the same run.
+    pub(crate) fn has_noted(&self, setback: &Setback) -> bool {
+        self.notes.iter().any(|note| note.is_of(setback))
+    }
+
+    /// Returns the runs that have had their last try.
+    pub(crate) fn given_up(&self) -> Vec<Setback> {
+        let setback = |Note { entry, work, reason, .. }| Setback {
+            entry: entry.0,
+            work,
+            reason,
+            ..Setback::default()
+        };
+        self.notes.iter().filter(|note| note.is_given_up).cloned().map(setback).collect()
+    }
+
+    pub(super) fn compacted(&mut self, base: Index) {
+        self.void = self.void.split_off(&base.next());
+    }
+
+    /// Returns it for a log that ends at `last`. Entries up to there can have lost their results.
+    pub(super) fn up_to(mut self, last: Index) -> Option<Self> {
+        self.void.split_off(&last.next());
+        let (resolved, changed_at) = (self.resolved.min(last), self.changed_at.min(last));
+        (self.begun_at <= last).then_some(Self {
+            resolved,
+            switched_at: self.switched_at.min(last),
+            changed_at,
+            notes: Vec::new(),
+            unfit: None,
+            ..self
+        })
+    }
+
+    /// Whether a table that ends at `last` can have it.
+    pub(super) fn fits(&self, last: Index) -> bool {
+        self.begun_at <= self.resolved && self.resolved.max(self.changed_at) <= last
+    }
+}
+
+impl Note {
+    fn is_of(&self, setback: &Setback) -> bool {
+        (self.entry.0, &self.work) == (setback.entry, &setback.work)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::internal::orders::{Ran, Run};
+
+    use super::*;
+
+    fn fold(resolution: &mut Resolution, at: u64, seen: u64, ran: Ran) -> bool {
+        let part = ResultPart::of(&ResultPart::payloads(Index(seen), ran)[0]).unwrap();
+        resolution.fold(Index(at), &part);
+        resolution.counts(Index(at))
+    }
+
+    fn up_to(last_index: u64) -> Ran {
+        Ran { last_index, runs: vec![Run::default()], setback: None }
+    }
+
+    #[test]
+    fn second_result_for_the_same_entries_does_not_count() {
+        let mut resolution = Resolution::begin(Index(1));
+        assert!(fold(&mut resolution, 4, 3, up_to(2)));
+        assert!(!fold(&mut resolution, 5, 3, up_to(3)));
+        assert_eq!(resolution.resolved, Index(2));
+        assert!(fold(&mut resolution, 6, 5, up_to(3)));
+    }
+
+    #[test]
+    fn result_does_not_count_after_a_quarantine_that_its_leader_had_not_seen() {
+        let mut resolution = Resolution::begin(Index(1));
+        resolution.claim(Index(3));
+        assert!(!fold(&mut resolution, 4, 2, up_to(2)));
+        assert!(fold(&mut resolution, 5, 3, up_to(3)));
+    }
+
+    #[test]
+    fn switch_claims_the_entries_without_a_result_and_gives_them_new_tries() {
+        let mut resolution = Resolution::begin(Index(1));
+        let death =
+            || Ran { setback: Some(Setback { entry: 2, ..Setback::default() }), ..Ran::default() };
+        let given_up = [3, 4].map(|at| {
+            fold(&mut resolution, at, at - 1, death());
+            resolution.given_up().len()
+        });
+        assert_eq!(given_up, [0, 1]);
+        assert_eq!((resolution.switch(Index(5)), resolution.given_up()), (Index(2), Vec::new()));
+        assert!(!fold(&mut resolution, 6, 4, up_to(2)));
+    }
+}

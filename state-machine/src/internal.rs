@@ -1,0 +1,5 @@
+//! What only Outrigger's own crates need. Any release can change it.
+
+pub use crate::any_machine::AnyMachine;
+pub use crate::host::orders::{OrderError, obey};
+pub use crate::runs_once::RunsOnce;

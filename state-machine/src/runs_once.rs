@@ -1,0 +1,32 @@
+//! What tables can do beyond [`Machine`](crate::machine::Machine), which is released and has no room for it.
+
+use std::time::Duration;
+
+use protocol::internal::orders::{Ran, Repeated, Repetition, Setback};
+use protocol::machine::versions::Version;
+
+use crate::machine::{Entry, MachineError};
+
+/// A state machine whose program runs an entry once, on the leader. All copies repeat what it wrote.
+pub trait RunsOnce {
+    /// Runs the entries that follow the last applied one, until `budget` is used up. Commits nothing.
+    /// The runs in `given_up` fail without the program.
+    ///
+    /// # Errors
+    /// The state machine is broken, or its program does not run.
+    fn run(
+        &mut self,
+        entries: &[Entry],
+        given_up: &[Setback],
+        budget: Duration,
+    ) -> Result<Ran, MachineError>;
+
+    /// Applies the entries that follow the last applied one, by their writes: all of them, or none.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError>;
+
+    /// Offers the previous version if this one runs, because its migrations have failed on the leader.
+    fn go_back(&mut self, version: Version);
+}

@@ -1,0 +1,234 @@
+//! The leader runs entries in one transaction, and notes their [writes](super::writes). The transaction
+//! stays open until the log says whether they count, so nobody sees a run that does not.
+//!
+//! Each run is a savepoint. An exception or a timeout is a result, at the price of a refusal. The death of
+//! the program is none, because this machine may be the cause: the log notes a *setback*, and the run gets one more try.
+
+use std::time::Duration;
+
+use prost::Message;
+use protocol::internal::orders::{self, Cause, Setback};
+use protocol::machine::failure::one_line;
+use protocol::machine::timers::Work;
+
+use super::entry::{Manner, Plans, Step, needs_run};
+use super::repeat::{self, Uncommitted, Unrepeated};
+use super::run::{Broken, End, Ran, Rules, Run, too_slow};
+use super::secret::Secret;
+use super::sql::{Sql, failure};
+use super::writes::{Journal, drawn_key};
+use super::{Tables, work};
+use crate::machine::{CommandResult, Entry, MachineError, Position};
+
+/// No further entry begins after so many bytes of results and writes (1 MiB).
+const BATCH_BYTES: usize = 1 << 20;
+
+/// On what terms a batch runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Terms<'a> {
+    pub(crate) rules: &'a dyn Rules,
+    /// These runs fail without the program.
+    pub(crate) given_up: &'a [Setback],
+    /// No further entry begins after this time.
+    pub(crate) budget: Duration,
+    /// The time since the batch has begun, by the clock of the program.
+    pub(crate) elapsed: &'a dyn Fn() -> Duration,
+}
+
+struct Once<'a> {
+    terms: Terms<'a>,
+    /// The entries that have ended.
+    done: Uncommitted,
+    /// What the program has refused in the present entry.
+    refused: Vec<Work>,
+    /// Why the program must start again.
+    broken: Option<String>,
+}
+
+enum Stop {
+    Setback(Setback),
+    Machine(MachineError),
+}
+
+impl From<rusqlite::Error> for Stop {
+    fn from(error: rusqlite::Error) -> Self {
+        Self::Machine(failure("writing the tables")(error))
+    }
+}
+
+/// Runs the entries that follow the last applied one. Also returns why the program must start again.
+pub(crate) fn run_once(
+    tables: &mut Tables,
+    terms: Terms<'_>,
+    entries: &[Entry],
+) -> Result<(orders::Ran, Option<String>), MachineError> {
+    let mut once = Once { terms, done: Uncommitted::default(), refused: Vec::new(), broken: None };
+    let mut ran = orders::Ran { last_index: tables.applied.index, ..orders::Ran::default() };
+    let outcome = once.run_all(tables, entries, &mut ran);
+    tables.sql.journal.take();
+    if let Err(stop) = outcome {
+        // The entries before this one keep their results. This copy then repeats them like any other.
+        tables.undo().map_err(failure("undoing a batch"))?;
+        match stop {
+            Stop::Setback(setback) => ran.setback = Some(setback),
+            Stop::Machine(error) => return Err(error),
+        }
+    }
+    tables.uncommitted = Some(once.done);
+    Ok((ran, once.broken))
+}
+
+fn with_journal<T>(sql: &Sql, change: impl FnOnce(&mut Journal) -> T) -> T {
+    change(sql.journal.borrow_mut().as_mut().expect("an entry is running"))
+}
+
+fn setback(entry: u64, work: Option<&str>, cause: Cause, reason: &str) -> Stop {
+    let (work, reason) = (work.map(str::to_owned), one_line(reason));
+    Stop::Setback(Setback { entry, work, cause: cause.into(), reason })
+}
+
+impl Once<'_> {
+    fn run_all(
+        &mut self,
+        tables: &mut Tables,
+        entries: &[Entry],
+        ran: &mut orders::Ran,
+    ) -> Result<(), Stop> {
+        if tables.uncommitted.is_some() {
+            tables.undo()?;
+        }
+        tables.follow_level();
+        tables.sql.order("BEGIN IMMEDIATE")?;
+        let (mut plans, mut bytes) = (Plans::of(&tables.agenda), 0);
+        for (index, entry) in (tables.applied.index + 1..).zip(entries) {
+            if needs_run(entry) {
+                let run = self.run_entry(tables, &mut plans, index, entry)?;
+                bytes += run.encoded_len();
+                ran.runs.push(run);
+            }
+            ran.last_index = index;
+            let is_late = (self.terms.elapsed)() >= self.terms.budget;
+            if !ran.runs.is_empty() && (is_late || bytes >= BATCH_BYTES || self.broken.is_some()) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn run_entry(
+        &mut self,
+        tables: &mut Tables,
+        plans: &mut Plans,
+        index: u64,
+        entry: &Entry,
+    ) -> Result<orders::Run, Stop> {
+        let time_ms = entry.header.time_ms;
+        tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
+        if tables.is_behind && !self.done.changes.has_migrated {
+            migrate(tables, index, time_ms)?;
+        }
+        let rules = self.terms.rules;
+        let result: CommandResult =
+            Step::new(tables, self, plans, rules, index, time_ms).apply(entry)?.0;
+        let writes = tables.sql.journal.take().expect("it was begun above").finish();
+        self.done.changes.add(&writes);
+        self.done.refused.append(&mut self.refused);
+        let run = orders::Run::new(index, result, writes.encode_to_vec().into());
+        self.done.writes.push((index, run.writes.clone()));
+        Ok(run)
+    }
+
+    /// `OR ROLLBACK` and an interrupted write end the whole transaction. The runs before keep their
+    /// results, so their writes fill a new one.
+    fn begin_again(&self, sql: &Sql, run: &Run<'_>) -> Result<(), Stop> {
+        let repeat = || {
+            sql.note_schema()?;
+            sql.order("BEGIN IMMEDIATE")?;
+            for (index, writes) in &self.done.writes {
+                repeat::execute(sql, *index, &repeat::decode(*index, writes)?, false)?;
+            }
+            with_journal(sql, |journal| repeat::execute(sql, run.index, &journal.writes, false))
+        };
+        repeat().map_err(|error| match error {
+            Unrepeated::Machine(error) => Stop::Machine(error),
+            Unrepeated::Differs { .. } => {
+                setback(run.index, run.work, Cause::Machine, &error.to_string())
+            }
+        })
+    }
+}
+
+fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
+    {
+        let mut guard = tables.sql.guard();
+        (guard.index, guard.time_ms, guard.caller) = (index, time_ms, None);
+        guard.secret = Some(Secret::default());
+    }
+    match tables.run_migrations() {
+        Ok(all) => {
+            with_journal(&tables.sql, |Journal { writes, .. }| {
+                writes.migrations = all.into_iter().cloned().collect();
+                writes.key_of_migrations = drawn_key(&tables.sql.guard());
+            });
+            Ok(())
+        }
+        Err(MachineError::Program(reason)) => Err(setback(index, None, Cause::Migrations, &reason)),
+        Err(error) => Err(Stop::Machine(error)),
+    }
+}
+
+impl Manner for Once<'_> {
+    type Stop = Stop;
+
+    fn known_end(&mut self, _: &Tables, run: &Run<'_>, _: u64) -> Option<End> {
+        let is_of_run = |it: &&Setback| (it.entry, it.work.as_deref()) == (run.index, run.work);
+        self.terms.given_up.iter().find(is_of_run).map(|it| End::Raised(it.reason.clone()))
+    }
+
+    fn begin_run(&mut self, sql: &Sql) {
+        with_journal(sql, Journal::begin_run);
+    }
+
+    fn judge(&mut self, tables: &mut Tables, run: &Run<'_>, _: u64, ran: Ran) -> Result<End, Stop> {
+        let (cause, reason) = match ran {
+            Ran::Ended(end) => return Ok(end),
+            Ran::Slow => (Cause::Time, too_slow(tables.limit)),
+            Ran::Broken(broken) => {
+                let cause =
+                    if matches!(broken, Broken::Other(_)) { Cause::Machine } else { Cause::Time };
+                (cause, self.broken.insert(broken.to_string()).clone())
+            }
+        };
+        // A client can send its command again, but nobody would repeat a timer.
+        if cause == Cause::Time && run.work.is_none() {
+            return Ok(End::Raised(reason));
+        }
+        Err(setback(run.index, run.work, cause, &reason))
+    }
+
+    fn undo_run(&mut self, sql: &Sql, run: &Run<'_>, _: u64, _: &End) -> Result<(), Stop> {
+        with_journal(sql, Journal::undo_run);
+        if sql.db.is_autocommit() {
+            return self.begin_again(sql, run);
+        }
+        sql.order("ROLLBACK TO run")?;
+        Ok(sql.order("RELEASE run")?)
+    }
+
+    fn may_fire_more(&self, tables: &Tables) -> bool {
+        (self.terms.elapsed)() < tables.limit && !with_journal(&tables.sql, |it| it.is_full())
+    }
+
+    fn note_failed(
+        &mut self,
+        tables: &mut Tables,
+        at: Position,
+        work: Work,
+    ) -> rusqlite::Result<()> {
+        work::set_error(&tables.sql, at, Some(&one_line(work.error_text())))
+    }
+
+    fn note_refused(&mut self, _: &mut Tables, work: Work) {
+        self.refused.push(work);
+    }
+}

@@ -1,0 +1,210 @@
+//! Each copy executes the [writes](super::writes) of committed results, without the program and
+//! without a time limit: the client may have its answer, so they are no longer this node's choice.
+//!
+//! The leader commits its open transaction instead, if that has exactly these writes.
+
+use bytes::Bytes;
+use prost::Message;
+use protocol::internal::orders::{EntryWrites, Repeated, Repetition};
+use protocol::machine::timers::Work;
+use rusqlite::params_from_iter;
+
+use super::guard::Mode;
+use super::secret::Secret;
+use super::sql::{Failure, Sql, checksum_of, failure};
+use super::writes::{Statement, Writes, drawn_key};
+use super::{Tables, migrations, store_position, work};
+use crate::machine::{LogId, MachineError};
+
+const DOING: &str = "writing the tables";
+/// The timers of an entry stop after one limit, and then the last of them and the command have one each.
+const LIMITS_OF_ENTRY: u32 = 4;
+
+/// The entries that the leader has run, and what follows if their result counts.
+#[derive(Default)]
+pub(super) struct Uncommitted {
+    /// Each entry with its writes.
+    pub(super) writes: Vec<(u64, Bytes)>,
+    pub(super) changes: Changes,
+    /// The timers and outcomes that the program has refused.
+    pub(super) refused: Vec<Work>,
+}
+
+impl Uncommitted {
+    fn has_exactly(&self, wanted: &[EntryWrites]) -> bool {
+        let is_same =
+            |(own, it): (&(u64, Bytes), &EntryWrites)| own.0 == it.index && own.1 == it.writes;
+        self.writes.len() == wanted.len() && self.writes.iter().zip(wanted).all(is_same)
+    }
+}
+
+/// What some writes change outside of the database.
+#[derive(Default)]
+pub(super) struct Changes {
+    time_ms: Option<u64>,
+    pub(super) has_migrated: bool,
+    has_planned: bool,
+}
+
+impl Changes {
+    pub(super) fn add(&mut self, writes: &Writes) {
+        self.time_ms = Some(writes.time_ms);
+        self.has_migrated |= !writes.migrations.is_empty();
+        self.has_planned |= writes.statements.iter().any(|it| it.is_own);
+    }
+}
+
+/// Why writes were not repeated.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unrepeated {
+    #[error("the writes of entry {entry} {what}")]
+    Differs { entry: u64, what: String },
+    #[error(transparent)]
+    Machine(#[from] MachineError),
+}
+
+impl From<rusqlite::Error> for Unrepeated {
+    fn from(error: rusqlite::Error) -> Self {
+        Self::Machine(failure(DOING)(error))
+    }
+}
+
+/// Applies all entries of the repetition, or none.
+pub(crate) fn repeat(
+    tables: &mut Tables,
+    repetition: &Repetition,
+) -> Result<Repeated, MachineError> {
+    let outcome = commit(tables, repetition);
+    if outcome.is_err() {
+        tables.undo().map_err(failure("undoing a batch"))?;
+    }
+    let differs_at = match outcome {
+        Ok(()) => None,
+        Err(Unrepeated::Machine(error)) => return Err(error),
+        Err(ref difference @ Unrepeated::Differs { entry, .. }) => {
+            tracing::error!("{difference}");
+            Some(entry)
+        }
+    };
+    let patience = LIMITS_OF_ENTRY * tables.limit;
+    let patience = if tables.is_behind { patience + migrations::LIMIT } else { patience };
+    let agenda = tables.agenda();
+    Ok(Repeated {
+        differs_at,
+        wants_snapshot: tables.conversion.wants_snapshot.get(),
+        patience_s: patience.as_secs(),
+        wake_at_ms: agenda.wake_at_ms,
+        effects: agenda.effects,
+    })
+}
+
+fn commit(tables: &mut Tables, repetition: &Repetition) -> Result<(), Unrepeated> {
+    tables.follow_level();
+    let own = tables.uncommitted.take().filter(|own| own.has_exactly(&repetition.writes));
+    let is_open = !tables.sql.db.is_autocommit();
+    let (changes, refused) = match own {
+        Some(Uncommitted { changes, refused, .. }) if is_open => (changes, refused),
+        own => {
+            if is_open {
+                tables.undo()?;
+            }
+            tables.sql.order("BEGIN IMMEDIATE")?;
+            let mut changes = Changes::default();
+            for EntryWrites { index, writes, may_differ } in &repetition.writes {
+                let writes = decode(*index, writes)?;
+                execute(&tables.sql, *index, &writes, *may_differ)?;
+                changes.add(&writes);
+            }
+            (changes, own.map(|it| it.refused).unwrap_or_default())
+        }
+    };
+    let (sql, mut agenda) = (&tables.sql, tables.agenda.clone());
+    let last = LogId { term: repetition.last_term, index: repetition.last_index };
+    let time_ms = changes.time_ms.unwrap_or(tables.time_ms);
+    store_position(sql, last, time_ms)?;
+    if changes.has_planned {
+        (agenda.wake_at_ms, agenda.effects) = (work::next_due(sql)?, work::count_effects(sql)?);
+    }
+    if sql.has_broken_key()? {
+        let entry = repetition.writes.last().map_or(last.index, |it| it.index);
+        return Err(Unrepeated::Differs { entry, what: "break a foreign key".to_owned() });
+    }
+    sql.order("COMMIT")?;
+    (tables.applied, tables.time_ms, tables.agenda) = (last, time_ms, agenda);
+    if changes.has_migrated {
+        tables.is_behind = migrations::count_done(&sql.db)? < tables.declaration.migrations.len();
+        tables.database.note_schema();
+        tracing::info!(entry = repetition.first_index, "the migrations have run");
+    }
+    for work in refused {
+        tables.mishaps.refused(work);
+    }
+    Ok(())
+}
+
+pub(super) fn decode(entry: u64, writes: &Bytes) -> Result<Writes, Unrepeated> {
+    let unreadable = |why| Unrepeated::Differs { entry, what: format!("cannot be read: {why}") };
+    Writes::decode(&writes[..]).map_err(unreadable)
+}
+
+/// Executes the writes of one entry in the open transaction.
+pub(super) fn execute(
+    sql: &Sql,
+    entry: u64,
+    writes: &Writes,
+    may_differ: bool,
+) -> Result<(), Unrepeated> {
+    let differs = |what| Unrepeated::Differs { entry, what };
+    let prepare = |key: Option<&[u8]>, caller: Option<&String>| {
+        let mut guard = sql.guard();
+        (guard.deadline, guard.index, guard.time_ms) = (None, entry, writes.time_ms);
+        guard.secret = Some(Secret::with(key.and_then(|key| key.try_into().ok())));
+        guard.caller = caller.cloned();
+    };
+    if !writes.migrations.is_empty() {
+        prepare(writes.key_of_migrations.as_deref(), None);
+        match migrations::repeat(sql, &writes.migrations) {
+            Err(MachineError::Program(why)) => return Err(differs(format!("fail here: {why}"))),
+            outcome => outcome?,
+        }
+    }
+    for (number, statement) in (1..).zip(&writes.statements) {
+        prepare(statement.key.as_deref(), statement.caller.as_ref());
+        let is_same = outcome_of(sql, statement)? == Some(statement.outcome)
+            && drawn_key(&sql.guard()) == statement.key;
+        // Nobody can accept a statement that has ended the transaction.
+        if !is_same && !may_differ || sql.db.is_autocommit() {
+            return Err(differs(format!(
+                "do something else here than on the leader, at statement {number}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Executes a statement, and returns what the leader would have noted.
+fn outcome_of(sql: &Sql, statement: &Statement) -> rusqlite::Result<Option<u64>> {
+    let (text, values) = (&statement.sql, statement.values());
+    let outcome = if statement.is_own {
+        sql.guarded(Mode::Bookkeeping, |db| {
+            let mut own = db.prepare_cached(&[Mode::Bookkeeping.comment(), text].concat())?;
+            let mut rows = own.query(params_from_iter(values))?;
+            while rows.next()?.is_some() {}
+            Ok(Some(db.changes()))
+        })
+    } else {
+        sql.execute(Mode::Command, text, &values).and_then(|(rows, written)| match rows {
+            Err(error @ Failure::Machine(_)) => Err(error),
+            // It cannot be prepared. The leader had it prepared from before a migration, and saw it fail later.
+            Err(Failure::Rejected { code, .. }) if written.is_none() => {
+                Ok(Some(checksum_of(&code.to_le_bytes(), 0)))
+            }
+            Ok(_) | Err(_) => Ok(written.and_then(|it| it.checksum)),
+        })
+    };
+    match outcome {
+        Ok(outcome) => Ok(outcome),
+        Err(Failure::Machine(error)) => Err(error),
+        Err(Failure::Rejected { .. } | Failure::TimeIsOver) => Ok(None),
+    }
+}

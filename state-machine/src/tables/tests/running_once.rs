@@ -1,0 +1,224 @@
+//! A leader runs entries, and a copy without a program repeats their writes.
+
+use protocol::internal::RESULTS_LEVEL;
+use protocol::internal::orders::{Cause, EntryWrites, Ran, Repetition, Setback};
+
+use super::*;
+
+const TOKEN: &str = "INSERT INTO t (v) VALUES (hex(randomblob(16))) RETURNING v";
+
+fn leader() -> Node {
+    let mut node = Node::new();
+    node.tables.note_level(RESULTS_LEVEL);
+    node
+}
+
+/// It has no declaration, so it knows no migration.
+fn copy() -> Node {
+    let directory = tempfile::tempdir().unwrap();
+    let mut tables = Tables::open(directory.path(), 7 << 96, Duration::ZERO).unwrap();
+    tables.note_level(RESULTS_LEVEL);
+    Node { tables, time_ms: NOON_MS, directory }
+}
+
+fn run_with(node: &mut Node, given_up: &[Setback], commands: &[String]) -> Ran {
+    let mut entries: Vec<_> = commands.iter().map(|it| Entry::with_command(it.clone())).collect();
+    for entry in &mut entries {
+        entry.header.time_ms = node.time_ms;
+    }
+    let terms =
+        Terms { rules: &Script, given_up, budget: Duration::MAX, elapsed: &Duration::default };
+    run_once(&mut node.tables, terms, &entries).unwrap().0
+}
+
+fn run(node: &mut Node, commands: &[Value]) -> Ran {
+    run_with(node, &[], &commands.iter().cloned().map(call).collect::<Vec<_>>())
+}
+
+/// Returns the entry that it cannot repeat.
+fn commit(node: &mut Node, ran: &Ran) -> Option<u64> {
+    let writes = ran.runs.iter().map(|it| EntryWrites {
+        index: it.index,
+        writes: it.writes.clone(),
+        may_differ: false,
+    });
+    let (first_index, last_index) = (node.tables.applied().index + 1, ran.last_index);
+    let repetition = Repetition {
+        first_index,
+        last_index,
+        last_term: 1,
+        level: RESULTS_LEVEL.into(),
+        writes: writes.collect(),
+    };
+    repeat(&mut node.tables, &repetition).unwrap().differs_at
+}
+
+fn commit_on_all(nodes: [&mut Node; 2], ran: &Ran) {
+    let [first, second] = nodes.map(|node| (commit(node, ran), node.checksum()));
+    assert_eq!((first, first.0), (second, None));
+}
+
+fn results(ran: &Ran) -> Vec<String> {
+    ran.runs.iter().map(|it| text(&it.result())).collect()
+}
+
+fn rows(node: &Node) -> String {
+    let select = "SELECT coalesce(group_concat(v, ' ' ORDER BY id), '') FROM t";
+    node.tables.committed(|sql| sql.db.query_one(select, [], |row| row.get(0))).unwrap()
+}
+
+fn insert(value: impl std::fmt::Display) -> String {
+    format!("INSERT INTO t (v) VALUES ({value})")
+}
+
+#[test]
+fn copy_gets_the_random_value_of_the_leader_which_no_other_run_can_predict() {
+    let (mut leader, mut copy) = (leader(), copy());
+    let [lost, kept] = [(); 2].map(|()| run(&mut leader, &[json!([TOKEN])]));
+    assert_ne!(results(&lost), results(&kept));
+    commit_on_all([&mut leader, &mut copy], &kept);
+    assert_eq!(results(&kept), [format!(r#"[["{}"]]"#, rows(&copy))]);
+}
+
+#[test]
+fn deposed_leader_undoes_its_run_before_it_repeats_that_of_its_successor() {
+    let (mut old, mut new) = (leader(), leader());
+    run(&mut old, &[json!([TOKEN])]);
+    let kept = run(&mut new, &[json!([TOKEN])]);
+    commit_on_all([&mut old, &mut new], &kept);
+    assert_eq!(results(&kept), [format!(r#"[["{}"]]"#, rows(&old))]);
+}
+
+#[test]
+fn nobody_sees_a_run_before_its_commit() {
+    let mut leader = leader();
+    let first = run(&mut leader, &[json!([])]);
+    commit(&mut leader, &first);
+    let before = leader.checksum();
+    let plans =
+        [json!({"effect": "mail", "args": {}}), json!({"timer": "run", "after_ms": 5, "args": {}})];
+    let ran = run(&mut leader, &[json!([insert(1), plans[0], plans[1]])]);
+    let seen = |node: &Node| {
+        let timers = node.tables.timers(&Selection::first(9, 0)).unwrap().waiting_count;
+        let effects = node.tables.effects(Position::default(), 9).unwrap().len();
+        (node.values(), timers, effects, node.tables.agenda().effects, node.checksum() == before)
+    };
+    assert_eq!(seen(&leader), ("[]".to_owned(), 0, 0, 0, true));
+    commit(&mut leader, &ran);
+    assert_eq!(seen(&leader), ("[[1]]".to_owned(), 1, 1, 1, false));
+}
+
+#[test]
+fn failed_run_leaves_no_writes_and_the_others_keep_their_results() {
+    for (bad, error) in [
+        ("raise", "not applied: the program raised an exception: a bug"),
+        ("INSERT OR ROLLBACK INTO t (v) VALUES (2)", "UNIQUE"),
+        ("INSERT OR FAIL INTO t (v) VALUES (7), (2)", "UNIQUE"),
+        ("INSERT INTO child VALUES (77)", "FOREIGN KEY"),
+    ] {
+        let (mut leader, mut copy) = (leader(), copy());
+        let ran = run(&mut leader, &[json!([TOKEN]), json!([insert(2), bad]), json!([insert(3)])]);
+        commit_on_all([&mut leader, &mut copy], &ran);
+        let results = results(&ran);
+        assert!(results[1].contains(error), "{bad}: {results:?}");
+        assert_eq!(rows(&copy), format!("{} 3", results[0].trim_matches(['[', ']', '"'])), "{bad}");
+    }
+}
+
+#[test]
+fn idempotency_key_keeps_an_answer_but_no_failure() {
+    let (mut leader, mut copy) = (leader(), leader());
+    let keyed = |ask| [format!(r#"{} {{"key": "k"}}"#, call(json!([ask])))];
+    let failed = run_with(&mut leader, &[], &keyed("raise"));
+    commit_on_all([&mut leader, &mut copy], &failed);
+    let first = run_with(&mut leader, &[], &keyed(TOKEN));
+    commit_on_all([&mut leader, &mut copy], &first);
+    assert_eq!(results(&first), [format!(r#"[["{}"]]"#, rows(&copy))]);
+    assert_eq!(results(&run_with(&mut copy, &[], &keyed(TOKEN))), results(&first));
+}
+
+#[test]
+fn death_of_the_program_is_no_result_until_its_run_is_given_up() {
+    let (mut leader, mut copy) = (leader(), copy());
+    let ran =
+        run(&mut leader, &[json!([insert(1)]), json!([insert(2), "die"]), json!([insert(3)])]);
+    let setback = ran.setback.clone().unwrap();
+    assert_eq!((ran.last_index, setback.entry, setback.cause()), (1, 2, Cause::Machine));
+    commit_on_all([&mut leader, &mut copy], &ran);
+    let rest = [json!([insert(2), "die"]), json!([insert(3)])].map(call);
+    let ran = run_with(&mut leader, &[setback], &rest);
+    commit_on_all([&mut leader, &mut copy], &ran);
+    assert!(results(&ran)[0].starts_with("not applied"));
+    assert_eq!(rows(&copy), "1 3");
+}
+
+#[test]
+fn timer_fires_once_and_one_that_fails_is_kept_on_each_copy() {
+    let (mut leader, mut copy) = (leader(), copy());
+    let timer = |ask| json!({"timer": "run", "after_ms": 5, "args": {"asks": [ask]}});
+    let set = run(&mut leader, &[json!([timer(TOKEN), timer("raise")])]);
+    commit_on_all([&mut leader, &mut copy], &set);
+    assert_eq!(copy.tables.agenda().wake_at_ms, Some(NOON_MS + 5));
+    leader.time_ms += 5;
+    let fired = run(&mut leader, &[json!([]), json!([])]);
+    commit_on_all([&mut leader, &mut copy], &fired);
+    assert_eq!((rows(&copy).len(), copy.tables.agenda().wake_at_ms), (32, None));
+    assert!(matches!(&copy.failed()[..], [it] if it.ends_with("a bug")), "{:?}", copy.failed());
+}
+
+#[test]
+fn copy_that_gets_another_outcome_applies_nothing() {
+    let (mut leader, mut copy) = (leader(), copy());
+    let first = run(&mut leader, &[json!([insert(1)])]);
+    commit_on_all([&mut leader, &mut copy], &first);
+    copy.tables.sql.db.execute("UPDATE t SET v = 9", []).unwrap();
+    let ran = run(&mut leader, &[json!([insert(2)]), json!(["DELETE FROM t WHERE v = 1"])]);
+    assert_eq!(commit(&mut copy, &ran), Some(3));
+    assert_eq!((rows(&copy), copy.tables.applied().index), ("9".to_owned(), 1));
+}
+
+/// Found by reading: the leader had the statement prepared, and the copy failed before it knew that it writes.
+#[test]
+fn caught_error_of_a_statement_whose_table_is_gone_is_the_same_on_a_new_copy() {
+    struct Catches;
+    impl Rules for Catches {
+        fn run(&self, _: &Run<'_>, _: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
+            reply(&to_raw_value(&json!({"sql": "DELETE FROM child"})).unwrap());
+            Ok(End::Value("null".into()))
+        }
+    }
+    let (mut leader, mut copy) = (leader(), copy());
+    let mut entry = [Entry::with_command(call(json!([])))];
+    entry[0].header.time_ms = NOON_MS;
+    for migrations in [&[SCHEMA][..], &[SCHEMA, "DROP TABLE child"]] {
+        leader.tables.serve(declaration(migrations)).unwrap();
+        let terms = Terms {
+            rules: &Catches,
+            given_up: &[],
+            budget: Duration::MAX,
+            elapsed: &Duration::default,
+        };
+        let ran = run_once(&mut leader.tables, terms, &entry).unwrap().0;
+        copy.tables.sql.db.flush_prepared_statement_cache();
+        commit_on_all([&mut leader, &mut copy], &ran);
+    }
+}
+
+/// Found by reading: a new node could not load a snapshot from before the repair that a migration needs.
+#[test]
+fn snapshot_need_not_fit_the_migrations_that_the_log_will_bring() {
+    let (mut old, mut new) = (leader(), leader());
+    let ran = run(&mut old, &[json!([insert(1), insert(-1)])]);
+    commit(&mut old, &ran);
+    new.tables.serve(declaration(&[SCHEMA, "CREATE UNIQUE INDEX one ON t (abs(v))"])).unwrap();
+    new.restore(&bytes(old.tables.snapshot())).unwrap();
+    assert_eq!(rows(&new), "1 -1");
+}
+
+#[test]
+fn batch_of_a_trial_undoes_the_run_before_it() {
+    let mut trial = leader();
+    run(&mut trial, &[json!([insert(1)])]);
+    trial.run(json!([insert(2)]));
+    assert_eq!(rows(&trial), "2");
+}

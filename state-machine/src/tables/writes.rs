@@ -1,0 +1,222 @@
+//! The *writes* of an entry: each statement that can write, with its values, and with all else that
+//! decides what it does. Result entries contain them as protobuf, so a field never changes its meaning.
+//!
+//! A statement that has failed is among them, because `OR FAIL` keeps rows. So are those of the node for
+//! timers, effects and keys. They stand there as text, so that no release needs to know another's statements.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use prost::{Message, Oneof};
+use protocol::level::Level;
+use rusqlite::types::{Value, ValueRef};
+use serde::Deserialize;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::guard::Guard;
+
+/// Most bytes of the writes of one run (64 MiB). Each node holds them in memory, several times.
+pub(super) const MAX_RUN_BYTES: usize = 64 << 20;
+/// More than the cache of prepared statements has.
+const MAX_KNOWN_STATEMENTS: usize = 4096;
+
+#[derive(Clone, Message)]
+pub(super) struct Writes {
+    /// What `'now'` means.
+    #[prost(uint64, tag = 1)]
+    pub(super) time_ms: u64,
+    /// Whose rules the statements follow.
+    #[prost(uint32, tag = 2)]
+    level: u32,
+    /// They come before the statements.
+    #[prost(message, repeated, tag = 3)]
+    pub(super) migrations: Vec<Migration>,
+    /// For the random numbers of all migrations.
+    #[prost(bytes = "vec", optional, tag = 4)]
+    pub(super) key_of_migrations: Option<Vec<u8>>,
+    #[prost(message, repeated, tag = 5)]
+    pub(super) statements: Vec<Statement>,
+    /// The program's tables that the statements can change, also through triggers and foreign keys.
+    #[prost(string, repeated, tag = 6)]
+    pub(super) tables: Vec<String>,
+}
+
+/// A program declares it, and the leader's run of it is a write.
+#[derive(Clone, Deserialize, Message)]
+pub(super) struct Migration {
+    #[prost(string, tag = 1)]
+    pub(super) name: String,
+    /// As it was saved.
+    #[prost(string, tag = 2)]
+    pub(super) sql: String,
+}
+
+#[derive(Clone, Message)]
+pub(super) struct Statement {
+    #[prost(string, tag = 1)]
+    pub(super) sql: String,
+    #[prost(message, repeated, tag = 2)]
+    values: Vec<Stored>,
+    /// Whether the node has written it. Then `outcome` is the number of changed rows.
+    #[prost(bool, tag = 3)]
+    pub(super) is_own: bool,
+    /// A checksum of its rows, its count of changes and its error.
+    #[prost(uint64, tag = 4)]
+    pub(super) outcome: u64,
+    /// For its random numbers, if it has drawn any.
+    #[prost(bytes = "vec", optional, tag = 5)]
+    pub(super) key: Option<Vec<u8>>,
+    /// What `entry_caller()` returns.
+    #[prost(string, optional, tag = 6)]
+    pub(super) caller: Option<String>,
+}
+
+/// A value of SQL. NULL has no content.
+#[derive(Clone, Message)]
+pub(super) struct Stored {
+    #[prost(oneof = "Content", tags = "1, 2, 3, 4")]
+    content: Option<Content>,
+}
+
+#[derive(Clone, Oneof)]
+enum Content {
+    #[prost(sint64, tag = 1)]
+    Integer(i64),
+    #[prost(double, tag = 2)]
+    Real(f64),
+    #[prost(string, tag = 3)]
+    Text(String),
+    #[prost(bytes = "vec", tag = 4)]
+    Blob(Vec<u8>),
+}
+
+impl From<ValueRef<'_>> for Stored {
+    fn from(value: ValueRef<'_>) -> Self {
+        let content = match value {
+            ValueRef::Null => None,
+            ValueRef::Integer(it) => Some(Content::Integer(it)),
+            ValueRef::Real(it) => Some(Content::Real(it)),
+            // The values of a statement come from strings, so nothing is replaced.
+            ValueRef::Text(it) => Some(Content::Text(String::from_utf8_lossy(it).into_owned())),
+            ValueRef::Blob(it) => Some(Content::Blob(it.to_vec())),
+        };
+        Self { content }
+    }
+}
+
+impl Statement {
+    pub(super) fn values(&self) -> Vec<Value> {
+        let value = |it: &Stored| match it.content.clone() {
+            None => Value::Null,
+            Some(Content::Integer(it)) => Value::Integer(it),
+            Some(Content::Real(it)) => Value::Real(it),
+            Some(Content::Text(it)) => Value::Text(it),
+            Some(Content::Blob(it)) => Value::Blob(it),
+        };
+        self.values.iter().map(value).collect()
+    }
+}
+
+/// Returns the key of the random numbers that were drawn under this guard.
+pub(super) fn drawn_key(guard: &Guard) -> Option<Vec<u8>> {
+    Some(guard.secret.as_ref()?.key?.to_vec())
+}
+
+/// The writes of the entry that is running.
+pub(super) struct Journal {
+    pub(super) writes: Writes,
+    tables: BTreeSet<String>,
+    /// The first statement of the present run, and the bytes before it.
+    run: (usize, usize),
+    tables_of_run: BTreeSet<String>,
+    bytes: usize,
+}
+
+impl Journal {
+    pub(super) fn new(time_ms: u64, level: Level) -> Self {
+        let writes = Writes { time_ms, level: level.into(), ..Writes::default() };
+        let (tables, tables_of_run) = (BTreeSet::new(), BTreeSet::new());
+        Self { writes, tables, run: (0, 0), tables_of_run, bytes: 0 }
+    }
+
+    /// Notes a statement of the program, which has just run under this guard.
+    pub(super) fn note(
+        &mut self,
+        sql: &str,
+        values: &[Value],
+        outcome: u64,
+        guard: &Guard,
+        tables: Option<&BTreeSet<String>>,
+    ) {
+        self.tables_of_run.extend(tables.into_iter().flatten().cloned());
+        let values = values.iter().map(|it| ValueRef::from(it).into()).collect();
+        let (key, caller) = (drawn_key(guard), guard.caller.clone());
+        self.push(Statement { sql: sql.to_owned(), values, is_own: false, outcome, key, caller });
+    }
+
+    /// Notes a statement of the node.
+    pub(super) fn note_own(&mut self, sql: &str, values: Vec<Stored>, changes: u64) {
+        let sql = sql.to_owned();
+        self.push(Statement {
+            sql,
+            values,
+            is_own: true,
+            outcome: changes,
+            ..Statement::default()
+        });
+    }
+
+    fn push(&mut self, statement: Statement) {
+        self.bytes += statement.encoded_len();
+        self.writes.statements.push(statement);
+    }
+
+    /// Call it with the savepoint of a run.
+    pub(super) fn begin_run(&mut self) {
+        self.tables.append(&mut self.tables_of_run);
+        self.run = (self.writes.statements.len(), self.bytes);
+    }
+
+    /// Forgets the writes of the present run, because the node undoes them.
+    pub(super) fn undo_run(&mut self) {
+        self.writes.statements.truncate(self.run.0);
+        self.tables_of_run.clear();
+        self.bytes = self.run.1;
+    }
+
+    pub(super) fn is_run_too_long(&self) -> bool {
+        self.bytes - self.run.1 > MAX_RUN_BYTES
+    }
+
+    /// Whether the entry has written as much as one run may.
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes > MAX_RUN_BYTES
+    }
+
+    pub(super) fn finish(mut self) -> Writes {
+        self.tables.append(&mut self.tables_of_run);
+        Writes { tables: self.tables.into_iter().collect(), ..self.writes }
+    }
+}
+
+/// The tables that each statement can change. SQLite tells them only when it prepares the statement.
+#[derive(Default)]
+pub(super) struct Touched(BTreeMap<u128, BTreeSet<String>>);
+
+impl Touched {
+    /// Returns false if it has forgotten the other statements, so that SQLite must prepare them again.
+    pub(super) fn note(&mut self, sql: &str, tables: BTreeSet<String>) -> bool {
+        if tables.is_empty() {
+            return true;
+        }
+        let has_room = self.0.len() < MAX_KNOWN_STATEMENTS;
+        if !has_room {
+            self.0.clear();
+        }
+        self.0.insert(xxh3_128(sql.as_bytes()), tables);
+        has_room
+    }
+
+    pub(super) fn of(&self, sql: &str) -> Option<&BTreeSet<String>> {
+        self.0.get(&xxh3_128(sql.as_bytes()))
+    }
+}

@@ -1,0 +1,47 @@
+//! The leader's program runs an entry, and the tables of each node repeat what it wrote.
+
+use std::time::Duration;
+
+use protocol::internal::orders::{Ran, Repeated, Repetition, Setback};
+use protocol::machine::versions::Version;
+
+use super::WithTables;
+use crate::machine::{Entry, MachineError};
+use crate::program::{Launcher, not_running};
+use crate::runs_once::RunsOnce;
+use crate::tables;
+
+impl<L: Launcher> RunsOnce for WithTables<L> {
+    fn run(
+        &mut self,
+        entries: &[Entry],
+        given_up: &[Setback],
+        budget: Duration,
+    ) -> Result<Ran, MachineError> {
+        let (program, tables) = (&self.program, &mut self.tables);
+        if !program.is_running() {
+            return Err(not_running());
+        }
+        let began = program.now();
+        let elapsed = || program.now().saturating_duration_since(began);
+        let terms = tables::Terms { rules: program, given_up, budget, elapsed: &elapsed };
+        let (ran, broken) = tables::run_once(tables, terms, entries)?;
+        if let Some(reason) = broken {
+            // The log decides whether the run is to blame, so the next process need not wait.
+            self.program.forgive();
+            self.program.recover(MachineError::Program(reason))?;
+        }
+        Ok(ran)
+    }
+
+    fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError> {
+        self.tables.convert_if_due()?;
+        tables::repeat(&mut self.tables, repetition)
+    }
+
+    fn go_back(&mut self, version: Version) {
+        if self.program.version() == Some(version) {
+            self.program.go_back();
+        }
+    }
+}
