@@ -143,7 +143,9 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
     if is_option || is_client_command(verb) {
         variables::warn_of_misspelt(definition);
         return match with_cluster(arguments) {
-            Ok(arguments) => raft_client::command::main_with(&arguments, past::read_archive),
+            Ok(arguments) => {
+                raft_client::internal::main(&arguments, past::read_archive, past::read_results)
+            }
             Err(error) => {
                 fail(&error.into());
                 ExitCode::from(NO_LEADER)

@@ -1,4 +1,4 @@
-//! `as-of`, `bring-back`, `unpack` and `log --archive`: questions to an archive.
+//! `as-of`, `bring-back`, `unpack`, `log --archive` and `log --results`: questions about the past.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -6,18 +6,24 @@ use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
 use protocol::client::log::{Line, Moment};
 use protocol::etcd::messages::RangeRequest;
-use protocol::machine::KV_TYPE;
-use raft::archive::Archive;
+use protocol::internal::orders::Run;
+use protocol::machine::{CommandResult, KV_TYPE};
+use raft::archive::{Archive, Link};
+use raft::internal::WithResults;
+use raft_client::internal::{Each, LogSource};
 use raft_client::{CasResult, Client, KeyValue, Range};
+use state_machine::internal::describe_writes;
 use tokio::task::JoinSet;
 
 use crate::commands::{eprint_line, print_line, runtime, usage};
+use crate::control::pause;
 use crate::save::SourceArgs;
 use crate::scratch::{self, Scratch};
 use crate::supervisor::Programs;
@@ -27,6 +33,7 @@ const QUESTIONS: [&str; 4] = ["get", "list", "query", "sql"];
 const PAGE_KEYS: u32 = 256;
 /// Of those that need a look.
 const NAMED_KEYS: usize = 20;
+const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Args, Debug)]
 struct Past {
@@ -116,6 +123,48 @@ pub(crate) fn read_archive(
 ) -> Result<()> {
     Ok(Archive::open(directory)?
         .lines(from, each, &mut |text| eprint_line(&format!("warning: {text}")))?)
+}
+
+pub(crate) fn read_results(source: LogSource<'_>, each: &mut Each<'_>) -> Result<()> {
+    let mut each = |line, run: Option<Run>| each(line, run.as_ref().map(describe));
+    let mut reader = WithResults::new(&mut each);
+    let mut read = || match source {
+        LogSource::Archive(directory, from) => {
+            Ok(reader.read(&Archive::open(directory)?, from, &mut |text| {
+                eprint_line(&format!("warning: {text}"))
+            })?)
+        }
+        LogSource::Node { at, credentials, mut from, follows } => {
+            let node = Link::connect(at, credentials)?;
+            let end = node.entries(0)?.next;
+            while follows || from < end {
+                let new = node.entries(from)?;
+                ensure!(
+                    new.first == from,
+                    "the node has deleted entry {from} meanwhile. Add --archive DIR"
+                );
+                if !reader.add(&new)? {
+                    break;
+                } else if std::mem::replace(&mut from, new.next) == new.next {
+                    pause(FOLLOW_INTERVAL);
+                }
+            }
+            Ok(())
+        }
+    };
+    let outcome = read();
+    reader.finish();
+    outcome
+}
+
+fn describe(run: &Run) -> serde_json::Value {
+    let mut json = serde_json::json!({ "writes": describe_writes(&run.writes) });
+    match run.result() {
+        CommandResult::Done(text) => json["result"] = String::from_utf8_lossy(&text).into(),
+        CommandResult::Refused(text) => json["refused"] = String::from_utf8_lossy(&text).into(),
+        CommandResult::Skipped => {}
+    }
+    json
 }
 
 pub(crate) fn as_of(

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use protocol::client::archive::BEHIND_MS;
 use protocol::client::backups::age_text;
 use protocol::client::log::{Moment, utc};
@@ -40,6 +40,22 @@ const INTERVAL: Duration = Duration::from_millis(20);
 const STALL_LIMIT: Duration = Duration::from_mins(1);
 /// A program that fails may be restarted, or its entry skipped, for this long.
 const FAILURE_LIMIT: Duration = Duration::from_secs(15);
+
+/// Stands where tables need no program. It does not start, so they go on alone.
+pub(crate) const NO_PROGRAM: &str = "/dev/null";
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "these entries are from before level 9, so only the program can apply them. Add -- PROGRAM"
+)]
+pub(crate) struct NeedsProgram;
+
+/// Returns what a scratch node runs that must not start the program of its archive.
+pub(crate) fn without_program() -> Programs {
+    let (program, state_machine_flags) =
+        (vec![NO_PROGRAM.to_owned()], "--versions=false".to_owned());
+    Programs { program, state_machine_flags, ..Programs::default() }
+}
 
 /// Returns what `raft` must load for `--load source --until moment`. An archive is written below
 /// `directory`, unless the node there `has_begun`.
@@ -110,7 +126,12 @@ fn restore(
     {
         let command = state_machine::needed_command(into).map(|words| words.join(" ".as_ref()));
         let command = command.as_ref().map_or("PROGRAM".into(), |it| it.to_string_lossy());
-        bail!(usage(format!("the cluster of this archive ran a program: add -- {command}")));
+        let alone = if restored.has_all_results {
+            ". To read its tables without it, use `outrigger as-of`"
+        } else {
+            ""
+        };
+        bail!(usage(format!("the cluster of this archive ran a program: add -- {command}{alone}")));
     }
     Ok(restored)
 }
@@ -151,9 +172,14 @@ impl Scratch {
         let dir = std::path::absolute(directory.path())?;
         let restored = archive.restore(Some(moment), &dir.join(RESTORED))?;
         warn_of_end(&restored, Some(moment));
-        // So the node needs no file of the program. The store has no versions.
-        drop(fs::rename(dir.join(RESTORED).join("machine"), dir.join("machine")));
-        complete(&mut programs, &restored.machine, &dir)?;
+        if programs.program == [NO_PROGRAM] {
+            ensure!(restored.has_all_results, NeedsProgram);
+            drop(fs::remove_dir_all(dir.join(RESTORED).join("machine")));
+        } else {
+            // So the node needs no file of the program. The store has no versions.
+            drop(fs::rename(dir.join(RESTORED).join("machine"), dir.join("machine")));
+            complete(&mut programs, &restored, &dir)?;
+        }
         let time_ms = match moment {
             Moment::Time(time_ms) => time_ms.max(restored.point.time_ms),
             Moment::Index(_) => restored.point.time_ms,
@@ -281,7 +307,8 @@ impl Drop for Scratch {
 }
 
 /// Takes the command from the archive, unless the user has named one.
-fn complete(programs: &mut Programs, machine: &str, node: &Path) -> Result<()> {
+fn complete(programs: &mut Programs, restored: &Restored, node: &Path) -> Result<()> {
+    let machine = &*restored.machine;
     let archived = state_machine::needed_command(node).filter(|command| !command.is_empty());
     match archived {
         // Only the command that has started a version finds its copy.
@@ -294,6 +321,7 @@ fn complete(programs: &mut Programs, machine: &str, node: &Path) -> Result<()> {
                 command.iter().map(|word| word.to_string_lossy().into_owned()).collect();
         }
         None if [KV_TYPE, ""].contains(&machine) || !programs.state_machine_flags.is_empty() => {}
+        None if restored.has_all_results => *programs = without_program(),
         None => bail!(usage(
             "the cluster has kept no versions of its program. Name it: --program 'COMMAND', or --executable FILE"
         )),

@@ -24,7 +24,7 @@ const LAYERS: [(&str, &str); 8] = [
     (
         "client",
         "backoff endpoint_selector error options quarantine session link retry_rules connections \
-         retry renewal client operation kv changes recent endpoints bench lib command main",
+         retry renewal client operation kv changes recent endpoints bench lib command internal main",
     ),
     (
         "state-machine",

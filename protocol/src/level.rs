@@ -11,6 +11,7 @@
 //! | 6 | callers in entries; the entries about access and operations; format 8 of the session table |
 //! | 7 | time that counts against no lease or session; in the key-value store: a limit for the history, and format 4 of its snapshot |
 //! | 8 | for tables: pages with checksums, and the corrected rules of SQL, migrations and idempotency keys; the entries for the result of an operator's SQL and for certificates with the role `monitor`; in the key-value store: leases listed by their end |
+//! | 9 | for tables: a command runs once. The entry at which results begin, result entries, and format 9 of the session table |
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 8;
+pub const KNOWN: Level = 9;
 
 /// Entries name their caller from this level on, and tokens can be revoked.
 pub const CALLERS: Level = 6;
@@ -40,15 +41,6 @@ pub const FIRST_OF_STORE: Level = 2;
 
 const MARK: &str = "+level.";
 
-/// Lets a build for development offer the level after [`KNOWN`], so that tests can run it before it is frozen.
-const UNRELEASED_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_UNRELEASED_LEVEL";
-
-/// An optimised build ignores the variable, because no later release promises to read such data.
-pub(crate) fn offered() -> Level {
-    let goes_ahead = cfg!(debug_assertions) && std::env::var_os(UNRELEASED_VARIABLE).is_some();
-    KNOWN + Level::from(goes_ahead)
-}
-
 /// What a node says about levels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelStatus {
@@ -67,7 +59,7 @@ pub fn store_version() -> String {
 
 /// Returns a version that names the level of this build, too.
 pub fn added_to(version: &str) -> String {
-    format!("{version}{MARK}{}", offered())
+    format!("{version}{MARK}{KNOWN}")
 }
 
 /// Returns why a command is refused.

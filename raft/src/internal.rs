@@ -2,8 +2,10 @@
 
 use protocol::internal::orders::Answer;
 
+pub use crate::archive::results::WithResults;
 pub use crate::command::result_entry::{Joiner, ResultPart};
 pub use crate::pipeline::digest_commits::events::LinkCall;
+pub use crate::pipeline::digest_commits::once::with_orders;
 use crate::pipeline::digest_commits::{CommitsEvent, LinkEvent};
 pub use crate::pipeline::digest_entries::committed::next_link_call;
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions};

@@ -98,8 +98,8 @@ pub(crate) enum Verb {
     },
     /// Print the committed entries of the log
     ///
-    /// Prints one entry per line: index, term, time, session, caller and command. The log contains no
-    /// results: the state machine may have refused a command.
+    /// Prints one entry per line: index, term, time, session, caller and command. The state machine may
+    /// have refused a command: for a program with tables, --results tells.
     Log(super::log::Log),
     /// Show the status of the first node that answers
     Status {

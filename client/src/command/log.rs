@@ -11,10 +11,13 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use protocol::client::log::{Filter, Line, Moment, utc};
 use protocol::client::operator::{CallError, Described, Operator, Request};
 use protocol::machine::KV_TYPE;
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::error::CliError;
+use super::nodes;
 use super::output::{Format, Report};
+use super::results::{LogSource, ReadResults};
 use crate::{Client, Error, Options, Refusal, WatchResponse};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -32,11 +35,16 @@ pub(crate) struct Log {
     /// Continue with new entries as they are committed
     #[arg(long)]
     follow: bool,
+    /// Also print what each command of a program with tables has written and answered. Needs the role admin
+    #[arg(long)]
+    results: bool,
     #[command(flatten)]
     filter: Filter,
     /// Read this archive of `outrigger save --archive`, and no node
     #[arg(long, value_name = "DIR", conflicts_with = "follow")]
     pub(super) archive: Option<PathBuf>,
+    #[arg(skip)]
+    pub(super) read_results: Option<ReadResults>,
 }
 
 impl Log {
@@ -51,6 +59,11 @@ impl Log {
             && index - 1 > leader.last_index
         {
             return Err(CliError::NoSuchEntry { index, last: leader.commit_index });
+        }
+        if self.results {
+            return self
+                .print_results_of_leader(client, self.from.or(starts_at_end.then_some(end)), format)
+                .await;
         }
         let mut starts_anywhere = self.from.is_none() && !starts_at_end;
         let is_store = client.status().await.is_ok_and(|it| it.machine_type == KV_TYPE);
@@ -89,7 +102,7 @@ impl Log {
             for entry in entries {
                 let (caller, text) = (callers.remove(&entry.index), words.remove(&entry.index));
                 if let Some(unprinted) =
-                    self.show(&Line::new(entry, caller, text, is_store), format)
+                    self.show(&Line::new(entry, caller, text, is_store), None, format)
                 {
                     return Ok(unprinted);
                 }
@@ -107,19 +120,63 @@ impl Log {
         at: &Path,
         format: Format,
     ) -> Result<Report, CliError> {
+        let from = self.from.map(Moment::Index).or(self.filter.since);
+        if self.results {
+            return self.print_results(LogSource::Archive(at, from), None, format);
+        }
         let mut unprinted = None;
         let mut each = |line| {
-            unprinted = self.show(&line, format);
+            unprinted = self.show(&line, None, format);
             unprinted.is_none()
         };
-        read(at, self.from.map(Moment::Index).or(self.filter.since), &mut each)
-            .map_err(CliError::Log)?;
+        read(at, from, &mut each).map_err(CliError::Log)?;
+        Ok(unprinted.unwrap_or(Report::silent(0)))
+    }
+
+    async fn print_results_of_leader(
+        &self,
+        client: &Client,
+        from: Option<u64>,
+        format: Format,
+    ) -> Result<Report, CliError> {
+        let (at, leader) = nodes::leader(client).await?;
+        let first = leader.first_index.max(1);
+        if from.is_some_and(|from| from < first) {
+            return Err(Error::Refused(Refusal::Compacted { first }).into());
+        }
+        let gap = Some(first).filter(|first| from.is_none() && *first > 1);
+        let (credentials, follows) = (client.options().credentials.as_ref(), self.follow);
+        let source = LogSource::Node { at: &at, credentials, from: from.unwrap_or(first), follows };
+        let printed = std::thread::scope(|scope| {
+            scope.spawn(|| self.print_results(source, gap, format)).join()
+        });
+        printed.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    /// `gap`: the first entry, if the node has deleted earlier ones.
+    fn print_results(
+        &self,
+        source: LogSource<'_>,
+        mut gap: Option<u64>,
+        format: Format,
+    ) -> Result<Report, CliError> {
+        let cannot = || CliError::Log(anyhow!("raft-client reads no results. Use `outrigger log`"));
+        let (read, mut unprinted) = (self.read_results.ok_or_else(cannot)?, None);
+        let mut each = |line: Line, run| {
+            if gap.take_if(|_| line.entry.time_ms > 0).is_some() {
+                self.warn_of_gap(line.entry.index, line.entry.time_ms);
+            }
+            unprinted = self.show(&line, run, format);
+            unprinted.is_none()
+        };
+        read(source, &mut each).map_err(CliError::Log)?;
         Ok(unprinted.unwrap_or(Report::silent(0)))
     }
 
     /// Returns the entry if it cannot be printed.
-    fn show(&self, line: &Line, format: Format) -> Option<Report> {
-        let report = self.filter.selects(line).then(|| Report::of_entry(line))?;
+    fn show(&self, line: &Line, run: Option<Value>, format: Format) -> Option<Report> {
+        self.filter.selects(line).then_some(())?;
+        let report = run.map_or_else(|| Report::of_entry(line), |run| Report::of_run(line, run));
         io::stdout().lock().write_all(&report.text(format)).is_err().then_some(report)
     }
 

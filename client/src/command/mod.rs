@@ -22,6 +22,7 @@ mod output;
 mod program;
 mod quoting;
 mod read;
+pub(crate) mod results;
 mod rotation;
 mod run;
 mod sql;
@@ -45,6 +46,7 @@ pub use keeper::upload::upload;
 #[doc(hidden)]
 pub use log::ReadArchive;
 use output::Format;
+use results::ReadResults;
 
 /// Runs the command with these arguments. The first one is the name of the program.
 // The calling crate compiles this, and every `async fn` of the commands with it. For `cargo install`,
@@ -60,10 +62,20 @@ pub fn main(arguments: &[OsString]) -> ExitCode {
 #[doc(hidden)]
 #[inline]
 pub fn main_with(arguments: &[OsString], read_archive: ReadArchive) -> ExitCode {
+    run_with(arguments, read_archive, None)
+}
+
+/// Like [`main`], in a program that can read archives, and maybe the results in a log.
+#[inline]
+pub(crate) fn run_with(
+    arguments: &[OsString],
+    read_archive: ReadArchive,
+    read_results: Option<ReadResults>,
+) -> ExitCode {
     if arguments.first().is_some_and(|name| name == LOCK_KEEPER) {
         return keeper::main(&arguments[1..]);
     }
-    let cli = match arguments::parse(arguments) {
+    let mut cli = match arguments::parse(arguments) {
         Ok(cli) => cli,
         Err(error) if error.use_stderr() && arguments::asks_for_json(arguments) => {
             return fail(Format::Json, &CliError::Usage(error.render().to_string()));
@@ -87,6 +99,9 @@ pub fn main_with(arguments: &[OsString], read_archive: ReadArchive) -> ExitCode 
         },
         Err(failure) => fail(format, &failure),
     };
+    if let cli::Verb::Log(log) = &mut cli.verb {
+        log.read_results = read_results;
+    }
     if let cli::Verb::Log(log) = &cli.verb
         && let Some(archive) = &log.archive
     {

@@ -71,6 +71,13 @@ impl Report {
         Self::new(line_of_entry(line), line.to_json())
     }
 
+    pub(super) fn of_run(line: &Line, run: Value) -> Self {
+        let (text, mut json) =
+            (line_of_entry(line) + &super::results::lines_of(&run), line.to_json());
+        json["run"] = run;
+        Self::new(text, json)
+    }
+
     pub(crate) fn of_members(members: &[MemberStatus]) -> Self {
         Self::new(table_of_members(members), json!(members))
     }

@@ -4,8 +4,11 @@
 //! a cluster ([`trial::Trial`]). Compares the answers. Each run sends the commands twice: if the
 //! first round left different states, the second round can show it. After each round, more than a
 //! year passes, so that timers fire. No effect is carried out.
+//!
+//! A program with [`tables`] runs once, so its answers are not compared.
 
 pub(crate) mod executable;
+mod tables;
 mod trial;
 
 use std::fs;
@@ -20,8 +23,9 @@ use clap::Args;
 use protocol::client::MAX_COMMAND_BYTES;
 use protocol::compat::UnsupportedType;
 use protocol::text_file;
+use state_machine::machine::Machine as _;
 
-use crate::commands::{as_warnings, invoked_as, print, print_line};
+use crate::commands::{invoked_as, print_line};
 use crate::supervisor::Programs;
 use trial::{Answer, PAUSES_MIN, Subject, Trial, at_once, shown};
 
@@ -29,6 +33,7 @@ use trial::{Answer, PAUSES_MIN, Subject, Trial, at_once, shown};
 const SHORTEN_LIMIT: Duration = Duration::from_secs(3);
 const MAX_FILE_BYTES: u64 = 1 << 30;
 const TIMERS: &str = "the timers after the commands";
+const EFFECTS: &str = "The commands ask for effects. These, and their outcomes, were not checked.";
 
 /// Arguments of `outrigger check`.
 #[derive(Args, Debug)]
@@ -80,10 +85,11 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode> {
     // For `check`, a program that cannot run is a finding, and no wrong usage.
     programs.check().map_err(|error| anyhow!("{error}"))?;
     let subject = Subject::new(programs, queries.unwrap_or_else(|| vec![Bytes::new()]))?;
-    let expected = subject.answers(&commands, Trial::OneByOne)?;
-    if let Some(lines) = subject.warnings.get() {
-        print(&as_warnings(lines));
+    let first = subject.new_copy(Trial::OneByOne)?;
+    if first.machine.has_tables() {
+        return tables::run(check, &subject, first.machine, &commands);
     }
+    let expected = first.answer(&commands, Trial::OneByOne);
     if let Some(failure) = failure_in(&expected) {
         let what = match step_at(expected.len() - 1, &commands, &subject.queries) {
             Step::Request(it) => format!("fails at {it}. It must answer or refuse every request"),
@@ -124,11 +130,8 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode> {
             expected[0]
         ))?;
     }
-    if subject.has_tables.load(Ordering::Relaxed) && check.queries.is_none() {
-        print_line("No query was checked. To check some, add --queries FILE.")?;
-    }
     if subject.leaves_effects.load(Ordering::Relaxed) {
-        print_line("The commands ask for effects. These, and their outcomes, were not checked.")?;
+        print_line(EFFECTS)?;
     }
     let states = if expected.last() == Some(&Answer::NotJson) {
         " (their states were compared only by --queries)"

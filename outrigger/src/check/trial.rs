@@ -1,10 +1,9 @@
-//! The ways in which a cluster can run a program.
+//! The ways in which a cluster can run a program that owns its state.
 
 use std::ffi::OsString;
 use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,10 +13,10 @@ use bytes::Bytes;
 use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::{CommandResult, LogId};
 use serde_json::Value;
-use state_machine::WARNINGS_QUERY;
 use state_machine::attachment::Attachment;
 use state_machine::bindings::process::CommandLine;
 use state_machine::bindings::program::Program;
+use state_machine::internal::AnyMachine;
 use state_machine::machine::{Event, Machine, MachineError, RestoreFailure};
 use state_machine::register::Register;
 use tempfile::TempDir;
@@ -93,7 +92,6 @@ pub(super) enum Trial {
     Restarts,
     Kills,
     WithoutRefused,
-    ReversedRows,
     OtherEnvironment,
 }
 
@@ -109,7 +107,6 @@ impl fmt::Display for Trial {
             Self::Restarts => f.write_str("the program is stopped and started again"),
             Self::Kills => f.write_str("the program is killed and started again"),
             Self::WithoutRefused => f.write_str("refused commands change nothing"),
-            Self::ReversedRows => f.write_str("rows without ORDER BY come in reverse"),
             Self::OtherEnvironment => f.write_str("another time, time zone and language"),
         }
     }
@@ -121,18 +118,14 @@ pub(super) struct Subject {
     pub(super) queries: Vec<Bytes>,
     since: Instant,
     work: TempDir,
-    /// Known after the first run.
-    pub(super) has_tables: AtomicBool,
     /// Whether effects wait at the end of a run.
     pub(super) leaves_effects: AtomicBool,
-    /// The lines that a program with tables has for its author. Known after the first run, too.
-    pub(super) warnings: OnceLock<Bytes>,
 }
 
 /// A copy of the program, and its answers.
-struct Copy<'a> {
+pub(super) struct Copy<'a> {
     subject: &'a Subject,
-    machine: Box<dyn Machine>,
+    pub(super) machine: AnyMachine,
     directory: PathBuf,
     /// One for each applied entry. At the end, also the answers to the queries, and the state.
     answers: Vec<Answer>,
@@ -147,9 +140,7 @@ impl Subject {
             queries,
             since: Instant::now(),
             work,
-            has_tables: AtomicBool::new(false),
             leaves_effects: AtomicBool::new(false),
-            warnings: OnceLock::new(),
         })
     }
 
@@ -161,8 +152,6 @@ impl Subject {
         } else {
             Trial::RestoreOverLaterState
         };
-        // With tables, the node undoes a refused command.
-        let has_tables = self.has_tables.load(Ordering::Relaxed);
         [
             Trial::OneByOne,
             Trial::InBatches(3),
@@ -171,7 +160,7 @@ impl Subject {
             restore,
             Trial::Restarts,
             Trial::Kills,
-            if has_tables { Trial::ReversedRows } else { Trial::WithoutRefused },
+            Trial::WithoutRefused,
             Trial::OtherEnvironment,
         ]
     }
@@ -180,28 +169,31 @@ impl Subject {
         self.programs.executable.is_some()
     }
 
-    /// Sends the commands twice, and lets time pass after each round. Then the queries. Returns all answers, then the state. If the
-    /// program fails, the last answer is the reason.
+    /// See [`Copy::answer`].
     pub(super) fn answers(&self, commands: &[Bytes], trial: Trial) -> Result<Vec<Answer>> {
-        let log = log_of(commands);
-        let end_ms = log.last().map_or(FIRST_TIME_MS, |entry| entry.header.time_ms);
-        let mut copy = self.new_copy(trial)?;
-        if let Err(error) = copy.run(&log, trial).and_then(|()| copy.look_at_state(end_ms)) {
-            copy.answers.push(Answer::Failure(error.to_string()));
-        }
-        Ok(copy.answers)
+        Ok(self.new_copy(trial)?.answer(commands, trial))
     }
 
-    fn new_copy(&self, trial: Trial) -> Result<Copy<'_>> {
+    pub(super) fn new_copy(&self, trial: Trial) -> Result<Copy<'_>> {
+        self.start(trial, false)
+    }
+
+    /// `reverses_rows`: whether the rows of its tables come in reverse, unless they have an `ORDER BY`.
+    pub(super) fn start(&self, trial: Trial, reverses_rows: bool) -> Result<Copy<'_>> {
         // Not shared: in some trials, a new copy starts before the old copy ends.
         let directory = tempfile::Builder::new().tempdir_in(&self.work)?.keep();
         let machine = self
-            .launch(&directory, trial)
+            .launch(&directory, trial, reverses_rows)
             .map_err(|error| anyhow!("your program does not start: {error}"))?;
         Ok(Copy { subject: self, machine, directory, answers: Vec::new() })
     }
 
-    fn launch(&self, directory: &Path, trial: Trial) -> Result<Box<dyn Machine>, MachineError> {
+    fn launch(
+        &self,
+        directory: &Path,
+        trial: Trial,
+        reverses_rows: bool,
+    ) -> Result<AnyMachine, MachineError> {
         let mut command: Vec<OsString> = Vec::new();
         if trial == Trial::OtherEnvironment {
             pause(OTHER_SECOND.saturating_sub(self.since.elapsed()));
@@ -209,24 +201,16 @@ impl Subject {
             command.extend(["env", other_time_zone(), "LANG=tr_TR.UTF-8"].map(OsString::from));
             command.extend(clock.into_iter().map(OsString::from));
         }
-        let mut machine: Box<dyn Machine> = if let Some(file) = &self.programs.executable {
+        let mut machine = if let Some(file) = &self.programs.executable {
             command.push(file.into());
-            Box::new(Executable::launch(&command, directory)?)
+            AnyMachine::new(Executable::launch(&command, directory)?)
         } else {
             command.extend(self.programs.program.iter().map(OsString::from));
             let launcher = CommandLine { command, lock: directory.join("program.lock") };
             let program = Program::new(launcher, directory, ANSWER_LIMIT)?;
-            Box::new(program.with_tables(trial == Trial::ReversedRows))
+            AnyMachine::new(program.with_tables(reverses_rows))
         };
         machine.start(&OWNER)?;
-        if machine.has_tables() {
-            self.has_tables.store(true, Ordering::Relaxed);
-            // So that it warns of failed work.
-            machine.keep_failed_work(false);
-            if let CommandResult::Done(lines) = machine.query(&WARNINGS_QUERY.into())? {
-                self.warnings.get_or_init(|| lines);
-            }
-        }
         Ok(machine)
     }
 }
@@ -257,7 +241,7 @@ fn other_clock() -> Option<Vec<String>> {
     Some(vec![format!("LD_PRELOAD={}", library.display()), "FAKETIME=+400d".to_owned()])
 }
 
-fn log_of(commands: &[Bytes]) -> Vec<Entry> {
+pub(super) fn log_of(commands: &[Bytes]) -> Vec<Entry> {
     let (mut log, mut time_ms, mut sequence) = (Vec::new(), FIRST_TIME_MS, 0);
     for _round in 0..2 {
         for command in commands.iter().cloned() {
@@ -275,11 +259,22 @@ fn log_of(commands: &[Bytes]) -> Vec<Entry> {
 }
 
 impl Copy<'_> {
+    /// Sends the commands twice, and lets time pass after each round. Then the queries. Returns all answers, then the state. If the
+    /// program fails, the last answer is the reason.
+    pub(super) fn answer(mut self, commands: &[Bytes], trial: Trial) -> Vec<Answer> {
+        let log = log_of(commands);
+        let end_ms = log.last().map_or(FIRST_TIME_MS, |entry| entry.header.time_ms);
+        if let Err(error) = self.run(&log, trial).and_then(|()| self.look_at_state(end_ms)) {
+            self.answers.push(Answer::Failure(error.to_string()));
+        }
+        self.answers
+    }
+
     fn run(&mut self, log: &[Entry], trial: Trial) -> Result<(), MachineError> {
         // Snapshots and earlier states must lack some commands of the first round.
         let commands = log.len() / 2 - PAUSES_MIN.len();
         match trial {
-            Trial::OneByOne | Trial::ReversedRows | Trial::OtherEnvironment => self.apply(log, 1),
+            Trial::OneByOne | Trial::OtherEnvironment => self.apply(log, 1),
             Trial::InBatches(size) => self.apply(log, size),
             Trial::Snapshots => self.move_by_snapshots(log),
             Trial::RestoreOverLaterState => {
@@ -357,13 +352,6 @@ impl Copy<'_> {
             let result = self.machine.query_at(query, time_ms)?;
             self.answers.push(Answer::of(&result));
         }
-        if self.machine.has_tables()
-            && let Some(tables) = self.machine.comparable()?
-        {
-            let sum = tables.checksum().map_err(MachineError::Program)?;
-            self.answers.push(Answer::Text(format!("tables with the checksum {sum:016x}")));
-            return Ok(());
-        }
         let saved = self.snapshot()?;
         // The last byte is not from the program.
         let state = saved.split_last().map_or(&[][..], |(_, state)| state);
@@ -420,8 +408,8 @@ impl Copy<'_> {
                 self.machine.recover(MachineError::Program("killed".to_owned()))?;
             }
             // Stops the program before the next one starts.
-            self.machine = Box::new(Register::new());
-            self.machine = self.subject.launch(&self.directory, Trial::Restarts)?;
+            self.machine = AnyMachine::new(Register::new());
+            self.machine = self.subject.launch(&self.directory, Trial::Restarts, false)?;
             let applied = usize::try_from(self.machine.applied().index).unwrap_or(usize::MAX);
             if applied > self.answers.len() {
                 let reason = format!(

@@ -232,6 +232,12 @@ pub(super) async fn show_recomputed(change: &Change) -> Result<()> {
             |fault: anyhow::Error| Objection::Unusable(fault.to_string()).into_error(change.old);
         trial.map_err(failed)?.end().await;
     }
+    if history.level >= RESULTS_LEVEL && has_tables(node) {
+        print(
+            "The log keeps what each command wrote, so no command runs again. The versions are not compared.\n",
+        );
+        return Ok(());
+    }
     print(&format!(
         "Version {} runs {}{} again, from entry {} on. Unless it gives them the same results, \
          acknowledged data changes, and copies with different snapshots differ.\n",

@@ -56,15 +56,19 @@ impl Trial {
         let owner = nodes::connect(&node.description).await?;
         let socket = owner.client.open_trial(within(MAX_DEADLINE), version).await?;
         let socket = socket.map_err(anyhow::Error::msg)?;
-        let trial = Self::connect(node.description.directory.join(socket), origin).await?;
+        let trial = Self::connect(node.description.directory.join(socket), origin, false).await?;
         Ok(Self { _owner: Some(owner), ..trial })
     }
 
-    /// Attaches to a state machine that the caller has started.
-    pub(crate) async fn connect(socket: PathBuf, origin: u128) -> Result<Self> {
+    /// Attaches to a state machine that the caller has started. `is_alone`: whether it has tables, but no program.
+    pub(crate) async fn connect(socket: PathBuf, origin: u128, is_alone: bool) -> Result<Self> {
         let endpoint = Endpoint::Unix(socket.clone());
         let machine = contract::connect(&endpoint, origin, NODE, BOOT, APPLY_LIMIT).await?;
         let trial = Self { _owner: None, machine, socket, origin, can: Capabilities::default() };
+        if is_alone {
+            let order = Piece::of(&Order::KeepTables(true).into_bytes(), 0, BOOT);
+            trial.ask(MachineRequest::Call(Call::Order(order))).await?;
+        }
         let info =
             trial.attach_while(|reason| MachineState::of(reason) == MachineState::Starting).await?;
         Ok(Self { can: Capabilities::of(&info.name, &info.version), ..trial })
@@ -151,7 +155,7 @@ impl Trial {
     /// Loads the present state of another trial, as at a switch.
     pub(super) async fn take_over(&self, other: &Self) -> Result<()> {
         // The other one keeps its snapshot as long as this connection.
-        let other = Self::connect(other.socket.clone(), other.origin).await?;
+        let other = Self::connect(other.socket.clone(), other.origin, false).await?;
         let (client, in_time) = (&other.machine.client, || within(MAX_DEADLINE));
         let info =
             other.call(client.begin_snapshot(in_time(), BeginSnapshot { boot: BOOT })).await?;

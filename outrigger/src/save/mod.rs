@@ -27,6 +27,7 @@ use self::output::{Output, Pipe};
 use self::source::Source;
 pub(crate) use self::source::SourceArgs;
 use crate::commands::{eprint_line, invoked_as, print_line, usage};
+use crate::scratch::NO_PROGRAM;
 
 /// Arguments of `outrigger save`.
 #[derive(Args, Debug)]
@@ -234,8 +235,13 @@ impl Save {
     }
 
     fn try_out(&self, source: &Source, backup: &Path) -> Result<()> {
-        let (machine, place) = self.machine_for_trial(source)?;
-        trial::load(backup, machine, self.state_machine_flags.as_deref().unwrap_or_default(), place)
+        let flags = self.state_machine_flags.as_deref().unwrap_or_default();
+        match self.machine_for_trial(source) {
+            Err(_) | Ok(((None, []), _)) if trial::has_tables(backup)? => {
+                trial::load(backup, (None, &[NO_PROGRAM.to_owned()]), flags, None)
+            }
+            named => named.and_then(|(machine, place)| trial::load(backup, machine, flags, place)),
+        }
     }
 
     /// Also returns the directory in which it runs.

@@ -12,16 +12,30 @@ use protocol::machine::KV_TYPE;
 use protocol::wall_clock_ms;
 use raft::snapshots::storage::{self, SnapshotReader};
 use raft::wal::RealDisk;
+use state_machine::internal::SNAPSHOT_OF_TABLES;
 
 use crate::check::executable::Process;
 use crate::commands::runtime;
 use crate::control::pause;
 use crate::maintenance::trial::Trial;
+use crate::scratch::NO_PROGRAM;
 use crate::supervisor::this_executable;
 use crate::sweeper;
 
 const START_LIMIT: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_millis(10);
+
+/// Whether the backup is of a program with tables. They can be loaded without it.
+pub(super) fn has_tables(backup: &Path) -> Result<bool> {
+    if storage::inspect(&RealDisk, backup)?.machine.is_some() {
+        return Ok(false);
+    }
+    let (mut state, mut last) = (SnapshotReader::open(&RealDisk, backup)?, None);
+    while let Some(piece) = state.next_piece()? {
+        last = piece.last().copied().or(last);
+    }
+    Ok(last.as_slice() == SNAPSHOT_OF_TABLES)
+}
 
 /// Without an executable and a program, the state machine is the key-value store. Their relative paths
 /// begin in `working_directory`.
@@ -59,7 +73,7 @@ pub(super) fn load(
     }
     let state = SnapshotReader::open(&RealDisk, backup)?;
     let loaded = runtime()?.block_on(async {
-        let trial = Trial::connect(socket, state.origin()).await?;
+        let trial = Trial::connect(socket, state.origin(), program == [NO_PROGRAM]).await?;
         trial.restore(state, found.stored.meta.last).await?;
         trial.query(wall_clock_ms()).await.map(drop)
     });

@@ -1,4 +1,4 @@
-//! A program with tables whose commands run once, in real processes. Its level is not released yet.
+//! A program with tables whose commands run once, in real processes.
 
 use std::fs;
 use std::path::Path;
@@ -33,15 +33,14 @@ def add(name):
 while line :="#;
 const NAMES: &str = "SELECT name FROM counts ORDER BY rowid";
 
-fn ahead(cluster: &Cluster) -> Command {
+fn command_for(cluster: &Cluster) -> Command {
     let mut command = outrigger();
-    command.env("STARTED_WITH_OUTRIGGER_UNRELEASED_LEVEL", "1");
     command.env("BROKEN", cluster.path("broken"));
     command
 }
 
 fn succeed(cluster: &Cluster, words: &[&str]) -> String {
-    let (is_success, text) = run_as(ahead(cluster), words);
+    let (is_success, text) = run_as(command_for(cluster), words);
     assert!(is_success, "{words:?}: {text}");
     text
 }
@@ -135,7 +134,7 @@ fn node_whose_program_does_not_start_keeps_its_tables_up_to_date() {
 fn slow_archive_gives_the_rows_of_each_moment_without_the_program() {
     let Some(cluster) = start("1") else { return };
     let (log, archive) = (cluster.path("archiver.log"), cluster.path("archive"));
-    let mut save = ahead(&cluster);
+    let mut save = command_for(&cluster);
     save.args(["save", "--archive", &archive, "--data", &cluster.data()]);
     let output = fs::File::options().create(true).append(true).open(&log).unwrap();
     let _archiver = Process::spawn(save.stdout(output), Path::new(&log));

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use protocol::internal::RESULTS_LEVEL;
-use protocol::level::KNOWN;
 use raft::consensus::{Config, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
 use raft::counters::{Metrics, ResultNews};
 use raft::membership::autopilot::Autopilot;
@@ -160,8 +158,8 @@ impl World {
         // A real node's tail is long enough to have the newest stamp. The short ones here are not.
         let log_time_ms = self.invariants.newest_stamp_ms(&core).unwrap_or(log_time_ms);
         let membership = Arc::new(core.status().membership);
-        let commits = DigestCommits::new(first, session_table)
-            .with_known_level(if self.plan.has(Feature::Once) { RESULTS_LEVEL } else { KNOWN })
+        let commits = raft::internal::with_orders(DigestCommits::new(first, session_table))
+            .with_known_level(self.plan.level())
             .with_doubt(here.is_doubted)
             .with_passed(here.passed)
             .with_machine_timeout(self.plan.machine_timeout_ticks)

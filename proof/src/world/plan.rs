@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use protocol::internal::RESULTS_LEVEL;
+use protocol::level::{KNOWN, Level, SOUND_TABLES};
 use raft::consensus::{Config, NodeId};
 use raft::membership::autopilot::Policy;
 use rand::RngExt;
@@ -153,6 +155,13 @@ impl Plan {
                 Feature::Leases => !self.has_programs,
                 Feature::Room | Feature::RecentReads => true,
             }
+    }
+
+    /// Returns the level to which the cluster rises. The last one changes only how tables run, and tables
+    /// must also be tried as they run below it.
+    pub fn level(&self) -> Level {
+        const { assert!(KNOWN == RESULTS_LEVEL, "let the simulator use the new level") };
+        if self.has(Feature::Once) { RESULTS_LEVEL } else { SOUND_TABLES }
     }
 
     /// Returns whether the run uses any feature.

@@ -44,6 +44,9 @@ pub struct Stretch {
     pub committed: Point,
     /// Whether the node leads. Another one may not know the last committed entry.
     pub leads: bool,
+    /// Whether the cluster has tables, and a level at which its log keeps what the commands write.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub runs_once: bool,
 }
 
 /// An entry, and a time at which it was the last one.

@@ -43,7 +43,7 @@ impl Link {
     /// # Errors
     /// The node does not answer, or refuses.
     pub fn entries(&self, from: u64) -> Result<Collected, ArchiveError> {
-        let Stretch { cluster, machine, first, entries, committed, leads, .. } =
+        let Stretch { cluster, machine, first, entries, committed, leads, runs_once, .. } =
             self.call(&Request::Entries { from })?;
         let cluster = u128::from_str_radix(&cluster, 16).map_err(|_no_id| invalid())?;
         let bytes = entries.bytes().ok_or_else(invalid)?.into();
@@ -55,6 +55,7 @@ impl Link {
             first,
             next,
             leads,
+            runs_once,
             complete: (leads && next > committed.index).then_some(committed),
             time_ms: entries.iter().find_map(stamp_ms),
             ..Collected::default()
@@ -133,6 +134,8 @@ pub struct Collected {
     pub next: u64,
     /// Whether the last ones came from the leader.
     pub leads: bool,
+    /// Whether the log keeps what the commands write, so that a new backup needs no program.
+    pub runs_once: bool,
     /// The last moment up to which they are known to be all.
     pub complete: Option<Point>,
     /// The versions that they name, each with its entry.
@@ -151,6 +154,11 @@ impl Collected {
     /// Their size.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
+    }
+
+    pub(super) fn entries(&self) -> Result<Vec<Entry>, ArchiveError> {
+        let before = LogId::new(Term(0), Index(self.first - 1));
+        Ok(entries::decode(before, &self.bytes.clone().into()).map_err(|_malformed| invalid())?)
     }
 
     /// Whether a backup up to this entry does not lead past them.

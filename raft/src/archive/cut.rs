@@ -94,6 +94,11 @@ impl Cut {
         self.waiting.last().is_some_and(|last| *last > self.covered)
     }
 
+    /// Whether no entry after this one has run on each node.
+    pub(super) fn has_all_results(&self, backup: Index) -> bool {
+        self.sessions.runs_once(backup.next())
+    }
+
     /// Returns the payloads of the entries that follow the moment, which has this time.
     pub(super) fn finish(self, time_ms: u64) -> Vec<Bytes> {
         let quarantine = |entry| {

@@ -16,6 +16,7 @@
 //! | `late` | the entries that concern earlier moments |
 //! | `collecting` | gets entries and versions from a node |
 //! | `reading`, `restore` | finds a moment, and writes the directory of a node that has stopped there |
+//! | `cut`, `results` | pair a command with its result, which stands later in the log: for a restore, and for `log --results` |
 
 mod catalogue;
 mod collecting;
@@ -26,6 +27,7 @@ mod late;
 mod name;
 mod reading;
 mod restore;
+pub(crate) mod results;
 
 pub use self::catalogue::Catalogue;
 pub use self::collecting::{Collected, Link};

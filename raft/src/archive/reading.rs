@@ -64,6 +64,16 @@ impl Archive {
         each: &mut dyn FnMut(Line) -> bool,
         warn: &mut dyn FnMut(String),
     ) -> Result<(), ArchiveError> {
+        self.each_entry(from, &mut |entry, is_store| each(shown::line(entry, is_store)), warn)
+    }
+
+    /// Like [`Self::lines`]. `each` also learns whether the cluster runs the key-value store.
+    pub(super) fn each_entry(
+        &self,
+        from: Option<Moment>,
+        each: &mut dyn FnMut(&Entry, bool) -> bool,
+        warn: &mut dyn FnMut(String),
+    ) -> Result<(), ArchiveError> {
         let files = || self.files.entries();
         let mut next = match from {
             Some(Moment::Index(index)) => Some(index),
@@ -92,7 +102,7 @@ impl Archive {
                 Some(Moment::Index(_)) | None => true,
             };
             let mut entries = entries.iter().skip_while(|entry| entry.id.index.0 < wanted);
-            if !entries.all(|entry| each(shown::line(entry, machine == KV_TYPE))) {
+            if !entries.all(|entry| each(entry, machine == KV_TYPE)) {
                 return Ok(());
             }
             next = Some(name.last + 1);

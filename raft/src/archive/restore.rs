@@ -52,6 +52,8 @@ pub struct Restored {
     pub may_lack_revocations: bool,
     /// Whether its log has what the commands wrote, so that its tables may do without their program.
     pub has_results: bool,
+    /// Whether that holds for all entries after its backup, so that they surely can.
+    pub has_all_results: bool,
 }
 
 /// Deletes a directory if [`Archive::restore`] has written it.
@@ -96,6 +98,7 @@ impl Archive {
             id: LogId::new(term, Index(index)),
             payload: Payload::Command(payload),
         };
+        let has_all_results = cut.has_all_results(Index(plan.backup.last));
         let (reach, results) = (cut.reach, cut.finish(node.time_ms));
         let has_results = !results.is_empty();
         node.append((index.0 + 1..).zip(results).map(entry).collect())?;
@@ -117,6 +120,7 @@ impl Archive {
             machine: node.machine,
             is_end: found.is_end,
             has_results,
+            has_all_results,
             may_lack_revocations: self.files.spans().last().map(|(_, last)| last.index) != end,
         })
     }

@@ -15,7 +15,7 @@ use protocol::machine::versions::Version;
 use super::View;
 use crate::consensus::Index;
 use crate::control::Raised;
-use crate::session::quarantined_outcome;
+use crate::session::skipped_outcome;
 
 /// After an exception, the command and its caller wait for the quarantine for this many timeouts of
 /// the state machine. After a discard, a new state machine has as long.
@@ -202,7 +202,7 @@ impl BrokenEntry {
     pub(crate) fn outcome_of(&self, view: &View<'_>, entry: Index) -> Outcome {
         match self.last_skipped(view).filter(|(skipped, ..)| *skipped == entry) {
             Some((_, text, _)) => Outcome::Refused(format!("not applied: {text}").into()),
-            None => quarantined_outcome(entry),
+            None => skipped_outcome(view.sessions, entry),
         }
     }
 

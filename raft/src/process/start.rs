@@ -39,6 +39,7 @@ use crate::peer::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
 use crate::peer::peer_search::{Introductions, PeerSearch};
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::{Receiver, Senders, SendersContext};
+use crate::pipeline::digest_commits::once::with_orders;
 use crate::pipeline::digest_commits::{self, DigestCommits, LinkCall, LinkEvent, Passed};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
@@ -202,8 +203,7 @@ impl Opened {
         let is_doubted = start_over::is_doubted(&config.data_dir);
         reports.results.send_modify(|news| news.is_doubtful = is_doubted);
         let passed = passed::read(&config.data_dir);
-        let second_stage = DigestCommits::new(first, session_table)
-            .with_known_level(protocol::internal::known_level())
+        let second_stage = with_orders(DigestCommits::new(first, session_table))
             .with_doubt(is_doubted)
             .with_passed(passed)
             .with_loading(self.jump.is_some(), scratch_time_ms())

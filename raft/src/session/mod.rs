@@ -36,6 +36,7 @@ pub use protocol::client::CommandId;
 use protocol::client::access::Access;
 use protocol::client::{Outcome, SubmitError};
 use protocol::compat::Capabilities;
+use protocol::internal::NOT_APPLIED;
 use protocol::level::{Level, PAUSES};
 use protocol::machine::versions::Version;
 use ring::digest;
@@ -415,7 +416,7 @@ impl Sessions {
             None => self.void_marks(entry, index),
         }
         if !self.skips(entry) {
-            self.replace_result(entry, &quarantined_outcome(entry));
+            self.replace_result(entry, &skipped_outcome(self, entry));
         }
         Verdict::Quarantined(entry)
     }
@@ -603,6 +604,17 @@ impl Sessions {
 pub fn quarantined_outcome(entry: Index) -> Outcome {
     let reason = format!("not applied: entry {entry} broke the state machine, and was quarantined");
     Outcome::Refused(reason.into())
+}
+
+/// Like [`quarantined_outcome`]. An entry that runs once need not have broken anything: a restore skips
+/// those whose result its archive lacks.
+pub(crate) fn skipped_outcome(sessions: &Sessions, entry: Index) -> Outcome {
+    if !sessions.runs_once(entry) {
+        return quarantined_outcome(entry);
+    }
+    Outcome::Refused(
+        format!("{NOT_APPLIED}entry {entry} was skipped before it had a result").into(),
+    )
 }
 
 fn expired(session: u64) -> Verdict {

@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 use crate::command::ResultPart;
 use crate::consensus::Index;
 
+/// With more entries that wait for a result, the leader takes no new command. Each one costs every node memory.
+const MAX_WAITING_ENTRIES: u64 = 1 << 18;
+
 /// Exists once results have begun. Snapshots contain it as JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Resolution {
@@ -41,7 +44,7 @@ struct Note {
 }
 
 impl Resolution {
-    pub(super) fn begin(at: Index) -> Self {
+    pub(crate) fn begin(at: Index) -> Self {
         let (void, notes) = (BTreeSet::new(), Vec::new());
         Self {
             begun_at: at,
@@ -54,7 +57,7 @@ impl Resolution {
         }
     }
 
-    pub(super) fn fold(&mut self, index: Index, part: &ResultPart) {
+    pub(crate) fn fold(&mut self, index: Index, part: &ResultPart) {
         if part.has_more {
             return;
         } else if Index(part.seen) < self.changed_at {
@@ -76,7 +79,7 @@ impl Resolution {
     }
 
     /// The quarantine at this index takes an entry from the runs that are under way.
-    pub(super) fn claim(&mut self, index: Index) {
+    pub(crate) fn claim(&mut self, index: Index) {
         self.changed_at = index;
     }
 
@@ -91,6 +94,11 @@ impl Resolution {
     /// Whether the result whose last part has this index counts.
     pub(crate) fn counts(&self, index: Index) -> bool {
         !self.void.contains(&index)
+    }
+
+    /// Whether too many entries up to `last` wait for a result. A copy applies none that does.
+    pub(crate) fn is_far_behind(&self, last: Index, applied: Index) -> bool {
+        last.0.saturating_sub(self.resolved.max(applied).0) > MAX_WAITING_ENTRIES
     }
 
     /// Whether the log has an earlier setback of the same run.
@@ -170,6 +178,17 @@ mod tests {
         resolution.claim(Index(3));
         assert!(!fold(&mut resolution, 4, 2, up_to(2)));
         assert!(fold(&mut resolution, 5, 3, up_to(3)));
+    }
+
+    #[test]
+    fn only_entries_that_are_neither_applied_nor_resolved_are_a_backlog() {
+        let (mut resolution, last) = (Resolution::begin(Index(1)), Index(MAX_WAITING_ENTRIES + 2));
+        assert_eq!(
+            [0, 2].map(|applied| resolution.is_far_behind(last, Index(applied))),
+            [true, false]
+        );
+        fold(&mut resolution, 4, 3, up_to(2));
+        assert!(!resolution.is_far_behind(last, Index(0)));
     }
 
     #[test]

@@ -153,7 +153,7 @@ impl Manner for Ended {
 
     fn known_end(&mut self, tables: &Tables, run: &Run<'_>, place: u64) -> Option<End> {
         let stuck = tables.stuck.get(&(run.index, place)).filter(|_| run.kind != Kind::Command);
-        let stuck = stuck.cloned().flatten().map(End::Raised);
+        let stuck = stuck.cloned().flatten().map(End::Failed);
         stuck.or_else(|| self.0.get(&(run.index, place)).cloned())
     }
 
@@ -166,7 +166,7 @@ impl Manner for Ended {
     ) -> Result<End, Stop> {
         let (entry, is_command) = (run.index, run.kind == Kind::Command);
         let (text, is_broken) = match ran {
-            Ran::Ended(End::Raised(text)) if is_command => (text, false),
+            Ran::Ended(End::Raised(text) | End::Failed(text)) if is_command => (text, false),
             Ran::Ended(end) => return Ok(end),
             Ran::Broken(Broken::Other(reason)) => {
                 return Err(Stop::Fault(Fault::Program { entry, reason }));

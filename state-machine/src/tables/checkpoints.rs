@@ -124,6 +124,11 @@ impl Database {
     }
 }
 
+/// Gives the space of the WAL back, unless a reader needs it for longer than SQLite waits.
+pub(super) fn shrink_wal(sql: &Sql) {
+    drop(checkpoint(sql, "PRAGMA wal_checkpoint(TRUNCATE)"));
+}
+
 /// Lets the next commit give the space of the WAL back.
 pub(super) fn copy_after_restore(sql: &Sql) {
     drop(copy_until(sql, Duration::from_mins(1), |_| true));

@@ -9,6 +9,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
 use checked_pages::Pages;
@@ -19,15 +20,20 @@ use rustix::fs::{FallocateFlags, fallocate};
 
 use super::checksum::{self, Checked};
 use super::file::create_or_check;
+use super::room::free_bytes;
 use super::sql::{Sql, failure, is_damage};
 use super::{Database, Tables, checkpoints, conversion, store_position};
 use crate::machine::{Comparable, Equality, LogId, MachineError, NoSnapshot, RestoreFailure};
 
 /// The snapshots of programs that own their state end with other bytes.
-const KIND: &[u8] = b"T";
+pub const KIND: &[u8] = b"T";
 /// Begins the names of files that no later process needs.
 const TEMPORARY: &str = "copy-";
 const RESTORED: &str = "copy-restored";
+/// The tables as they were when they last could not repeat a result.
+pub(super) const DIFFERED: &str = "differed.sqlite";
+/// Setting tables aside takes two copies, and the snapshot that then replaces them takes three.
+const COPIES_FOR_REPAIR: u64 = 5;
 
 /// A large copy goes to the disk in steps. In one burst, it would hold up the syncs of the log.
 const SYNC_BYTES: u64 = 4 << 20;
@@ -185,6 +191,31 @@ impl Tables {
     pub(crate) fn snapshot(&self) -> Stream {
         self.conversion.wants_snapshot.set(false);
         self.pin(snapshot)
+    }
+
+    /// Keeps a copy for the operator, because a snapshot will replace these tables. That must not wait for it.
+    pub(super) fn set_aside(&self) -> Option<JoinHandle<()>> {
+        let path = &self.database.path;
+        let needed = COPIES_FOR_REPAIR * path.metadata().ok()?.len();
+        if free_bytes(path).is_some_and(|free| free < needed) {
+            tracing::warn!("the disk has no room to keep the tables that differ");
+            return None;
+        }
+        let (mut tables, kept) = (self.pin(snapshot), path.with_file_name(DIFFERED));
+        let temporary = path.with_file_name(format!("{TEMPORARY}{DIFFERED}"));
+        let mut keep = move || {
+            let mut copy = File::create(&temporary)?;
+            let written = io::copy(&mut tables, &mut copy)
+                .and_then(|bytes| copy.set_len(bytes - KIND.len() as u64))
+                .and_then(|()| copy.sync_all())
+                .and_then(|()| fs::rename(&temporary, &kept));
+            written.map(|()| kept.clone()).inspect_err(|_| drop(large_file::remove(&temporary)))
+        };
+        let work = move || match keep() {
+            Ok(file) => tracing::warn!(file = %file.display(), "the tables that differ are kept"),
+            Err(error) => tracing::warn!(%error, "cannot keep the tables that differ"),
+        };
+        Builder::new().name("set aside".to_owned()).spawn(work).ok()
     }
 
     pub(crate) fn comparable(&self) -> Comparable {

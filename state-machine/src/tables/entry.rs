@@ -3,6 +3,7 @@
 //! Each call of the program is a *run*, in a savepoint. No result may tell where a batch begins, so
 //! deferred keys are checked after each run. A [`Manner`] says what becomes of a run that fails.
 
+use protocol::client::NO_ROOM;
 use protocol::internal::NOT_APPLIED;
 use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::failure::{RAISED, at_entries, one_line};
@@ -167,7 +168,14 @@ impl<'a, M: Manner> Step<'a, M> {
             End::Value(value) => CommandResult::Done(value),
             End::Refused(refusal) => refusal.into_result(),
             // No key keeps it, so that the same request works once the bug is fixed.
-            End::Raised(text) => return Ok(command_failed(&run, &text)),
+            End::Raised(text) => {
+                return Ok(not_applied(&run, &format!("{RAISED}: {}", one_line(&text))));
+            }
+            // A full disk is no failure of the command, so it is refused as by the quota.
+            End::Failed(text) if text.starts_with(NO_ROOM) => {
+                return Ok(CommandResult::Refused(text.into()));
+            }
+            End::Failed(text) => return Ok(not_applied(&run, &one_line(&text))),
         };
         if !self.is_overloaded || self.tables.level < SOUND_TABLES {
             keys::store(&self.tables.sql, &command, caller, self.time_ms, &result)?;
@@ -183,7 +191,9 @@ impl<'a, M: Manner> Step<'a, M> {
         Ok(match self.run(&run)? {
             End::Value(rows) => CommandResult::Done(rows),
             End::Refused(refusal) => refusal.into_result(),
-            End::Raised(error) => Refusal::new("SqlError", error).into_result(),
+            End::Raised(error) | End::Failed(error) => {
+                Refusal::new("SqlError", error).into_result()
+            }
         })
     }
 
@@ -255,7 +265,7 @@ impl<'a, M: Manner> Step<'a, M> {
                 self.manner.note_refused(self.tables, work);
                 return Ok(false);
             }
-            End::Raised(error) => error,
+            End::Raised(error) | End::Failed(error) => error,
         };
         task.keep(&self.tables.sql, index, time_ms)?;
         self.writes.update(id.as_bytes());
@@ -306,8 +316,7 @@ pub(super) fn kept(work: &Work) -> String {
 }
 
 /// It is no [`Refusal`]. Released clients tell by that whether the program has meant it.
-fn command_failed(run: &Run<'_>, error: &str) -> CommandResult {
-    let reason =
-        at_entries(&format_args!("{RAISED}: {}", one_line(error)), Some(&(run.index..=run.index)));
+fn not_applied(run: &Run<'_>, reason: &str) -> CommandResult {
+    let reason = at_entries(&reason, Some(&(run.index..=run.index)));
     CommandResult::Refused(format!("{NOT_APPLIED}{reason}").into())
 }

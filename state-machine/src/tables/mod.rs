@@ -17,6 +17,7 @@
 //! | `batch` | before results have begun: each copy runs the entries, in one transaction |
 //! | `run` | one call of the program, and what it may ask for |
 //! | `sql`, `guard`, `functions`, `secret`, `values`, `parameters` | the statements of a program, the same on all copies |
+//! | `room` | keeps one batch of the leader from filling the disks |
 //! | `alarm` | stops a statement at its time limit |
 //! | `work`, `schedules`, `keys`, `same_json` | timers and effects, schedules, and idempotency keys, as rows |
 //! | `migrations` | brings the schema to that of the program |
@@ -47,6 +48,7 @@ mod openapi;
 mod parameters;
 mod queries;
 mod repeat;
+mod room;
 mod run;
 mod same_json;
 mod schedules;
@@ -67,6 +69,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use checked_pages::Pages;
@@ -77,6 +80,7 @@ use protocol::machine::timers::{Listing, Selection};
 use rusqlite::Connection;
 
 pub(crate) use self::batch::{Fault, has_time};
+pub use self::copies::KIND as SNAPSHOT_OF_TABLES;
 pub(crate) use self::declaration::{Declaration, Stray};
 pub use self::migrations::CHECKED_VARIABLE;
 pub(crate) use self::once::{Terms, run_once};
@@ -86,6 +90,7 @@ pub(crate) use self::repeat::repeat;
 pub(crate) use self::run::{Broken, End, OneRequest, Reply, Rules, Run, Said, request};
 use self::sql::{Sql, failure};
 use self::syncs::Syncer;
+pub use self::writes::describe_writes;
 use crate::files::{create_directory, sync_directory};
 use crate::machine::{Agenda, Effect, LogId, MachineError, Position};
 use crate::mishaps::Mishaps;
@@ -106,8 +111,7 @@ pub fn bytes_of_tables(node: &Path) -> Option<u64> {
 /// The disk of this node has no room for so many copies of its tables.
 pub fn check_room(node: &Path, copies: u64) -> Worded<()> {
     let needed = copies * bytes_of_tables(node).unwrap_or(0);
-    let free = rustix::fs::statvfs(node).map(|it| it.f_bavail.saturating_mul(it.f_frsize));
-    let Some(free) = free.ok().filter(|free| *free < needed) else { return Ok(()) };
+    let Some(free) = room::free_bytes(node).filter(|free| *free < needed) else { return Ok(()) };
     Err(format!(
         "the trial needs {} MiB for copies of the tables, but the disk of {} has {} MiB free",
         needed.div_ceil(1 << 20),
@@ -195,6 +199,8 @@ pub(crate) struct Tables {
     uncommitted: Option<repeat::Uncommitted>,
     /// Reads while `sql` has a transaction open.
     reader: Cell<Option<Sql>>,
+    /// Copies the tables after they could not repeat a result.
+    aside: Option<JoinHandle<()>>,
 }
 
 impl Tables {
@@ -238,6 +244,7 @@ impl Tables {
             restoring: None,
             uncommitted: None,
             reader: Cell::default(),
+            aside: None,
         };
         tables.load().map_err(failure(doing))?;
         tables.force_sync()?;
@@ -296,6 +303,10 @@ impl Tables {
         let has_old_rules = self.level < level::SOUND_TABLES;
         self.sql.has_old_rules.set(has_old_rules);
         self.database.has_old_rules.store(has_old_rules, Ordering::Relaxed);
+    }
+
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        room::free_bytes(&self.database.path)
     }
 
     pub(crate) fn database(&self) -> &Arc<Database> {

@@ -3,10 +3,12 @@
 //!
 //! Each run is a savepoint. An exception or a timeout is a result, at the price of a refusal. The death of
 //! the program is none, because this machine may be the cause: the log notes a *setback*, and the run gets one more try.
+//! The same holds for a full disk.
 
 use std::time::Duration;
 
 use prost::Message;
+use protocol::client::NO_ROOM;
 use protocol::internal::orders::{self, Cause, Setback};
 use protocol::machine::failure::one_line;
 use protocol::machine::timers::Work;
@@ -17,7 +19,7 @@ use super::run::{Broken, End, Ran, Rules, Run, too_slow};
 use super::secret::Secret;
 use super::sql::{Sql, failure};
 use super::writes::{Journal, drawn_key};
-use super::{Tables, work};
+use super::{Tables, checkpoints, room, work};
 use crate::machine::{CommandResult, Entry, MachineError, Position};
 
 /// No further entry begins after so many bytes of results and writes (1 MiB).
@@ -31,6 +33,8 @@ pub(crate) struct Terms<'a> {
     pub(crate) given_up: &'a [Setback],
     /// No further entry begins after this time.
     pub(crate) budget: Duration,
+    /// Of the disk of the tables.
+    pub(crate) free_bytes: Option<u64>,
     /// The time since the batch has begun, by the clock of the program.
     pub(crate) elapsed: &'a dyn Fn() -> Duration,
 }
@@ -43,6 +47,8 @@ struct Once<'a> {
     refused: Vec<Work>,
     /// Why the program must start again.
     broken: Option<String>,
+    /// The last run of the present entry that has called the program, and its timer or effect.
+    last_run: Option<(u64, Option<String>)>,
 }
 
 enum Stop {
@@ -62,17 +68,31 @@ pub(crate) fn run_once(
     terms: Terms<'_>,
     entries: &[Entry],
 ) -> Result<(orders::Ran, Option<String>), MachineError> {
-    let mut once = Once { terms, done: Uncommitted::default(), refused: Vec::new(), broken: None };
+    let mut once = Once {
+        terms,
+        done: Uncommitted::default(),
+        refused: Vec::new(),
+        broken: None,
+        last_run: None,
+    };
     let mut ran = orders::Ran { last_index: tables.applied.index, ..orders::Ran::default() };
     let outcome = once.run_all(tables, entries, &mut ran);
     tables.sql.journal.take();
+    room::limit_growth(&tables.sql, None).map_err(failure("writing the tables"))?;
     if let Err(stop) = outcome {
         // The entries before this one keep their results. This copy then repeats them like any other.
         tables.undo().map_err(failure("undoing a batch"))?;
-        match stop {
-            Stop::Setback(setback) => ran.setback = Some(setback),
-            Stop::Machine(error) => return Err(error),
-        }
+        ran.setback = Some(match (stop, once.last_run) {
+            (Stop::Setback(setback), _) => setback,
+            (Stop::Machine(error), Some((entry, work))) if error.is_disk_full() => {
+                // The undone pages may have taken the room that the log needs for this note.
+                checkpoints::shrink_wal(&tables.sql);
+                let reason =
+                    format!("{NO_ROOM}the writes of entry {entry} do not fit on the leader's disk");
+                Setback { entry, work, cause: Cause::Machine.into(), reason }
+            }
+            (Stop::Machine(error), _) => return Err(error),
+        });
     }
     tables.uncommitted = Some(once.done);
     Ok((ran, once.broken))
@@ -99,6 +119,7 @@ impl Once<'_> {
         }
         tables.follow_level();
         tables.sql.order("BEGIN IMMEDIATE")?;
+        room::limit_growth(&tables.sql, self.terms.free_bytes)?;
         let (mut plans, mut bytes) = (Plans::of(&tables.agenda), 0);
         for (index, entry) in (tables.applied.index + 1..).zip(entries) {
             if needs_run(entry) {
@@ -123,9 +144,13 @@ impl Once<'_> {
         entry: &Entry,
     ) -> Result<orders::Run, Stop> {
         let time_ms = entry.header.time_ms;
+        self.last_run = None;
         tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
         if tables.is_behind && !self.done.changes.has_migrated {
+            // They run before any command, and no caller could be refused in their place.
+            room::limit_growth(&tables.sql, None)?;
             migrate(tables, index, time_ms)?;
+            room::limit_growth(&tables.sql, self.terms.free_bytes)?;
         }
         let rules = self.terms.rules;
         let result: CommandResult =
@@ -162,7 +187,7 @@ fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
     {
         let mut guard = tables.sql.guard();
         (guard.index, guard.time_ms, guard.caller) = (index, time_ms, None);
-        guard.secret = Some(Secret::default());
+        (guard.secret, guard.has_last_rowid) = (Some(Secret::default()), false);
     }
     match tables.run_migrations() {
         Ok(all) => {
@@ -182,7 +207,10 @@ impl Manner for Once<'_> {
 
     fn known_end(&mut self, _: &Tables, run: &Run<'_>, _: u64) -> Option<End> {
         let is_of_run = |it: &&Setback| (it.entry, it.work.as_deref()) == (run.index, run.work);
-        self.terms.given_up.iter().find(is_of_run).map(|it| End::Raised(it.reason.clone()))
+        let end =
+            self.terms.given_up.iter().find(is_of_run).map(|it| End::Failed(it.reason.clone()));
+        self.last_run = end.is_none().then(|| (run.index, run.work.map(str::to_owned)));
+        end
     }
 
     fn begin_run(&mut self, sql: &Sql) {
@@ -201,7 +229,7 @@ impl Manner for Once<'_> {
         };
         // A client can send its command again, but nobody would repeat a timer.
         if cause == Cause::Time && run.work.is_none() {
-            return Ok(End::Raised(reason));
+            return Ok(End::Failed(reason));
         }
         Err(setback(run.index, run.work, cause, &reason))
     }

@@ -103,7 +103,7 @@ impl Reader {
         Ok(match ran {
             Ok(Ran::Ended(End::Value(value))) => CommandResult::Done(value),
             Ok(Ran::Ended(End::Refused(refusal))) => refusal.into_result(),
-            Ok(Ran::Ended(End::Raised(error))) => query_failed(error),
+            Ok(Ran::Ended(End::Raised(error) | End::Failed(error))) => query_failed(error),
             Ok(Ran::Slow) => query_failed(too_slow(QUERY_LIMIT)),
             Ok(Ran::Broken(broken)) => return Err(broken),
             Err(error) => {
@@ -179,7 +179,7 @@ fn statement(sql: &Sql, args: &RawValue, time_ms: u64) -> rusqlite::Result<End> 
         ),
         Ok(members) => Ok(End::Value([b"{", &members[..], b"}"].concat().into())),
         Err(Failure::Rejected { kind, detail, .. }) => refused(kind, detail),
-        Err(Failure::TimeIsOver) => Ok(End::Raised(too_slow(QUERY_LIMIT))),
+        Err(Failure::TimeIsOver) => Ok(End::Failed(too_slow(QUERY_LIMIT))),
         Err(Failure::Machine(error)) => Err(error),
     }
 }

@@ -3,6 +3,9 @@
 //!
 //! The leader commits its open transaction instead, if that has exactly these writes.
 
+use std::borrow::Cow;
+use std::thread::JoinHandle;
+
 use bytes::Bytes;
 use prost::Message;
 use protocol::internal::orders::{EntryWrites, Repeated, Repetition};
@@ -74,17 +77,24 @@ pub(crate) fn repeat(
     tables: &mut Tables,
     repetition: &Repetition,
 ) -> Result<Repeated, MachineError> {
-    let outcome = commit(tables, repetition);
-    if outcome.is_err() {
+    let mut repetition = Cow::Borrowed(repetition);
+    let differs_at = loop {
+        let Err(error) = commit(tables, &repetition) else { break None };
         tables.undo().map_err(failure("undoing a batch"))?;
-    }
-    let differs_at = match outcome {
-        Ok(()) => None,
-        Err(Unrepeated::Machine(error)) => return Err(error),
-        Err(ref difference @ Unrepeated::Differs { entry, .. }) => {
-            tracing::error!("{difference}");
-            Some(entry)
+        let entry = match error {
+            Unrepeated::Machine(error) => return Err(error),
+            Unrepeated::Differs { entry, .. } => entry,
+        };
+        if !repetition.writes.iter().any(|it| it.index == entry && it.may_differ) {
+            tracing::error!("{error}");
+            if !tables.is_scratch && tables.aside.as_ref().is_none_or(JoinHandle::is_finished) {
+                tables.aside = tables.set_aside();
+            }
+            break Some(entry);
         }
+        // An operator has accepted the difference, but SQLite would not commit it.
+        tracing::error!("{error}, so they are left out");
+        repetition.to_mut().writes.retain(|it| it.index != entry);
     };
     let patience = LIMITS_OF_ENTRY * tables.limit;
     let patience = if tables.is_behind { patience + migrations::LIMIT } else { patience };
@@ -113,6 +123,12 @@ fn commit(tables: &mut Tables, repetition: &Repetition) -> Result<(), Unrepeated
             for EntryWrites { index, writes, may_differ } in &repetition.writes {
                 let writes = decode(*index, writes)?;
                 execute(&tables.sql, *index, &writes, *may_differ)?;
+                if tables.sql.has_broken_key()? {
+                    return Err(Unrepeated::Differs {
+                        entry: *index,
+                        what: "break a foreign key".to_owned(),
+                    });
+                }
                 changes.add(&writes);
             }
             (changes, own.map(|it| it.refused).unwrap_or_default())
@@ -124,10 +140,6 @@ fn commit(tables: &mut Tables, repetition: &Repetition) -> Result<(), Unrepeated
     store_position(sql, last, time_ms)?;
     if changes.has_planned {
         (agenda.wake_at_ms, agenda.effects) = (work::next_due(sql)?, work::count_effects(sql)?);
-    }
-    if sql.has_broken_key()? {
-        let entry = repetition.writes.last().map_or(last.index, |it| it.index);
-        return Err(Unrepeated::Differs { entry, what: "break a foreign key".to_owned() });
     }
     sql.order("COMMIT")?;
     (tables.applied, tables.time_ms, tables.agenda) = (last, time_ms, agenda);
@@ -159,7 +171,7 @@ pub(super) fn execute(
         let mut guard = sql.guard();
         (guard.deadline, guard.index, guard.time_ms) = (None, entry, writes.time_ms);
         guard.secret = Some(Secret::with(key.and_then(|key| key.try_into().ok())));
-        guard.caller = caller.cloned();
+        (guard.caller, guard.has_last_rowid) = (caller.cloned(), false);
     };
     if !writes.migrations.is_empty() {
         prepare(writes.key_of_migrations.as_deref(), None);

@@ -89,7 +89,10 @@ pub(super) enum Kind {
 pub(crate) enum End {
     Value(Bytes),
     Refused(Refusal),
+    /// The program has raised an exception.
     Raised(String),
+    /// The node has ended it: it has broken a limit or the protocol, or has had its last try.
+    Failed(String),
 }
 
 /// What a program says during a run: a request, or how the run has ended.
@@ -123,7 +126,7 @@ impl Said {
                 End::Value(Box::<str>::from(value).into_string().into())
             }
             Self { .. } => {
-                End::Raised("its answer has none of ask, value, refused and error".to_owned())
+                End::Failed("its answer has none of ask, value, refused and error".to_owned())
             }
         })
     }
@@ -224,7 +227,7 @@ impl<'a> Answers<'a> {
             (_, Err(broken)) => Ran::Broken(broken),
             (None, Ok(End::Value(value))) if value.len() > MAX_RESULT_BYTES => {
                 let most = MAX_RESULT_BYTES >> 20;
-                Ran::Ended(End::Raised(format!("its result has more than {most} MiB")))
+                Ran::Ended(End::Failed(format!("its result has more than {most} MiB")))
             }
             (Some(ran), Ok(_)) => ran,
             (None, Ok(end)) => Ran::Ended(end),
@@ -241,7 +244,7 @@ impl<'a> Answers<'a> {
                 // A later release may know it. So no program may catch this, and go on.
                 Err(why) => {
                     self.ended =
-                        Some(Ok(Ran::Ended(End::Raised(format!("invalid request: {why}")))));
+                        Some(Ok(Ran::Ended(End::Failed(format!("invalid request: {why}")))));
                 }
                 Ok(Err(Failure::TimeIsOver)) => self.ended = Some(Ok(Ran::Slow)),
                 Ok(Err(Failure::Machine(why))) => self.ended = Some(Err(why)),
@@ -255,7 +258,7 @@ impl<'a> Answers<'a> {
                         "its writing statements and their values have more than {} MiB. Split the work",
                         MAX_RUN_BYTES >> 20
                     );
-                    self.ended = Some(Ok(Ran::Ended(End::Raised(why))));
+                    self.ended = Some(Ok(Ran::Ended(End::Failed(why))));
                 }
                 Ok(Ok(answer)) => return answer,
                 // OR ROLLBACK, and RAISE(ROLLBACK) in a trigger, leave nothing that the program could go on with.
@@ -267,7 +270,7 @@ impl<'a> Answers<'a> {
         }
         match &self.ended {
             Some(Ok(Ran::Ended(End::Refused(it)))) => error(&it.error, &it.detail),
-            Some(Ok(Ran::Ended(End::Raised(why)))) => error("SqlError", why),
+            Some(Ok(Ran::Ended(End::Failed(why)))) => error("SqlError", why),
             Some(Ok(Ran::Slow)) => error("SqlError", &too_slow(self.limit)),
             Some(Ok(_) | Err(_)) | None => error("SqlError", "the transaction has ended"),
         }

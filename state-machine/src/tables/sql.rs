@@ -22,6 +22,7 @@ use super::alarm::Alarm;
 use super::functions::Functions;
 use super::guard::{self, Guard, Mode};
 use super::parameters;
+use super::room::free_bytes;
 use super::secret::Secret;
 use super::values::{self, MAX_VALUE_BYTES};
 use super::writes::{Journal, Touched};
@@ -282,6 +283,8 @@ impl Sql {
         let mut guard = self.guard();
         guard.mode = Mode::Node;
         let denial = guard.denial.take();
+        // Where a command runs once, "full" can also be the limit of its growth, at which no system call fails.
+        let seen_last_rowid = guard.secret.is_some().then_some(guard.has_last_rowid);
         outcome.map_err(|error| {
             let (cause, detail) = match &error {
                 Error::SqlInputError { error, msg, .. } => (Some(error), msg.clone()),
@@ -293,7 +296,9 @@ impl Sql {
             };
             match cause.map(|it| (it.code, it.extended_code.get())) {
                 Some((ErrorCode::OperationInterrupted, _)) => Failure::TimeIsOver,
-                Some((ErrorCode::DiskFull, code)) if self.lacks_rowid(&before, &after) => {
+                Some((ErrorCode::DiskFull, code))
+                    if seen_last_rowid.unwrap_or_else(|| self.lacks_rowid(&before, &after)) =>
+                {
                     Failure::Rejected { kind: CONSTRAINT, code, detail: LAST_ROWID.to_owned() }
                 }
                 Some((code, extended))
@@ -328,8 +333,7 @@ impl Sql {
     }
 
     fn has_room(&self) -> bool {
-        let disk = self.db.path().and_then(|path| rustix::fs::statvfs(path).ok());
-        disk.is_some_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= ROOM_BYTES)
+        self.db.path().and_then(|path| free_bytes(path.as_ref())) >= Some(ROOM_BYTES)
     }
 
     /// Whether AUTOINCREMENT has seen the largest rowid, even in a row that was not inserted.

@@ -24,6 +24,7 @@ const SCHEMA: &str = "
     CREATE TABLE child (parent REFERENCES t ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED);";
 
 /// Asks for each item of `asks`; a text is SQL. Returns the last answer. Its other items end the run.
+/// After a first item `catch`, it goes on after errors.
 struct Script;
 
 impl Rules for Script {
@@ -33,7 +34,8 @@ impl Rules for Script {
         let Some(asks) = args["asks"].as_array() else {
             return Ok(End::Raised("no asks".to_owned()));
         };
-        for ask in asks {
+        let catches = asks.first().is_some_and(|it| it == "catch");
+        for ask in &asks[catches.into()..] {
             let ask = match ask.as_str() {
                 Some("raise") => return Ok(End::Raised("a bug".to_owned())),
                 Some("die") => return Err(Broken::Other("it has ended".to_owned())),
@@ -46,7 +48,7 @@ impl Rules for Script {
             };
             let answer = [b"{", &reply(&to_raw_value(&ask).unwrap())[..], b"}"].concat();
             let answer: Value = serde_json::from_slice(&answer).unwrap();
-            if let Some(error) = answer.get("error") {
+            if let Some(error) = answer.get("error").filter(|_| !catches) {
                 let [kind, detail] = ["kind", "detail"].map(|name| error[name].as_str().unwrap());
                 return Ok(End::Refused(protocol::machine::tables::Refusal::new(kind, detail)));
             }

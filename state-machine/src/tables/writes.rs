@@ -10,9 +10,11 @@ use prost::{Message, Oneof};
 use protocol::level::Level;
 use rusqlite::types::{Value, ValueRef};
 use serde::Deserialize;
+use serde_json::json;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::guard::Guard;
+use super::values;
 
 /// Most bytes of the writes of one run (64 MiB). Each node holds them in memory, several times.
 pub(super) const MAX_RUN_BYTES: usize = 64 << 20;
@@ -114,6 +116,25 @@ impl Statement {
         };
         self.values.iter().map(value).collect()
     }
+}
+
+/// Returns the writes of a run for people: `migrations`, `statements` and `tables`. `None` if they cannot be read.
+pub fn describe_writes(writes: &[u8]) -> Option<serde_json::Value> {
+    let Writes { migrations, statements, tables, .. } = Writes::decode(writes).ok()?;
+    let value = |it: &Value| {
+        let mut json = Vec::new();
+        values::write_json(&mut json, it.into()).ok()?;
+        serde_json::from_slice::<serde_json::Value>(&json).ok()
+    };
+    let statement = |it: &Statement| {
+        let values: Vec<_> = it.values().iter().map(value).collect();
+        json!({"sql": it.sql, "values": values, "by_node": it.is_own})
+    };
+    Some(json!({
+        "migrations": migrations.iter().map(|it| &it.name).collect::<Vec<_>>(),
+        "statements": statements.iter().map(statement).collect::<Vec<_>>(),
+        "tables": tables,
+    }))
 }
 
 /// Returns the key of the random numbers that were drawn under this guard.

@@ -22,9 +22,10 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
         if !program.is_running() {
             return Err(not_running());
         }
-        let began = program.now();
+        let (began, free_bytes) = (program.now(), tables.free_bytes());
         let elapsed = || program.now().saturating_duration_since(began);
-        let terms = tables::Terms { rules: program, given_up, budget, elapsed: &elapsed };
+        let terms =
+            tables::Terms { rules: program, given_up, budget, free_bytes, elapsed: &elapsed };
         let (ran, broken) = tables::run_once(tables, terms, entries)?;
         if let Some(reason) = broken {
             // The log decides whether the run is to blame, so the next process need not wait.

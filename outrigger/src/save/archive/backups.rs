@@ -17,7 +17,7 @@ use crate::commands::{eprint_line, print, usage};
 use crate::control::pause;
 use crate::save::source::{self, Source};
 use crate::save::{Save, Saved};
-use crate::scratch::Scratch;
+use crate::scratch::{NeedsProgram, Scratch, without_program};
 use crate::supervisor::Programs;
 
 /// A restore replays at most this many bytes of entries, or as many as its backup has.
@@ -149,7 +149,9 @@ impl Archiver {
         let machine = self.progress().origin.machine.clone();
         let (programs, place) = match programs(&self.save, &self.save.source.find()?) {
             Err(_) if ["", KV_TYPE].contains(&&*machine) => Default::default(),
-            named => named?,
+            // Only tables whose commands run once have got this far without one.
+            Err(_) => (without_program(), None),
+            Ok(named) => named,
         };
         let restore = |index| {
             Scratch::start(
@@ -166,10 +168,12 @@ impl Archiver {
         if !spans.iter().any(|(first, last)| first.index < index && index <= last.index + 1) {
             return Ok(());
         }
+        let check_entries = || Ok(Archive::open(&self.target.directory)?.check_entries(index - 1)?);
         // The store takes every entry. Only a program can fail at a replay.
         if machine == KV_TYPE {
-            return Ok(Archive::open(&self.target.directory)?.check_entries(index - 1)?);
+            return check_entries();
         }
         restore(index - 1)
+            .or_else(|error| if error.is::<NeedsProgram>() { check_entries() } else { Err(error) })
     }
 }

@@ -104,7 +104,10 @@ fn keep(save: &Arc<Save>) -> Result<Infallible> {
     if !target.files().belongs_to(&origin) {
         bail!(OtherCluster(target.place()));
     }
-    if !origin.machine.is_empty() && Capabilities::of_type(&origin.machine).has_user_code() {
+    if !origin.machine.is_empty()
+        && Capabilities::of_type(&origin.machine).has_user_code()
+        && !collected.runs_once
+    {
         backups::programs(save, &source)?;
     }
     if let Some(span) = source

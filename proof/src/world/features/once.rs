@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 
 use bytes::Buf as _;
 use protocol::client::Outcome;
-use protocol::internal::RESULTS_LEVEL;
 use protocol::internal::orders::{Answer, Order};
-use protocol::level::KNOWN;
+use protocol::level::{KNOWN, SOUND_TABLES};
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Event as Happening, Position};
 use protocol::machine::entries::EntryBlob;
@@ -61,10 +60,10 @@ fn take_luck(result: &mut bytes::Bytes) -> u64 {
 impl World {
     /// Returns the version that an attaching state machine announces.
     pub fn announced(&self, version: String) -> String {
-        if !self.plan.has(Feature::Once) || self.now < self.features.once.upgrade_at {
+        if self.plan.has(Feature::Once) && self.now >= self.features.once.upgrade_at {
             return version;
         }
-        version.replace(&format!("+level.{KNOWN}"), &format!("+level.{RESULTS_LEVEL}"))
+        version.replace(&format!("+level.{KNOWN}"), &format!("+level.{SOUND_TABLES}"))
     }
 
     pub(super) fn exercise_once(&mut self) {
@@ -174,11 +173,8 @@ impl World {
     /// Checks that only the copy is stopped which could not repeat a result.
     pub fn check_unrepeated(&mut self, slot: usize, text: &str) {
         self.coverage.count(UNREPEATED);
-        // After a restart, the node only knows that its copy was in doubt.
-        let is_of_writes =
-            text.contains("the writes of entry") || text.contains("before the restart");
         let spoiled = self.features.once.spoiled.map(|(slot, _)| slot);
-        assert!(spoiled == Some(slot) && is_of_writes, "slot {slot} is stopped: {text}");
+        assert!(spoiled == Some(slot), "slot {slot} is stopped: {text}");
     }
 
     /// Checks the effects that have begun since the last call.

@@ -4,7 +4,7 @@
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use protocol::client::{QueryError, SubmitError};
+use protocol::client::{NO_ROOM, QueryError, SubmitError};
 use protocol::kv::json::with_bytes;
 use protocol::machine::tables::{Refusal, UNKNOWN_NAME};
 use serde::Serialize;
@@ -177,6 +177,9 @@ impl Problem {
         if self.kind != Kind::RefusedByMachine {
             return self;
         }
+        if self.detail.starts_with(NO_ROOM) {
+            return Self { kind: Kind::OverQuota, ..self };
+        }
         let Some(refusal) = Refusal::parse(self.detail.as_bytes()) else {
             // Not the program has refused it: the cluster has skipped it.
             return self.with("error", "CommandFailed");
@@ -319,6 +322,9 @@ mod tests {
             let error = SubmitError::Refused { reason: sentence(name).to_owned() };
             assert_eq!(submit_problem(&error, true).kind, kind);
         }
+        let of_tables =
+            refused_by_machine(7, sentence("refusal/no-room").as_bytes()).with_refusal();
+        assert_eq!((of_tables.kind, of_tables.members), (Kind::OverQuota, json!({})));
         let reason = sentence("refusal/no-leader");
         let problem = query_problem(&QueryError::Unavailable { reason: reason.to_owned() }, true);
         assert_eq!(problem.kind, Kind::NoLeader);

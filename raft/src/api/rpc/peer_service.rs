@@ -324,7 +324,7 @@ impl PeerService for PeerServer {
     ) -> Result<u64, SnapshotRefusal> {
         // The leader would otherwise send the whole file again and again.
         let level = self.local.condition().await.unwrap_or_default().level.cluster;
-        if level > protocol::internal::known_level() {
+        if level > protocol::level::KNOWN {
             let reason = format!("the node does not know level {level}: upgrade it");
             return Err(SnapshotRefusal::Storage { reason });
         }

@@ -55,9 +55,15 @@ impl Results {
         } else {
             "and restart"
         };
+        let advice = if view.sessions.resolution().is_some() {
+            "accept what the writes do here with `outrigger recompute`".to_owned()
+        } else {
+            format!(
+                "undo the change, {restart}; or accept the new results with `outrigger recompute`"
+            )
+        };
         let text = format!(
-            "{DIFFERS}{finding}. A healthy copy will restore this one. If there is \
-             none, undo the change, {restart}; or accept the new results with `outrigger recompute`"
+            "{DIFFERS}{finding}. A healthy copy will restore this one. If there is none, {advice}"
         );
         self.difference = Some(Difference {
             entry: suspect.entry,
@@ -78,6 +84,9 @@ impl Results {
                 return format!(
                     "the writes of entry {entry} do something else here than on the leader"
                 );
+            }
+            Cause::Doubt if view.sessions.runs_once(entry) => {
+                return format!("before the restart, this copy was in doubt at entry {entry}");
             }
             Cause::Replay => "gives another result than when it was answered",
             Cause::Surroundings | Cause::Unknown => "gives another result here than on the leader",

@@ -9,7 +9,7 @@ use protocol::machine::entries::{EntryHeader, EntryKind};
 use super::super::SubmitOutcome;
 use crate::command::{Command, Kind};
 use crate::consensus::{Index, LogId, Term};
-use crate::session::{CommandId, Sessions, Verdict, checksum, quarantined_outcome};
+use crate::session::{CommandId, Sessions, Verdict, checksum, skipped_outcome};
 
 /// How the caller of a committed entry is answered.
 #[derive(Debug)]
@@ -110,7 +110,7 @@ impl Sessions {
             }
             Kind::Apply => match self.known_copy(command_id, checksum(&command.body)) {
                 Ok(first) if first == index => {
-                    CallerAnswer::Now(Ok((index, quarantined_outcome(index))))
+                    CallerAnswer::Now(Ok((index, skipped_outcome(self, index))))
                 }
                 Ok(first) => CallerAnswer::ResultOf(Source { first, command_id }),
                 Err(error) => refused(error),

@@ -16,7 +16,7 @@ mod callers;
 mod captures;
 pub(crate) mod events;
 mod health;
-pub(super) mod once;
+pub(crate) mod once;
 mod pace;
 mod reads;
 mod reviews;
@@ -544,7 +544,7 @@ impl DigestCommits {
         match event {
             MachineEvent::Attached { attachment, applied, name, version } => {
                 self.can = Capabilities::of(&name, &version);
-                self.levels.note_machine(self.can.level);
+                self.levels.note_machine(self.once.usable_level(self.can));
                 self.detach("attaching");
                 self.checks.results.note_attached(self.can.has_tables);
                 self.machine_name = name;

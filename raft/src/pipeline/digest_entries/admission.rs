@@ -78,8 +78,11 @@ impl DigestEntries {
                 leader.map_or(StageError::NotReady, |leader| StageError::NotLeader { leader })
             );
         }
+        let (sessions, applied) = (&self.commits.sessions, self.commits.applied());
         if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS
-            || command.is_some() && self.commits.once.queue.is_too_long()
+            || command
+                .and(sessions.resolution())
+                .is_some_and(|it| it.is_far_behind(sessions.last_index(), applied))
         {
             return Err(SubmitError::Busy.into());
         }

@@ -26,8 +26,13 @@ fn run_with(node: &mut Node, given_up: &[Setback], commands: &[String]) -> Ran {
     for entry in &mut entries {
         entry.header.time_ms = node.time_ms;
     }
-    let terms =
-        Terms { rules: &Script, given_up, budget: Duration::MAX, elapsed: &Duration::default };
+    let terms = Terms {
+        rules: &Script,
+        given_up,
+        budget: Duration::MAX,
+        free_bytes: Some(0),
+        elapsed: &Duration::default,
+    };
     run_once(&mut node.tables, terms, &entries).unwrap().0
 }
 
@@ -37,10 +42,14 @@ fn run(node: &mut Node, commands: &[Value]) -> Ran {
 
 /// Returns the entry that it cannot repeat.
 fn commit(node: &mut Node, ran: &Ran) -> Option<u64> {
+    commit_with(node, ran, false)
+}
+
+fn commit_with(node: &mut Node, ran: &Ran, may_differ: bool) -> Option<u64> {
     let writes = ran.runs.iter().map(|it| EntryWrites {
         index: it.index,
         writes: it.writes.clone(),
-        may_differ: false,
+        may_differ,
     });
     let (first_index, last_index) = (node.tables.applied().index + 1, ran.last_index);
     let repetition = Repetition {
@@ -175,6 +184,84 @@ fn copy_that_gets_another_outcome_applies_nothing() {
     let ran = run(&mut leader, &[json!([insert(2)]), json!(["DELETE FROM t WHERE v = 1"])]);
     assert_eq!(commit(&mut copy, &ran), Some(3));
     assert_eq!((rows(&copy), copy.tables.applied().index), ("9".to_owned(), 1));
+
+    copy.tables.aside.take().unwrap().join().unwrap();
+    let kept =
+        rusqlite::Connection::open(copy.directory.path().join(super::super::copies::DIFFERED))
+            .unwrap();
+    assert_eq!(kept.query_one("SELECT v FROM t", [], |row| row.get(0)), Ok(9));
+}
+
+#[test]
+fn accepted_writes_that_sqlite_cannot_commit_are_left_out() {
+    for needs_row in ["INSERT INTO child VALUES (1)", "INSERT OR ROLLBACK INTO t (v) VALUES (9)"] {
+        let (mut leader, mut copy) = (leader(), copy());
+        let first = run(&mut leader, &[json!([insert(1)])]);
+        commit_on_all([&mut leader, &mut copy], &first);
+        copy.tables.sql.db.execute("UPDATE t SET id = -1, v = 9", []).unwrap();
+        let ran = run(&mut leader, &[json!([insert(2), needs_row]), json!([insert(3)])]);
+        assert_eq!((commit(&mut copy, &ran), commit_with(&mut copy, &ran, true)), (Some(2), None));
+        assert_eq!(rows(&copy), "9 3", "{needs_row}");
+    }
+}
+
+#[test]
+fn writes_that_do_not_fit_get_another_try_and_are_then_refused_as_no_room() {
+    let schema = [SCHEMA, "CREATE TABLE large (id INTEGER PRIMARY KEY AUTOINCREMENT, data)"];
+    let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500)
+                INSERT INTO large (data) SELECT zeroblob(1000000) FROM n";
+    let (mut leader, mut copy) = (leader(), copy());
+    leader.tables.serve(declaration(&schema)).unwrap();
+    let commands = [json!([insert(1)]), json!([insert(2), fill]), json!([insert(3)])].map(call);
+    let ran = run_with(&mut leader, &[], &commands);
+    let setback = ran.setback.clone().unwrap();
+    assert_eq!((ran.last_index, setback.entry, setback.cause()), (1, 2, Cause::Machine));
+    commit_on_all([&mut leader, &mut copy], &ran);
+    let ran = run_with(&mut leader, &[setback], &commands[1..]);
+    commit_on_all([&mut leader, &mut copy], &ran);
+    assert!(results(&ran)[0].starts_with("no room for writes: "), "{:?}", results(&ran));
+    assert_eq!(rows(&copy), "1 3");
+}
+
+#[test]
+fn command_that_hangs_or_sends_too_much_fails_at_once_and_is_not_called_an_exception() {
+    let large = json!({"sql": "UPDATE t SET v = length(?)", "values": ["x".repeat(1 << 20)]});
+    for (asks, error) in [
+        (
+            vec![json!(insert(1)), json!("hang")],
+            "not applied: the program has not ended it in time (at entry 1)",
+        ),
+        (
+            vec![large; 65],
+            "not applied: its writing statements and their values have more than 64 MiB",
+        ),
+    ] {
+        let (mut leader, mut copy) = (leader(), copy());
+        let ran = run(&mut leader, &[json!(asks)]);
+        commit_on_all([&mut leader, &mut copy], &ran);
+        assert!(results(&ran)[0].starts_with(error), "{:?}", results(&ran));
+        assert_eq!((rows(&copy), ran.setback), (String::new(), None));
+    }
+}
+
+#[test]
+fn caught_failure_keeps_on_each_copy_the_rows_that_it_has_kept_on_the_leader() {
+    let (mut leader, mut copy) = (leader(), copy());
+    let asks = json!(["catch", "INSERT OR FAIL INTO t (v) VALUES (7), (8), (7), (9)", insert(10)]);
+    let ran = run(&mut leader, &[asks]);
+    commit_on_all([&mut leader, &mut copy], &ran);
+    assert_eq!(rows(&copy), "7 8 10");
+}
+
+#[test]
+fn writes_are_described_with_their_values_and_tables() {
+    let ran =
+        run(&mut leader(), &[json!([{"sql": "INSERT INTO t (v) VALUES (?)", "values": ["tea"]}])]);
+    let described = describe_writes(&ran.runs[0].writes).unwrap();
+    let expected =
+        json!([{"sql": "INSERT INTO t (v) VALUES (?)", "values": ["tea"], "by_node": false}]);
+    assert_eq!((&described["statements"], &described["tables"]), (&expected, &json!(["t"])));
+    assert_eq!(described["migrations"].as_array().unwrap().len(), 1);
 }
 
 /// Found by reading: the leader had the statement prepared, and the copy failed before it knew that it writes.
@@ -196,6 +283,7 @@ fn caught_error_of_a_statement_whose_table_is_gone_is_the_same_on_a_new_copy() {
             rules: &Catches,
             given_up: &[],
             budget: Duration::MAX,
+            free_bytes: None,
             elapsed: &Duration::default,
         };
         let ran = run_once(&mut leader.tables, terms, &entry).unwrap().0;

@@ -16,11 +16,14 @@ mod runner;
 
 use std::sync::Arc;
 
+use protocol::compat::Capabilities;
 use protocol::internal::orders::Order;
+use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::versions::Version;
 
 pub(in crate::pipeline) use self::queue::Queue;
 pub(in crate::pipeline) use self::runner::{Runner, Situation};
+use super::DigestCommits;
 use super::batches::Batches;
 use crate::consensus::{Entry, Index};
 use crate::session::Sessions;
@@ -41,9 +44,24 @@ pub(in crate::pipeline) struct Once {
     ordered_at: u64,
     /// Whether the attached state machine knows that the migrations of its version fail.
     knows_of_failure: bool,
+    /// See [`with_orders`].
+    has_orders: bool,
+}
+
+/// Tells the stage that its link to the state machine carries orders. A link that was written against the
+/// released [`DigestCommits::next_call`] does not, so it keeps tables at the last level that needs none.
+pub fn with_orders(mut stage: DigestCommits) -> DigestCommits {
+    stage.once.has_orders = true;
+    stage
 }
 
 impl Once {
+    /// Returns the highest level at which this stage can drive such a state machine.
+    pub(super) fn usable_level(&self, can: Capabilities) -> Option<Level> {
+        can.level
+            .map(|it| if can.has_tables && !self.has_orders { it.min(SOUND_TABLES) } else { it })
+    }
+
     /// Returns the order that runs the next batch, if one is due.
     pub(super) fn next_run(
         &mut self,

@@ -13,8 +13,6 @@ use crate::command::{Command, Joiner, ResultPart};
 use crate::consensus::{Index, LogId};
 use crate::session::{CommandId, Sessions};
 
-/// With more entries behind one that lacks a result, the leader lets new commands wait.
-const MAX_WAITING_ENTRIES: usize = 1 << 18;
 /// A repetition takes no further entry from this size on. It is more than the leader runs in one batch, so
 /// that the leader can commit its open transaction.
 const REPETITION_BYTES: usize = 2 << 20;
@@ -119,10 +117,6 @@ impl Queue {
     /// Entries that wait take no room, because their results stand behind them in the log.
     pub(in super::super) fn room_bytes(&self) -> usize {
         MAX_QUEUED_BYTES.saturating_sub(self.ready_bytes)
-    }
-
-    pub(in crate::pipeline) fn is_too_long(&self) -> bool {
-        self.entries.len() - self.ready > MAX_WAITING_ENTRIES
     }
 
     pub(super) fn is_repeating(&self) -> bool {
