@@ -237,7 +237,7 @@ scenarios_of_operators() {
   stage archive scenario archive 2 --seconds 3 --only tables
   stage full-disk scenario full_disk
   stage web-service web_service
-  stage shop scenario_of_the_shop shop 20 --upgrades 1
+  stage shop scenario_of_the_shop shop 20 --upgrades 1 --moments 3
   stage tables-damage scenario tables_damage 3
   stage kubernetes kubernetes
 }
@@ -295,7 +295,7 @@ long_form() { # STAGE
     upgrades) scenario upgrades 20 ;;
     effects) scenario effects 3000 --seconds 120 ;;
     archive) scenario archive 2 --seconds 3 ;;
-    shop) scenario_of_the_shop shop 120 ;;
+    shop) scenario_of_the_shop shop 120 && scenario_of_the_shop shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
     tables-damage) scenario tables_damage 10 ;;
     cinema) scenario cinema --seconds 5 --late-ms 1000 ;;
     static) static_file && BIN=$target/release scripts/scenarios/smoke.sh && bin=$target/release containers ;;

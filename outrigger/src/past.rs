@@ -131,7 +131,7 @@ pub(crate) fn read_results(source: LogSource<'_>, each: &mut Each<'_>) -> Result
     let mut read = || match source {
         LogSource::Archive(directory, from) => {
             Ok(reader.read(&Archive::open(directory)?, from, &mut |text| {
-                eprint_line(&format!("warning: {text}"))
+                eprint_line(&format!("warning: {text}"));
             })?)
         }
         LogSource::Node { at, credentials, mut from, follows } => {

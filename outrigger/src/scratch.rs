@@ -54,7 +54,7 @@ pub(crate) struct NeedsProgram;
 pub(crate) fn without_program() -> Programs {
     let (program, state_machine_flags) =
         (vec![NO_PROGRAM.to_owned()], "--versions=false".to_owned());
-    Programs { program, state_machine_flags, ..Programs::default() }
+    Programs { state_machine_flags, program, ..Programs::default() }
 }
 
 /// Returns what `raft` must load for `--load source --until moment`. An archive is written below

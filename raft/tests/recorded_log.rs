@@ -93,8 +93,10 @@ fn session_table_keeps_its_old_format_until_the_level_is_raised() {
     let mut held = Sessions::from_table(SessionTable::decode(&recorded("table 6")).unwrap());
     assert!(held.holds_effects());
     assert_eq!(to_hex(&held.session_table().encode()), to_hex(&recorded("table 6")));
-    let with_access = SessionTable::decode(&recorded("table 8")).unwrap();
-    assert_eq!(to_hex(&with_access.encode()), to_hex(&recorded("table 8")));
+    for name in ["table 8", "table 9"] {
+        let table = SessionTable::decode(&recorded(name)).expect(name);
+        assert_eq!(to_hex(&table.encode()), to_hex(&recorded(name)), "{name}");
+    }
     held.fold(Index(13), &commands()[15].1);
     assert_eq!(held.session_table().encode()[..2], [5, 0], "after the resume");
     for (name, machine) in [("table 1", ""), ("table 2", "kv")] {

@@ -2,6 +2,7 @@
 """Commands per second of a Python program with tables, over HTTP. Needs the package msgspec.
 
 A command is three statements: read the stock, lower it, and insert an order that has an index.
+With --others, every second command ends as named after its statements, and only the rest is counted.
 """
 
 import argparse
@@ -9,15 +10,17 @@ import itertools
 import os
 import select
 import socket
+import subprocess
 import sys
 import time
 
 from harness.cluster import Cluster
-from harness.node import HTTP
+from harness.namespaces import enter_namespace, has_own_network
+from harness.node import HTTP, RAFT
 from harness.run import REPOSITORY, begin, fail
 
 HEAD = b"POST /v1/call/place HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n"
-PROGRAM = '''from outrigger import App, Transaction
+PROGRAM = '''from outrigger import App, Refused, Transaction
 
 app = App("orders", migrations={"1": """
     CREATE TABLE stock (item INTEGER PRIMARY KEY, count INTEGER);
@@ -30,23 +33,29 @@ app = App("orders", migrations={"1": """
 def place(tx: Transaction, item: int, customer: str) -> int:
     [[count]] = tx.sql("SELECT count FROM stock WHERE item = ?", item)
     tx.sql("UPDATE stock SET count = ? WHERE item = ?", count - 1, item)
-    return tx.one(int, "INSERT INTO orders VALUES (NULL, ?, ?, ?) RETURNING id", item, customer, "x" * 200)
+    order = tx.one(int, "INSERT INTO orders VALUES (NULL, ?, ?, ?) RETURNING id", item, customer, "x" * 200)
+    if customer[0] != "c":
+        raise (Refused if customer == "refuse" else KeyError)(customer)
+    return order
 
 if __name__ == "__main__":
     app.run()
 '''
 
 
-def load(port: int, clients: int, seconds: float) -> list[float]:
+def load(port: int, clients: int, seconds: float, others: str = "") -> list[float]:
     """Returns the time of each answer, after a second of warm-up. It shares the cores, so it does little."""
     times: list[float] = []
     numbers, begins = itertools.count(), time.monotonic() + 1
     sockets = {it.fileno(): it for it in (socket.create_connection(("127.0.0.1", port)) for _ in range(clients))}
     sent: dict[int, float] = {}
+    is_other: dict[int, bool] = {}
 
     def send(client: int) -> None:
         number, sent[client] = next(numbers), time.monotonic()
-        body = b'{"item": %d, "customer": "c%d"}' % (number * 7919 % 1000, number * 104729 % 50000)
+        is_other[client] = bool(others and number % 2)
+        customer = others.encode() if is_other[client] else b"c%d" % (number * 104729 % 50000)
+        body = b'{"item": %d, "customer": "%s"}' % (number * 7919 % 1000, customer)
         sockets[client].sendall(HEAD % len(body) + body)
 
     with select.epoll() as ready:
@@ -56,12 +65,24 @@ def load(port: int, clients: int, seconds: float) -> list[float]:
         while time.monotonic() < begins + seconds:
             for client, _ in ready.poll(1):
                 # So short an answer comes in one piece.
-                if not (answer := sockets[client].recv(4096)).startswith(b"HTTP/1.1 200"):
+                answer = sockets[client].recv(4096)
+                if not answer.startswith(b"HTTP/1.1 422" if is_other[client] else b"HTTP/1.1 200"):
                     fail(answer.decode())
-                if sent[client] >= begins:
+                if sent[client] >= begins and not is_other[client]:
                     times.append(time.monotonic() - sent[client])
                 send(client)
     return sorted(times)
+
+
+def delay_peers(cluster: Cluster, round_trip_ms: float) -> None:
+    """Delays what the nodes send each other, and nothing of the clients."""
+    if not has_own_network():
+        fail("--round-trip-ms needs root")
+    lines = ["qdisc add dev lo root handle 1: prio bands 4",
+             f"qdisc add dev lo parent 1:4 netem delay {round_trip_ms / 2}ms limit 100000"]
+    lines += [f"filter add dev lo parent 1: protocol ip u32 match ip {end} {node.port + RAFT} 0xffff flowid 1:4"
+              for node in cluster.nodes for end in ("sport", "dport")]
+    subprocess.run(["tc", "-batch", "-"], input="\n".join(lines), text=True, check=True)
 
 
 def main() -> None:
@@ -69,13 +90,19 @@ def main() -> None:
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--clients", type=int, default=64)
     parser.add_argument("--seconds", type=float, default=10)
+    parser.add_argument("--others", choices=["refuse", "raise"], default="")
+    parser.add_argument("--round-trip-ms", type=float, default=0, help="between the nodes")
+    if parser.parse_known_args()[0].round_trip_ms:
+        enter_namespace(network=True)
     with begin(parser, "tables", "release") as run:
         given, program = run.given, run.root / "orders.py"
         program.write_text(PROGRAM)
         os.environ["PYTHONPATH"] = str(REPOSITORY / "python")
         cluster = Cluster(run, given.nodes, dev="data")
         cluster.start("--raft-flags=--compare-interval-ms=600000", "--", sys.executable, str(program))
-        times = load(cluster.leader().port + HTTP, given.clients, given.seconds)
+        if given.round_trip_ms:
+            delay_peers(cluster, given.round_trip_ms)
+        times = load(cluster.leader().port + HTTP, given.clients, given.seconds, given.others)
         middle, slowest = (1000 * times[place] for place in (len(times) // 2, -1))
         print(f"{len(times) / given.seconds:.0f} commands/s, median {middle:.1f} ms, slowest {slowest:.0f} ms")
 

@@ -34,6 +34,7 @@ class Node:
         self.data = self.disk if dev else self.disk / "data"
         self.supervised_in = dev or self.data
         self.process: subprocess.Popen[bytes] | None = None
+        self.executable: str = run.given.outrigger
         self.variables: dict[str, str] = {}  # More of its environment.
         # Of its processes, for rules of a firewall.
         self.group = self.port if has_own_network() else None
@@ -68,7 +69,7 @@ class Node:
             "OUTRIGGER_SNAPSHOT_FLOOR_MIB": "4",
             "OUTRIGGER_KEEP_TRAILING_MIB": "1",
         }
-        command = [self.run.given.outrigger, "node", str(self.data), "--name", self.name]
+        command = [self.executable, "node", str(self.data), "--name", self.name]
         command += ["--port-base", str(self.port), *flags]
         with self.disk.with_suffix(".log").open("a") as log:
             self.process = subprocess.Popen(command, stderr=log, env=environment, group=self.group)

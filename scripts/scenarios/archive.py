@@ -10,6 +10,7 @@ import contextlib
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -149,8 +150,12 @@ class Trial:
         until("the upgrade works", lambda: self.cluster.command("upgrade").returncode == 0)
 
     def skip_a_command(self) -> None:
-        crash = 'add {"name": "crash", "amount": 0}' if self.kind.name == "tables" else "crash"
-        self.cluster.command("submit", "--timeout-ms=3000", crash)
+        if self.kind.name == "tables":  # The cluster gives such a command up by itself.
+            done = self.cluster.command("submit", "--timeout-ms=60000", 'add {"name": "crash", "amount": 0}')
+            found = re.search(r"not applied: .*\(at entry (\d+)\)", done.stderr) or fail(done.stderr)
+            self.skipped = int(found[1])
+            return
+        self.cluster.command("submit", "--timeout-ms=3000", "crash")
 
         def poisons() -> int:
             return int(max(it.status().get("poison_index", 0) for it in self.cluster.nodes))

@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
 """The shop of examples/shop under 16 clients, among faults and upgrades with migrations.
 
-Each request is sent until it has two answers. Fails unless these are equal, stock and money add up,
-and the copies are equal. Needs the Python package msgspec. Partitions need root.
+Each order also gets a ticket from `uuid4()`, the clock and a library, which is changed by rolling restarts.
+Each request is sent until it has two answers. Fails unless these are equal, stock and money add up, the
+copies are equal, and the archive gives the rows of random moments without Python.
+
+With --from, the cluster begins as that release, and is upgraded node by node before the faults.
+Needs the Python package msgspec. Partitions need root.
 """
 
 import argparse
@@ -11,16 +15,18 @@ import json
 import os
 import random
 import shutil
+import subprocess
 import sys
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 from harness.cluster import Cluster
 from harness.faults import cut_power, kill, partition, paused, programs_of, restart_later
 from harness.load import turns
 from harness.namespaces import enter_namespace, has_own_network
-from harness.node import Node
+from harness.node import RAFT, Node
 from harness.run import REPOSITORY, Run, begin, fail, skip, until
 
 CLIENTS, STOCK, PRICE = 16, 1_000_000, 3
@@ -33,22 +39,103 @@ DROP TABLE orders;
 ALTER TABLE new RENAME TO orders;
 CREATE INDEX orders_by_customer ON orders (customer);
 """
+TICKETS = "CREATE TABLE tickets (id INTEGER PRIMARY KEY, code TEXT, at INTEGER, library INTEGER, entry INTEGER)"
+ISSUE = """    return tx.sql("INSERT INTO tickets VALUES (?, ?, ?, ?, entry_index()) RETURNING *",
+                  order.id, LUCK, library.VERSION)[0]
+"""
+ANY_LUCK = "str(uuid.uuid4()), time.time_ns() // 1000"
+# Below level 9, every node runs the program.
+SAME_LUCK = "str(tx.random.random()), int(tx.now.timestamp())"
+PAGE = 10_000
 
 
 class Shop:
     def __init__(self, run: Run) -> None:
-        self.run, self.cluster = run, Cluster(run)
+        self.run, self.cluster, self.archive = run, Cluster(run), str(run.root / "archive")
         self.placed: dict[int, str] = {}  # The customer of each acknowledged order.
+        self.tickets: dict[int, list[Any]] = {}
         self.paid: set[int] = set()
         self.wrong: list[str] = []
         self.is_closed = False
         self.program = shutil.copytree(REPOSITORY / "examples/shop", run.root / "shop") / "shop.py"
-        self.program.write_text(self.program.read_text().replace("minutes=15", "seconds=2"))
+        (self.program.with_name("migrations") / "003_tickets.sql").write_text(TICKETS)
+        self.save_program(SAME_LUCK if run.given.old else ANY_LUCK)
         # A copy: the nodes would notice an edit during the run.
-        os.environ["PYTHONPATH"] = str(shutil.copytree(REPOSITORY / "python", run.root / "site-packages"))
+        self.packages: Path = shutil.copytree(REPOSITORY / "python", run.root / "site-packages")
+        os.environ["PYTHONPATH"] = str(self.packages)
+        (self.packages / "library.py").write_text("VERSION = 0")
+        if run.given.old:
+            self.take_release(run.given.old)
+        self.command = ["--", sys.executable, str(self.program)]
         # An upgrade waits until the old id of a wiped node counts as dead.
-        self.cluster.start("--raft-flags=--dead-after-ms=10000", "--", sys.executable, str(self.program))
+        self.cluster.start("--raft-flags=--dead-after-ms=10000", *self.command)
         self.call("restock", "stock", item="tea", price=PRICE, count=STOCK)
+        self.archiver = self.start_archiver(self.cluster.nodes[0].executable, is_old=bool(run.given.old))
+        # Only moments from here on can be restored without the program.
+        self.results_from = 0
+
+    def save_program(self, luck: str) -> None:
+        text = (REPOSITORY / "examples/shop/shop.py").read_text().replace("minutes=15", "seconds=2")
+        text = text.replace("Name) -> Order:", "Name) -> tuple[int, str, int, int, int]:")
+        text = text.replace("    return order\n", ISSUE.replace("LUCK", luck))
+        self.program.write_text(text.replace("\nfrom dataclasses", "\nimport library, time, uuid\nfrom dataclasses"))
+
+    def take_release(self, commit: str) -> None:
+        build = [str(REPOSITORY / "scripts/checks/build-release.sh"), commit]
+        executable, old = subprocess.check_output(build, text=True).strip(), self.run.root / "old"
+        old.mkdir()
+        files = subprocess.check_output(["git", "-C", REPOSITORY, "archive", commit, "python", "examples/python"])
+        subprocess.run(["tar", "-x", "-C", old], input=files, check=True)
+        for node in self.cluster.nodes:
+            node.executable, node.variables = executable, {"PYTHONPATH": f"{old}/python:{self.packages}"}
+
+    def start_archiver(self, executable: str, is_old: bool = False) -> "subprocess.Popen[bytes]":
+        """It is told the program only while its backups need that."""
+        nodes, log = self.cluster.nodes, self.run.root / "archiver.log"
+        key = shutil.copy(nodes[0].data / "cluster.key", self.run.root)
+        endpoints = ",".join(f"127.0.0.1:{node.port + RAFT}" for node in nodes)
+        words = ["save", "--archive", self.archive, "--every=60s", f"--endpoints={endpoints}", f"--key-file={key}"]
+        command = [executable, *words, *(self.command if is_old else [])]
+        archiver = self.run.start_server("archiver", command, lambda: "Archiving" in log.read_text())
+        until("the first backup", lambda: "restores from" in nodes[0].command("status"))
+        return archiver
+
+    def restart_each(self, prepare: Callable[[Node], None] = lambda _: None) -> None:
+        for node in self.cluster.nodes:
+            node.stop()
+            prepare(node)
+            node.start(*self.cluster.flags)
+            self.cluster.heal()
+            self.await_orders(20)
+
+    def await_orders(self, count: int) -> None:
+        enough = len(self.placed) + count
+        until("orders are placed", lambda: len(self.placed) >= enough)
+
+    def upgrade_release(self) -> None:
+        """The archiver comes first, because an old one cannot try the backups of a new level."""
+
+        def install(node: Node) -> None:
+            if "must be deterministic" not in self.cluster.others(node)[0].command("status"):
+                fail("status does not name the old rule")
+            self.run.say(f"{node.name} gets the new release")
+            node.executable, node.variables = self.run.given.outrigger, {}
+
+        self.await_orders(300)
+        self.archiver.terminate()
+        self.archiver.wait()
+        self.archiver = self.start_archiver(self.run.given.outrigger, is_old=True)
+        self.restart_each(install)
+        until("results begin", lambda: "only the leader runs" in self.cluster.leader().command("log"))
+        begun = int(self.cluster.leader().await_status()["commit_index"])
+        until("a backup follows", lambda: "Saved and tried" in (self.run.root / "archiver.log").read_text())
+        self.results_from = max(begun, int(self.cluster.leader().await_status()["commit_index"]))
+        self.save_program(ANY_LUCK)
+
+    def change_library(self, version: int) -> None:
+        (self.packages / "library.py").write_text(f"VERSION = {version}")
+        self.restart_each()
+        until("the new library answers", lambda: self.tickets[max(self.placed)][3] == version)
 
     def call(self, name: str, key: str, **args: object) -> Any:
         """Returns the result, or the kind of a refusal."""
@@ -69,11 +156,13 @@ class Shop:
     def buy(self, client: int) -> None:
         for number in itertools.takewhile(lambda _: not self.is_closed, turns(self.run, 0.1)):
             customer = f"{client}-{number}"
-            order = self.call("place", customer, item="tea", customer=customer)
-            if not isinstance(order, dict) or self.placed.setdefault(order["id"], customer) != customer:
-                self.wrong.append(f"{customer} has got {order}")
-            elif number % 2 and self.call("pay", f"pay-{customer}", order=order["id"]) is None:
-                self.paid.add(order["id"])
+            ticket = self.call("place", customer, item="tea", customer=customer)
+            if not isinstance(ticket, list) or self.tickets.setdefault(ticket[0], ticket) is not ticket:
+                self.wrong.append(f"{customer} has got {ticket}")
+                continue
+            self.placed[order := ticket[0]] = customer
+            if number % 2 and self.call("pay", f"pay-{customer}", order=order) is None:
+                self.paid.add(order)
 
     def rows(self, sql: str) -> Any:
         def ask() -> bytes:
@@ -81,15 +170,19 @@ class Shop:
 
         return json.loads(until("the tables are read", ask))["rows"]
 
+    def all_rows(self, select: str) -> list[Any]:
+        starts = range(0, self.rows("SELECT max(id) FROM orders")[0][0] + 1, PAGE)
+        return [row for at in starts for row in self.rows(f"{select} WHERE id >= {at} AND id < {at + PAGE}")]
+
     def upgrade(self, number: int) -> None:
         migrations = self.program.with_name("migrations")
         trigger = (migrations / "002_history.sql").read_text().partition("STRICT;")[2]
-        (migrations / f"{number + 3}_rebuild.sql").write_text(REBUILD + trigger)
+        (migrations / f"{number + 4}_rebuild.sql").write_text(REBUILD + trigger)
 
         def has_run() -> bool:
             for thread in [self.run.thread(it.command, "upgrade") for it in self.cluster.nodes]:
                 thread.join()
-            return bool(self.rows("SELECT count(*) FROM outrigger_migrations") == [[number + 3]])
+            return bool(self.rows("SELECT count(*) FROM outrigger_migrations") == [[number + 4]])
 
         until("the migration has run", has_run)
 
@@ -129,6 +222,8 @@ class Shop:
                 self.run.say("upgrade")
                 self.upgrade(done)
                 done += 1
+                self.run.say("change the library")
+                self.change_library(done)
             victim = self.cluster.leader() if plan else random.choice(self.cluster.nodes)
             name = plan.pop(0) if plan else random.choice(list(faults))
             time.sleep(random.uniform(0.5, 2))
@@ -136,12 +231,12 @@ class Shop:
             faults[name](victim)
             self.cluster.heal()
             count += 1
-        print(f"{count} faults, {done} upgrades")
+        print(f"{count} faults, {done} upgrades and changes of the library")
 
     def check(self) -> None:
         waits = "SELECT 1 FROM outrigger_work WHERE rule IS NULL UNION SELECT 1 FROM outrigger_effects"
         until("no timer or effect waits", lambda: not self.rows(waits))
-        orders = self.rows("SELECT id, customer, state = 'paid' FROM orders")
+        orders = self.all_rows("SELECT id, customer, state = 'paid' FROM orders")
         ((stock, money, history, unfinished),) = self.rows("""
             SELECT (SELECT count FROM stock), (SELECT total(price) FROM orders WHERE state = 'paid'),
                 (SELECT count(*) FROM history),
@@ -151,26 +246,62 @@ class Shop:
         expected = [[order, it, order in self.paid] for order, it in sorted(self.placed.items())]
         if self.wrong or not paid or orders != expected:
             fail(f"the orders are not those that were acknowledged: {self.wrong[:3]}")
+        if self.all_rows("SELECT * FROM tickets") != sorted(self.tickets.values()):
+            fail("the tickets are not those that the clients have got")
         if (stock, money, history, unfinished) != (STOCK - paid, paid * PRICE, len(orders) + paid, 0):
             fail(f"it does not add up: {history} changes, {unfinished} unfinished orders")
         until("the copies are equal", lambda: "All 3" in self.cluster.leader().command("compare"))
         for log in self.run.root.glob("node*.log"):
-            if any(it in log.read_text() for it in ("gives another result", "differed from")):
+            if any(it in log.read_text() for it in ("gives another result", "differed from", "something else here")):
                 fail(f"a copy has differed: see {log}")
+
+    def check_moment(self, entry: int) -> None:
+        sql = f"""SELECT count(*), sum(at % 1000003), (SELECT code FROM tickets ORDER BY id DESC LIMIT 1),
+            (SELECT count FROM stock) + (SELECT count(*) FROM orders WHERE state != 'expired'),
+            (SELECT count(*) FROM orders), (SELECT count(*) FROM history WHERE entry > {entry}) FROM tickets"""
+        done = self.run.outrigger("as-of", self.archive, str(entry), "--output=json", "sql", sql)
+        known = sorted(it for it in self.tickets.values() if it[4] <= entry)
+        expected = [len(known), sum(it[2] % 1000003 for it in known), known[-1][1], STOCK, len(known), 0]
+        if done.returncode or json.loads(done.stdout)["rows"] != [expected]:
+            fail(f"entry {entry} had {expected}, but the archive has {done.stdout}{done.stderr}")
+
+    def check_archive(self, moments: int) -> None:
+        entries = sorted(it[4] for it in self.tickets.values())
+        last = ("log", "--results", "--archive", self.archive, str(entries[-1]))
+        until("the archive is complete", lambda: self.tickets[max(self.tickets)][1] in self.run.outrigger(*last).stdout)
+        self.archiver.terminate()
+        for node in self.cluster.nodes:
+            node.stop()
+        if earlier := [it for it in entries if it < self.results_from]:
+            for entry in [earlier[0], *random.sample(earlier, moments), earlier[-1]]:
+                self.check_moment(entry)
+            self.run.say(f"{moments + 2} moments before and during the upgrade have the right rows")
+        for files in (self.packages, self.program.parent):
+            shutil.rmtree(files)
+        if has_own_network():  # Then the mounts are its own, too.
+            subprocess.check_call(["mount", "--bind", os.devnull, os.path.realpath(sys.executable)])
+        for entry in random.sample(entries[len(earlier):], moments):
+            self.check_moment(entry)
+        self.run.say(f"{moments} moments have the right rows, without the program")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("seconds", type=float, help="how long faults go on, at least")
     parser.add_argument("--upgrades", type=int, default=5)
+    parser.add_argument("--moments", type=int, default=20, help="that are read from the archive")
+    parser.add_argument("--from", dest="old", metavar="COMMIT", help="an earlier release with tables")
     enter_namespace(network=True)
     with begin(parser, "shop") as run:
         shop = Shop(run)
         clients = [run.thread(shop.buy, client) for client in range(CLIENTS)]
+        if run.given.old:
+            shop.upgrade_release()
         shop.suffer(run.given.seconds, run.given.upgrades)
         shop.is_closed = True
         until("all clients have ended", lambda: not any(client.is_alive() for client in clients))
         shop.check()
+        shop.check_archive(run.given.moments)
 
 
 if __name__ == "__main__":

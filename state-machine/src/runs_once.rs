@@ -28,5 +28,5 @@ pub trait RunsOnce {
     fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError>;
 
     /// Offers the previous version if this one runs, because its migrations have failed on the leader.
-    fn go_back(&mut self, version: Version);
+    fn go_back(&mut self, version: Version, reason: &str);
 }

@@ -9,7 +9,7 @@ use super::quoting;
 use crate::{Credentials, Endpoint};
 
 /// Where the entries come from.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub enum LogSource<'a> {
     /// A directory, from this moment on.
     Archive(&'a Path, Option<Moment>),
@@ -36,7 +36,7 @@ pub type ReadResults = fn(LogSource<'_>, &mut Each<'_>) -> anyhow::Result<()>;
 pub(super) fn lines_of(run: &Value) -> String {
     let shown = |it: &Value| quoting::value(it.as_str().unwrap_or_default().as_bytes());
     let all = |name| run["writes"][name].as_array().into_iter().flatten();
-    let mut lines = Vec::from_iter(all("migrations").map(|name| ("migration", shown(name))));
+    let mut lines: Vec<_> = all("migrations").map(|name| ("migration", shown(name))).collect();
     for statement in all("statements") {
         // The line breaks of a statement are nearly always its layout. The JSON has its exact text.
         let sql = statement["sql"].as_str().unwrap_or_default().lines().map(str::trim);

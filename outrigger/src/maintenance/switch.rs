@@ -223,7 +223,8 @@ impl<'a> Wait<'a> {
                     return None;
                 }
             };
-            let failure = self.failure.clone().unwrap_or_else(|| node.description.last_output());
+            let failure = self.failure.clone().or_else(|| node.description.last_failure());
+            let failure = failure.unwrap_or_else(|| node.description.last_output());
             return Some(format!(
                 "version {new} has failed at the switch, and has changed nothing: {failure}\n{end}"
             ));

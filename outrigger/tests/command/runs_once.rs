@@ -5,15 +5,16 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{is_installed, outrigger, run_as};
+use crate::harness::command::{fail, is_installed, outrigger, run_as};
 use crate::harness::plain_http::ask;
+use crate::harness::ports::RAFT;
 use crate::harness::process::Process;
 use crate::harness::wait::wait_until;
 
 const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_library.py");
 /// Each command stores and returns a new id. A node does not start while its name is in the file `broken`.
 const MORE: &str = r#"
-import os, uuid
+import os, time, uuid
 with open(os.environ["BROKEN"]) as file, open(f"/proc/{os.getppid()}/cmdline") as node:
     if (name := file.read()) and name in node.read() + os.readlink(f"/proc/{os.getppid()}/cwd"):
         sys.exit("a library is missing")
@@ -23,6 +24,8 @@ AMOUNT = 1
 def add(name):
     made = f"{name}-{uuid.uuid4()}"
     plain_add(made, AMOUNT)
+    while name[0] == "/" and not os.path.exists(name):
+        time.sleep(0.01)
     if name == "die":
         os._exit(3)
     if name == "large":
@@ -94,6 +97,11 @@ fn all_copies_have_the_id_that_the_client_got_and_a_bug_stops_nothing() {
     let logs = cluster.control(&["logs"]);
     assert!(!logs.contains("program failed"), "{logs}");
     assert!(!cluster.control(&["log"]).contains(&ids[0]), "a result can be a secret");
+    let results = cluster.control(&["log", "--results", "--key", "tea"]);
+    for part in ["wrote      INSERT", &format!(r#"result     {{"id": "{}""#, ids[0])] {
+        assert!(results.contains(part), "{results}");
+    }
+    fail(&[&format!("--endpoints={}", cluster.address(2, RAFT)), "log", "--results"], "role admin");
 
     cluster.control(&["kill", "1"]);
     assert_eq!(names(&cluster.client(&["sql", NAMES])), ids);
@@ -147,6 +155,8 @@ fn slow_archive_gives_the_rows_of_each_moment_without_the_program() {
     add(&cluster, 1, "last", &[]);
     cluster.until_told(&["log", "--archive", &archive], r#""last""#);
 
+    cluster.until_told(&["log", "--results", "--archive", &archive], &added[7].0);
+
     fs::write(cluster.path("broken"), "/").unwrap();
     for count in [1, 4, 8] {
         let table = succeed(&cluster, &["as-of", &archive, &added[count - 1].1, "sql", NAMES]);
@@ -169,4 +179,93 @@ fn trial_of_an_upgrade_shows_a_new_rule_and_a_new_bug_but_no_new_id() {
     let second = add(&cluster, 1, "tea", &[]).0;
     assert_eq!(names(&cluster.client(&["sql", NAMES])), [first, second]);
     assert_eq!(cluster.client(&["sql", "SELECT sum(count) AS n FROM counts"]), "n\n3\n");
+}
+
+#[test]
+fn backup_of_tables_is_tried_on_a_machine_that_knows_no_program() {
+    let Some(cluster) = start("1") else { return };
+    add(&cluster, 1, "tea", &[]);
+    fs::write(cluster.path("broken"), "/").unwrap();
+    let (at, key) = (cluster.address(1, RAFT), cluster.key_file(1));
+    let save = [
+        "save",
+        "--trial",
+        &cluster.path("backup"),
+        "--endpoints",
+        &at,
+        "--key-file",
+        key.to_str().unwrap(),
+    ];
+    assert!(succeed(&cluster, &save).contains("It has passed its trial"));
+}
+
+#[test]
+fn slow_archive_is_loaded_by_a_new_version_although_the_old_one_no_longer_starts() {
+    let Some(cluster) = start("1") else { return };
+    let (log, archive) = (cluster.path("archiver.log"), cluster.path("archive"));
+    let (at, key) = (cluster.address(1, RAFT), cluster.key_file(1));
+    let mut save = outrigger();
+    save.args(["save", "--archive", &archive, "--endpoints", &at, "--key-file"]).arg(key);
+    let output = fs::File::options().create(true).append(true).open(&log).unwrap();
+    let archiver = Process::spawn(save.stdout(output), Path::new(&log));
+    wait_until("a backup", || fs::read_to_string(&log).unwrap().contains("Saved and tried"));
+    let id = add(&cluster, 1, "tea", &[]).0;
+    cluster.until_told(&["log", "--results", "--archive", &archive], &id);
+    drop(archiver);
+    cluster.control(&["stop"]);
+
+    fs::write(cluster.path("broken"), "/").unwrap();
+    let program = cluster.path("app/counts.py");
+    let repaired = fs::read_to_string(&program)
+        .unwrap()
+        .replace(r#"sys.exit("a library is missing")"#, "pass");
+    fs::write(&program, repaired).unwrap();
+    let new = Cluster::new();
+    let (data, port) = (new.data(), new.port_base());
+    let dev = [
+        "dev",
+        "--detach",
+        "--data",
+        &data,
+        "--port-base",
+        &port,
+        "--nodes",
+        "1",
+        "--load",
+        &archive,
+    ];
+    succeed(&cluster, &[&dev[..], &["--", "python3", &program]].concat());
+    let second = add(&new, 1, "milk", &[]).0;
+    assert_eq!(names(&new.client(&["sql", NAMES])), [id, second]);
+}
+
+#[test]
+fn slow_backlog_of_fifty_megabytes_gets_its_results_behind_a_slow_command() {
+    let Some(cluster) = start("1") else { return };
+    add(&cluster, 1, "tea", &[]);
+    let pad = " ".repeat(1_000_000);
+    let gate = cluster.path("gate");
+    std::thread::scope(|scope| {
+        let call = |name: &str| {
+            let body = format!(r#"{{"name": "{name}"{pad}}}"#);
+            let cluster = &cluster;
+            scope.spawn(move || {
+                ask(cluster, 1, "POST /v1/submit", &[], &format!("add {body}")).status
+            })
+        };
+        let first = call(&gate);
+        cluster.until_told(&["log"], "gate");
+        let waiting: Vec<_> = (0..50).map(|_| call("tea")).collect();
+        wait_until("all are committed", || {
+            cluster.control(&["log"]).matches(r#""tea""#).count() == 51
+        });
+        fs::write(&gate, "").unwrap();
+        for call in waiting.into_iter().chain([first]) {
+            assert!([200, 202].contains(&call.join().unwrap()));
+        }
+    });
+    assert_eq!(
+        cluster.client(&["sql", "SELECT count(*) AS n FROM counts WHERE name LIKE 'tea%'"]),
+        "n\n51\n"
+    );
 }

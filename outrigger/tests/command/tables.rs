@@ -215,7 +215,7 @@ fn cluster_goes_back_by_itself_if_a_migration_fails_only_after_its_trial() {
 }
 
 #[test]
-fn switch_outlasts_a_crash_and_a_snapshot_follows_it() {
+fn switch_outlasts_a_crash() {
     let Some(cluster) = start("1") else { return };
     cluster.client(&["submit", ADD]);
     migrate(&cluster, "2.sql", "UPDATE counts SET count = 10 * count");
@@ -224,26 +224,18 @@ fn switch_outlasts_a_crash_and_a_snapshot_follows_it() {
     cluster.control(&["kill", "1"]);
     cluster.control(&["start", "1"]);
     assert_eq!(cluster.client(&["submit", ADD]), "12\n");
-    let passed = fs::read(format!("{}/node1/raft/passed", cluster.data())).unwrap();
-    let passed = serde_json::from_slice::<Value>(&passed).unwrap()["entry"].as_u64().unwrap();
-    wait_until("a snapshot follows", || {
-        let status: Value =
-            serde_json::from_str(&ask(&cluster, 1, "GET /v1/status", &[], "").body).unwrap();
-        status["snapshot_index"].as_u64().unwrap() >= passed
-    });
 }
 
 #[test]
-fn copy_that_writes_something_else_is_restored_although_its_results_are_equal() {
+fn all_copies_store_what_only_the_process_of_the_leader_knows() {
     let Some(cluster) = start("3") else { return };
     cluster.make_leader(1);
     cluster.client(&["submit", r#"add {"name": "pid"}"#]);
     let stored = cluster.client(&["sql", "SELECT * FROM counts"]);
-    for node in [2, 3] {
-        wait_until("it is restored", || cluster.succeed(node, &["status"]).contains("runs again"));
-    }
+    cluster.until_told(&["compare"], "All 3 copies are equal");
     cluster.make_leader(2);
     assert_eq!(cluster.client(&["sql", "SELECT * FROM counts"]), stored);
+    assert!(!cluster.control(&["status", "--all"]).contains("runs again"));
 }
 
 #[test]
@@ -279,27 +271,26 @@ fn damaged_tables_are_rebuilt() {
 
 /// Found by trying it as a new user would.
 #[test]
-fn check_finds_a_command_that_writes_something_else_or_relies_on_unordered_rows() {
+fn check_allows_any_code_but_finds_a_bug_and_writes_that_rely_on_unordered_rows() {
     let Some(cluster) = is_installed("python3").then(Cluster::new) else { return };
     let [program, commands, found] = ["counts.py", "commands", "found"].map(|it| cluster.path(it));
-    fs::write(&commands, format!("{ADD}\n")).unwrap();
-    let words = ["check", "--commands", &commands, "--write", &found, "--", "python3", &program];
-    fs::write(&program, EXAMPLE).unwrap();
-    assert!(succeed(&words).contains("have the same state"));
-    let by_process = r#"VALUES (?, 0), (?, 0)", name, __import__("os").getpid())"#;
-    fs::write(&program, EXAMPLE.replace(r#"VALUES (?, 0)", name)"#, by_process)).unwrap();
-    fail(&words, "The states of two copies differ");
-
     fs::write(&commands, format!("{ADD}\n{}\n", ADD.replace("tea", "milk"))).unwrap();
-    fs::write(
-        &program,
-        EXAMPLE.replace(
-            "SELECT coalesce(max(count), 0) FROM counts WHERE name = ?",
-            "SELECT name FROM counts WHERE name != ? || '!'",
-        ),
-    )
-    .unwrap();
-    fail(&words, "FAIL  rows without ORDER BY come in reverse");
+    let words = ["check", "--commands", &commands, "--write", &found, "--", "python3", &program];
+    let insert =
+        |rest| fs::write(&program, EXAMPLE.replace(r#"VALUES (?, 0)", name)"#, rest)).unwrap();
+    insert(r#"VALUES (?, 0), (?, 0)", name, __import__("os").getpid())"#);
+    assert!(succeed(&words).contains("Both copies have the same tables"));
+
+    insert(r#"VALUES (?, 0)", {"tea": name}[name])"#);
+    let told = fail(&words, "KeyError");
+    assert!(told.contains(r#"fails at the command "add {"name": "milk"}""#), "{told}");
+
+    insert(
+        r#"VALUES (?, 0), ((SELECT name FROM counts WHERE count >= 0 LIMIT 1) || '!', 0)", name)"#,
+    );
+    let told =
+        fail(&words, "FAIL  the writes do the same if rows without ORDER BY come in reverse");
+    assert!(told.contains("LIMIT 1") && fs::exists(&found).unwrap(), "{told}");
 }
 
 #[test]

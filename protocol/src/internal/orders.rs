@@ -28,9 +28,9 @@ pub enum Order {
     /// Execute and commit these writes. That needs no program.
     #[prost(message, tag = 2)]
     Repeat(Repetition),
-    /// The log says that the migrations of the version with this checksum fail.
-    #[prost(fixed64, tag = 3)]
-    GoBack(u64),
+    /// The log says that the migrations of a version fail.
+    #[prost(message, tag = 3)]
+    GoBack(Unfit),
     /// If the program does not start at the next `attach`, attach the tables alone. The value is not used.
     #[prost(bool, tag = 4)]
     KeepTables(bool),
@@ -48,6 +48,17 @@ pub enum Answer {
     /// To [`Order::Repeat`].
     #[prost(message, tag = 2)]
     Repeated(Repeated),
+}
+
+/// A version whose migrations fail.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Unfit {
+    /// Its checksum.
+    #[prost(fixed64, tag = 1)]
+    pub version: u64,
+    /// For people.
+    #[prost(string, tag = 2)]
+    pub reason: String,
 }
 
 /// The entries that follow the last applied one.

@@ -39,6 +39,7 @@ const WRITE_BYTES: usize = 4 << 20;
 /// The moment that a directory has.
 #[derive(Debug)]
 #[non_exhaustive]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Restored {
     /// The last entry from the archive, and the last time up to there.
     pub point: Point,

@@ -127,6 +127,21 @@ mod tests {
     }
 
     #[test]
+    fn result_entry_has_its_recorded_bytes() {
+        let mut lines = include_str!("../../tests/recorded_log.txt").lines();
+        let recorded =
+            lines.find_map(|line| line.strip_prefix("result:")).unwrap().replace(' ', "");
+        let runs = vec![
+            Run::new(3, CommandResult::Done("r".into()), vec![7].into()),
+            Run::new(4, CommandResult::Refused("n".into()), Bytes::new()),
+        ];
+        let setback =
+            Some(Setback { entry: 5, work: Some("w".into()), cause: 1, reason: "x".into() });
+        let payloads = ResultPart::payloads(Index(9), Ran { last_index: 4, runs, setback });
+        assert_eq!(protocol::hex::to_hex(&payloads.concat()), recorded);
+    }
+
+    #[test]
     fn parts_of_a_deposed_leader_are_dropped() {
         let ((_, lost), (runs, kept)) = (parts_of(4, 2 * PART_BYTES), parts_of(5, PART_BYTES));
         assert_eq!((lost.len(), kept.len()), (3, 2));

@@ -5,7 +5,7 @@
 use std::any::Any;
 use std::time::Duration;
 
-use protocol::internal::orders::{Answer, Batch, Order, Ran};
+use protocol::internal::orders::{Answer, Batch, Order, Ran, Unfit};
 use protocol::machine::AccessError;
 use protocol::machine::entries::{BlobError, EntryBlob};
 use protocol::machine::versions::Version;
@@ -81,8 +81,8 @@ pub fn obey<M: Machine, T>(
             let repeated = tables_of(machine).map(|it| it.repeat(repetition));
             repeated.transpose()?.map(|it| Some(Answer::Repeated(it)))
         }
-        Order::GoBack(version) => tables_of(machine).map(|it| {
-            it.go_back(Version(*version));
+        Order::GoBack(Unfit { version, reason }) => tables_of(machine).map(|it| {
+            it.go_back(Version(*version), reason);
             None
         }),
         Order::Level(level) => {

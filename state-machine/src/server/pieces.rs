@@ -74,8 +74,8 @@ mod tests {
         let [first, second] = [0, PIECE_BYTES as u64].map(|offset| Piece::of(&bytes, offset, 1));
         assert!(matches!(pieces.take(second.clone()), Err(OrderError::Invalid)));
         assert_eq!(pieces.take(first).unwrap(), Next::Reply(Piece::default()));
-        let short = Piece::of(&Order::GoBack(3).into_bytes(), 0, 1);
-        assert_eq!(pieces.take(short).unwrap(), Next::Obey(Order::GoBack(3)));
+        let short = Piece::of(&Order::Level(3).into_bytes(), 0, 1);
+        assert_eq!(pieces.take(short).unwrap(), Next::Obey(Order::Level(3)));
         assert_eq!(pieces.take(second).unwrap(), Next::Obey(long));
     }
 

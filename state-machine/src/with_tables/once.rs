@@ -40,9 +40,9 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
         tables::repeat(&mut self.tables, repetition)
     }
 
-    fn go_back(&mut self, version: Version) {
+    fn go_back(&mut self, version: Version, reason: &str) {
         if self.program.version() == Some(version) {
-            self.program.go_back();
+            self.program.go_back(reason);
         }
     }
 }

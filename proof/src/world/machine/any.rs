@@ -76,7 +76,7 @@ impl RunsOnce for AnyMachine {
         self.0.runs_once().expect("it has tables").repeat(repetition)
     }
 
-    fn go_back(&mut self, _: Version) {}
+    fn go_back(&mut self, _: Version, _: &str) {}
 }
 
 impl Machine for AnyMachine {

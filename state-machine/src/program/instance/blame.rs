@@ -37,7 +37,9 @@ impl<L: Launcher> Instance<L> {
     }
 
     /// Records that the migrations of this version have failed on the leader.
-    pub(crate) fn go_back(&self) {
+    pub(crate) fn go_back(&self, reason: &str) {
+        // `outrigger upgrade` takes the reason from here, because the cluster has soon gone back.
+        tracing::warn!(target: super::LOG_TARGET, reason, pause_ms = 0, "program failed");
         self.versions.iter().for_each(Choice::cannot_migrate);
     }
 

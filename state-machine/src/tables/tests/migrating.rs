@@ -23,6 +23,8 @@ fn migration_rebuilds_a_table_and_keeps_its_children() {
 #[test]
 fn migration_that_fails_on_the_data_changes_nothing_and_its_version_takes_no_snapshot() {
     let mut node = Node::new();
+    // Where a command runs once, the log brings the migrations after the snapshot.
+    node.tables.level = level::SOUND_TABLES;
     node.run(json!(["INSERT INTO t VALUES (1, 1), (2, 2)", "INSERT INTO child VALUES (1)"]));
     let (before, snapshot) = (node.checksum(), bytes(node.tables.snapshot()));
     for (bad, error) in [

@@ -186,9 +186,7 @@ fn copy_that_gets_another_outcome_applies_nothing() {
     assert_eq!((rows(&copy), copy.tables.applied().index), ("9".to_owned(), 1));
 
     copy.tables.aside.take().unwrap().join().unwrap();
-    let kept =
-        rusqlite::Connection::open(copy.directory.path().join(super::super::copies::DIFFERED))
-            .unwrap();
+    let kept = Connection::open(copy.directory.path().join(copies::DIFFERED)).unwrap();
     assert_eq!(kept.query_one("SELECT v FROM t", [], |row| row.get(0)), Ok(9));
 }
 
@@ -309,4 +307,17 @@ fn batch_of_a_trial_undoes_the_run_before_it() {
     run(&mut trial, &[json!([insert(1)])]);
     trial.run(json!([insert(2)]));
     assert_eq!(rows(&trial), "2");
+}
+
+/// Logs and archives have such bytes, so every later release must repeat them. Never change them.
+#[test]
+fn recorded_writes_give_their_rows() {
+    const RECORDED: &str = "";
+    let timer = json!({"timer": "run", "after_ms": 5, "args": {}});
+    let values = json!({"sql": "INSERT INTO t (v) VALUES (?), (?), (?), (?), (?)", "values": [-1, 0.5, "x", {"base64": "eQ=="}, null]});
+    let ran = run(&mut leader(), &[json!([values, TOKEN, insert("datetime()"), timer])]);
+    let mut copy = copy();
+    commit(&mut copy, &ran);
+    println!("HEX {} ROWS {}", protocol::hex::to_hex(&ran.runs[0].writes), rows(&copy));
+    assert!(RECORDED.contains('x'));
 }

@@ -13,11 +13,13 @@
 
 mod queue;
 mod runner;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
 use protocol::compat::Capabilities;
-use protocol::internal::orders::Order;
+use protocol::internal::orders::{Order, Unfit};
 use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::versions::Version;
 
@@ -81,11 +83,10 @@ impl Once {
         stop: Option<Index>,
         now: u64,
     ) -> Option<Order> {
-        let is_unfit = sessions.resolution()?.unfit.is_some();
-        let unfit = running.filter(|_| is_unfit);
+        let unfit = running.zip(sessions.resolution()?.unfit.as_ref());
         let knew = std::mem::replace(&mut self.knows_of_failure, unfit.is_some());
-        if let Some(version) = unfit.filter(|_| !knew) {
-            return Some(Order::GoBack(version.0));
+        if let Some((version, reason)) = unfit.filter(|_| !knew) {
+            return Some(Order::GoBack(Unfit { version: version.0, reason: reason.clone() }));
         }
         batches.last().is_none().then_some(())?;
         let (sent, repetition) = self.queue.next_repetition(sessions, stop)?;

@@ -1,0 +1,94 @@
+//! The second stage of a follower, whose log brings commands and later their results.
+
+use bytes::Bytes;
+use protocol::internal::RESULTS_LEVEL;
+use protocol::internal::orders::{Answer, Ran, Repeated, Run};
+use protocol::machine::{CommandResult, PROGRAM_TYPE};
+use tokio::sync::oneshot;
+
+use super::super::{LinkCall, LinkEvent, MachineEvent, MachineTask, Read};
+use super::*;
+use crate::command::{Command, Kind, ResultPart, Tagged};
+use crate::consensus::{LogId, Payload, ReadId, Term};
+use crate::pipeline::backlog::Backlog;
+
+fn attached(mut stage: DigestCommits) -> DigestCommits {
+    let (name, version) = (PROGRAM_TYPE.to_owned(), format!("1+level.{RESULTS_LEVEL}+tables"));
+    let applied = LogId::default();
+    stage.on_link_event(MachineEvent::Attached { attachment: 1, applied, name, version }.into());
+    stage.begin_feeding(applied);
+    stage
+}
+
+fn command(kind: Kind, body: Bytes) -> Bytes {
+    Command { kind, time_ms: 1, session: 0, sequence: 0, acked_below: 0, body }.encode()
+}
+
+/// Commits an entry, and plays the tables. Returns how many queries they have got.
+fn commit(stage: &mut DigestCommits, payload: Bytes) -> usize {
+    let id = LogId::new(Term(1), stage.wanted().0);
+    stage.take(&Entry { id, payload: Payload::Command(payload) }, None);
+    let mut queries = 0;
+    loop {
+        stage.flush();
+        let event = match stage.calls.pop_front() {
+            None => return queries,
+            Some(LinkCall::Order(_, Order::Repeat(_))) => {
+                LinkEvent::Answer(Answer::Repeated(Repeated::default()))
+            }
+            Some(LinkCall::Task(call)) if matches!(call.task, MachineTask::Apply { .. }) => {
+                MachineEvent::Applied { results: vec![CommandResult::Skipped] }.into()
+            }
+            Some(LinkCall::Task(call)) if matches!(call.task, MachineTask::Query { .. }) => {
+                queries += 1;
+                continue;
+            }
+            Some(other) => panic!("{other:?}"),
+        };
+        stage.on_link_event(event);
+    }
+}
+
+/// Entries 3 and 4 are commands without a result.
+fn with_two_commands() -> DigestCommits {
+    let mut stage = attached(with_orders(DigestCommits::new(Index(1), None)));
+    let begin = [
+        command(Kind::Level, Command::level_body(RESULTS_LEVEL)),
+        Tagged::ResultsBegin {}.encode(),
+    ];
+    for payload in begin.into_iter().chain(["a", "b"].map(|it| command(Kind::Apply, it.into()))) {
+        commit(&mut stage, payload);
+    }
+    stage
+}
+
+fn commit_result(stage: &mut DigestCommits, index: u64) -> usize {
+    let runs = vec![Run::new(index, CommandResult::Done("r".into()), Bytes::new())];
+    let ran = Ran { last_index: index, runs, setback: None };
+    commit(stage, ResultPart::payloads(stage.sessions.last_index(), ran).remove(0))
+}
+
+#[test]
+fn copy_applies_everything_before_the_first_entry_that_lacks_a_result() {
+    let mut stage = with_two_commands();
+    assert_eq!(stage.applied(), Index(2));
+    commit_result(&mut stage, 3);
+    assert_eq!(stage.applied(), Index(3));
+    commit_result(&mut stage, 4);
+    assert_eq!(stage.applied(), Index(6));
+}
+
+#[test]
+fn read_waits_for_the_result_of_each_command_up_to_its_index() {
+    let (mut stage, (reply, _answer)) = (with_two_commands(), oneshot::channel());
+    let read = Read::new("q".into(), u64::MAX, Backlog::default(), reply);
+    stage.reads.add(ReadId(1), read, Some(Index(4)));
+    assert_eq!([3, 4].map(|index| commit_result(&mut stage, index)), [0, 1]);
+}
+
+#[test]
+fn link_that_carries_no_orders_keeps_tables_below_the_level_of_results() {
+    let new = || DigestCommits::new(Index(1), None);
+    let known = [new(), with_orders(new())].map(|stage| attached(stage).levels.status().known);
+    assert_eq!(known, [Some(SOUND_TABLES), Some(RESULTS_LEVEL)]);
+}
