@@ -120,7 +120,7 @@ export interface Effect<A, R, Checked = A> extends Handle<'effect', A, R> {
 
 /** The tables as they are at one moment. Each method runs one statement, with a value for each `?`. */
 export interface Reader {
-  /** The cluster's time. Use it in place of the clock. */
+  /** The cluster's time. SQL and timers use it, too, and `Sandbox` controls it. */
   readonly now: Date;
   /** Returns the rows as arrays. */
   sql(statement: string, ...values: SqlInput[]): SqlValue[][];
@@ -144,7 +144,7 @@ export interface Transaction extends Reader {
   readonly index: number;
   /** The name in the client's token or certificate. */
   readonly caller: string | null;
-  /** Like `Math.random`, but the same on all nodes. Clients can predict it: not for secrets. */
+  /** Like `Math.random`, but it follows from the entry. Clients can predict it: not for secrets. */
   random(): number;
   /** Calls a timer or a command of the app after this time, once. Returns an id. */
   after<A>(delay: Duration, timer: Timer<A> | Command<A, unknown>, args: NoInfer<A>): string;
@@ -194,8 +194,8 @@ type RefusalClass = new (...all: any) => Refused;
 /**
  * A program whose data is in tables of the node.
  *
- * All nodes run each command, timer and outcome. These must depend only on their arguments and the
- * tables: no clock, no files, no network, no variable that an earlier call has changed.
+ * The leader runs each command, timer and outcome, and all nodes repeat what it wrote. So it may use
+ * the clock and any library. It runs again if its leader fails first: act outside only in an effect.
  */
 export class App {
   constructor(name: string, options: AppOptions);

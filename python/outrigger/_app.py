@@ -75,8 +75,8 @@ class App:
     fraction only if there is one. A time without a zone then counts as UTC. "rfc3339" is the default,
     such as `2026-01-01 12:00:00.000000Z`. Stored rows keep their text, so a change needs a migration.
 
-    All nodes run each command, timer and outcome. These must depend only on their arguments and the
-    tables: no clock, no files, no network, no variable that an earlier call has changed.
+    The leader runs each command, timer and outcome, and all nodes repeat what it wrote. So it may use
+    the clock and any library. It runs again if its leader fails first: act outside only in an effect.
     """
 
     def __init__(self, name: str, migrations: str | os.PathLike[str] | Mapping[str, str], *,

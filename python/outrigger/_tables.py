@@ -67,7 +67,7 @@ class Reader:
 
     @property
     def now(self) -> datetime:
-        """The cluster's time, in UTC. Use it in place of the clock."""
+        """The cluster's time, in UTC. SQL and timers use it, too, and `Sandbox` controls it."""
         return EPOCH + self._time_ms * MILLISECOND
 
     def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
@@ -119,7 +119,7 @@ class Transaction(Reader):
 
     @functools.cached_property
     def random(self) -> random.Random:
-        """Random numbers, the same on all nodes. Clients can predict them: not for secrets."""
+        """Random numbers that follow from the entry. Clients can predict them: not for secrets."""
         return random.Random(self._seed)
 
     def after(self, delay: timedelta, timer: Callable[Concatenate[Transaction, P], object], /,

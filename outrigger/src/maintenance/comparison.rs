@@ -233,9 +233,7 @@ pub(super) async fn show_recomputed(change: &Change) -> Result<()> {
         trial.map_err(failed)?.end().await;
     }
     if history.level >= RESULTS_LEVEL && has_tables(node) {
-        print(
-            "The log keeps what each command wrote, so no command runs again. The versions are not compared.\n",
-        );
+        // The nodes refuse it, and say why.
         return Ok(());
     }
     print(&format!(

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use protocol::machine::KV_TYPE;
+use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
 use protocol::wall_clock_ms;
 use raft::snapshots::storage::{self, SnapshotReader};
 use raft::wal::RealDisk;
@@ -23,18 +23,21 @@ use crate::supervisor::this_executable;
 use crate::sweeper;
 
 const START_LIMIT: Duration = Duration::from_secs(30);
+/// Of [the stream](protocol::machine::snapshot) of a snapshot.
+const TRAILER_BYTES: usize = 12;
 const INTERVAL: Duration = Duration::from_millis(10);
 
 /// Whether the backup is of a program with tables. They can be loaded without it.
 pub(super) fn has_tables(backup: &Path) -> Result<bool> {
-    if storage::inspect(&RealDisk, backup)?.machine.is_some() {
+    if storage::inspect(&RealDisk, backup)?.machine.is_none_or(|(name, _)| name != PROGRAM_TYPE) {
         return Ok(false);
     }
-    let (mut state, mut last) = (SnapshotReader::open(&RealDisk, backup)?, None);
+    let (mut state, mut end) = (SnapshotReader::open(&RealDisk, backup)?, Vec::new());
     while let Some(piece) = state.next_piece()? {
-        last = piece.last().copied().or(last);
+        end.extend_from_slice(&piece);
+        end.drain(..end.len().saturating_sub(SNAPSHOT_OF_TABLES.len() + TRAILER_BYTES));
     }
-    Ok(last.as_slice() == SNAPSHOT_OF_TABLES)
+    Ok(end.starts_with(SNAPSHOT_OF_TABLES))
 }
 
 /// Without an executable and a program, the state machine is the key-value store. Their relative paths

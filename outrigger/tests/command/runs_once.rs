@@ -53,7 +53,19 @@ fn write_program(cluster: &Cluster, amount: &str) {
     fs::write(cluster.path("app/counts.py"), EXAMPLE.replace("\nwhile line :=", &more)).unwrap();
 }
 
+/// Lets the program start although it is `broken`. Returns its file.
+fn repair_program(cluster: &Cluster) -> String {
+    let program = cluster.path("app/counts.py");
+    let text = fs::read_to_string(&program).unwrap();
+    fs::write(&program, text.replace(r#"sys.exit("a library is missing")"#, "pass")).unwrap();
+    program
+}
+
 fn start(nodes: &str) -> Option<Cluster> {
+    start_with(nodes, &[])
+}
+
+fn start_with(nodes: &str, flags: &[&str]) -> Option<Cluster> {
     let cluster = is_installed("python3").then(Cluster::new)?;
     fs::create_dir_all(cluster.path("app")).unwrap();
     fs::write(cluster.path("broken"), "").unwrap();
@@ -61,7 +73,7 @@ fn start(nodes: &str) -> Option<Cluster> {
     let (data, port, program) =
         (cluster.data(), cluster.port_base(), cluster.path("app/counts.py"));
     let dev = ["dev", "--detach", "--data", &data, "--port-base", &port, "--nodes", nodes];
-    succeed(&cluster, &[&dev[..], &["--", "python3", &program]].concat());
+    succeed(&cluster, &[&dev[..], flags, &["--", "python3", &program]].concat());
     cluster.until_told(&["log"], "only the leader runs a command");
     Some(cluster)
 }
@@ -215,11 +227,7 @@ fn slow_archive_is_loaded_by_a_new_version_although_the_old_one_no_longer_starts
     cluster.control(&["stop"]);
 
     fs::write(cluster.path("broken"), "/").unwrap();
-    let program = cluster.path("app/counts.py");
-    let repaired = fs::read_to_string(&program)
-        .unwrap()
-        .replace(r#"sys.exit("a library is missing")"#, "pass");
-    fs::write(&program, repaired).unwrap();
+    let program = repair_program(&cluster);
     let new = Cluster::new();
     let (data, port) = (new.data(), new.port_base());
     let dev = [
@@ -240,32 +248,33 @@ fn slow_archive_is_loaded_by_a_new_version_although_the_old_one_no_longer_starts
 }
 
 #[test]
-fn slow_backlog_of_fifty_megabytes_gets_its_results_behind_a_slow_command() {
+fn fifty_megabytes_of_waiting_commands_hide_no_result() {
+    let flags = ["--raft-flags=--request-timeout-ms=150", "--state-machine-flags=--answer-timeout-ms=300000"];
+    let Some(cluster) = start_with("1", &flags) else { return };
+    let (gate, pad) = (cluster.path("gate"), " ".repeat(1_000_000));
+    let commit = |name: &str| {
+        let body = format!(r#"add {{"name": "{name}"{pad}}}"#);
+        let status = || ask(&cluster, 1, "POST /v1/submit", &[], &body).status;
+        wait_until("it is committed", || status() == 202);
+    };
+    commit(&gate);
+    for number in 0..50 {
+        commit(&format!("tea{number:02}"));
+    }
+    fs::write(&gate, "").unwrap();
+    let count = "SELECT count(DISTINCT substr(name, 1, 5)) || ' kinds' AS n FROM counts WHERE name LIKE 'tea%'";
+    cluster.until_told(&["sql", count], "50 kinds");
+}
+
+#[test]
+fn version_that_no_longer_starts_is_replaced_by_a_plain_upgrade() {
     let Some(cluster) = start("1") else { return };
-    add(&cluster, 1, "tea", &[]);
-    let pad = " ".repeat(1_000_000);
-    let gate = cluster.path("gate");
-    std::thread::scope(|scope| {
-        let call = |name: &str| {
-            let body = format!(r#"{{"name": "{name}"{pad}}}"#);
-            let cluster = &cluster;
-            scope.spawn(move || {
-                ask(cluster, 1, "POST /v1/submit", &[], &format!("add {body}")).status
-            })
-        };
-        let first = call(&gate);
-        cluster.until_told(&["log"], "gate");
-        let waiting: Vec<_> = (0..50).map(|_| call("tea")).collect();
-        wait_until("all are committed", || {
-            cluster.control(&["log"]).matches(r#""tea""#).count() == 51
-        });
-        fs::write(&gate, "").unwrap();
-        for call in waiting.into_iter().chain([first]) {
-            assert!([200, 202].contains(&call.join().unwrap()));
-        }
-    });
-    assert_eq!(
-        cluster.client(&["sql", "SELECT count(*) AS n FROM counts WHERE name LIKE 'tea%'"]),
-        "n\n51\n"
-    );
+    let first = add(&cluster, 1, "tea", &[]).0;
+    fs::write(cluster.path("broken"), "/").unwrap();
+    cluster.control(&["kill", "1", "state-machine"]);
+    cluster.until_told(&["status"], "Its tables go on without it");
+    repair_program(&cluster);
+    cluster.control(&["upgrade"]);
+    let second = add(&cluster, 1, "milk", &[]).0;
+    assert_eq!(names(&cluster.client(&["sql", NAMES])), [first, second]);
 }

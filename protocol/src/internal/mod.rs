@@ -9,3 +9,6 @@ pub const RESULTS_LEVEL: Level = 9;
 
 /// Begins the answer to a command that has failed, or was skipped. A program's own refusal is JSON.
 pub const NOT_APPLIED: &str = "not applied: ";
+
+/// Stands in the status of a program that does not start, while its tables are kept up to date.
+pub const TABLES_GO_ON: &str = ". Its tables go on without it";

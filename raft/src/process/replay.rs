@@ -110,7 +110,7 @@ impl Replay {
         reason: watch::Sender<Arc<str>>,
     ) {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
-        let is_applied = |now: &CommitsStatus| now.is_attached() && now.applied >= self.last;
+        let is_applied = |now: &CommitsStatus| now.has_state() && now.applied >= self.last;
         while status.wait_for(is_applied).await.is_ok() {
             if !self.has_last_version().await {
                 sleep(SWITCH_INTERVAL).await;

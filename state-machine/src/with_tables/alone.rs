@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use protocol::internal::TABLES_GO_ON;
 use protocol::machine::failure::RESTARTS;
 use protocol::machine::tables::{Invocation, SIZE_QUERY, SQL_QUERY};
 
@@ -25,7 +26,7 @@ pub(super) struct Alone {
 }
 
 fn with_restart(reason: &str) -> String {
-    format!("{}{RESTARTS}", reason.strip_suffix(RESTARTS).unwrap_or(reason))
+    format!("{}{TABLES_GO_ON}{RESTARTS}", reason.strip_suffix(RESTARTS).unwrap_or(reason))
 }
 
 impl Alone {

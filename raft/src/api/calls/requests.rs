@@ -347,6 +347,7 @@ impl ClientServer {
             return Err(SubmitError::Busy);
         }
         let mut search = LeaderSearch::new(self, due);
+        let has_tables = || self.shared.machine.borrow().can.has_tables;
         let mut earlier_attempt_open = false;
         let is_repeatable = is_repeatable(request);
         let grace = if is_repeatable { Duration::ZERO } else { self.shared.election_timeout };
@@ -356,8 +357,9 @@ impl ClientServer {
                 Err(StageError::NotLeader { leader }) => leader,
                 Err(StageError::NotReady) if Box::pin(search.pause()).await => continue,
                 // The first command of a cluster waits for its programs, which can be slow to start.
+                // With tables, it also waits for the further levels, and until results begin.
                 Err(StageError::NotReady)
-                    if self.shared.commits.borrow().level < MARKS_LEVEL && Instant::now() < due =>
+                    if Instant::now() < due && (self.shared.commits.borrow().level < MARKS_LEVEL || has_tables()) =>
                 {
                     Box::pin(sleep(TRANSFER_PAUSE)).await;
                     continue;

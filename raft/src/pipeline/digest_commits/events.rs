@@ -249,6 +249,13 @@ impl CommitsStatus {
         self.is_attached() && (Index(1)..=commit_index).contains(&self.applied)
     }
 
+    /// Whether a snapshot can be taken. Tables need no program for that.
+    pub(crate) fn has_state(&self) -> bool {
+        let is_alone = |reason: &str| reason.ends_with(protocol::internal::TABLES_GO_ON);
+        self.is_attached()
+            || self.machine.strip_suffix(protocol::machine::failure::RESTARTS).is_some_and(is_alone)
+    }
+
     /// Whether the state machine is connected.
     pub fn is_attached(&self) -> bool {
         MachineState::is_attached(&self.machine)

@@ -145,6 +145,11 @@ impl DigestCommits {
         waits
     }
 
+    /// Whether the tables can follow the log without their program.
+    pub(in crate::pipeline) fn only_repeats(&self) -> bool {
+        self.switching.only_repeats(&self.sessions)
+    }
+
     /// Returns the switch that the tables wait at.
     pub(in crate::pipeline) fn passable_switch(&self) -> Option<Passed> {
         let next = self

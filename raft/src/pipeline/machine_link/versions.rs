@@ -286,7 +286,9 @@ impl VersionLink {
         let cannot_run =
             || self.own.borrow().as_ref().is_some_and(|own| own.report.cannot_run.is_some());
         self.until(|now| now.is_attached() && now.applied.0 > 0 || cannot_run()).await;
-        if cannot_run() {
+        if cannot_run() && ask(&self.stage, ExtraEvent::AskOnlyRepeats).await == Some(true) {
+            self.until(|now| now.has_state() && now.applied.0 > 0).await;
+        } else if cannot_run() {
             return Err(TrialError::OldIsDown(Arc::clone(&self.status.borrow().machine)));
         }
         self.take_snapshot().await

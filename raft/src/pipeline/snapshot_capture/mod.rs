@@ -161,7 +161,7 @@ impl Snapshotter {
         let newest = self.store.newest();
         let status = self.status.borrow();
         let taken = newest.as_ref().map_or(0, |snapshot| snapshot.meta.last.index.0);
-        if !status.is_attached() || status.applied.0 <= taken {
+        if !status.has_state() || status.applied.0 <= taken {
             return false;
         }
         let leads = *self.leader.borrow() == Some(self.node.id);

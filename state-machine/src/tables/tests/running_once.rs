@@ -309,15 +309,13 @@ fn batch_of_a_trial_undoes_the_run_before_it() {
     assert_eq!(rows(&trial), "2");
 }
 
-/// Logs and archives have such bytes, so every later release must repeat them. Never change them.
+/// Logs and archives have such bytes, so every later release must repeat them.
 #[test]
 fn recorded_writes_give_their_rows() {
-    const RECORDED: &str = "";
-    let timer = json!({"timer": "run", "after_ms": 5, "args": {}});
-    let values = json!({"sql": "INSERT INTO t (v) VALUES (?), (?), (?), (?), (?)", "values": [-1, 0.5, "x", {"base64": "eQ=="}, null]});
-    let ran = run(&mut leader(), &[json!([values, TOKEN, insert("datetime()"), timer])]);
+    let recorded: String = include_str!("recorded_writes.txt").lines().filter(|it| !it.starts_with('#')).collect();
+    let run = protocol::internal::orders::Run::new(1, CommandResult::Skipped, protocol::hex::from_hex(&recorded).unwrap());
     let mut copy = copy();
-    commit(&mut copy, &ran);
-    println!("HEX {} ROWS {}", protocol::hex::to_hex(&ran.runs[0].writes), rows(&copy));
-    assert!(RECORDED.contains('x'));
+    assert_eq!(commit(&mut copy, &Ran { last_index: 1, runs: vec![run], setback: None }), None);
+    assert_eq!(rows(&copy), "-1 0.5 x y 1E79F9D985E7A59D7CABC51DB746E673 2026-01-01 12:00:00");
+    assert_eq!(copy.tables.agenda().wake_at_ms, Some(NOON_MS + 5));
 }
