@@ -23,6 +23,8 @@ def refusal(reason: str, scope: dict[str, Any]) -> Refused:
         found = msgspec.json.decode(reason, type=dict[str, str])
         name, detail = found["error"], found["detail"]
     except (msgspec.DecodeError, KeyError):  # It comes from the cluster.
+        if reason.startswith("no room for writes: "):
+            return Unavailable(reason)
         return (CommandFailed if reason.startswith("not applied: ") else Refused)(reason)
     kinds = [Refused]
     for kind in kinds:  # The list grows meanwhile.

@@ -49,6 +49,7 @@ const REFUSALS = [
  * @returns {Refused}
  */
 function refusal(reason, own) {
+  if (reason.startsWith('no room for writes: ')) return new Unavailable(reason);
   const { error: name, detail } = objectIn(reason);
   if (typeof name !== 'string' || typeof detail !== 'string')
     return new (reason.startsWith('not applied: ') ? CommandFailed : Refused)(reason);

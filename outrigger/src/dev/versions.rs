@@ -82,6 +82,14 @@ impl FirstSwitch {
             (State::Stuck(failure) | State::Failed(failure), _) if is_pending && has_version => {
                 return Ok(State::Starting(failure.clone()));
             }
+            // The cluster has switched, and the tables are about to get the new version.
+            (State::Failed(failure), None)
+                if self.is_announced
+                    && failure.contains(protocol::internal::TABLES_GO_ON)
+                    && nodes.iter().any(|it| it.program.running != it.program.cluster) =>
+            {
+                return Ok(State::Starting(failure.clone()));
+            }
             // It has missed upgrades, and starts over by itself.
             (State::Failed(failure), _)
                 if Fault::NoCopy.is_in(failure) && all_have_newest(nodes) =>

@@ -233,8 +233,9 @@ pub(super) async fn show_recomputed(change: &Change) -> Result<()> {
         trial.map_err(failed)?.end().await;
     }
     if history.level >= RESULTS_LEVEL && has_tables(node) {
-        // The nodes refuse it, and say why.
-        return Ok(());
+        print(
+            "The nodes refuse this once the log keeps what the commands write. If it does not yet: ",
+        );
     }
     print(&format!(
         "Version {} runs {}{} again, from entry {} on. Unless it gives them the same results, \

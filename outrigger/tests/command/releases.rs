@@ -299,11 +299,7 @@ fn slow_tables_of_each_release_open_with_their_keys() {
                 fs::remove_dir_all(format!("{}/node1/machine/tables", cluster.data())).unwrap();
             }
             cluster.start(&["--", "python3", program]);
-            // A key answers only for a day, so the recorded ones are read from their table.
-            let keys = "SELECT group_concat(key || '=' || CAST(result AS TEXT) ORDER BY key) \
-                        FROM outrigger_keys";
-            let keys = cluster.client(&["sql", keys]);
-            assert!(keys.contains("first=1,second=2"), "{keys}");
+            until_keys_are(&cluster, "/first=1,/second=2");
             for _ in 0..2 {
                 let (key, body) = ("Idempotency-Key: third", r#"{"name": "tea"}"#);
                 assert_eq!(ask(&cluster, 1, "POST /v1/call/add", &[key], body).body, "3");
@@ -312,4 +308,17 @@ fn slow_tables_of_each_release_open_with_their_keys() {
         }
     }
     assert!(opened >= 8);
+}
+
+/// A key answers only for a day, and `outrigger sql` does not show its answer. So this reads the file of node 1.
+fn until_keys_are(cluster: &Cluster, expected: &str) {
+    let read = "import sqlite3, sys
+rows = sqlite3.connect(f'file:{sys.argv[1]}?mode=ro', uri=True).execute(
+    'SELECT caller, key, CAST(result AS TEXT) FROM outrigger_keys ORDER BY key')
+print(','.join(f'{caller}/{key}={result}' for caller, key, result in rows))";
+    let file = format!("{}/node1/machine/tables/tables.sqlite", cluster.data());
+    wait_until(expected, || {
+        let keys = Command::new("python3").args(["-c", read, &file]).output().unwrap();
+        String::from_utf8_lossy(&keys.stdout).contains(expected)
+    });
 }

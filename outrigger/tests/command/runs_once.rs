@@ -249,7 +249,10 @@ fn slow_archive_is_loaded_by_a_new_version_although_the_old_one_no_longer_starts
 
 #[test]
 fn fifty_megabytes_of_waiting_commands_hide_no_result() {
-    let flags = ["--raft-flags=--request-timeout-ms=150", "--state-machine-flags=--answer-timeout-ms=300000"];
+    let flags = [
+        "--raft-flags=--request-timeout-ms=150",
+        "--state-machine-flags=--answer-timeout-ms=300000",
+    ];
     let Some(cluster) = start_with("1", &flags) else { return };
     let (gate, pad) = (cluster.path("gate"), " ".repeat(1_000_000));
     let commit = |name: &str| {

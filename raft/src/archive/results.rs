@@ -3,7 +3,7 @@
 //!
 //! Reading can begin anywhere, without a session table. In doubt whether a result counts, it is left out.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use protocol::client::log::{Line, Moment};
 use protocol::internal::orders::Run;
@@ -17,6 +17,8 @@ use crate::shown;
 
 /// Beyond this size of held entries (512 MiB), the oldest is given out without its run.
 const MAX_HELD_BYTES: usize = 512 << 20;
+/// So many commands are remembered, to tell a repetition. One that is taken for new waits for the next result.
+const MAX_SEEN: usize = 1 << 20;
 
 struct Held {
     line: Line,
@@ -30,6 +32,8 @@ pub struct WithResults<'a> {
     each: &'a mut dyn FnMut(Line, Option<Run>) -> bool,
     held: VecDeque<Held>,
     bytes: usize,
+    /// Session and sequence number of the commands so far.
+    seen: BTreeSet<(u64, u64)>,
     joiner: Joiner,
     resolution: Resolution,
     next: Index,
@@ -47,7 +51,16 @@ impl<'a> WithResults<'a> {
     pub fn new(each: &'a mut dyn FnMut(Line, Option<Run>) -> bool) -> Self {
         let (held, joiner, resolution) =
             (VecDeque::new(), Joiner::default(), Resolution::begin(Index(0)));
-        Self { each, held, bytes: 0, joiner, resolution, next: Index(0), is_stopped: false }
+        Self {
+            each,
+            held,
+            bytes: 0,
+            seen: BTreeSet::new(),
+            joiner,
+            resolution,
+            next: Index(0),
+            is_stopped: false,
+        }
     }
 
     /// Takes the entries of an archive. See [`Archive::lines`].
@@ -87,7 +100,9 @@ impl<'a> WithResults<'a> {
         }
         let payload =
             if let Payload::Command(payload) = &entry.payload { Some(payload) } else { None };
-        let kind = payload.and_then(Command::decode).map(|it| it.kind);
+        let command = payload.and_then(Command::decode);
+        let kind = command.as_ref().map(|it| it.kind);
+        let is_new = command.is_some_and(|it| !is_store && self.is_new(&it));
         if matches!(kind, Some(Kind::Quarantine | Kind::Switch)) {
             self.resolution.claim(index);
         } else if let Some(part) = payload.and_then(ResultPart::of) {
@@ -100,11 +115,29 @@ impl<'a> WithResults<'a> {
         }
         let (line, bytes) =
             (shown::line(entry, is_store), size_of::<Held>() + entry.weight_bytes());
-        let waits = !is_store && matches!(kind, Some(Kind::Apply | Kind::Event));
+        let waits = is_new && matches!(kind, Some(Kind::Apply | Kind::Event));
         self.bytes += bytes;
         self.held.push_back(Held { line, bytes, run: None, waits });
         self.give_out(|oldest, bytes| !oldest.waits || bytes > MAX_HELD_BYTES);
         !self.is_stopped
+    }
+
+    /// Notes a command of any kind. Returns false for a repetition, which gets no result.
+    fn is_new(&mut self, command: &Command) -> bool {
+        if command.kind == Kind::Quarantine {
+            // If the quarantine is refused, the entry has had its result.
+            if let Some(skipped) =
+                self.held.iter_mut().find(|it| it.line.entry.index == command.quarantined().0)
+            {
+                skipped.waits = false;
+            }
+        }
+        if self.seen.len() >= MAX_SEEN {
+            self.seen.clear();
+        }
+        command.kind != Kind::Apply
+            || command.session == 0
+            || self.seen.insert((command.session, command.sequence))
     }
 
     fn take_part(&mut self, index: Index, part: &ResultPart) {
@@ -178,8 +211,31 @@ mod tests {
                 false,
             );
         }
+        assert_eq!(reader.held.len(), 1, "only the last command waits");
         reader.finish();
         let run = |index| (index == 12).then(|| CommandResult::Done("counts".into()));
         assert_eq!(given, (11..=16).map(|index| (index, run(index))).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn repeated_and_quarantined_commands_hold_nothing_back() {
+        let with = |kind, session, body| {
+            Command { kind, time_ms: 1, session, sequence: 1, acked_below: 0, body }.encode()
+        };
+        let command = || with(Kind::Apply, 9, "c".into());
+        let log =
+            [command(), command(), with(Kind::Quarantine, 0, Command::quarantine_body(Index(1)))];
+        let mut each = |_, _| true;
+        let mut reader = WithResults::new(&mut each);
+        for (index, payload) in (1..).zip(log) {
+            reader.take(
+                &Entry {
+                    id: LogId::new(Term(1), Index(index)),
+                    payload: Payload::Command(payload),
+                },
+                false,
+            );
+        }
+        assert!(reader.held.is_empty());
     }
 }

@@ -123,7 +123,7 @@ impl Replay {
                 }
                 Some(Err(error)) => {
                     let advice = "The load continues when a snapshot works. Fix the program, and \
-                                  restart the node. If the program has versions, also run \
+                                  restart the node. If it owns its state, and has versions, also run \
                                   `outrigger upgrade --recompute`";
                     reason.send_replace(
                         format!("cannot save the loaded state: {error}. {advice}").into(),

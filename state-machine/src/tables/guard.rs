@@ -82,6 +82,7 @@ const OUTSIDE: &str = "ATTACH, ANALYZE, and temporary and virtual tables are not
 const SCHEMA: &str = "only a migration may change the schema";
 const OWN: &str = "names that begin with outrigger_ belong to the node";
 const OF_PROGRAM: &str = "a statement of the node must not use the tables of the program";
+const ANSWERS: &str = "the answers in outrigger_keys can be secret. An admin reads them with `outrigger log --results`";
 const READ_ONLY: &str = "a query cannot write; use a command";
 const OF_CONNECTION: &str =
     "changes(), total_changes() and last_insert_rowid() are not allowed; use RETURNING";
@@ -160,7 +161,7 @@ fn of_read(mode: Mode, table: &str, column: &str) -> Option<&'static str> {
         ["dbstat", "sqlite_dbpage", "sqlite_stmt"].iter().any(|it| table.eq_ignore_ascii_case(it));
     let is_page = mode == Mode::Command && begins(table, "sqlite_") && column == "rootpage";
     match mode {
-        Mode::Operator => None,
+        Mode::Operator => (table == "outrigger_keys" && column == "result").then_some(ANSWERS),
         _ if is_of_file || is_page => Some(OF_COPY),
         Mode::Bookkeeping => (!begins(table, RESERVED)).then_some(OF_PROGRAM),
         Mode::Node | Mode::Command | Mode::Query | Mode::Migration => {

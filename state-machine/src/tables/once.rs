@@ -87,9 +87,7 @@ pub(crate) fn run_once(
             (Stop::Machine(error), Some((entry, work))) if error.is_disk_full() => {
                 // The undone pages may have taken the room that the log needs for this note.
                 checkpoints::shrink_wal(&tables.sql);
-                let reason =
-                    format!("{NO_ROOM}the writes of entry {entry} do not fit on the leader's disk");
-                Setback { entry, work, cause: Cause::Machine.into(), reason }
+                no_room(entry, work)
             }
             (Stop::Machine(error), _) => return Err(error),
         });
@@ -105,6 +103,11 @@ fn with_journal<T>(sql: &Sql, change: impl FnOnce(&mut Journal) -> T) -> T {
 fn setback(entry: u64, work: Option<&str>, cause: Cause, reason: &str) -> Stop {
     let (work, reason) = (work.map(str::to_owned), one_line(reason));
     Stop::Setback(Setback { entry, work, cause: cause.into(), reason })
+}
+
+fn no_room(entry: u64, work: Option<String>) -> Setback {
+    let reason = format!("{NO_ROOM}the writes of entry {entry} do not fit on the leader's disk");
+    Setback { entry, work, cause: Cause::Machine.into(), reason }
 }
 
 impl Once<'_> {
@@ -219,6 +222,14 @@ impl Manner for Once<'_> {
 
     fn judge(&mut self, tables: &mut Tables, run: &Run<'_>, _: u64, ran: Ran) -> Result<End, Stop> {
         let (cause, reason) = match ran {
+            Ran::Ended(End::Value(_))
+                if !room::fits_into_log(
+                    with_journal(&tables.sql, |it| it.run_bytes()),
+                    self.terms.free_bytes,
+                ) =>
+            {
+                return Err(Stop::Setback(no_room(run.index, run.work.map(str::to_owned))));
+            }
             Ran::Ended(end) => return Ok(end),
             Ran::Slow => (Cause::Time, too_slow(tables.limit)),
             Ran::Broken(broken) => {
@@ -244,7 +255,10 @@ impl Manner for Once<'_> {
     }
 
     fn may_fire_more(&self, tables: &Tables) -> bool {
-        (self.terms.elapsed)() < tables.limit && !with_journal(&tables.sql, |it| it.is_full())
+        (self.terms.elapsed)() < tables.limit
+            && with_journal(&tables.sql, |it| {
+                !it.is_full() && room::fits_into_log(it.bytes(), self.terms.free_bytes)
+            })
     }
 
     fn note_failed(

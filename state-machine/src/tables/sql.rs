@@ -62,6 +62,8 @@ pub(super) struct Sql {
     defers: Cell<bool>,
     /// Whether a table has AUTOINCREMENT.
     counts: Cell<bool>,
+    /// Whether the largest rowid stands in the last statement of the program, or among its values.
+    names_last_rowid: Cell<bool>,
     /// Notes the writes while the leader runs an entry.
     pub(super) journal: RefCell<Option<Journal>>,
     touched: RefCell<Touched>,
@@ -192,7 +194,7 @@ impl Sql {
             }
         }))?;
         let interrupt = Arc::new(db.get_interrupt_handle());
-        let [has_old_rules, defers, counts] = [false; 3].map(Cell::new);
+        let [has_old_rules, defers, counts, names_last_rowid] = [false; 4].map(Cell::new);
         let (journal, touched) = (RefCell::default(), RefCell::default());
         Ok(Self {
             db,
@@ -202,6 +204,7 @@ impl Sql {
             has_old_rules,
             defers,
             counts,
+            names_last_rowid,
             journal,
             touched,
         })
@@ -284,7 +287,8 @@ impl Sql {
         guard.mode = Mode::Node;
         let denial = guard.denial.take();
         // Where a command runs once, "full" can also be the limit of its growth, at which no system call fails.
-        let seen_last_rowid = guard.secret.is_some().then_some(guard.has_last_rowid);
+        let may_lack_rowid =
+            guard.secret.is_none() || guard.has_last_rowid || self.names_last_rowid.get();
         outcome.map_err(|error| {
             let (cause, detail) = match &error {
                 Error::SqlInputError { error, msg, .. } => (Some(error), msg.clone()),
@@ -297,7 +301,7 @@ impl Sql {
             match cause.map(|it| (it.code, it.extended_code.get())) {
                 Some((ErrorCode::OperationInterrupted, _)) => Failure::TimeIsOver,
                 Some((ErrorCode::DiskFull, code))
-                    if seen_last_rowid.unwrap_or_else(|| self.lacks_rowid(&before, &after)) =>
+                    if may_lack_rowid && self.lacks_rowid(&before, &after) =>
                 {
                     Failure::Rejected { kind: CONSTRAINT, code, detail: LAST_ROWID.to_owned() }
                 }
@@ -388,6 +392,9 @@ impl Sql {
         text: &str,
         values: &[Value],
     ) -> Result<(Rows, Option<Written>), Failure> {
+        let names_last =
+            || text.contains("9223372036854775807") || values.contains(&Value::Integer(i64::MAX));
+        self.names_last_rowid.set(self.counts.get() && names_last());
         let has_old_rules = self.has_old_rules.get();
         let numbered =
             if has_old_rules { Cow::from(text) } else { parameters::by_number(text, values.len()) };

@@ -204,8 +204,17 @@ impl Journal {
         self.bytes = self.run.1;
     }
 
+    /// Of the entry so far.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn run_bytes(&self) -> usize {
+        self.bytes - self.run.1
+    }
+
     pub(super) fn is_run_too_long(&self) -> bool {
-        self.bytes - self.run.1 > MAX_RUN_BYTES
+        self.run_bytes() > MAX_RUN_BYTES
     }
 
     /// Whether the entry has written as much as one run may.

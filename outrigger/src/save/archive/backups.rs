@@ -147,10 +147,14 @@ impl Archiver {
     /// Restores the backup of this entry, and the entry before it.
     fn try_out(&self, index: u64) -> Result<()> {
         let machine = self.progress().origin.machine.clone();
+        let mut unnamed = None;
         let (programs, place) = match programs(&self.save, &self.save.source.find()?) {
             Err(_) if ["", KV_TYPE].contains(&&*machine) => Default::default(),
-            // Only tables whose commands run once have got this far without one.
-            Err(_) => (without_program(), None),
+            // Tables whose commands run once need none.
+            Err(error) => {
+                unnamed = Some(error);
+                (without_program(), None)
+            }
             Ok(named) => named,
         };
         let restore = |index| {
@@ -162,7 +166,8 @@ impl Archiver {
             )
             .map(drop)
         };
-        restore(index)?;
+        restore(index)
+            .map_err(|error| unnamed.filter(|_| error.is::<NeedsProgram>()).unwrap_or(error))?;
         let spans = Catalogue::of(&self.target.directory)?.spans();
         // After a gap, there is no way to it.
         if !spans.iter().any(|(first, last)| first.index < index && index <= last.index + 1) {

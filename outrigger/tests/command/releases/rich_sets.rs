@@ -10,7 +10,7 @@ use protocol::level::{CALLERS, KNOWN, Level};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{NEWEST, RELEASES, archives, unpack, untar};
+use super::{NEWEST, RELEASES, archives, unpack, untar, until_keys_are};
 use crate::command::etcd::{base64, call, connect, events, number, post};
 use crate::command::levels::wait_for_level;
 use crate::harness::cluster::Cluster;
@@ -231,13 +231,9 @@ fn check_waiting_work(cluster: &Cluster) {
     cluster.until_told(&["timers"], "Waiting timers: none. Failed work: none");
 }
 
-/// A key answers only for a day, so the recorded keys are read from their table.
 fn check_idempotency_keys(cluster: &Cluster, level: Level) {
-    let keys = "SELECT group_concat(caller || '/' || key || '=' || CAST(result AS TEXT) ORDER BY key) \
-                FROM outrigger_keys";
-    let keys = cluster.client(&["sql", keys]);
     let caller = if level >= CALLERS { "ann" } else { "" };
-    assert!(keys.contains(&format!("{caller}/key-log=2,/key-snapshot=1")), "{keys}");
+    until_keys_are(cluster, &format!("{caller}/key-log=2,/key-snapshot=1"));
     for _ in 0..2 {
         let (key, args) = ("Idempotency-Key: new", r#"{"item": "new", "remind_after_ms": 0}"#);
         assert_eq!(ask(cluster, 1, "POST /v1/call/order", &[key], args).body, "3");

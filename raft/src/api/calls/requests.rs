@@ -359,7 +359,8 @@ impl ClientServer {
                 // The first command of a cluster waits for its programs, which can be slow to start.
                 // With tables, it also waits for the further levels, and until results begin.
                 Err(StageError::NotReady)
-                    if Instant::now() < due && (self.shared.commits.borrow().level < MARKS_LEVEL || has_tables()) =>
+                    if Instant::now() < due
+                        && (self.shared.commits.borrow().level < MARKS_LEVEL || has_tables()) =>
                 {
                     Box::pin(sleep(TRANSFER_PAUSE)).await;
                     continue;

@@ -102,7 +102,7 @@ pub struct DigestCommits {
     /// A controller asks for them, and takes their reports.
     pub(super) reviews: Reviews,
     health: Health,
-    switching: Switching,
+    pub(super) switching: Switching,
     /// End of the log at the start. This process does not know which of these entries were applied.
     pub(super) inherited: Index,
     /// Whether this node still has the indexes of the cluster that it has loaded.

@@ -41,7 +41,7 @@ pub struct Passed {
 
 /// Where this node is among the switches.
 #[derive(Debug, Default)]
-pub(super) struct Switching {
+pub(in crate::pipeline) struct Switching {
     /// Last entry of the newest snapshot.
     pub(super) saved: Index,
     passed: Option<Passed>,
@@ -74,7 +74,7 @@ impl Switching {
     }
 
     /// Whether this node has passed all entries that its own program had to run.
-    pub(super) fn only_repeats(&self, sessions: &Sessions) -> bool {
+    pub(in crate::pipeline) fn only_repeats(&self, sessions: &Sessions) -> bool {
         sessions.runs_once(self.saved.max(self.reached).next())
     }
 
@@ -145,11 +145,6 @@ impl DigestCommits {
         waits
     }
 
-    /// Whether the tables can follow the log without their program.
-    pub(in crate::pipeline) fn only_repeats(&self) -> bool {
-        self.switching.only_repeats(&self.sessions)
-    }
-
     /// Returns the switch that the tables wait at.
     pub(in crate::pipeline) fn passable_switch(&self) -> Option<Passed> {
         let next = self
@@ -209,7 +204,8 @@ impl DigestCommits {
         if let Some(reason) = self.once.lacks_program.clone()
             && !self.switching.only_repeats(&self.sessions)
         {
-            self.refuse(&reason);
+            // These entries need the program.
+            self.refuse(&reason.replace(protocol::internal::TABLES_GO_ON, ""));
             return false;
         }
         if let Some(Switch { from, .. }) =

@@ -59,7 +59,9 @@ impl DigestEntries {
             }
             ExtraEvent::Traces(traces) => self.commits.checks.results.note_traces(traces),
             ExtraEvent::DoubtNoted => self.commits.checks.results.doubt.note_written(),
-            ExtraEvent::AskOnlyRepeats(reply) => _ = reply.send(self.commits.only_repeats()),
+            ExtraEvent::AskOnlyRepeats(reply) => {
+                _ = reply.send(self.commits.switching.only_repeats(&self.commits.sessions));
+            }
             ExtraEvent::AskSwitch(reply) => _ = reply.send(self.commits.passable_switch()),
             ExtraEvent::SwitchNoted(passed) => self.commits.note_passed(passed),
             ExtraEvent::Plea(node, plea) => {

@@ -276,17 +276,22 @@ impl VersionLink {
             // A new snapshot also shows that the one of the switch can be taken.
             match self.save_state().await {
                 Ok(meta) => return Some(meta),
+                Err(reason) if self.only_repeats().await => report(Err(reason.to_string())),
                 Err(reason) => report(Err(format!("{reason}. {RECOMPUTE}"))),
             }
             sleep(backoff.next()).await;
         }
     }
 
+    async fn only_repeats(&self) -> bool {
+        ask(&self.stage, ExtraEvent::AskOnlyRepeats).await == Some(true)
+    }
+
     async fn save_state(&self) -> Result<SnapshotMeta, TrialError> {
         let cannot_run =
             || self.own.borrow().as_ref().is_some_and(|own| own.report.cannot_run.is_some());
         self.until(|now| now.is_attached() && now.applied.0 > 0 || cannot_run()).await;
-        if cannot_run() && ask(&self.stage, ExtraEvent::AskOnlyRepeats).await == Some(true) {
+        if cannot_run() && self.only_repeats().await {
             self.until(|now| now.has_state() && now.applied.0 > 0).await;
         } else if cannot_run() {
             return Err(TrialError::OldIsDown(Arc::clone(&self.status.borrow().machine)));

@@ -312,10 +312,53 @@ fn batch_of_a_trial_undoes_the_run_before_it() {
 /// Logs and archives have such bytes, so every later release must repeat them.
 #[test]
 fn recorded_writes_give_their_rows() {
-    let recorded: String = include_str!("recorded_writes.txt").lines().filter(|it| !it.starts_with('#')).collect();
-    let run = protocol::internal::orders::Run::new(1, CommandResult::Skipped, protocol::hex::from_hex(&recorded).unwrap());
+    let recorded: String =
+        include_str!("recorded_writes.txt").lines().filter(|it| !it.starts_with('#')).collect();
+    let run = protocol::internal::orders::Run::new(
+        1,
+        CommandResult::Skipped,
+        protocol::hex::from_hex(&recorded).unwrap(),
+    );
     let mut copy = copy();
     assert_eq!(commit(&mut copy, &Ran { last_index: 1, runs: vec![run], setback: None }), None);
     assert_eq!(rows(&copy), "-1 0.5 x y 1E79F9D985E7A59D7CABC51DB746E673 2026-01-01 12:00:00");
     assert_eq!(copy.tables.agenda().wake_at_ms, Some(NOON_MS + 5));
+}
+
+/// Found by review: such writes filled the disk of every log, and then again after each restart.
+#[test]
+fn writes_that_do_not_fit_into_the_log_get_a_setback_although_the_tables_do_not_grow() {
+    let large = json!({"sql": "UPDATE t SET v = length(?)", "values": ["x".repeat(1 << 20)]});
+    let ran = run(&mut leader(), &[json!([large, large])]);
+    assert!(ran.runs.is_empty() && ran.setback.unwrap().reason.starts_with("no room"));
+}
+
+/// Found by review: SQLite reports it like the limit of growth.
+#[test]
+fn largest_rowid_is_not_taken_for_a_lack_of_room() {
+    let mut leader = leader();
+    let counted = "CREATE TABLE a (id INTEGER PRIMARY KEY AUTOINCREMENT, v UNIQUE); INSERT INTO a VALUES (1, 1)";
+    leader.tables.serve(declaration(&[SCHEMA, counted])).unwrap();
+    let ran = run(
+        &mut leader,
+        &[json!(["INSERT OR IGNORE INTO a VALUES (9223372036854775807, 1), (NULL, 2)"])],
+    );
+    assert!(results(&ran)[0].contains("rowid"), "{:?}", ran.setback);
+}
+
+/// Found by review: each client that may read can send SQL.
+#[test]
+fn answer_under_an_idempotency_key_cannot_be_read_with_sql() {
+    let mut leader = leader();
+    let ran = run_with(
+        &mut leader,
+        &[],
+        &[format!(r#"{} {{"key": "k"}}"#, call(json!(["SELECT 'hidden'"])))],
+    );
+    commit(&mut leader, &ran);
+    for columns in ["*", "CAST(RESULT AS TEXT)"] {
+        let answer = leader
+            .query(&format!(r#"outrigger.sql {{"sql": "SELECT {columns} FROM OUTRIGGER_KEYS"}}"#));
+        assert!(answer.contains("can be secret"), "{answer}");
+    }
 }
