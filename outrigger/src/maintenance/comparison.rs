@@ -7,6 +7,7 @@
 //! its newest commands runs alone on the present data, and is undone.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
@@ -46,6 +47,8 @@ const SINGLE_ENTRIES: usize = 200;
 const BATCH_TIME: Duration = Duration::from_millis(100);
 const MAX_BATCH_ENTRIES: usize = 256;
 const MAX_BATCH_BYTES: usize = 256 << 10;
+/// A command that fails after this time has probably met its time limit.
+const HANGS: Duration = Duration::from_secs(1);
 /// Both versions have one. The old one saves its own, and the new one loads that.
 const COPIES_OF_TABLES: u64 = 4;
 
@@ -396,7 +399,7 @@ impl Comparison {
         now: &History,
         commands: &[Recorded],
     ) {
-        let began = Instant::now();
+        let (mut began, mut hanging) = (Instant::now(), BTreeSet::new());
         for (done, Recorded { index: recorded_at, command, caller }) in commands.iter().enumerate()
         {
             if began.elapsed() >= self.time_left {
@@ -405,11 +408,26 @@ impl Comparison {
             }
             // With its idempotency key, it would get its first answer without a run.
             let Ok(Invocation { name, args, .. }) = Invocation::parse(command) else { continue };
+            if hanging.contains(name) {
+                continue;
+            }
             let mut entry = Entry::with_command(format!("{name} {args}"));
             (entry.header.time_ms, self.first) = (now.time_ms.max(1), *recorded_at);
             let run =
                 async |trial: &Trial| trial.run(index, &entry, caller.as_deref(), now.level).await;
-            let answers = match (run(old).await, run(new).await, run(old).await) {
+            let (since, first) = (Instant::now(), run(old).await);
+            // Such commands would use up the time, and so keep their own repair out.
+            if since.elapsed() > HANGS
+                && first.as_ref().ok().is_none_or(|it| failure_in(it).is_some())
+            {
+                print(&format!(
+                    "The old version fails slowly at entry {recorded_at}, so no further {name} is compared.\n"
+                ));
+                hanging.insert(name);
+                began += since.elapsed();
+                continue;
+            }
+            let answers = match (first, run(new).await, run(old).await) {
                 (Ok(old), Ok(new), Ok(again)) => match failure_in(&new) {
                     Some(text) if failure_in(&old).or(failure_in(&again)).is_none() => {
                         [Ok(vec![old]), Err(anyhow!(text))]

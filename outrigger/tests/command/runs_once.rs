@@ -27,6 +27,7 @@ def add(name):
     while name[0] == "/" and not os.path.exists(name):
         time.sleep(0.01)
     if name == "die":
+        print("a line", file=sys.stderr, flush=True)
         os._exit(3)
     if name == "large":
         for _ in range(8):
@@ -74,7 +75,6 @@ fn start_with(nodes: &str, flags: &[&str]) -> Option<Cluster> {
         (cluster.data(), cluster.port_base(), cluster.path("app/counts.py"));
     let dev = ["dev", "--detach", "--data", &data, "--port-base", &port, "--nodes", nodes];
     succeed(&cluster, &[&dev[..], flags, &["--", "python3", &program]].concat());
-    cluster.until_told(&["log"], "only the leader runs a command");
     Some(cluster)
 }
 
@@ -125,7 +125,9 @@ fn all_copies_have_the_id_that_the_client_got_and_a_bug_stops_nothing() {
 #[test]
 fn command_that_kills_its_program_fails_at_its_second_try() {
     let Some(cluster) = start("3") else { return };
-    cluster.refuses(&["submit", r#"add {"name": "die"}"#], "not applied");
+    cluster.refuses(&["submit", r#"add {"typo": 1}"#], "TypeError");
+    let reason = "not applied: the program ended (exit status: 3) (at entry";
+    cluster.refuses(&["submit", r#"add {"name": "die"}"#], reason);
     let id = cluster.client(&["submit", r#"add {"name": "tea"}"#]);
     let table = cluster.client(&["sql", NAMES]);
     assert!(matches!(names(&table)[..], [name] if id.contains(name)), "{table}");
@@ -280,4 +282,21 @@ fn version_that_no_longer_starts_is_replaced_by_a_plain_upgrade() {
     cluster.control(&["upgrade"]);
     let second = add(&cluster, 1, "milk", &[]).0;
     assert_eq!(names(&cluster.client(&["sql", NAMES])), [first, second]);
+}
+
+/// Found by trying it as a new user would: the trial ran such a command three more times, at 10 s each.
+#[test]
+fn command_that_hangs_does_not_use_up_the_trial_of_its_repair() {
+    let Some(cluster) = start_with("1", &["--state-machine-flags=--answer-timeout-ms=1000"]) else {
+        return;
+    };
+    for _ in 0..2 {
+        cluster.refuses(
+            &["submit", r#"add {"name": "/never/comes"}"#],
+            "not applied: the program has not ended it",
+        );
+    }
+    write_program(&cluster, "2");
+    let told = cluster.control(&["upgrade", "--trial-time", "1s"]);
+    assert_eq!(told.matches("fails slowly").count(), 1, "{told}");
 }

@@ -44,7 +44,10 @@ pub struct Stretch {
     pub committed: Point,
     /// Whether the node leads. Another one may not know the last committed entry.
     pub leads: bool,
-    /// Whether the cluster has tables, and a level at which its log keeps what the commands write.
+    /// Whether its program has tables.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_tables: bool,
+    /// Whether its log keeps what the commands write.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_once: bool,
 }

@@ -43,8 +43,17 @@ impl Link {
     /// # Errors
     /// The node does not answer, or refuses.
     pub fn entries(&self, from: u64) -> Result<Collected, ArchiveError> {
-        let Stretch { cluster, machine, first, entries, committed, leads, runs_once, .. } =
-            self.call(&Request::Entries { from })?;
+        let Stretch {
+            cluster,
+            machine,
+            first,
+            entries,
+            committed,
+            leads,
+            has_tables,
+            runs_once,
+            ..
+        } = self.call(&Request::Entries { from })?;
         let cluster = u128::from_str_radix(&cluster, 16).map_err(|_no_id| invalid())?;
         let bytes = entries.bytes().ok_or_else(invalid)?.into();
         let before = LogId::new(Term(0), Index(first.checked_sub(1).ok_or_else(invalid)?));
@@ -55,7 +64,7 @@ impl Link {
             first,
             next,
             leads,
-            runs_once,
+            runs_once: has_tables.then_some(runs_once),
             complete: (leads && next > committed.index).then_some(committed),
             time_ms: entries.iter().find_map(stamp_ms),
             ..Collected::default()
@@ -134,8 +143,8 @@ pub struct Collected {
     pub next: u64,
     /// Whether the last ones came from the leader.
     pub leads: bool,
-    /// Whether the log keeps what the commands write, so that a new backup needs no program.
-    pub runs_once: bool,
+    /// Whether the log keeps what the commands write, so that a new backup needs no program. `None` without tables.
+    pub runs_once: Option<bool>,
     /// The last moment up to which they are known to be all.
     pub complete: Option<Point>,
     /// The versions that they name, each with its entry.

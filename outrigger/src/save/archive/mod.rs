@@ -28,6 +28,8 @@ use crate::control::pause;
 
 pub(super) const DEFAULT_EVERY: Duration = Duration::from_hours(1);
 const NOTE_INTERVAL: Duration = Duration::from_secs(5);
+/// A new cluster with tables raises its level within this time. One that holds its level does not.
+const NEW_CLUSTER_PATIENCE: Duration = Duration::from_secs(10);
 /// The directory is listed again after this many times the duration of the last listing.
 const LISTING_SHARE: u32 = 200;
 
@@ -99,14 +101,19 @@ fn keep(save: &Arc<Save>) -> Result<Infallible> {
         );
     }
     let (source, target) = (save.source.find()?, Target::open(save)?);
-    let (_, mut collected) = entries::connect(save, 0)?;
+    let ((node, mut collected), since) = (entries::connect(save, 0)?, Instant::now());
+    // From a backup before results have begun, no moment could be restored without the program.
+    while collected.runs_once == Some(false) && since.elapsed() < NEW_CLUSTER_PATIENCE {
+        pause(NOTE_INTERVAL / 100);
+        collected = node.entries(0)?;
+    }
     let origin = collected.origin.clone();
     if !target.files().belongs_to(&origin) {
         bail!(OtherCluster(target.place()));
     }
     if !origin.machine.is_empty()
         && Capabilities::of_type(&origin.machine).has_user_code()
-        && !collected.runs_once
+        && collected.runs_once != Some(true)
     {
         backups::programs(save, &source)?;
     }

@@ -9,7 +9,6 @@ use std::time::Instant;
 
 use protocol::client::WatchError;
 use protocol::client::archive::{Base64, Point, Stretch, VersionFile};
-use protocol::internal::RESULTS_LEVEL;
 use protocol::machine::versions::Version;
 use protocol::task::spawn_blocking;
 use protocol::wall_clock_ms;
@@ -17,7 +16,8 @@ use protocol::wall_clock_ms;
 use super::OperatorServer;
 use super::error::CallError;
 use crate::archive::VERSIONS;
-use crate::pipeline::entries;
+use crate::pipeline::digest_entries::ExtraEvent;
+use crate::pipeline::{ask, entries};
 
 /// An answer ends when it has this size.
 const ANSWER_BYTES: usize = 1 << 20;
@@ -30,8 +30,9 @@ impl OperatorServer {
         stretch.machine = shared.commits.borrow().cluster_machine.to_string();
         stretch.committed = Point::new(committed, wall_clock_ms());
         stretch.leads = *shared.leader.borrow() == Some(shared.node.id);
-        let has_tables = shared.machine.borrow().can.has_tables;
-        stretch.runs_once = has_tables && shared.commits.borrow().level >= RESULTS_LEVEL;
+        stretch.has_tables = shared.machine.borrow().can.has_tables;
+        stretch.runs_once =
+            ask(&shared.extra_events, ExtraEvent::AskOnlyRepeats).await.flatten().is_some();
         stretch.first = if from == 0 { committed + 1 } else { from };
         let mut next = stretch.first;
         while next <= committed && bytes.len() < ANSWER_BYTES {

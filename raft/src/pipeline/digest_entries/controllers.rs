@@ -60,7 +60,10 @@ impl DigestEntries {
             ExtraEvent::Traces(traces) => self.commits.checks.results.note_traces(traces),
             ExtraEvent::DoubtNoted => self.commits.checks.results.doubt.note_written(),
             ExtraEvent::AskOnlyRepeats(reply) => {
-                _ = reply.send(self.commits.switching.only_repeats(&self.commits.sessions));
+                let sessions = &self.commits.sessions;
+                _ = reply.send(
+                    sessions.resolution().map(|_| self.commits.switching.only_repeats(sessions)),
+                );
             }
             ExtraEvent::AskSwitch(reply) => _ = reply.send(self.commits.passable_switch()),
             ExtraEvent::SwitchNoted(passed) => self.commits.note_passed(passed),

@@ -252,8 +252,8 @@ pub enum ExtraEvent {
     DoubtNoted,
     /// Gets the switch at which this node waits, if it can pass it without a snapshot.
     AskSwitch(Reply<Option<crate::pipeline::digest_commits::Passed>>),
-    /// Asks whether the tables can follow the log without their program.
-    AskOnlyRepeats(Reply<bool>),
+    /// Asks whether the tables can follow the log without their program. `None` before results begin.
+    AskOnlyRepeats(Reply<Option<bool>>),
     /// The data directory names that switch.
     SwitchNoted(crate::pipeline::digest_commits::Passed),
     /// This node asks the leader for help.

@@ -37,6 +37,8 @@ const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_mins(1);
 const RECOMPUTE: &str = "If the new version gives old commands the same answers, let it run them: \
                          outrigger upgrade --recompute";
+const REPAIR: &str =
+    "It must still apply entries from before level 9, so give it back its libraries";
 
 /// Why a new version has not passed its trial.
 #[derive(Debug, thiserror::Error)]
@@ -276,22 +278,25 @@ impl VersionLink {
             // A new snapshot also shows that the one of the switch can be taken.
             match self.save_state().await {
                 Ok(meta) => return Some(meta),
-                Err(reason) if self.only_repeats().await => report(Err(reason.to_string())),
-                Err(reason) => report(Err(format!("{reason}. {RECOMPUTE}"))),
+                Err(reason) => report(Err(match self.only_repeats().await {
+                    Some(true) => reason.to_string(),
+                    Some(false) => format!("{reason}. {REPAIR}"),
+                    None => format!("{reason}. {RECOMPUTE}"),
+                })),
             }
             sleep(backoff.next()).await;
         }
     }
 
-    async fn only_repeats(&self) -> bool {
-        ask(&self.stage, ExtraEvent::AskOnlyRepeats).await == Some(true)
+    async fn only_repeats(&self) -> Option<bool> {
+        ask(&self.stage, ExtraEvent::AskOnlyRepeats).await.flatten()
     }
 
     async fn save_state(&self) -> Result<SnapshotMeta, TrialError> {
         let cannot_run =
             || self.own.borrow().as_ref().is_some_and(|own| own.report.cannot_run.is_some());
         self.until(|now| now.is_attached() && now.applied.0 > 0 || cannot_run()).await;
-        if cannot_run() && self.only_repeats().await {
+        if cannot_run() && self.only_repeats().await == Some(true) {
             self.until(|now| now.has_state() && now.applied.0 > 0).await;
         } else if cannot_run() {
             return Err(TrialError::OldIsDown(Arc::clone(&self.status.borrow().machine)));
