@@ -138,6 +138,9 @@ fn command_that_kills_its_program_fails_at_its_second_try() {
 fn node_whose_program_does_not_start_keeps_its_tables_up_to_date() {
     let Some(cluster) = start("3") else { return };
     cluster.make_leader(1);
+    // Then each copy has passed the entry at which results begin.
+    add(&cluster, 1, "first", &[]);
+    cluster.until_told(&["compare"], "All 3 copies are equal");
     fs::write(cluster.path("broken"), "data/node3").unwrap();
     cluster.control(&["kill", "3", "state-machine"]);
     cluster.until_told(&["status", "--all"], "a library is missing");

@@ -166,6 +166,9 @@ impl World {
     }
 
     fn answer(&mut self, slot: usize, origin: Origin, reply: Reply) {
+        if let Reply::Read(index, _) = reply {
+            self.check_read_index(index);
+        }
         match origin {
             Origin::Client { client, attempt } => self.reply_to_client(client, attempt, reply),
             Origin::RecentRead { client, attempt, steady_ms } => {

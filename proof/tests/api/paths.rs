@@ -5015,4 +5015,7 @@ use state_machine::WARNINGS_QUERY as _;
 {fn f<'a>(){let _:u64=<protocol::wire::certificate::Certificate<'a>>::not_before_s(v::<protocol::wire::certificate::Certificate<'a>>());}}
 {fn f<'a>(){let _:usize=<protocol::wire::certificate::Certificate<'a>>::most_intermediates(v::<protocol::wire::certificate::Certificate<'a>>());}}
 {fn f<This:state_machine::bindings::program::Performer>(){let _:std::sync::mpsc::Receiver<protocol::machine::agenda::Attempt>=<This as state_machine::bindings::program::Performer>::begin_try(v::<&mut This>(),v::<protocol::machine::agenda::Effect>(),v::<u32>(),v::<&std::sync::Arc<std::sync::atomic::AtomicU32>>(),v::<state_machine::machine::Attachment>(),v::<Option<protocol::machine::versions::Version>>());}}
+{fn f(){if let protocol::machine::calls::Description{lacks_program:it,..}=v::<&protocol::machine::calls::Description>(){let _:&Option<String>=it;}}}
+{fn f(){if let raft::archive::Restored{has_results:it,..}=v::<&raft::archive::Restored>(){let _:&bool=it;}}}
+{fn f(){let _=protocol::machine::calls::Call::Order(v());}}
 }

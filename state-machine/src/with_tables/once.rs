@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use protocol::internal::orders::{Ran, Repeated, Repetition, Setback};
+use protocol::machine::failure::ENDED;
 use protocol::machine::versions::Version;
 
 use super::WithTables;
@@ -26,7 +27,13 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
         let elapsed = || program.now().saturating_duration_since(began);
         let terms =
             tables::Terms { rules: program, given_up, budget, free_bytes, elapsed: &elapsed };
-        let (ran, broken) = tables::run_once(tables, terms, entries)?;
+        let (mut ran, broken) = tables::run_once(tables, terms, entries)?;
+        if let Some(Setback { reason, .. }) = ran.setback.as_mut().filter(|_| self.setup.is_node())
+            && let Some(end) = reason.find("): ").filter(|_| reason.starts_with(ENDED))
+        {
+            // The program's last output follows. It may be of another client's command, so it stays out of the log.
+            reason.truncate(end + 1);
+        }
         if let Some(reason) = broken {
             // The log decides whether the run is to blame, so the next process need not wait.
             self.program.forgive();

@@ -2,8 +2,6 @@
 
 use std::time::Instant;
 
-use protocol::machine::failure::ENDED;
-
 use crate::program::{Answer, Instance, Launcher, ProgramError};
 use crate::tables::{self, Broken, End, Reply, Rules, Run, Said};
 
@@ -20,10 +18,6 @@ impl<L: Launcher> Rules for Instance<L> {
                 match running.exchange_members("run", id, &members, limit) {
                     Ok(answer) => answer,
                     Err(ProgramError::Silent { .. }) => return Err(Broken::Hangs),
-                    // Its last output may be of another client's command, and this reason goes into the log.
-                    Err(ProgramError::Ended { status, .. }) if run.may_name_trouble() => {
-                        return Err(Broken::Other(format!("{ENDED} ({status})")));
-                    }
                     Err(error) => return Err(Broken::Other(error.to_string())),
                 };
             if is_too_long {

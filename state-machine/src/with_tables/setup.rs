@@ -39,6 +39,10 @@ impl<L: Launcher> Setup<L> {
         Self { reverses_rows, purpose: Purpose::Test, ..Self::for_node(None) }
     }
 
+    pub(super) fn is_node(&self) -> bool {
+        self.purpose == Purpose::Node
+    }
+
     pub(super) fn is_trial(&self) -> bool {
         matches!(self.purpose, Purpose::Trial(_))
     }

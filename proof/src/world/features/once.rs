@@ -43,12 +43,14 @@ pub struct Once {
     upgraded: usize,
     /// The slot that was last given writes which it cannot repeat, and when.
     spoiled: Option<(usize, Time)>,
+    /// The last entry that any copy has applied.
+    applied: u64,
 }
 
 impl Once {
     pub(super) fn new(seed: u64) -> Self {
         let upgrade_at = if seed.is_multiple_of(2) { 0 } else { (5 + seed % 10) * SECOND };
-        Self { upgrade_at, upgraded: 0, spoiled: None }
+        Self { upgrade_at, upgraded: 0, spoiled: None, applied: 0 }
     }
 }
 
@@ -175,6 +177,20 @@ impl World {
         self.coverage.count(UNREPEATED);
         let spoiled = self.features.once.spoiled.map(|(slot, _)| slot);
         assert!(spoiled == Some(slot), "slot {slot} is stopped: {text}");
+    }
+
+    pub fn note_applied(&mut self, entry: u64) {
+        self.features.once.applied = self.features.once.applied.max(entry);
+    }
+
+    /// A read has seen all entries up to its index. Linearizability does not demand that for a command
+    /// without a result, but its client may know that it is committed.
+    pub fn check_read_index(&self, index: u64) {
+        let applied = self.features.once.applied;
+        assert!(
+            index <= applied || !self.plan.has(Feature::Once),
+            "a read is answered at entry {index}, but no copy has got beyond entry {applied}"
+        );
     }
 
     /// Checks the effects that have begun since the last call.

@@ -137,6 +137,7 @@ impl World {
     /// Checks the state of a state machine.
     pub fn check_state(&mut self, slot: usize, place: (u64, u64)) {
         if self.plan.has(Feature::Tables) {
+            self.note_applied(place.0);
             // Their checksum takes long.
             if place.0.is_multiple_of(16) {
                 self.check_rows(slot);

@@ -73,6 +73,7 @@ impl DigestCommits {
         self.health.attached(self.now);
         self.applied = applied;
         self.highest_applied = self.highest_applied.max(applied.index);
+        self.once.confirm(applied.index, &mut self.sessions, &mut self.callers);
         self.callers.applied_before_attach(applied.index, &self.sessions);
     }
 
@@ -145,8 +146,8 @@ impl DigestCommits {
     pub(super) fn detach(&mut self, reason: &str) {
         self.machine = Machine::Detached;
         self.reason = Arc::from(reason);
+        self.once.abandon(&mut self.batches, self.now);
         self.batches.abandon();
-        self.once.abandon();
         self.reads.ask_again();
         self.reviews.abandon();
         self.checks.note_detached(reason, self.now);

@@ -21,12 +21,15 @@ use std::sync::Arc;
 use protocol::compat::Capabilities;
 use protocol::internal::orders::{Order, Unfit};
 use protocol::level::{Level, SOUND_TABLES};
+use protocol::machine::CommandResult;
 use protocol::machine::versions::Version;
 
 pub(in crate::pipeline) use self::queue::Queue;
 pub(in crate::pipeline) use self::runner::{Runner, Situation};
 use super::DigestCommits;
-use super::batches::Batches;
+use super::answers::outcome;
+use super::batches::{Batches, Sent};
+use super::callers::Callers;
 use crate::consensus::{Entry, Index};
 use crate::session::Sessions;
 
@@ -46,6 +49,8 @@ pub(in crate::pipeline) struct Once {
     ordered_at: u64,
     /// Whether the attached state machine knows that the migrations of its version fail.
     knows_of_failure: bool,
+    /// The repetition that was in flight when the connection ended. The tables may have applied it.
+    unconfirmed: Vec<(Sent, CommandResult)>,
     /// See [`with_orders`].
     has_orders: bool,
 }
@@ -106,8 +111,31 @@ impl Once {
         self.queue.next_to_run().is_some() && !self.runner.is_running()
     }
 
+    /// Gives out the results of a repetition whose answer was lost, if the tables have applied it. That is usual after a
+    /// command has ended its program, and its client must not be told that it was applied.
+    pub(super) fn confirm(
+        &mut self,
+        applied: Index,
+        sessions: &mut Sessions,
+        callers: &mut Callers,
+    ) {
+        let unconfirmed = std::mem::take(&mut self.unconfirmed).into_iter();
+        for (Sent { id, command_id, .. }, result) in
+            unconfirmed.filter(|(it, _)| it.id.index <= applied)
+        {
+            let outcome = outcome(result);
+            if let Some(command_id) = command_id {
+                sessions.keep_result(command_id, id.index, &outcome);
+            }
+            callers.applied(id.index, outcome, sessions);
+        }
+    }
+
     /// Forgets all that concerns the attached state machine.
-    pub(super) fn abandon(&mut self) {
+    pub(super) fn abandon(&mut self, batches: &mut Batches, now: u64) {
+        if let Some(results) = self.queue.repeated() {
+            self.unconfirmed = batches.returned(now).into_iter().flatten().zip(results).collect();
+        }
         (self.queue, self.patience, self.knows_of_failure) = (Queue::default(), None, false);
         self.runner.abandon_run();
     }

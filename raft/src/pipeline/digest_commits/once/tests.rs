@@ -1,6 +1,7 @@
 //! The second stage of a follower, whose log brings commands and later their results.
 
 use bytes::Bytes;
+use protocol::client::Outcome;
 use protocol::internal::RESULTS_LEVEL;
 use protocol::internal::orders::{Answer, Ran, Repeated, Run};
 use protocol::machine::{CommandResult, PROGRAM_TYPE};
@@ -11,10 +12,14 @@ use super::*;
 use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{LogId, Payload, ReadId, Term};
 use crate::pipeline::backlog::Backlog;
+use crate::session::{CommandId, session_id};
 
-fn attached(mut stage: DigestCommits) -> DigestCommits {
+fn attached(stage: DigestCommits) -> DigestCommits {
+    attached_at(stage, LogId::default())
+}
+
+fn attached_at(mut stage: DigestCommits, applied: LogId) -> DigestCommits {
     let (name, version) = (PROGRAM_TYPE.to_owned(), format!("1+level.{RESULTS_LEVEL}+tables"));
-    let applied = LogId::default();
     stage.on_link_event(MachineEvent::Attached { attachment: 1, applied, name, version }.into());
     stage.begin_feeding(applied);
     stage
@@ -91,4 +96,22 @@ fn link_that_carries_no_orders_keeps_tables_below_the_level_of_results() {
     let new = || DigestCommits::new(Index(1), None);
     let known = [new(), with_orders(new())].map(|stage| attached(stage).levels.status().known);
     assert_eq!(known, [Some(SOUND_TABLES), Some(RESULTS_LEVEL)]);
+}
+
+/// Found by a test of real processes: the client of a command that had hung was told that it was applied.
+#[test]
+fn result_is_kept_if_the_answer_to_its_repetition_is_lost() {
+    let mut stage = with_two_commands();
+    commit(&mut stage, command(Kind::OpenSession, Bytes::new()));
+    let id = CommandId { session: session_id(0, Index(5)), sequence: 1 };
+    let own = Command::decode(&command(Kind::Apply, "c".into())).unwrap();
+    commit(&mut stage, Command { session: id.session, sequence: id.sequence, ..own }.encode());
+    let runs = vec![Run::new(6, CommandResult::Refused("not applied".into()), Bytes::new())];
+    let result =
+        ResultPart::payloads(Index(6), Ran { last_index: 6, runs, setback: None }).remove(0);
+    let last = LogId::new(Term(1), Index(7));
+    stage.take(&Entry { id: last, payload: Payload::Command(result) }, None);
+    stage.flush();
+    let stage = attached_at(stage, last);
+    assert_eq!(stage.sessions.result(id, Index(6)), Some(&Outcome::Refused("not applied".into())));
 }
