@@ -59,13 +59,14 @@ class Shop:
         self.is_closed = False
         self.program = shutil.copytree(REPOSITORY / "examples/shop", run.root / "shop") / "shop.py"
         (self.program.with_name("migrations") / "003_tickets.sql").write_text(TICKETS)
-        self.save_program(SAME_LUCK if run.given.old else ANY_LUCK)
+        self.source = self.program.read_text()
         # A copy: the nodes would notice an edit during the run.
         self.packages: Path = shutil.copytree(REPOSITORY / "python", run.root / "site-packages")
         os.environ["PYTHONPATH"] = str(self.packages)
         (self.packages / "library.py").write_text("VERSION = 0")
         if run.given.old:
             self.take_release(run.given.old)
+        self.save_program(SAME_LUCK if run.given.old else ANY_LUCK)
         self.command = ["--", sys.executable, str(self.program)]
         # An upgrade waits until the old id of a wiped node counts as dead.
         self.cluster.start("--raft-flags=--dead-after-ms=10000", *self.command)
@@ -75,7 +76,7 @@ class Shop:
         self.results_from = 0
 
     def save_program(self, luck: str) -> None:
-        text = (REPOSITORY / "examples/shop/shop.py").read_text().replace("minutes=15", "seconds=2")
+        text = self.source.replace("minutes=15", "seconds=2")
         text = text.replace("Name) -> Order:", "Name) -> tuple[int, str, int, int, int]:")
         text = text.replace("    return order\n", ISSUE.replace("LUCK", luck))
         self.program.write_text(text.replace("\nfrom dataclasses", "\nimport library, time, uuid\nfrom dataclasses"))
@@ -84,8 +85,9 @@ class Shop:
         build = [str(REPOSITORY / "scripts/checks/build-release.sh"), commit]
         executable, old = subprocess.check_output(build, text=True).strip(), self.run.root / "old"
         old.mkdir()
-        files = subprocess.check_output(["git", "-C", REPOSITORY, "archive", commit, "python", "examples/python"])
+        files = subprocess.check_output(["git", "-C", REPOSITORY, "archive", commit, "python", "examples"])
         subprocess.run(["tar", "-x", "-C", old], input=files, check=True)
+        self.source = (old / "examples/shop/shop.py").read_text()
         for node in self.cluster.nodes:
             node.executable, node.variables = executable, {"PYTHONPATH": f"{old}/python:{self.packages}"}
 
