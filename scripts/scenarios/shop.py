@@ -261,7 +261,12 @@ class Shop:
         sql = f"""SELECT count(*), sum(at % 1000003), (SELECT code FROM tickets ORDER BY id DESC LIMIT 1),
             (SELECT count FROM stock) + (SELECT count(*) FROM orders WHERE state != 'expired'),
             (SELECT count(*) FROM orders), (SELECT count(*) FROM history WHERE entry > {entry}) FROM tickets"""
-        done = self.run.outrigger("as-of", self.archive, str(entry), "--output=json", "sql", sql)
+        # Below level 9, a moment needs the packages that its leader had.
+        for path in (f"{self.run.root}/old/python:{self.packages}", str(self.packages)):
+            os.environ["PYTHONPATH"] = path
+            done = self.run.outrigger("as-of", self.archive, str(entry), "--output=json", "sql", sql)
+            if "other surroundings" not in done.stderr:
+                break
         known = sorted(it for it in self.tickets.values() if it[4] <= entry)
         expected = [len(known), sum(it[2] % 1000003 for it in known), known[-1][1], STOCK, len(known), 0]
         if done.returncode or json.loads(done.stdout)["rows"] != [expected]:
@@ -274,6 +279,7 @@ class Shop:
         self.archiver.terminate()
         for node in self.cluster.nodes:
             node.stop()
+        (self.packages / "library.py").write_text("VERSION = 0")
         if earlier := [it for it in entries if it < self.results_from]:
             for entry in [earlier[0], *random.sample(earlier, moments), earlier[-1]]:
                 self.check_moment(entry)

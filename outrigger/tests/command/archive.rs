@@ -13,7 +13,7 @@ use crate::harness::process::Process;
 use crate::harness::wait::wait_until;
 
 /// Returns when its first backup has passed its trial.
-fn archiver(cluster: &Cluster, words: &[&str]) -> Process {
+pub(super) fn archiver(cluster: &Cluster, words: &[&str]) -> Process {
     let log = cluster.path("archiver.log");
     drop(fs::remove_file(&log));
     let mut save = outrigger();

@@ -11,10 +11,11 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{NEWEST, RELEASES, archives, unpack, untar, until_keys_are};
+use crate::command::archive::archiver;
 use crate::command::etcd::{base64, call, connect, events, number, post};
 use crate::command::levels::wait_for_level;
 use crate::harness::cluster::Cluster;
-use crate::harness::command::is_installed;
+use crate::harness::command::{is_installed, succeed};
 use crate::harness::plain_http::ask;
 use crate::harness::wait::wait_until;
 
@@ -282,4 +283,25 @@ fn slow_store_of_each_level_is_rebuilt_from_its_snapshot_and_log() {
 #[test]
 fn slow_tables_of_each_level_are_rebuilt_from_their_snapshot_and_log() {
     RichSet::all().for_each(|set| check_tables(&set, Source::SnapshotAndLog));
+}
+
+/// Found by the upgrade of a loaded shop: the scratch node raised its level, and so got an entry with the present time.
+#[test]
+fn slow_moment_of_an_earlier_level_is_read_without_firing_its_timers() {
+    if !is_installed("python3") {
+        return;
+    }
+    let (files, _owner) = RichSet::newest().files();
+    let cluster = unpack(&files.join("tables"));
+    cluster.control(&["level", "hold"]);
+    cluster.start(&["--", "python3", files.join("orders.py").to_str().unwrap()]);
+    let (_archiver, archive) = (archiver(&cluster, &["archive"]), cluster.path("archive"));
+    let reply =
+        ask(&cluster, 1, "POST /v1/call/order", &[], r#"{"item": "new", "remind_after_ms": 1}"#);
+    cluster.until_told(&["log", "--archive", &archive], r#""new""#);
+    let events =
+        "SELECT count(*) || ' events' AS n FROM events WHERE item = 'new' AND event = 'remind'";
+    cluster.until_told(&["sql", events], "1 events");
+    let past = succeed(&["as-of", &archive, &reply.headers["outrigger-index"], "sql", events]);
+    assert!(past.contains("0 events"), "{past}");
 }

@@ -119,6 +119,12 @@ impl DigestEntries {
     /// After a start, the level can stand in entries that were not read yet. Below its level, a pause
     /// only says that time has passed.
     fn may_have_pauses(&self) -> bool {
+        // A pause is an event with the present time. It would fire the timers of the past that this node loads.
+        if self.commits.is_loading
+            && Capabilities::of_type(self.commits.sessions.machine()).has_user_code()
+        {
+            return false;
+        }
         let raft = self.raft();
         let knows = |node: &NodeId| {
             let known = self.reports.of(*node).and_then(|said| said.known_level);
