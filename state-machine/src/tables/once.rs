@@ -78,7 +78,7 @@ pub(crate) fn run_once(
     let mut ran = orders::Ran { last_index: tables.applied.index, ..orders::Ran::default() };
     let outcome = once.run_all(tables, entries, &mut ran);
     tables.sql.journal.take();
-    room::limit_growth(&tables.sql, None).map_err(failure("writing the tables"))?;
+    room::limit_growth(&tables.sql.db, None).map_err(failure("writing the tables"))?;
     if let Err(stop) = outcome {
         // The entries before this one keep their results. This copy then repeats them like any other.
         tables.undo().map_err(failure("undoing a batch"))?;
@@ -122,7 +122,7 @@ impl Once<'_> {
         }
         tables.follow_level();
         tables.sql.order("BEGIN IMMEDIATE")?;
-        room::limit_growth(&tables.sql, self.terms.free_bytes)?;
+        room::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
         let (mut plans, mut bytes) = (Plans::of(&tables.agenda), 0);
         for (index, entry) in (tables.applied.index + 1..).zip(entries) {
             if needs_run(entry) {
@@ -151,9 +151,9 @@ impl Once<'_> {
         tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
         if tables.is_behind && !self.done.changes.has_migrated {
             // They run before any command, and no caller could be refused in their place.
-            room::limit_growth(&tables.sql, None)?;
+            room::limit_growth(&tables.sql.db, None)?;
             migrate(tables, index, time_ms)?;
-            room::limit_growth(&tables.sql, self.terms.free_bytes)?;
+            room::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
         }
         let rules = self.terms.rules;
         let result: CommandResult =

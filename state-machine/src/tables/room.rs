@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::sql::Sql;
+use rusqlite::Connection;
 
 /// New pages stand in the WAL and then in the file, and the log needs room, too.
 const SHARE_OF_FREE: u64 = 3;
@@ -26,8 +26,8 @@ pub(super) fn fits_into_log(writes_bytes: usize, free_bytes: Option<u64>) -> boo
 }
 
 /// Lets SQLite report a full disk when the tables have grown by their share of `free_bytes`. `None` lifts the limit.
-pub(super) fn limit_growth(sql: &Sql, free_bytes: Option<u64>) -> rusqlite::Result<()> {
-    let read = |pragma| sql.own(pragma)?.query_one([], |row| row.get::<_, i64>(0));
+pub(super) fn limit_growth(db: &Connection, free_bytes: Option<u64>) -> rusqlite::Result<()> {
+    let read = |pragma| db.prepare_cached(pragma)?.query_one([], |row| row.get::<_, i64>(0));
     let pages = match free_bytes {
         Some(free) => {
             let growth = (free / SHARE_OF_FREE).max(MIN_GROWTH_BYTES).cast_signed();
@@ -35,5 +35,5 @@ pub(super) fn limit_growth(sql: &Sql, free_bytes: Option<u64>) -> rusqlite::Resu
         }
         None => NO_LIMIT,
     };
-    sql.db.pragma_update(None, "max_page_count", pages.min(NO_LIMIT))
+    db.pragma_update(None, "max_page_count", pages.min(NO_LIMIT))
 }
