@@ -6,12 +6,17 @@ With --others, every second command ends as named after its statements, and only
 """
 
 import argparse
+import contextlib
 import itertools
+import multiprocessing
 import os
+import queue
 import select
+import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 
 from harness.cluster import Cluster
@@ -19,6 +24,7 @@ from harness.namespaces import enter_namespace, has_own_network
 from harness.node import HTTP, RAFT
 from harness.run import REPOSITORY, begin, fail
 
+RELAY = "127.0.0.2"
 HEAD = b"POST /v1/call/place HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n"
 PROGRAM = '''from outrigger import App, Refused, Transaction
 
@@ -74,15 +80,47 @@ def load(port: int, clients: int, seconds: float, others: str = "") -> list[floa
     return sorted(times)
 
 
+def pass_on_late(source: socket.socket, target: socket.socket, delay_s: float) -> None:
+    """Later bytes do not wait for the delay of earlier ones, as on a long cable."""
+    waiting: queue.SimpleQueue[tuple[float, bytes]] = queue.SimpleQueue()
+
+    def send() -> None:
+        with contextlib.suppress(OSError):
+            while (piece := waiting.get())[1]:
+                time.sleep(max(0, piece[0] - time.monotonic()))
+                target.sendall(piece[1])
+            target.shutdown(socket.SHUT_RDWR)
+
+    target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    threading.Thread(target=send, daemon=True).start()
+    with contextlib.suppress(OSError):
+        while data := source.recv(1 << 18):
+            waiting.put((time.monotonic() + delay_s, data))
+    waiting.put((0, b""))
+
+
+def relay(listener: socket.socket, port: int, delay_s: float) -> None:
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    while True:
+        near, _ = listener.accept()
+        try:
+            far = socket.create_connection(("127.0.0.1", port), source_address=(RELAY, 0))
+        except OSError:  # The node has not started yet.
+            near.close()
+            continue
+        for ends in ((near, far), (far, near)):
+            threading.Thread(target=pass_on_late, args=(*ends, delay_s), daemon=True).start()
+
+
 def delay_peers(cluster: Cluster, round_trip_ms: float) -> None:
-    """Delays what the nodes send each other, and nothing of the clients."""
+    """Leads the ports of Raft through relays, and not those of the clients. Many kernels have no netem."""
     if not has_own_network():
         fail("--round-trip-ms needs root")
-    lines = ["qdisc add dev lo root handle 1: prio bands 4",
-             f"qdisc add dev lo parent 1:4 netem delay {round_trip_ms / 2}ms limit 100000"]
-    lines += [f"filter add dev lo parent 1: protocol ip u32 match ip {end} {node.port + RAFT} 0xffff flowid 1:4"
-              for node in cluster.nodes for end in ("sport", "dport")]
-    subprocess.run(["tc", "-batch", "-"], input="\n".join(lines), text=True, check=True)
+    for port in (node.port + RAFT for node in cluster.nodes):
+        listener = socket.create_server(("127.0.0.1", 0))
+        rule = f"! -s {RELAY} -p tcp --dport {port} -j REDIRECT --to-ports {listener.getsockname()[1]}"
+        subprocess.check_call(["iptables", "-w", "-t", "nat", "-A", "OUTPUT", *rule.split()])
+        multiprocessing.Process(target=relay, args=(listener, port, round_trip_ms / 2000), daemon=True).start()
 
 
 def main() -> None:
@@ -99,9 +137,9 @@ def main() -> None:
         program.write_text(PROGRAM)
         os.environ["PYTHONPATH"] = str(REPOSITORY / "python")
         cluster = Cluster(run, given.nodes, dev="data")
-        cluster.start("--raft-flags=--compare-interval-ms=600000", "--", sys.executable, str(program))
         if given.round_trip_ms:
             delay_peers(cluster, given.round_trip_ms)
+        cluster.start("--raft-flags=--compare-interval-ms=600000", "--", sys.executable, str(program))
         times = load(cluster.leader().port + HTTP, given.clients, given.seconds, given.others)
         middle, slowest = (1000 * times[place] for place in (len(times) // 2, -1))
         print(f"{len(times) / given.seconds:.0f} commands/s, median {middle:.1f} ms, slowest {slowest:.0f} ms")
