@@ -1,5 +1,7 @@
 //! The snapshots that `upgrade` and `save` take.
 
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, bail};
 use protocol::wire::MAX_DEADLINE;
 use raft_client::{Client, Endpoint, Options};
@@ -8,10 +10,17 @@ use super::{INTERVAL, STALL_LIMIT};
 use crate::control::{Description, NodeDescription};
 use crate::readiness::CatchUp;
 
+/// An election, or a leader that is slow to answer, must not end an upgrade.
+const ELECTION_PATIENCE: Duration = Duration::from_secs(5);
+
 /// Returns the last committed entry that the leader knows. All acknowledged commands are at or
 /// before this index.
 pub(super) async fn commit_index(cluster: &Description) -> Result<u64> {
-    let leader = cluster.leader().await;
+    let (since, mut leader) = (Instant::now(), cluster.leader().await);
+    while leader.is_none() && since.elapsed() < ELECTION_PATIENCE {
+        tokio::time::sleep(INTERVAL).await;
+        leader = cluster.leader().await;
+    }
     Ok(leader.context("no leader answers, so the newest state is not known")?.1.commit_index)
 }
 
