@@ -83,6 +83,13 @@ fn slow_simulated_operator_keeps_a_disk_that_the_majority_needs() {
     assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
 }
 
+/// Seed 715 has lost a majority: one of three voters waited to start over, and then the leader's disk was destroyed.
+#[test]
+fn slow_simulation_damages_no_disk_while_a_voter_waits_to_start_over() {
+    let report = run(715, &Plan::of(715, 20).with(Feature::Once), false).unwrap();
+    assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
+}
+
 #[test]
 fn slow_simulated_clusters_show_only_the_run_that_counts() {
     let (mut seed, mut coverage) = (0, Coverage::default());

@@ -155,6 +155,7 @@ impl World {
             Some(Proof::Differs) => REBUILT_COPIES,
             other => panic!("slot {slot} is refused: {other:?}"),
         };
+        self.nemesis.refused = Some(self.slots[slot].node);
         if condition.may_start_over {
             self.coverage.count(what);
             self.replace(slot);

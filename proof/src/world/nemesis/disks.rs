@@ -62,6 +62,10 @@ impl World {
         if !permits || self.slots[slot].needs_new_disk || !self.can_lose_a_node() {
             return false;
         }
+        // A node that waits to start over is as good as lost, and a cluster need not survive the loss of a majority.
+        if self.nemesis.refused.is_some_and(|node| self.places.contains_key(&node)) {
+            return false;
+        }
         let kind = self.nemesis.rng.random_range(0..4);
         let disk = &self.slots[slot].disk;
         match kind {

@@ -21,13 +21,15 @@ pub struct Nemesis {
     rng: Rng,
     /// No new faults are injected.
     pub stopped: bool,
+    /// The last node that was refused.
+    pub refused: Option<raft::consensus::NodeId>,
     /// Number of partitions so far. The end of an older partition does not end a newer one.
     cuts: u64,
 }
 
 impl Nemesis {
     pub fn new(seed: u64) -> Self {
-        Self { rng: stream(seed, "nemesis"), stopped: false, cuts: 0 }
+        Self { rng: stream(seed, "nemesis"), stopped: false, refused: None, cuts: 0 }
     }
 }
 
