@@ -69,6 +69,34 @@ def note(tx: Transaction, text: str, end: str = "") -> float | int:
     return math.nan if end == "return_nan" else number
 
 
+@app.command
+def write(tx: Transaction, sql: str, values: Any = (), rows: Any = None) -> int:
+    return tx.executemany(sql, rows) if rows else tx.execute(sql, *values)
+
+
+@app.command
+def attempt(tx: Transaction, texts: list[str]) -> list[int | None]:
+    def one(text: str) -> int | None:
+        with contextlib.suppress(outrigger.ConstraintFailed), tx.savepoint():
+            tx.effect(charge, len(text))
+            add(tx, f"before {text}")
+            with tx.savepoint():
+                return add(tx, text)
+        return None
+
+    return [*map(one, texts)]
+
+
+@app.query
+def read(db: Reader, sql: str, values: list[Any]) -> Any:
+    return db.sql(sql, *values)
+
+
+@app.query
+def documents(db: Reader) -> Any:
+    return db.all(list | dict, "SELECT text FROM notes")
+
+
 @app.effect(tries=3)
 async def charge(effect: Effect, cents: int) -> str:
     return "never runs"

@@ -1,9 +1,13 @@
 """The programs of the README and the tutorial work as they are printed."""
 
 import re
+import runpy
 import subprocess
 import sys
+from datetime import timedelta
 from pathlib import Path
+
+from outrigger import Sandbox
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -24,3 +28,21 @@ def test_cinema_of_the_tutorial_passes_its_test(tmp_path: Path) -> None:
     (tmp_path / "cinema.py").write_text(first.replace("if __name__", f"{sale}\nif __name__"))
     (tmp_path / "test_cinema.py").write_text(test)
     subprocess.run([sys.executable, "test_cinema.py"], cwd=tmp_path, check=True)
+
+
+def test_backfill_of_the_manual_goes_in_slices_and_misses_no_row() -> None:
+    example = ROOT / "examples/backfill.py"
+    assert blocks("docs/time.md", "python")[-1] in example.read_text()
+    program = runpy.run_path(str(example))
+    with Sandbox(program["app"]) as users:
+        connection = users.connect()
+        connection.execute("""WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 12000)
+                              INSERT INTO users (id, email) SELECT 3 * i, i || '@old.org' FROM n""")
+        connection.commit()
+        users.call(program["backfill"])
+        users.call(program["sign_up"], "ann@new.org")
+        domains = "SELECT domain, count(*) FROM users GROUP BY 1 ORDER BY 1"
+        assert users.sql(domains) == [(None, 7000), ("new.org", 1), ("old.org", 5000)]
+        users.advance(timedelta(seconds=1))
+        assert users.sql(domains) == [("new.org", 1), ("old.org", 12000)]
+        assert users.sql("SELECT count(*) FROM outrigger_work") == [(0,)]

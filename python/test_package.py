@@ -110,7 +110,7 @@ def test_values_keep_their_types_through_sql(box: Sandbox) -> None:
     ("tx.sql('SELECT ?', 2**63)", outrigger.InvalidValue, "64 bits"),
     ("tx.sql('SELECT ?', math.nan)", outrigger.InvalidValue, "NaN"),
     ("tx.sql('SELEC')", outrigger.SqlError, "syntax"),
-    ("tx.sql('SELECT ?', [1])", TypeError, "or JSON text"),
+    ("tx.sql('SELECT ?', [1])", TypeError, "for JSON text"),
     ("'seven'", TypeError, "result of do"),
     ("tx.after(timedelta(), mail, 'ann')", TypeError, "needs @app.timer"),
     ("tx.after(timedelta(), later, 'one')", Exception, "Expected `int`"),

@@ -107,8 +107,8 @@ scripts() {
   "${mypy[@]}" --strict scripts/etcd_copy.py scripts/{bench,checks,scenarios}/*.py &&
     # The helper file has no annotations. Those that it gets are checked.
     "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py || return 1
-  lacks_module fastapi "types of the Python package" || lacks_module msgspec "types of the Python package" ||
-    MYPYPATH=python "${mypy[@]}" --strict python/outrigger examples/shop examples/seats.py
+  lacks_module "fastapi, msgspec, sqlmodel, alembic" "types of the Python package" ||
+    MYPYPATH=python "${mypy[@]}" --strict python/outrigger examples/{shop,invoices,seats.py,backfill.py}
 }
 
 # Clippy compiles the workspace, so that the lints need no second build.
@@ -184,13 +184,19 @@ page() {
 }
 
 python_package() {
-  lacks pytest python-package || lacks_module msgspec python-package ||
-    PATH=$(realpath "$bin"):$PATH PYTHONPATH=$PWD/python pytest -q -p no:cacheprovider python examples/shop
+  local tests=(python examples/{shop,invoices})
+  lacks pytest python-package || lacks_module msgspec python-package && return
+  lacks_module "sqlmodel, alembic" "models and SQLAlchemy" && tests=(python examples/shop --ignore=python/test_{models,sqlalchemy}.py)
+  PATH=$(realpath "$bin"):$PATH PYTHONPATH=$PWD/python pytest -q -p no:cacheprovider "${tests[@]}"
 }
 
 # Runs with the Python that has msgspec.
 scenario_of_the_shop() { # NAME ARGUMENTS…
   lacks_module msgspec "$1" || "$python" "scripts/scenarios/$1.py" "${@:2}" --outrigger "$bin/outrigger"
+}
+
+invoices() { # FAULTS
+  lacks_module sqlmodel invoices || scenario_of_the_shop invoices "$1"
 }
 
 kubernetes() {
@@ -238,6 +244,7 @@ scenarios_of_operators() {
   stage full-disk scenario full_disk
   stage web-service web_service
   stage shop scenario_of_the_shop shop 20 --upgrades 1 --moments 3
+  stage invoices invoices 2
   stage tables-damage scenario tables_damage 3
   stage kubernetes kubernetes
 }
@@ -295,7 +302,7 @@ long_form() { # STAGE
     upgrades) scenario upgrades 20 ;;
     effects) scenario effects 3000 --seconds 120 ;;
     archive) scenario archive 2 --seconds 3 ;;
-    shop) scenario_of_the_shop shop 120 && scenario_of_the_shop shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
+    shop) scenario_of_the_shop shop 120 && invoices 16 && scenario_of_the_shop shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
     tables-damage) scenario tables_damage 10 ;;
     cinema) scenario cinema --seconds 5 --late-ms 1000 ;;
     static) static_file && BIN=$target/release scripts/scenarios/smoke.sh && bin=$target/release containers ;;

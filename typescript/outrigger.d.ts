@@ -8,6 +8,15 @@ export type SqlValue = null | number | bigint | string | Uint8Array;
 /** What SQL takes. A boolean is stored as 1 or 0, and a `Date` as text in UTC. */
 export type SqlInput = SqlValue | boolean | Date;
 
+/**
+ * An array or a `Set` fills `IN (?)`. One plain object gives the values for `:name`. Elsewhere, an
+ * array or a plain object is JSON text.
+ */
+export type SqlParameter = SqlInput | object;
+
+/** Reads a column with JSON. An integer from 2^53 on is a `bigint`. `T` is your promise. */
+export function fromJson<T = unknown>(text: SqlValue): T;
+
 /** Reads a time that SQL has returned as text. One without a zone is in UTC, as in SQLite. */
 export function toDate(text: SqlValue): Date;
 
@@ -123,19 +132,26 @@ export interface Reader {
   /** The cluster's time. SQL and timers use it, too, and `Sandbox` controls it. */
   readonly now: Date;
   /** Returns the rows as arrays. */
-  sql(statement: string, ...values: SqlInput[]): SqlValue[][];
+  sql(statement: string, ...values: SqlParameter[]): SqlValue[][];
   /** Returns the rows as objects. Only a validator checks them; `T` is your promise. */
-  all<T extends Row<T> = Record<string, SqlValue>>(statement: string, ...values: SqlInput[]): T[];
-  all<V extends Validator>(row: V, statement: string, ...values: SqlInput[]): Output<V>[];
+  all<T extends Row<T> = Record<string, SqlValue>>(
+    statement: string,
+    ...values: SqlParameter[]
+  ): T[];
+  all<V extends Validator>(row: V, statement: string, ...values: SqlParameter[]): Output<V>[];
   /** Returns the first row, or `null`. */
   first<T extends Row<T> = Record<string, SqlValue>>(
     statement: string,
-    ...values: SqlInput[]
+    ...values: SqlParameter[]
   ): T | null;
-  first<V extends Validator>(row: V, statement: string, ...values: SqlInput[]): Output<V> | null;
+  first<V extends Validator>(
+    row: V,
+    statement: string,
+    ...values: SqlParameter[]
+  ): Output<V> | null;
   /** Returns the only row. Without one, it refuses with `NotFound`. */
-  one<T extends Row<T> = Record<string, SqlValue>>(statement: string, ...values: SqlInput[]): T;
-  one<V extends Validator>(row: V, statement: string, ...values: SqlInput[]): Output<V>;
+  one<T extends Row<T> = Record<string, SqlValue>>(statement: string, ...values: SqlParameter[]): T;
+  one<V extends Validator>(row: V, statement: string, ...values: SqlParameter[]): Output<V>;
 }
 
 /** One command. Any exception undoes its statements, timers and effects. */
@@ -146,6 +162,12 @@ export interface Transaction extends Reader {
   readonly caller: string | null;
   /** Like `Math.random`, but it follows from the entry. Clients can predict it: not for secrets. */
   random(): number;
+  /** Like `sql`, but returns how many rows the statement has inserted, changed or deleted. */
+  execute(statement: string, ...values: SqlParameter[]): number;
+  /** Runs the statement for each array of values, or object. Returns the count of all changed rows. */
+  executeMany(statement: string, rows: Iterable<object>): number;
+  /** An exception undoes the statements, timers and effects of `block`. The command can catch it. */
+  savepoint<T>(block: () => T): T;
   /** Calls a timer or a command of the app after this time, once. Returns an id. */
   after<A>(delay: Duration, timer: Timer<A> | Command<A, unknown>, args: NoInfer<A>): string;
   after(delay: Duration, timer: Timer<NoArgs> | Command<NoArgs, unknown>): string;
@@ -333,7 +355,7 @@ export class Sandbox {
   query<A, R>(query: Query<A, R>, args: NoInfer<A>): R;
   query<R>(query: Query<NoArgs, R>): R;
   /** Reads, as `outrigger sql` does. */
-  sql(statement: string, ...values: SqlInput[]): SqlValue[][];
+  sql(statement: string, ...values: SqlParameter[]): SqlValue[][];
   /** Lets time pass. Each timer fires at its own time. */
   advance(time: Duration): void;
   /** Returns the effects that wait, the oldest first: all, or those of one function. */

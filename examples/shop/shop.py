@@ -1,5 +1,6 @@
-"""A shop on tables: stock, orders that expire, a charge with three tries, mails, a daily report."""
+"""A shop on tables: stock, orders that expire, a charge with three tries, mails, a daily report, a search."""
 
+import re
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from decimal import Decimal
@@ -87,9 +88,9 @@ def mail(effect: Effect, to: str, text: str) -> None:
 
 @app.every("0 3 * * *", zone="Europe/Berlin")
 def report(tx: Transaction) -> None:
-    prices = tx.all(Decimal, "SELECT price FROM orders WHERE state = 'paid' AND placed >= ?",
+    sold = tx.first(Decimal, "SELECT decimal_sum(price) FROM orders WHERE state = 'paid' AND placed >= ?",
                     tx.now - timedelta(days=1))
-    tx.effect(mail, "owner", f"Sold in the last day: {sum(prices)}")
+    tx.effect(mail, "owner", f"Sold in the last day: {sold or 0}")
 
 
 @app.query
@@ -97,6 +98,16 @@ def orders(db: Reader, customer: str) -> list[Order]:
     """The newest 100 orders of a customer."""
     return db.all(Order, "SELECT * FROM orders WHERE customer = ? ORDER BY id DESC LIMIT 100",
                   customer)
+
+
+@app.query
+def search(db: Reader, words: Name) -> list[Order]:
+    """The 100 orders whose item and customer fit the words best."""
+    # Within quotes, a word of a user is no operator of FTS5.
+    quoted = " ".join(f'"{word}"*' for word in re.findall(r"\w+", words))
+    return db.all(Order, """
+        SELECT orders.* FROM order_search(?) JOIN orders ON orders.id = order_search.rowid
+        ORDER BY rank, orders.id LIMIT 100""", quoted) if quoted else []
 
 
 def change(tx: Transaction, order: int, old: str, new: str) -> Order | None:

@@ -5,7 +5,7 @@ from datetime import timedelta
 from decimal import Decimal
 
 import pytest
-from shop import SoldOut, app, orders, pay, place, restock
+from shop import SoldOut, app, orders, pay, place, restock, search
 
 from outrigger import Sandbox
 
@@ -51,3 +51,9 @@ def test_owner_gets_a_report_each_night(shop: Sandbox) -> None:
     shop.finish(shop.effects[0], "r1")
     shop.advance(timedelta(days=2))
     assert [it["text"][-4:] for it in shop.effects if it["to"] == "owner"] == ["4.10", "y: 0"]
+
+
+def test_search_finds_an_order_by_the_beginnings_of_its_words(shop: Sandbox) -> None:
+    order = shop.call(place, "tea", "Ann Müller")
+    assert shop.query(search, 'teas, "mull') == [order]
+    assert shop.query(search, "coffee OR tea") == shop.query(search, "*") == []

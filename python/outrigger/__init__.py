@@ -19,6 +19,7 @@ from ._helper import (
     Unknown,
     run,
 )
+from ._money import FloatWarning
 from ._sandbox import Sandbox
 from ._tables import (
     CommandFailed,
@@ -36,7 +37,7 @@ from ._types import InvalidValue
 
 __all__ = [
     "Answer", "App", "AppClient", "AsyncAppClient", "Client", "CommandFailed", "Committed",
-    "ConstraintFailed", "DurableMachine", "Effect", "Entry", "InvalidArguments", "InvalidValue",
-    "KeyReused", "Machine", "NotFound", "Outcome", "QueryFailed", "Reader", "Refused", "Sandbox",
-    "Simulation", "SqlError", "Transaction", "Unavailable", "Unknown", "run",
+    "ConstraintFailed", "DurableMachine", "Effect", "Entry", "FloatWarning", "InvalidArguments",
+    "InvalidValue", "KeyReused", "Machine", "NotFound", "Outcome", "QueryFailed", "Reader", "Refused",
+    "Sandbox", "Simulation", "SqlError", "Transaction", "Unavailable", "Unknown", "run",
 ]

@@ -15,8 +15,10 @@ import msgspec
 
 from . import _helper
 from ._helper import Effect, Refused, Unavailable
+from ._models import REFERENCE
 from ._tables import (
     MILLISECOND,
+    ConstraintFailed,
     InvalidArguments,
     NotFound,
     Outcome,
@@ -25,7 +27,7 @@ from ._tables import (
     Transaction,
 )
 from ._tracebacks import Tracebacks
-from ._types import Function, describe, encode
+from ._types import Function, InvalidValue, describe, encode
 from ._values import Times, Values
 
 # pyright: reportPrivateUsage=false
@@ -38,7 +40,7 @@ _LEVEL_OF_RESULTS = 9
 _tracebacks = Tracebacks()
 _NO_TIMES = (
     "in SQL, a datetime of this App is another text than CURRENT_TIMESTAMP, so comparisons can miss "
-    'rows. Write App(…, times="sqlite"), and convert stored times as docs/tables.md shows. '
+    'rows. Write App(…, times="sqlite"), and convert stored times as docs/sql.md shows. '
     'To keep the present text, write times="rfc3339"')
 
 
@@ -68,8 +70,8 @@ read_request, _decode = msgspec.json.Decoder(Request).decode, msgspec.json.Decod
 class App:
     """A program whose data is in tables of the node.
 
-    `migrations` is a directory with files such as `001_tables.sql`, beside the file that creates
-    the app. Or it maps names to SQL, in order.
+    `migrations` is a directory with files such as `001_tables.sql`, or in the layout of another tool,
+    beside the file that creates the app. Or it maps names to SQL, in order.
 
     `times` is the text of a `datetime` in SQL. Choose "sqlite": that of `CURRENT_TIMESTAMP`, with a
     fraction only if there is one. A time without a zone then counts as UTC. "rfc3339" is the default,
@@ -186,15 +188,17 @@ class App:
                 **files.for_hello()}
 
     def _declare(self) -> dict[str, Any]:
-        described = [(kind, describe(function, 2 if kind == "outcome" else 1))
+        described = [(kind, describe(function, 2 if kind == "outcome" else 1, True))
                      for kind, function in self._functions.values()]
         public = [(kind, it) for kind, it in described if kind in ("command", "query")]
         types = [kind for _, it in public for kind in (it.args_type, it.result_type)]
-        schemas, shared = msgspec.json.schema_components(
-            types, ref_template="#/components/schemas/{name}")
+        schemas, shared = msgspec.json.schema_components(types, ref_template=REFERENCE)
+        for _, it in public:
+            shared.update(it.schemas)
         tables: dict[str, Any] = {
             **self._migrations, "commands": {}, "queries": {}, "schemas": shared,
-            "schedules": self._schedules, "warnings": [] if self._times else [_NO_TIMES]}
+            "schedules": self._schedules, "warnings": [] if self._times else [_NO_TIMES],
+            "flaws": [flaw for _, it in described for flaw in it.flaws]}
         for (kind, it), args, result in zip(public, schemas[::2], schemas[1::2]):
             tables["commands" if kind == "command" else "queries"][it.name] = {
                 "description": inspect.getdoc(it.function), "args": args, "result": result}
@@ -214,7 +218,7 @@ class App:
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
             # Work that is refused is dropped. A row that is missing may be a bug.
             if isinstance(error, Refused) and not (request.work and isinstance(error, NotFound)):
-                end = {"refused": _text(str(error)), "kind": type(error).__name__}
+                end = {"refused": _text(str(error)), "kind": _kind(error)}
             else:
                 end = {"error": _text(report(error, request))}
                 if request.level >= _LEVEL_OF_RESULTS and _is_trouble(error):
@@ -224,33 +228,34 @@ class App:
 
     def _call(self, request: Request, ask: Callable[[dict[str, Any]], Any]) -> bytes:
         kind, name = request.kind, request.name
-        it = self._describe(kind, name)
+        is_checked = kind == "query" or request.level >= _LEVEL_OF_RESULTS
+        it = self._describe(kind, name, is_checked)
         is_exact = kind == "query" or request.level >= _LEVEL_OF_EXACT_TYPES
-        function, values = it.function, Values(self._times, is_exact)
+        function, values = it.function, Values(self._times, is_exact, is_checked)
         try:
             args = it.read_args(request.args, from_text=kind == "query")
         except msgspec.ValidationError as error:
             # Work that an earlier version has left must be kept, and not refused.
             raise (TypeError if request.work else InvalidArguments)(f"{name}: {error}") from None
         if kind == "query":
-            return it.write_result(function(Reader(ask, request.time_ms, values), **args))
+            db = Reader(ask, request.time_ms, values)
+            return db._run(lambda: function(db, **args), it.write_result)
         seed = f"{self._cluster}/{request.index}/{request.work}"
         tx = Transaction(ask, request.time_ms, request.index, seed, self._plans, request.caller,
                          values)
         if kind != "outcome":
-            return it.write_result(function(tx, **args), is_exact)
+            return tx._run(lambda: function(tx, **args), lambda result: it.write_result(result, is_exact))
         text, failure = request.outcome.get("result"), request.outcome.get("error")
         if text == "":  # Only the trial of an upgrade sends that. It cannot know a value of the type.
             text, failure = None, "the effect has no result"
         result = None if text is None else describe(self._effects[name]).read_result(text)
-        function(tx, Outcome(request.work, result, failure), **args)
-        return b"null"
+        return tx._run(lambda: function(tx, Outcome(request.work, result, failure), **args), lambda _: b"null")
 
-    def _describe(self, kind: str, name: str) -> Function:
+    def _describe(self, kind: str, name: str, is_checked: bool = True) -> Function:
         found, function = self._functions.get(name, ("", print))
         if found != kind and (kind, found) != ("timer", "command"):
             raise LookupError(f"this version has no {kind} {name}")
-        return describe(function, 2 if kind == "outcome" else 1)
+        return describe(function, 2 if kind == "outcome" else 1, is_checked)
 
     def _inspect(self, request: Request) -> dict[str, Any]:
         """Answers whether this version could begin waiting work. It does not begin it."""
@@ -289,6 +294,13 @@ def _next_line(requests: BufferedReader) -> bytes:
         if not has_begun:
             _helper._event_loop.wait_for(requests)
     return requests.readline()
+
+
+def _kind(refusal: Refused) -> str:
+    """Clients need not know the classes of the DB-API."""
+    if type(refusal).__module__ == f"{__package__}.dbapi":
+        return (ConstraintFailed if isinstance(refusal, ConstraintFailed) else InvalidValue).__name__
+    return type(refusal).__name__
 
 
 def _is_trouble(error: Exception) -> bool:

@@ -18,7 +18,8 @@ from ._client import Caller, refusal
 from ._helper import Effect
 from ._tables import EPOCH, MILLISECOND, Reader, Transaction
 from ._types import encode
-from ._values import Values, from_sql
+from ._values import Values
+from .dbapi import SandboxConnection
 
 # pyright: reportPrivateUsage=false
 
@@ -26,6 +27,12 @@ T = TypeVar("T")
 P = ParamSpec("P")
 S = TypeVar("S", bound="Sandbox")
 _START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+
+
+def _declare(app: App) -> dict[str, Any]:
+    if (tables := app._declare())["flaws"]:
+        raise TypeError(tables["flaws"][0])
+    return tables
 
 
 class Sandbox(Caller):
@@ -49,7 +56,7 @@ class Sandbox(Caller):
         self._node = subprocess.Popen([command, "simulate-tables", self._directory.name],
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         try:
-            self._order(start=[app._declare(), (now - EPOCH) // MILLISECOND])
+            self._order(start=[_declare(app), (now - EPOCH) // MILLISECOND])
         except BaseException:
             self.close()
             raise
@@ -64,10 +71,18 @@ class Sandbox(Caller):
 
     def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
         """Reads, as `outrigger sql` does."""
-        to_sql = Values(self._app._times).to_sql
-        args = encode({"sql": statement, "values": [*map(to_sql, values)]}).decode()
-        rows = msgspec.json.decode(self._exchange(True, f"outrigger.sql {args}", {}))["rows"]
-        return [*map(from_sql, rows)]
+        def ask(request: dict[str, Any]) -> Any:
+            return msgspec.json.decode(self._exchange(True, f"outrigger.sql {encode(request).decode()}", {}))
+
+        return Reader(ask, 0, Values(self._app._times)).sql(statement, *values)
+
+    def connect(self) -> SandboxConnection:
+        """Returns a DB-API connection that may write and create tables. Commit before the next call of the app."""
+        def ask(request: dict[str, Any]) -> Any:
+            self._order(execute=[request["sql"], request["values"]])
+            return msgspec.json.decode(self._last["value"])
+
+        return SandboxConnection(Reader(ask, 0, Values(self._app._times)))
 
     @property
     def now(self) -> datetime:
@@ -92,7 +107,7 @@ class Sandbox(Caller):
 
     def upgrade(self, app: App) -> None:
         """Goes on with another version of the app, and runs its new migrations."""
-        self._order(start=[app._declare(), 0])
+        self._order(start=[_declare(app), 0])
         self._app = app
 
     def close(self) -> None:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from decimal import Decimal
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
 
 import msgspec
 
 from ._helper import Effect, Refused
+from ._money import check_values
+from ._parameters import by_position, is_record
 from ._types import InvalidValue, describe
 from ._values import Values, from_sql
 
@@ -19,6 +23,7 @@ T = TypeVar("T")
 P = ParamSpec("P")
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 MILLISECOND = timedelta(milliseconds=1)
+_PLAIN = {int, str, float, bool, bytes, type(None), datetime}
 
 
 class ConstraintFailed(Refused):
@@ -58,8 +63,20 @@ class Outcome(Generic[T]):
     error: str | None
 
 
+class _Session(Protocol):
+    """Of an ORM. It keeps changes back until it is flushed."""
+
+    def flush(self) -> None: ...
+    def savepoint(self) -> contextlib.AbstractContextManager[Any]: ...
+    def refusal(self, error: Exception) -> Exception: ...
+    def close(self) -> None: ...
+
+
 class Reader:
     """The tables as they are at one moment."""
+
+    _session: _Session | None = None
+    _spoiled: str | None = None  # Why the function must not end with a value.
 
     def __init__(self, ask: Callable[[dict[str, Any]], Any], time_ms: int,
                  values: Values | None = None) -> None:
@@ -71,11 +88,14 @@ class Reader:
         return EPOCH + self._time_ms * MILLISECOND
 
     def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
-        """Runs one statement, with a value for each `?`. Returns its rows."""
+        """Runs one statement, with a value for each `?`, or one dict or model for `:name`. Returns its rows.
+
+        A list fills `IN (?)`. Elsewhere, a list, a dict or a model is JSON text.
+        """
         return self._rows(statement, values)[1]
 
     def all(self, kind: type[T], statement: str, *values: object) -> list[T]:
-        """Returns the rows as dataclasses, or the only column as this type."""
+        """Returns the rows as dataclasses or models, or the only column as this type."""
         columns, rows = self._rows(statement, values)
         return self._values.from_rows(kind, columns, rows)
 
@@ -95,8 +115,43 @@ class Reader:
         return self._values.from_rows(kind, columns, rows)[0]  # type: ignore[no-any-return]
 
     def _rows(self, statement: str, values: Any) -> tuple[list[str], list[tuple[Any, ...]]]:
-        answer = self._request({"sql": statement, "values": [*map(self._values.to_sql, values)]})
+        answer = self._execute(statement, values)
         return answer["columns"], [*map(from_sql, answer["rows"])]
+
+    def _execute(self, statement: str, values: Any) -> Any:
+        self._flush()
+        if not _PLAIN.issuperset(map(type, values)):
+            statement, values = by_position(statement, values)
+            if Decimal in map(type, values):
+                check_values(statement, values, self._schema)
+        return self._request({"sql": statement, "values": [*map(self._values.to_sql, values)]})
+
+    def _schema(self) -> str:
+        return " ".join(self.all(str, "SELECT sql FROM sqlite_schema WHERE type = 'table'"))
+
+    def _flush(self) -> None:
+        if self._session:
+            self._session.flush()
+
+    def _spoil(self, reason: str) -> None:
+        self._spoiled = self._spoiled or reason
+
+    def _run(self, function: Callable[[], Any], write: Callable[[Any], bytes]) -> bytes:
+        """Calls the function that has got this object. Its result may need the ids that a flush gives."""
+        try:
+            result = function()
+            if not self._spoiled:
+                self._flush()
+            if self._spoiled:
+                raise SqlError(self._spoiled)
+            return write(result)
+        except Exception as error:
+            if self._session and (refusal := self._session.refusal(error)) is not error:
+                raise refusal from None
+            raise
+        finally:
+            if self._session:
+                self._session.close()
 
     def _request(self, request: dict[str, Any]) -> Any:
         answer = self._ask(request)
@@ -122,6 +177,40 @@ class Transaction(Reader):
         """Random numbers that follow from the entry. Clients can predict them: not for secrets."""
         return random.Random(self._seed)
 
+    def execute(self, statement: str, *values: object) -> int:
+        """Like `sql`, but returns how many rows the statement has inserted, changed or deleted."""
+        return int(self._execute(statement, values)["changes"])
+
+    def executemany(self, statement: str, rows: Iterable[Any]) -> int:
+        """Runs the statement for each tuple of values, dict or model. Returns the count of all changed rows."""
+        def values(row: Any) -> Any:
+            if not is_record(row) and not isinstance(row, (tuple, list)):
+                raise TypeError(f"executemany needs a tuple, a dict or a model for each row, not {type(row).__name__}")
+            return [row] if is_record(row) else row
+
+        return sum(self.execute(statement, *values(it)) for it in rows)
+
+    @contextlib.contextmanager
+    def savepoint(self) -> Iterator[None]:
+        """An exception undoes the statements, timers and effects of the block. The command can catch it, and go on."""
+        if self._session:
+            with self._session.savepoint():
+                yield
+            return
+        self.sql("SAVEPOINT block")
+        try:
+            yield
+            self._flush()
+        except Exception:
+            if self._session:  # It was opened in the block, and has nothing else.
+                self._session.close()
+                self._session = self._spoiled = None
+            with contextlib.suppress(SqlError, Refused):  # The node may have ended the whole command.
+                self.sql("ROLLBACK TO block")
+                self.sql("RELEASE block")
+            raise
+        self.sql("RELEASE block")
+
     def after(self, delay: timedelta, timer: Callable[Concatenate[Transaction, P], object], /,
               *args: P.args, **kwargs: P.kwargs) -> str:
         """Calls a timer or a command of the app after this time, once. Returns an id."""
@@ -140,6 +229,7 @@ class Transaction(Reader):
               kwargs: dict[str, Any], **more: int) -> str:
         if kind not in (plan := self._plans.get(function, {})):
             raise TypeError(f"{getattr(function, '__name__', function)} needs @app.{kind}")
-        json = describe(function).write_args(args, kwargs, is_exact=self._values.is_exact)
-        describe(function).read_args(json)  # A mistake shows now, and not when it is due.
+        json = describe(function, 1, self._values.is_checked).write_args(
+            args, kwargs, is_exact=self._values.is_exact)
+        describe(function, 1, self._values.is_checked).read_args(json)  # A mistake shows now, and not when it is due.
         return str(self._request({**plan, **more, "args": msgspec.Raw(json)})["value"])

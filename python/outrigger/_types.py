@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import functools
 import inspect
 import typing
@@ -13,9 +14,12 @@ from typing import Any
 import msgspec
 
 from ._helper import Refused
+from ._models import Constrained, Modelled, Survey, as_builtins, is_field
 from ._shapes import as_declared
 
-_encode = msgspec.json.Encoder().encode
+_encode = msgspec.json.Encoder(enc_hook=as_builtins).encode
+_read_names = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_RESULT = "return"  # No argument has this name.
 
 
 class InvalidValue(Refused):
@@ -24,14 +28,20 @@ class InvalidValue(Refused):
 
 def encode(value: Any, order: Any = None) -> bytes:
     try:
-        return msgspec.json.encode(value, order=order) if order else _encode(value)
+        return msgspec.json.encode(value, enc_hook=as_builtins, order=order) if order else _encode(value)
     except UnicodeEncodeError:
         raise InvalidValue("a text has half of a surrogate pair") from None
 
 
+def _contents(value: Any) -> Any:
+    if isinstance(value, msgspec.Raw):
+        return None
+    return value.model_dump(warnings=False) if hasattr(value, "model_dump") else None
+
+
 def check_finite(value: Any) -> None:
     """JSON would turn such a float into null. Such a Decimal fails at the first comparison."""
-    values = [msgspec.to_builtins(value, builtin_types=[Decimal])]
+    values = [msgspec.to_builtins(value, builtin_types=[Decimal], enc_hook=_contents)]
     for it in values:  # The list grows meanwhile.
         if isinstance(it, (dict, list, tuple)):
             values += it.values() if isinstance(it, dict) else it  # pyright: ignore
@@ -47,46 +57,95 @@ def encode_exactly(value: Any, order: Any = None) -> bytes:
 
 
 class Function:
-    """A function of a program. Its first parameters are given by the library, not by a caller."""
+    """A function of a program. Its first parameters are given by the library, not by a caller.
 
-    def __init__(self, function: Callable[..., Any], given: int) -> None:
-        self.function, self.name = function, function.__name__
+    `is_checked` is false for an entry that each node runs: earlier releases have ignored the constraints of pydantic.
+    """
+
+    def __init__(self, function: Callable[..., Any], given: int, is_checked: bool = True) -> None:
+        self.function, self.name, self._is_checked = function, function.__name__, is_checked
         parameters = list(inspect.signature(function).parameters.values())
         if len(parameters) < given:
             raise TypeError(f"{self.name} needs {given} parameter(s) before its arguments")
         self.signature = inspect.Signature(parameters[given:])
+        self.flaws: list[str] = []  # The constraints that nothing checks.
+        self.schemas: dict[str, Any] = {}  # Of its models.
+        self._models: dict[str, Modelled] = {}
+        self._constrained: dict[str, Constrained] = {}
+        self._defaults: dict[str, Callable[[], Any]] = {}  # Of the arguments with models.
         hints = typing.get_type_hints(function, include_extras=True)
-        fields: list[Any] = []
-        for it in parameters[given:]:
-            if it.kind not in (it.POSITIONAL_OR_KEYWORD, it.KEYWORD_ONLY):
-                raise TypeError(f"{self.name}: each argument needs a name, and {it} has none")
-            default = () if it.default is it.empty else (it.default,)
-            fields.append((it.name, hints.get(it.name, Any), *default))
+        fields = [self._field(it, hints.get(it.name, Any)) for it in parameters[given:]]
         self.args_type = msgspec.defstruct(
             f"{self.name}_arguments", fields, kw_only=True, forbid_unknown_fields=True)
-        self.result_type: Any = hints.get("return", Any)
+        self.result_type: Any = self._for_msgspec(_RESULT, hints.get("return", Any))
+        self._result_model, self._result_check = self._models.pop(_RESULT, None), self._constrained.pop(_RESULT, None)
         self._args = msgspec.json.Decoder(self.args_type)
         self._args_from_text = msgspec.json.Decoder(self.args_type, strict=False)
-        self.read_result: Callable[[Any], Any] = msgspec.json.Decoder(self.result_type).decode
+        self.read_result: Callable[[Any], Any] = (
+            self._result_model.read if self._result_model else msgspec.json.Decoder(self.result_type).decode)
         self._args_info, self._result_info = msgspec.inspect.multi_type_info(
             [self.args_type, self.result_type])
+
+    def _field(self, it: inspect.Parameter, kind: Any) -> Any:
+        if it.kind not in (it.POSITIONAL_OR_KEYWORD, it.KEYWORD_ONLY):
+            raise TypeError(f"{self.name}: each argument needs a name, and {it} has none")
+        default, make = it.default, lambda: it.default
+        if is_field(it.default):  # As in FastAPI: `count: int = Field(1, gt=0)`.
+            kind = typing.Annotated[(kind, *it.default.metadata)] if it.default.metadata else kind
+            make = functools.partial(it.default.get_default, call_default_factory=True)
+            default = it.empty if it.default.is_required() else msgspec.field(default_factory=make)
+        kind = self._for_msgspec(it.name, kind)
+        if it.name in self._models and default is not it.empty:
+            self._defaults[it.name], default = make, msgspec.field(default_factory=msgspec.Raw)
+        return (it.name, kind) if default is it.empty else (it.name, kind, default)
+
+    def _for_msgspec(self, name: str, kind: Any) -> Any:
+        """Notes what pydantic must do for an argument or the result. Returns the type that msgspec reads."""
+        found, place = Survey().add(kind), "result" if name == _RESULT else name
+        flaw = found.flaw()
+        if found.models and (self._is_checked or not all(map(dataclasses.is_dataclass, found.models))):
+            self._models[name] = model = Modelled(kind, place)
+            kind = model.stand_in(self.schemas, "serialization" if name == _RESULT else "validation")
+        elif found.constraints and self._is_checked and not flaw:
+            try:
+                self._constrained[name] = Constrained(kind, place)
+            except TypeError as error:
+                flaw = str(error)
+        if flaw:
+            self.flaws.append(f"{self.name}, {place}: {flaw}")
+        return kind
 
     def write_args(self, args: tuple[Any, ...], kwargs: dict[str, Any], order: Any = None,
                    is_exact: bool = True) -> bytes:
         """`is_exact`: without fields that the types lack. The receiver adds its own defaults."""
-        json = encode_exactly(self.signature.bind(*args, **kwargs).arguments, order)
+        values = self.signature.bind(*args, **kwargs).arguments
+        for name in self._models.keys() & values.keys():
+            check_finite(values[name])
+            values[name] = msgspec.Raw(self._models[name].write_argument(values[name]))
+        json = encode_exactly(values, order)
         return as_declared(json, self._args_info, with_defaults=False) if is_exact else json
 
     def read_args(self, json: Any, from_text: bool = False) -> dict[str, Any]:
-        args = (self._args_from_text if from_text else self._args).decode(json)
+        args = msgspec.structs.asdict((self._args_from_text if from_text else self._args).decode(json))
+        for name, model in self._models.items():
+            args[name] = model.read(args[name]) if len(args[name]) else self._defaults[name]()
         if b"nan" in (text := bytes(json).lower()) or b"inf" in text or b"\\u" in text:
             check_finite(args)
-        return msgspec.structs.asdict(args)
+        if self._constrained:  # As in pydantic, a default is not checked.
+            for name in self._constrained.keys() & _read_names(json).keys():
+                args[name] = self._constrained[name].check(args[name])
+        return args
 
     def write_result(self, result: Any, is_exact: bool = True) -> bytes:
         """`is_exact`: with the fields of the declared type, and no others."""
         try:
-            self.read_result(json := encode_exactly(result))
+            if self._result_model:
+                if b"null" in (json := self._result_model.write_result(result)):
+                    check_finite(result)
+                return json
+            value = self.read_result(json := encode_exactly(result))
+            if self._result_check:
+                self._result_check.check(value)
         except (TypeError, msgspec.ValidationError) as error:
             raise TypeError(f"the result of {self.name} is not of its type: {error}") from None
         if not is_exact:
@@ -100,6 +159,6 @@ class Function:
 
 
 @functools.cache
-def describe(function: Callable[..., Any], given: int = 1) -> Function:
+def describe(function: Callable[..., Any], given: int = 1, is_checked: bool = True) -> Function:
     """It is called late, because a type can be defined after the function."""
-    return Function(function, given)
+    return Function(function, given, is_checked)

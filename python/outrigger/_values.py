@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import dataclasses
+import enum
 import functools
 import inspect
 import math
@@ -16,13 +17,17 @@ from typing import Any, Literal
 import msgspec
 from msgspec import inspect as info
 
+from ._models import Modelled, Survey, as_builtins, is_model
+from ._money import warn
 from ._shapes import alternatives
-from ._types import InvalidValue
+from ._types import InvalidValue, encode_exactly
 
 Times = Literal["sqlite", "rfc3339"]
 _SPECIAL: dict[Any, Callable[[Any], Any]] = {"int": int, "float": float, "base64": base64.b64decode}
 _WITHOUT_ZONE = re.compile(r"\d{4}-\d\d-\d\d[ Tt]\d\d:\d\d:\d\d(\.\d+)?")
 _BYTES = (info.BytesType, info.ByteArrayType, info.MemoryViewType)
+_OF_JSON = (info.CollectionType, info.DictType, info.TupleType, info.NamedTupleType, info.StructType,
+            info.DataclassType, info.TypedDictType)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -31,17 +36,22 @@ class Values:
 
     times: Times | None = None
     is_exact: bool = True  # False for an entry that 0.1.12 or earlier may have applied.
+    is_checked: bool = True  # False for an entry that each node runs.
 
     def to_sql(self, value: Any) -> Any:
         if value is None or type(value) in (int, str, bool):
             return value
+        if isinstance(value, str) and not isinstance(value, enum.Enum):
+            return str.__str__(value)
         if isinstance(value, float):
             return float(value) if math.isfinite(value) else {"float": str(value)}
         if isinstance(value, (bytes, bytearray, memoryview)):
             return {"base64": base64.b64encode(value).decode()}  # pyright: ignore
         if isinstance(value, datetime):
             return self._time(value)
-        plain = msgspec.to_builtins(value)
+        plain = msgspec.to_builtins(value, enc_hook=as_builtins)
+        if isinstance(plain, (list, tuple, dict)):
+            return encode_exactly(value).decode()
         if not isinstance(plain, (int, float, str)):
             raise TypeError(f"SQL has no {type(value).__name__}: pass each value by itself, or JSON text")
         return plain
@@ -77,7 +87,8 @@ def _reader(rules: Values, kind: Any, columns: tuple[str, ...]) -> Callable[[Any
     base: Any = typing.get_origin(kind) or kind
     is_class = inspect.isclass(base)
     arrange: Callable[[Any], Any]
-    if dataclasses.is_dataclass(base) or is_class and issubclass(base, (dict, msgspec.Struct)):
+    if (dataclasses.is_dataclass(base) or is_class and issubclass(base, (dict, msgspec.Struct))
+            or hasattr(base, "model_fields") and not getattr(base, "__pydantic_root_model__", False)):
         if len(set(columns)) < len(columns):
             raise TypeError(f"two columns have the same name: {', '.join(columns)}")
         places: Any = columns
@@ -90,16 +101,22 @@ def _reader(rules: Values, kind: Any, columns: tuple[str, ...]) -> Callable[[Any
         places, arrange = [None], lambda row: row[0]
     else:
         raise TypeError(f"{kind} takes one column, and the statement has {len(columns)}")
-    described = info.type_info(kind)
-    texts = [(at, read) for at, place in enumerate(places)
-             if (read := _text_reader(rules, _type_at(described, place), columns[at]))]
+    model = Modelled(kind, "") if Survey().add(kind).models else None
+    described = None if model else info.type_info(kind)
+    kinds = [_type_at(described, it) if described else _type_beside_model(kind, it) for it in places]
+    texts = [(at, read) for at, it in enumerate(kinds) if (read := _text_reader(rules, it, columns[at]))]
+    exact = [at for at, it in enumerate(kinds) if any(isinstance(one, info.DecimalType) for one in alternatives(it))]
 
     def convert(row: Any) -> Any:
+        for at in exact:
+            if type(row[at]) is float:
+                warn(f"SQLite has computed or stored {columns[at]} as a float, and it is read as a Decimal. "
+                     "Declare money TEXT COLLATE decimal, and write decimal_sum, decimal_add or decimal_mul")
         if texts:
             row = list(row)
             for at, read in texts:
                 row[at] = read(row[at]) if type(row[at]) is str else row[at]
-        return msgspec.convert(arrange(row), kind, strict=False)
+        return model.convert(arrange(row)) if model else msgspec.convert(arrange(row), kind, strict=False)
 
     return convert
 
@@ -127,7 +144,25 @@ def _type_at(kind: Any, place: str | int | None) -> info.Type:
     return kinds.get(place, getattr(kind, "value_type", getattr(kind, "item_type", info.AnyType())))
 
 
-def _text_reader(rules: Values, kind: info.Type, column: str) -> Callable[[str], str] | None:
+def _type_beside_model(kind: Any, place: str | int | None) -> info.Type:
+    """Like `_type_at`, for a type that msgspec cannot describe. A model counts as an object."""
+    if hasattr(kind, "model_fields") and place is not None:
+        kind = next((it.annotation for name, it in kind.model_fields.items() if place in (name, it.alias)), Any)
+    elif place is not None:
+        hints, items = typing.get_type_hints(typing.get_origin(kind) or kind), typing.get_args(kind)
+        items = items or tuple(hints.values())
+        kind = hints.get(place, Any) if hints and isinstance(place, str) else (
+            items[place] if isinstance(place, int) and place < len(items) and ... not in items
+            else items[0 if ... in items else -1])
+    if any(hasattr(it, "model_fields") or dataclasses.is_dataclass(it) for it in Survey().add(kind).models):
+        return info.DictType(info.StrType(), info.AnyType())
+    try:
+        return info.AnyType() if is_model(kind) else info.type_info(kind)
+    except TypeError:
+        return info.AnyType()
+
+
+def _text_reader(rules: Values, kind: info.Type, column: str) -> Callable[[str], Any] | None:
     """Returns what must happen to a text before msgspec reads it as this type."""
     def in_utc(text: str) -> str:
         return f"{text}Z" if _WITHOUT_ZONE.fullmatch(text) else text
@@ -138,7 +173,16 @@ def _text_reader(rules: Values, kind: info.Type, column: str) -> Callable[[str],
                             "read it as str, or write CAST(… AS BLOB)")
         return text
 
-    for it in alternatives(kind):
+    def as_json(text: str) -> Any:
+        try:
+            return msgspec.json.decode(text)
+        except msgspec.DecodeError as error:
+            raise TypeError(f"the column {column} is read as a list or an object, but has no JSON: {error}") from None
+
+    members = [it for it in alternatives(kind) if not isinstance(it, info.NoneType)]
+    if members and all(isinstance(it, _OF_JSON) for it in members):
+        return as_json
+    for it in members:
         if isinstance(it, info.DateTimeType) and it.tz is not False and rules.times == "sqlite":
             return in_utc
         if isinstance(it, _BYTES) and rules.is_exact:

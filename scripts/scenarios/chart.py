@@ -197,7 +197,7 @@ class Shop:
 
     def roll_out(self) -> None:
         rules = (SHOP / "shop.py").read_text().replace("    state: str\n", "    state: str\n    note: str\n")
-        self.values["program"]["image"] = self.image("notes", {"shop.py": rules, "migrations/003.sql": NOTES})
+        self.values["program"]["image"] = self.image("notes", {"shop.py": rules, "migrations/004.sql": NOTES})
         self.refused("an upgrade of its own", "upgrade", "--set=replicas=5")
         self.helm("upgrade")
         self.kubectl("rollout", "status", "statefulset/shop", f"--timeout={LIMIT_S}s")
@@ -207,12 +207,12 @@ class Shop:
         self.check("new rules with a migration", may_fail=self.run.given.short)
 
     def break_and_roll_back(self) -> None:
-        unique = {"migrations/003.sql": NOTES, "migrations/004.sql": "CREATE UNIQUE INDEX once ON orders (item)"}
+        unique = {"migrations/004.sql": NOTES, "migrations/005.sql": "CREATE UNIQUE INDEX once ON orders (item)"}
         wrong = (SHOP / "shop.py").read_text().replace("INSERT INTO orders", "INSERT INTO order_list")
         for name, changes, reason in [
             ("broken", BROKEN, "no_such_package"),
             ("unique", unique, "UNIQUE constraint failed"),
-            ("wrong", {"migrations/003.sql": NOTES, "shop.py": wrong}, "no such table"),
+            ("wrong", {"migrations/004.sql": NOTES, "shop.py": wrong}, "no such table"),
         ]:
             others = self.kubectl("get", "pod/shop-0", "pod/shop-1", "-o=jsonpath={.items[*].metadata.uid}")
             self.helm("upgrade", f"--set=program.image={self.image(name, changes)}")

@@ -49,16 +49,84 @@ SAME_LUCK = "str(tx.random.random()), int(tx.now.timestamp())"
 PAGE = 10_000
 
 
-class Shop:
+def faults(cluster: Cluster) -> dict[str, Callable[[Node], None]]:
+    def crash(nodes: list[Node], wipes: bool = False) -> None:
+        cut_power(nodes)
+        for node in nodes:
+            if wipes:
+                shutil.rmtree(node.data)
+            restart_later(cluster, node)
+
+    def pause(node: Node) -> None:
+        with paused(node.pids() + programs_of(node.pids())):
+            time.sleep(random.uniform(0.1, 6))
+
+    kinds: dict[str, Callable[[Node], None]] = {
+        "kill": lambda node: crash([node]),
+        "kill all with": lambda _: crash(cluster.nodes),
+        "wipe": lambda node: crash([node], wipes=True),
+        "kill raft of": lambda node: kill(node.pids("raft")),
+        "kill state-machine of": lambda node: kill(node.pids("state-machine")),
+        "kill the programs of": lambda node: kill(programs_of(node.pids("state-machine"))),
+        "pause": pause,
+    }
+    if has_own_network():
+        kinds["cut off"] = lambda node: partition(cluster, node)
+    else:
+        skip("partitions")
+    return kinds
+
+
+class Caller:
+    """Calls a program with tables through any node."""
+
+    def __init__(self, run: Run, cluster: Cluster) -> None:
+        self.run, self.cluster = run, cluster
+        self.wrong: list[str] = []
+
+    def call(self, name: str, key: str, **args: object) -> Any:
+        """Returns the result, or the kind of a refusal."""
+        answers: list[Any] = []
+        while len(answers) < 2 and not self.run.ended.is_set():
+            connection = random.choice(self.cluster.nodes).connect()
+            status, body = connection.ask(
+                "POST", f"/v1/call/{name}", json.dumps(args), {"Idempotency-Key": key})
+            connection.close()
+            if status in (200, 422):
+                answers.append(json.loads(body) if status == 200 else json.loads(body).get("error", body))
+            else:
+                time.sleep(0.1)
+        if answers[:1] != answers[1:]:
+            self.wrong.append(f"{key} has the answers {answers}")
+        return answers[0] if answers else None
+
+    def rows(self, sql: str) -> Any:
+        def ask() -> bytes:
+            return self.cluster.leader().post("query", f"outrigger.sql {json.dumps({'sql': sql})}")
+
+        return json.loads(until("the tables are read", ask))["rows"]
+
+    def check_copies(self) -> None:
+        until("the copies are equal", lambda: "All 3" in self.cluster.leader().command("compare"))
+        for log in self.run.root.glob("node*.log"):
+            if any(it in log.read_text() for it in ("gives another result", "differed from", "something else here")):
+                fail(f"a copy has differed: see {log}")
+
+
+class Shop(Caller):
     def __init__(self, run: Run) -> None:
-        self.run, self.cluster, self.archive = run, Cluster(run), str(run.root / "archive")
+        super().__init__(run, Cluster(run))
+        self.archive = str(run.root / "archive")
         self.placed: dict[int, str] = {}  # The customer of each acknowledged order.
         self.tickets: dict[int, list[Any]] = {}
         self.paid: set[int] = set()
-        self.wrong: list[str] = []
         self.is_closed = False
         self.program = shutil.copytree(REPOSITORY / "examples/shop", run.root / "shop") / "shop.py"
-        (self.program.with_name("migrations") / "003_tickets.sql").write_text(TICKETS)
+        # An earlier release cannot run the search, so that comes after the tickets.
+        self.migrations = self.program.with_name("migrations")
+        self.search = (self.migrations / "003_search.sql").read_text()
+        (self.migrations / "003_search.sql").unlink()
+        (self.migrations / "003_tickets.sql").write_text(TICKETS)
         self.source = self.program.read_text()
         # A copy: the nodes would notice an edit during the run.
         self.packages: Path = shutil.copytree(REPOSITORY / "python", run.root / "site-packages")
@@ -66,6 +134,8 @@ class Shop:
         (self.packages / "library.py").write_text("VERSION = 0")
         if run.given.old:
             self.take_release(run.given.old)
+        else:
+            (self.migrations / "004_search.sql").write_text(self.search)
         self.save_program(SAME_LUCK if run.given.old else ANY_LUCK)
         self.command = ["--", sys.executable, str(self.program)]
         # An upgrade waits until the old id of a wiped node counts as dead.
@@ -132,28 +202,14 @@ class Shop:
         begun = int(self.cluster.leader().await_status()["commit_index"])
         until("a backup follows", lambda: "Saved and tried" in (self.run.root / "archiver.log").read_text())
         self.results_from = max(begun, int(self.cluster.leader().await_status()["commit_index"]))
+        (self.migrations / "004_search.sql").write_text(self.search)
+        self.source = (REPOSITORY / "examples/shop/shop.py").read_text()
         self.save_program(ANY_LUCK)
 
     def change_library(self, version: int) -> None:
         (self.packages / "library.py").write_text(f"VERSION = {version}")
         self.restart_each()
         until("the new library answers", lambda: self.tickets[max(self.placed)][3] == version)
-
-    def call(self, name: str, key: str, **args: object) -> Any:
-        """Returns the result, or the kind of a refusal."""
-        answers: list[Any] = []
-        while len(answers) < 2 and not self.run.ended.is_set():
-            connection = random.choice(self.cluster.nodes).connect()
-            status, body = connection.ask(
-                "POST", f"/v1/call/{name}", json.dumps(args), {"Idempotency-Key": key})
-            connection.close()
-            if status in (200, 422):
-                answers.append(json.loads(body) if status == 200 else json.loads(body).get("error", body))
-            else:
-                time.sleep(0.1)
-        if answers[:1] != answers[1:]:
-            self.wrong.append(f"{key} has the answers {answers}")
-        return answers[0] if answers else None
 
     def buy(self, client: int) -> None:
         for number in itertools.takewhile(lambda _: not self.is_closed, turns(self.run, 0.1)):
@@ -166,59 +222,26 @@ class Shop:
             if number % 2 and self.call("pay", f"pay-{customer}", order=order) is None:
                 self.paid.add(order)
 
-    def rows(self, sql: str) -> Any:
-        def ask() -> bytes:
-            return self.cluster.leader().post("query", f"outrigger.sql {json.dumps({'sql': sql})}")
-
-        return json.loads(until("the tables are read", ask))["rows"]
-
     def all_rows(self, select: str) -> list[Any]:
         starts = range(0, self.rows("SELECT max(id) FROM orders")[0][0] + 1, PAGE)
         return [row for at in starts for row in self.rows(f"{select} WHERE id >= {at} AND id < {at + PAGE}")]
 
     def upgrade(self, number: int) -> None:
-        migrations = self.program.with_name("migrations")
-        trigger = (migrations / "002_history.sql").read_text().partition("STRICT;")[2]
-        (migrations / f"{number + 4}_rebuild.sql").write_text(REBUILD + trigger)
+        triggers = ((self.migrations / "002_history.sql").read_text().partition("STRICT;")[2]
+                    + self.search.partition("FROM orders;")[2])
+        (self.migrations / f"{number + 5}_rebuild.sql").write_text(REBUILD + triggers)
 
         def has_run() -> bool:
             for thread in [self.run.thread(it.command, "upgrade") for it in self.cluster.nodes]:
                 thread.join()
-            return bool(self.rows("SELECT count(*) FROM outrigger_migrations") == [[number + 4]])
+            return bool(self.rows("SELECT count(*) FROM outrigger_migrations") == [[number + 5]])
 
         until("the migration has run", has_run)
 
-    def faults(self) -> dict[str, Callable[[Node], None]]:
-        def crash(nodes: list[Node], wipes: bool = False) -> None:
-            cut_power(nodes)
-            for node in nodes:
-                if wipes:
-                    shutil.rmtree(node.data)
-                restart_later(self.cluster, node)
-
-        def pause(node: Node) -> None:
-            with paused(node.pids() + programs_of(node.pids())):
-                time.sleep(random.uniform(0.1, 6))
-
-        faults: dict[str, Callable[[Node], None]] = {
-            "kill": lambda node: crash([node]),
-            "kill all with": lambda _: crash(self.cluster.nodes),
-            "wipe": lambda node: crash([node], wipes=True),
-            "kill raft of": lambda node: kill(node.pids("raft")),
-            "kill state-machine of": lambda node: kill(node.pids("state-machine")),
-            "kill the programs of": lambda node: kill(programs_of(node.pids("state-machine"))),
-            "pause": pause,
-        }
-        if has_own_network():
-            faults["cut off"] = lambda node: partition(self.cluster, node)
-        else:
-            skip("partitions")
-        return faults
-
     def suffer(self, seconds: float, upgrades: int) -> None:
         """Each fault hits the leader once, and then any node."""
-        began, faults, done, count = time.monotonic(), self.faults(), 0, 0
-        plan = list(faults)
+        began, kinds, done, count = time.monotonic(), faults(self.cluster), 0, 0
+        plan = list(kinds)
         while plan or done < upgrades or time.monotonic() < began + seconds:
             if done < upgrades and time.monotonic() > began + seconds * (done + 0.5) / upgrades:
                 self.run.say("upgrade")
@@ -227,10 +250,10 @@ class Shop:
                 self.run.say("change the library")
                 self.change_library(done)
             victim = self.cluster.leader() if plan else random.choice(self.cluster.nodes)
-            name = plan.pop(0) if plan else random.choice(list(faults))
+            name = plan.pop(0) if plan else random.choice(list(kinds))
             time.sleep(random.uniform(0.5, 2))
             self.run.say(f"{name} {victim.name}")
-            faults[name](victim)
+            kinds[name](victim)
             self.cluster.heal()
             count += 1
         print(f"{count} faults, {done} upgrades and changes of the library")
@@ -252,10 +275,15 @@ class Shop:
             fail("the tickets are not those that the clients have got")
         if (stock, money, history, unfinished) != (STOCK - paid, paid * PRICE, len(orders) + paid, 0):
             fail(f"it does not add up: {history} changes, {unfinished} unfinished orders")
-        until("the copies are equal", lambda: "All 3" in self.cluster.leader().command("compare"))
-        for log in self.run.root.glob("node*.log"):
-            if any(it in log.read_text() for it in ("gives another result", "differed from", "something else here")):
-                fail(f"a copy has differed: see {log}")
+        self.check_search()
+        self.check_copies()
+
+    def check_search(self) -> None:
+        order, customer = random.choice(sorted(self.placed.items()))
+        found = self.cluster.leader().post("query", f"search {json.dumps({'words': f'teas {customer}'})}")
+        if (not any(it["id"] == order for it in json.loads(found)) and len(json.loads(found)) < 100
+                or self.rows("SELECT count(*) FROM order_search('tea')") != [[len(self.placed)]]):
+            fail(f"the search misses orders, perhaps {order}")
 
     def check_moment(self, entry: int) -> None:
         sql = f"""SELECT count(*), sum(at % 1000003), (SELECT code FROM tickets ORDER BY id DESC LIMIT 1),

@@ -15,7 +15,7 @@ const NAME = /^\w{1,100}$/;
 const ROUTE_OPTIONS = ['args', 'result', 'description', 'argsSchema', 'resultSchema'];
 const NO_TIMES =
   'in SQL, a Date of this App is another text than CURRENT_TIMESTAMP, so comparisons can miss rows. ' +
-  "Give the App times: 'sqlite', and convert stored times as docs/tables.md shows. " +
+  "Give the App times: 'sqlite', and convert stored times as docs/sql.md shows. " +
   "To keep the present text, write times: 'rfc3339'";
 const NO_NAMES =
   'a minifier has renamed the classes of this App, so clients get other names for its refusals. ' +

@@ -16,7 +16,7 @@ const {
 } = require('./errors.js');
 const { isMain } = require('./files.js');
 const { Sandbox } = require('./sandbox.js');
-const { toDate } = require('./values.js');
+const { fromJson, toDate } = require('./values.js');
 
 // `import` finds the names only in this form.
 module.exports = {
@@ -35,6 +35,7 @@ module.exports = {
   SqlError,
   Unavailable,
   Unknown,
+  fromJson,
   isMain,
   toDate,
 };

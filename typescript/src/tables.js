@@ -3,8 +3,8 @@
 const { createHash } = require('node:crypto');
 const { ConstraintFailed, InvalidValue, NotFound, SqlError } = require('./errors.js');
 const { Handle } = require('./handle.js');
-const { stringify, typeOf } = require('./json.js');
-const { isValidator, validate } = require('./validators.js');
+const { isPlainObject, stringify, typeOf } = require('./json.js');
+const { isValidator, rejectPromise, validate } = require('./validators.js');
 const { fromSql, statement, toMs } = require('./values.js');
 
 /** @typedef {(json: string) => any} Ask */
@@ -107,6 +107,45 @@ class Transaction extends Reader {
       .digest()
       .readUIntBE(0, 6) /
     2 ** 48;
+
+  /** @param {string} sql @param {unknown[]} values @returns {number} */
+  execute(sql, ...values) {
+    return request(this.#ask, statement(sql, values, this.#program.times)).changes;
+  }
+
+  /** @param {string} sql @param {Iterable<unknown>} rows */
+  executeMany(sql, rows) {
+    let count = 0;
+    for (const row of rows) {
+      if (!Array.isArray(row) && !isPlainObject(row)) {
+        throw new TypeError(
+          `executeMany needs an array or an object for each row, not ${typeOf(row)}`,
+        );
+      }
+      count += this.execute(sql, ...(Array.isArray(row) ? row : [row]));
+    }
+    return count;
+  }
+
+  /** @template T @param {() => T} block */
+  savepoint(block) {
+    this.sql('SAVEPOINT block');
+    let result;
+    try {
+      result = block();
+      rejectPromise(result, 'the function of a savepoint must not be async');
+    } catch (error) {
+      try {
+        this.sql('ROLLBACK TO block');
+        this.sql('RELEASE block');
+      } catch {
+        // The node has ended the whole command.
+      }
+      throw error;
+    }
+    this.sql('RELEASE block');
+    return result;
+  }
 
   /** @param {unknown} delay @param {unknown} timer @param {unknown} [args] */
   after(delay, timer, args) {

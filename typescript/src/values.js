@@ -1,8 +1,9 @@
 // The values of SQL, and durations.
 
-const { isDate, isUint8Array } = require('node:util').types;
+const { isDate, isSet, isUint8Array } = require('node:util').types;
 const { InvalidValue } = require('./errors.js');
-const { checkText, isPlainObject, typeOf } = require('./json.js');
+const { checkText, isPlainObject, parse, stringify, typeOf } = require('./json.js');
+const { byPosition } = require('./parameters.js');
 
 /** @type {Record<string, number>} */
 const UNITS_MS = { ms: 1, seconds: 1000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
@@ -15,9 +16,10 @@ const TIME = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\
 function statement(sql, values, times) {
   if (typeof sql !== 'string') throw new TypeError(`a statement is a string, not ${typeOf(sql)}`);
   const place = `of "${sql.slice(0, 60)}"`;
+  const [text, flat] = byPosition(checkText(sql, 'the statement'), values);
   return JSON.stringify({
-    sql: checkText(sql, 'the statement'),
-    values: values.map((it, at) => toSql(it, `value ${at + 1} ${place}`, times)),
+    sql: text,
+    values: flat.map((it, at) => toSql(it, `value ${at + 1} ${place}`, times)),
   });
 }
 
@@ -36,6 +38,8 @@ function toSql(value, place, times) {
     const text = value.toISOString().replace('T', ' ');
     return times === 'sqlite' ? text.replace(/(\.000)?Z$/, '') : text.replace('Z', '000Z');
   }
+  if (Array.isArray(value) || isPlainObject(value)) return stringify(value, place);
+  if (isSet(value)) return stringify([...value], place);
   const advice = value === undefined ? 'use null' : 'pass each value by itself, or JSON text';
   throw new TypeError(`${place}: SQL has no ${typeOf(value)}; ${advice}`);
 }
@@ -58,6 +62,13 @@ function toDate(text) {
   throw new TypeError(`toDate needs a text such as "2026-01-01 12:00:00", not ${found}`);
 }
 
+/** `JSON.parse` would round a large integer. @param {unknown} text */
+function fromJson(text) {
+  if (text === null || typeof text === 'number' || typeof text === 'bigint') return text;
+  if (typeof text !== 'string') throw new TypeError(`fromJson needs a text, not ${typeOf(text)}`);
+  return parse(text);
+}
+
 /** Returns whole milliseconds. A negative duration counts as 0. @param {any} duration */
 function toMs(duration) {
   const parts = Object.entries(isPlainObject(duration) ? duration : { ms: duration });
@@ -73,4 +84,4 @@ function toMs(duration) {
   return Math.min(Math.max(Math.round(sum), 0), Number.MAX_SAFE_INTEGER);
 }
 
-module.exports = { fromSql, statement, toDate, toMs };
+module.exports = { fromJson, fromSql, statement, toDate, toMs };

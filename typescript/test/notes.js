@@ -1,6 +1,6 @@
 // The program of cases.json. python/test_cases.py has its twin.
 
-const { App, ConstraintFailed, Refused, toDate } = require('outrigger');
+const { App, ConstraintFailed, Refused, fromJson, toDate } = require('outrigger');
 
 const TABLES = `CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT UNIQUE);
   CREATE TABLE timers (text TEXT PRIMARY KEY, id TEXT)`;
@@ -57,6 +57,31 @@ const note = app.command('note', { args: noteArgs }, (tx, { text, end }) => {
   }
   return end === 'return_nan' ? Number.NaN : id;
 });
+
+const write = app.command('write', (tx, { sql, values = [], rows = null }) =>
+  rows ? tx.executeMany(sql, rows) : tx.execute(sql, ...values),
+);
+
+const attempt = app.command('attempt', (tx, { texts }) =>
+  texts.map((text) => {
+    try {
+      return tx.savepoint(() => {
+        tx.effect(charge, { cents: text.length });
+        add(tx, `before ${text}`);
+        return tx.savepoint(() => add(tx, text));
+      });
+    } catch (error) {
+      if (error instanceof ConstraintFailed) return null;
+      throw error;
+    }
+  }),
+);
+
+const read = app.query('read', (db, { sql, values }) => db.sql(sql, ...values));
+
+const documents = app.query('documents', (db) =>
+  db.sql('SELECT text FROM notes').map(([text]) => fromJson(text)),
+);
 
 const charge = app.effect('charge', { tries: 3 }, async () => 'never runs');
 
@@ -120,7 +145,7 @@ module.exports = {
   app,
   billing,
   nextVersion,
-  ...Object.fromEntries(functions.map((it) => [it.name, it])),
+  ...Object.fromEntries([...functions, write, attempt, read, documents].map((it) => [it.name, it])),
 };
 
 if (require.main === module) app.run();

@@ -7,6 +7,9 @@ use crate::level::Level;
 /// From this level on, a cluster with tables runs each command once, and keeps what it wrote in the log.
 pub const RESULTS_LEVEL: Level = 9;
 
+/// From this level on, the SQL that writes to tables may use full-text search, savepoints and further functions.
+pub const ORDINARY_SQL_LEVEL: Level = 10;
+
 /// Begins the answer to a command that has failed, or was skipped. A program's own refusal is JSON.
 pub const NOT_APPLIED: &str = "not applied: ";
 

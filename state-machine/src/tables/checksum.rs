@@ -23,6 +23,16 @@ pub(super) fn of_rows(sql: &Sql) -> rusqlite::Result<u64> {
     };
     let mut selects: Vec<String> =
         sql.own(tables)?.query_map([], select)?.collect::<Result<_, _>>()?;
+    // The other tables of FTS5, and the other columns of its sizes, depend on where transactions have ended.
+    let of_search = "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'shadow' ORDER BY name";
+    for name in sql.own(of_search)?.query_map([], |row| row.get::<_, String>(0))? {
+        let name = name?;
+        let columns =
+            [("_content", "*"), ("_docsize", "id, sz")].into_iter().find(|it| name.ends_with(it.0));
+        selects.extend(
+            columns.map(|it| format!("SELECT {} FROM {} NOT INDEXED", it.1, quoted(&name))),
+        );
+    }
     selects.push("SELECT name, sql FROM sqlite_schema ORDER BY name".to_owned());
     // The text of a refusal can depend on the release.
     selects.push("SELECT caller, key, end_ms, iif(is_refused, NULL, result) FROM outrigger_keys ORDER BY rowid".to_owned());
@@ -43,13 +53,15 @@ pub(super) fn of_rows(sql: &Sql) -> rusqlite::Result<u64> {
 pub(super) fn check_structure(db: &Connection, pragma: &str) -> rusqlite::Result<()> {
     // A CHECK can depend on the time.
     db.execute_batch("PRAGMA ignore_check_constraints = ON")?;
-    match db.query_row(&format!("PRAGMA {pragma}(1)"), [], |row| row.get::<_, String>(0))? {
-        verdict if verdict == "ok" => Ok(()),
-        damage => Err(rusqlite::Error::SqliteFailure(
-            rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_CORRUPT),
-            Some(damage),
-        )),
-    }
+    // A program can give a search other words to forget than it has given it to learn. That is no damage of the disk.
+    let is_damage = |it: &String| {
+        it != "ok" && !it.starts_with("malformed inverted index") && !it.starts_with("fts5: ")
+    };
+    let mut check = db.prepare(&format!("PRAGMA {pragma}"))?;
+    let mut verdicts = check.query_map([], |row| row.get(0))?;
+    let corrupt = || rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_CORRUPT);
+    let damage = verdicts.find(|it| it.as_ref().map_or(true, is_damage)).transpose()?;
+    damage.map_or(Ok(()), |it| Err(rusqlite::Error::SqliteFailure(corrupt(), Some(it))))
 }
 
 /// Reads a file with checksums past SQLite. It passes on no byte of a damaged page.

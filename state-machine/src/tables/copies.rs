@@ -22,7 +22,7 @@ use super::checksum::{self, Checked};
 use super::file::create_or_check;
 use super::room::free_bytes;
 use super::sql::{Sql, failure, is_damage};
-use super::{Database, Tables, checkpoints, conversion, store_position};
+use super::{Database, Tables, checkpoints, conversion, functions, store_position};
 use crate::machine::{Comparable, Equality, LogId, MachineError, NoSnapshot, RestoreFailure};
 
 /// The snapshots of programs that own their state end with other bytes.
@@ -148,6 +148,7 @@ fn snapshot(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Strea
         copy_pages(&sql.db, &mut copy, || sync_and_rest(&file))?;
         sql.roll_back()?;
         copy.execute_batch("PRAGMA journal_mode = DELETE")?;
+        functions::add_pure(&copy)?;
         // Damage must not spread to the other nodes.
         checksum::check_structure(&copy, "quick_check").map(|()| has_checksums)
     };
@@ -273,15 +274,18 @@ impl Tables {
             drop(received);
             self.replace_file(&self.restored())?;
         } else {
-            copy_pages(&received.db, &mut self.sql.db, || Ok(())).map_err(failure(doing)).map_err(
-                |error| {
+            self.sql.stop_guarding_dates().map_err(failure(doing))?;
+            let copied = copy_pages(&received.db, &mut self.sql.db, || Ok(()));
+            copied
+                .or_else(|error| self.sql.note_schema().and(Err(error)))
+                .map_err(failure(doing))
+                .map_err(|error| {
                     if error.is_disk_full() {
                         RestoreFailure::CannotStore(error)
                     } else {
                         error.into()
                     }
-                },
-            )?;
+                })?;
             drop(received);
             checkpoints::copy_after_restore(&self.sql);
         }
@@ -307,6 +311,7 @@ impl Tables {
         let time_ms =
             sql.db.query_one("SELECT time_ms FROM outrigger_position", [], |row| row.get(0));
         let time_ms = time_ms.map(i64::cast_unsigned).map_err(failure(doing))?;
+        sql.level.set(self.level);
         let is_behind = self.try_migrations(&sql, time_ms)?;
         store_position(&sql, applied, time_ms).map_err(failure(doing))?;
         Ok((sql, is_behind))

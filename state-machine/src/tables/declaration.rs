@@ -1,9 +1,9 @@
 //! What a program with tables says about itself in `hello`.
 
+mod layouts;
 mod strays;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -12,9 +12,11 @@ use protocol::machine::tables::{Refusal, UNKNOWN_NAME, is_name};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
+pub(super) use self::layouts::flyway;
 pub(crate) use self::strays::Stray;
 use super::schedules::Schedules;
 use super::writes::Migration;
+use crate::machine::MachineError;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -32,6 +34,8 @@ pub(crate) struct Declaration {
     pub(super) schemas: Map<String, Value>,
     /// What the program's library has to tell its author.
     pub(super) warnings: Vec<String>,
+    /// Why this must not be a new version. For a version that a cluster runs already, they are warnings.
+    pub(crate) flaws: Vec<String>,
 }
 
 impl Migration {
@@ -56,17 +60,8 @@ pub(crate) enum DeclarationError {
     Json(#[from] serde_json::Error),
     #[error("the name {0:?} must have 1 to 100 letters, digits and _")]
     Name(String),
-    #[error("cannot read the migrations in {}: {}", .0.display(), .1)]
-    Read(PathBuf, io::Error),
-    #[error("{} has no migration. Add one, such as 001_tables.sql", .0.display())]
-    Empty(PathBuf),
-    #[error("the name of the migration {} must begin with a number that no other one has. \
-             Each such file runs once, so remove those that undo or repeat a migration", .0.display())]
-    Number(PathBuf),
     #[error(transparent)]
-    Stray(Stray),
-    #[error("the migration {} is not UTF-8 text. Save it in this encoding", .0.display())]
-    Encoding(PathBuf),
+    Layout(#[from] layouts::LayoutError),
 }
 
 impl Declaration {
@@ -84,7 +79,10 @@ impl Declaration {
             return Err(DeclarationError::Name(one_line(name)));
         }
         if let Some(directory) = &it.directory {
-            it.migrations = read_migrations(directory)?;
+            let mut found = layouts::read(directory)?;
+            it.migrations = found.migrations;
+            it.flaws.append(&mut found.flaws);
+            it.warnings.append(&mut found.warnings);
         }
         Ok(it)
     }
@@ -94,16 +92,20 @@ impl Declaration {
         self.directory.as_deref().map(Stray::all_in).unwrap_or_default()
     }
 
-    /// Returns the files of a directory that are migrations, in any order.
+    /// Returns the files in or below a directory that decide which migrations it has, in any order.
     pub(crate) fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
-        let mut files =
-            fs::read_dir(directory)?.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>()?;
-        files.retain(|file| {
-            let is_hidden =
-                file.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"."));
-            file.extension().is_some_and(|it| it.eq_ignore_ascii_case("sql")) && !is_hidden
-        });
-        Ok(files)
+        layouts::files_in(directory)
+    }
+
+    /// Refuses a flaw if the program is known to be new. Of an upgrade, the version store knows that.
+    pub(super) fn admit_flaws(&self, is_new: bool) -> Result<(), MachineError> {
+        for flaw in self.flaws.iter().map(|it| one_line(it)) {
+            if is_new {
+                return Err(MachineError::Program(flaw));
+            }
+            tracing::warn!("{flaw}");
+        }
+        Ok(())
     }
 
     /// Returns what a client is told that calls a name which the program does not offer.
@@ -118,29 +120,4 @@ impl Declaration {
             format!("there is no {kind} '{name}'. Commands: {commands}. Queries: {queries}");
         Refusal::new(UNKNOWN_NAME, detail)
     }
-}
-
-/// By their numbers, so that 10 follows 9.
-fn read_migrations(directory: &Path) -> Result<Vec<Migration>, DeclarationError> {
-    let unreadable = |error| DeclarationError::Read(directory.to_owned(), error);
-    let mut all = BTreeMap::new();
-    for file in Declaration::files_in(directory).map_err(unreadable)? {
-        let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let Ok(sql) = String::from_utf8(fs::read(&file).map_err(unreadable)?) else {
-            return Err(DeclarationError::Encoding(file));
-        };
-        let number = name
-            .split(|it: char| !it.is_ascii_digit())
-            .next()
-            .and_then(|it| it.parse::<u64>().ok());
-        if number.is_none_or(|number| all.insert(number, Migration { name, sql }).is_some()) {
-            return Err(DeclarationError::Number(file));
-        }
-    }
-    if all.is_empty() {
-        let empty = || DeclarationError::Empty(directory.to_owned());
-        let stray = Stray::all_in(directory).into_iter().next();
-        return Err(stray.map_or_else(empty, DeclarationError::Stray));
-    }
-    Ok(all.into_values().collect())
 }

@@ -1,8 +1,14 @@
-//! Gives SQL the time, the caller and the random numbers of the entry.
+//! Gives SQL the time, the caller and the random numbers of the entry, and the pure functions that our SQLite lacks.
 
+mod decimal;
+mod math;
+mod regexp;
+
+use std::borrow::Cow;
 use std::cell::{Cell, OnceCell};
 use std::sync::{Arc, Mutex};
 
+use protocol::level::{Level, SOUND_TABLES};
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Error, ErrorCode, Result, params_from_iter};
@@ -28,11 +34,79 @@ const OF_TIME: [(&str, &str, &[usize]); 10] = [
     ("current_timestamp", "datetime", &[0]),
 ];
 
+/// Those of [`OF_TIME`] that can get a time as an argument. An index may use them.
+pub(super) const OF_DATES: [&str; 7] =
+    ["date", "time", "datetime", "julianday", "unixepoch", "strftime", "timediff"];
+/// Before a name of [`OF_DATES`], it names a function that refuses the clock.
+pub(super) const FIXED: &str = "outrigger_";
+const PURE: FunctionFlags = FunctionFlags::SQLITE_UTF8
+    .union(FunctionFlags::SQLITE_INNOCUOUS)
+    .union(FunctionFlags::SQLITE_DETERMINISTIC);
+
+/// A function that depends only on its arguments.
+struct Pure {
+    name: &'static str,
+    arguments: i32,
+    #[allow(clippy::type_complexity, reason = "a name would say no more")]
+    call: Box<dyn Fn(&Context<'_>) -> Result<Value> + Send>,
+}
+
+fn pure(
+    name: &'static str,
+    arguments: i32,
+    call: impl Fn(&Context<'_>) -> Result<Value> + Send + 'static,
+) -> Pure {
+    Pure { name, arguments, call: Box::new(call) }
+}
+
+fn all_pure() -> impl Iterator<Item = Pure> {
+    math::all().chain(decimal::all()).chain([regexp::function()])
+}
+
+/// Each connection needs them, because a schema can use them.
+pub(super) fn add_pure(db: &Connection) -> Result<()> {
+    for Pure { name, arguments, call } in all_pure() {
+        db.create_scalar_function(name, arguments, PURE, move |it| call(it))?;
+    }
+    db.create_window_function("decimal_sum", 1, PURE, decimal::Sum)?;
+    db.create_collation("decimal", decimal::compare)
+}
+
+fn remove_pure(db: &Connection) -> Result<()> {
+    all_pure().try_for_each(|it| db.remove_function(it.name, it.arguments))?;
+    db.remove_function("decimal_sum", 1)?;
+    db.remove_collation("decimal")
+}
+
+/// Whether an error of SQLite says that a function or a collation is missing which a later level has.
+pub(super) fn is_about_pure(error: &str) -> bool {
+    let name = error
+        .strip_prefix("no such function: ")
+        .or(error.strip_prefix("no such collation sequence: "));
+    let mut all = all_pure().map(|it| it.name).chain(["decimal_sum"]);
+    name.is_some_and(|name| all.any(|it| it.eq_ignore_ascii_case(name)))
+}
+
+fn error(text: impl Into<String>) -> Error {
+    Error::UserFunctionError(text.into().into())
+}
+
+fn text_of(value: ValueRef<'_>) -> Option<Cow<'_, str>> {
+    match value {
+        ValueRef::Null => None,
+        ValueRef::Integer(it) => Some(it.to_string().into()),
+        ValueRef::Real(it) => Some(format!("{it:?}").into()),
+        ValueRef::Text(it) | ValueRef::Blob(it) => Some(String::from_utf8_lossy(it)),
+    }
+}
+
 /// Our functions of one connection.
 pub(super) struct Functions {
     guard: Arc<Mutex<Guard>>,
     originals: Arc<Mutex<Originals>>,
     declared: Cell<Option<Manner>>,
+    /// Below level 10, what writes must fail at these functions, as on a node that lacks them.
+    has_pure: Cell<bool>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,6 +116,8 @@ enum Manner {
     /// For changes of the schema. No function is declared as deterministic, so no index can use one. A row with
     /// the text "now" would otherwise get another key each time.
     Changing,
+    /// The same from level 10 on. An index can use dates, because triggers of the node keep "now" out of it.
+    Dated,
     /// SQLite computes a call with constant arguments once for a statement, and not for each row.
     Constant,
 }
@@ -57,18 +133,32 @@ impl Functions {
     pub(super) fn replace(db: &Connection, guard: &Arc<Mutex<Guard>>) -> Result<Self> {
         let originals = Originals { db: Connection::open_in_memory()?, now: None };
         let originals = Arc::new(Mutex::new(originals));
-        let functions = Self { guard: Arc::clone(guard), originals, declared: Cell::new(None) };
+        let functions = Self {
+            guard: Arc::clone(guard),
+            originals,
+            declared: Cell::new(None),
+            has_pure: Cell::new(true),
+        };
+        add_pure(db)?;
         functions.declare(db, Manner::Constant).map(|()| functions)
     }
 
     /// Call it before the SQL of a program. After a change, SQLite prepares all statements again.
-    pub(super) fn fit(&self, db: &Connection, mode: Mode, has_old_rules: bool) -> Result<()> {
-        let manner = if mode == Mode::Node {
+    pub(super) fn fit(&self, db: &Connection, mode: Mode, level: Level) -> Result<()> {
+        if mode == Mode::Node {
             return Ok(());
-        } else if has_old_rules {
+        }
+        let is_ordinary = mode.is_ordinary_at(level);
+        if self.has_pure.get() != is_ordinary {
+            if is_ordinary { add_pure(db) } else { remove_pure(db) }?;
+            self.has_pure.set(is_ordinary);
+        }
+        let manner = if level < SOUND_TABLES {
             Manner::Old
         } else if mode != Mode::Migration || locked(&self.guard).is_of_rows {
             Manner::Constant
+        } else if is_ordinary {
+            Manner::Dated
         } else {
             Manner::Changing
         };
@@ -81,13 +171,19 @@ impl Functions {
         let mut of_entry = changing;
         of_entry.set(FunctionFlags::SQLITE_DETERMINISTIC, manner == Manner::Constant);
         for (name, original, times) in OF_TIME {
-            let (guard, originals) = (Arc::clone(&self.guard), Arc::clone(&self.originals));
-            let selects = (0..USUAL_ARGUMENTS).map(|count| select(original, count)).collect();
-            let function = OfTime { original, times, selects, manner };
-            db.create_scalar_function(name, -1, of_entry, move |call| {
-                let time_ms = locked(&guard).time_ms;
-                function.call(&mut locked(&originals), time_ms, call).map_err(passed_on)
-            })?;
+            let add = |name: &str, flags, has_clock| {
+                let (guard, originals) = (Arc::clone(&self.guard), Arc::clone(&self.originals));
+                let selects = (0..USUAL_ARGUMENTS).map(|count| select(original, count)).collect();
+                let function = OfTime { original, times, selects, manner, has_clock };
+                db.create_scalar_function(name, -1, flags, move |call| {
+                    function.call(&mut locked(&originals), &locked(&guard), call).map_err(passed_on)
+                })
+            };
+            let is_dated = OF_DATES.contains(&name);
+            add(name, if is_dated && manner == Manner::Dated { PURE } else { of_entry }, true)?;
+            if is_dated {
+                add(&[FIXED, name].concat(), changing, false)?;
+            }
         }
         let [first, second, third, fourth] = [(); 4].map(|()| Arc::clone(&self.guard));
         db.create_scalar_function("entry_index", 0, of_entry, move |_| {
@@ -170,6 +266,7 @@ struct OfTime {
     /// By the number of arguments.
     selects: Vec<String>,
     manner: Manner,
+    has_clock: bool,
 }
 
 fn select(function: &str, arguments: usize) -> String {
@@ -178,7 +275,7 @@ fn select(function: &str, arguments: usize) -> String {
 
 impl OfTime {
     /// Calls the function of SQLite, with the time of the entry in place of the clock.
-    fn call(&self, originals: &mut Originals, time_ms: u64, call: &Context<'_>) -> Result<Value> {
+    fn call(&self, originals: &mut Originals, guard: &Guard, call: &Context<'_>) -> Result<Value> {
         let (times, now) = (self.times, OnceCell::<Value>::new());
         let given = (0..call.len()).map(|place| call.get_raw(place));
         let missing = (call.len() == times[0]).then_some(ValueRef::Text(b"now"));
@@ -194,12 +291,21 @@ impl OfTime {
                 )
             };
             if times.contains(&place) && is(&["now", "subsec", "subsecond"]) {
+                if !self.has_clock {
+                    return Err(error(format!(
+                        "{}() would give the present time to an index or a generated column. Store a time in its column, not the text 'now'",
+                        self.original
+                    )));
+                }
                 is_fine |= !is(&["now"]) && times.len() == 1;
-                let text = originals.now(time_ms)?;
+                let text = originals.now(guard.time_ms)?;
                 values.push(ValueRef::from(now.get_or_init(|| text)));
-            } else if place > times[0] && is(&["localtime", "utc"]) {
-                let reason = "'localtime' and 'utc' depend on the machine, so they are not allowed. All times are UTC";
-                return Err(Error::UserFunctionError(reason.into()));
+            } else if place > times[0] && is(&["localtime", "utc"]) && !guard.may_vary() {
+                return Err(error(if guard.is_ordinary() {
+                    "'localtime' and 'utc' depend on the machine, so a statement that writes cannot use them. Store times in UTC, and convert them in the program"
+                } else {
+                    "'localtime' and 'utc' depend on the machine, so they are not allowed. All times are UTC"
+                }));
             } else {
                 if self.manner == Manner::Old {
                     // It fails for a text that is not UTF-8.

@@ -1,14 +1,23 @@
 //! Refuses the SQL that lives outside of the database, or can differ between copies.
+//!
+//! This file has the rules of all levels. From level 10 on, and for all queries, those of [`ordinary`] come first.
+
+mod ordinary;
 
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use protocol::internal::{ORDINARY_SQL_LEVEL, RESULTS_LEVEL};
+use protocol::level::Level;
 use rusqlite::hooks::AuthAction;
 
+use self::ordinary::Verdict;
 use super::secret::Secret;
 
 /// Begins the names of the node's tables.
 pub(super) const RESERVED: &str = "outrigger_";
+/// The functions that tell about the earlier statements of a run.
+pub(super) const COUNTERS: [&str; 2] = ["last_insert_rowid", "changes"];
 
 /// Whose statement runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,12 +38,18 @@ impl Mode {
     pub(super) fn comment(self) -> &'static str {
         ["/*0*/", "/*1*/", "/*2*/", "/*3*/", "/*4*/", "/*5*/"][self as usize]
     }
+
+    /// Whether its statements have the rules of level 10. What only reads need not wait for the other nodes.
+    pub(super) fn is_ordinary_at(self, level: Level) -> bool {
+        level >= ORDINARY_SQL_LEVEL || matches!(self, Self::Query | Self::Operator)
+    }
 }
 
 /// What SQLite's callbacks know about the running statement.
 #[derive(Debug, Default)]
 pub(super) struct Guard {
     pub(super) mode: Mode,
+    pub(super) level: Level,
     pub(super) deadline: Option<Instant>,
     pub(super) index: u64,
     pub(super) time_ms: u64,
@@ -53,6 +68,20 @@ pub(super) struct Guard {
     pub(super) is_checked: bool,
     /// Whether the statement of a migration only reads or writes rows.
     pub(super) is_of_rows: bool,
+    /// The virtual tables, in lower case.
+    pub(super) searches: BTreeSet<String>,
+    pub(super) phase: Phase,
+}
+
+/// Only a prepared statement tells whether it can write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Phase {
+    #[default]
+    Unseen,
+    /// SQLite prepares it. It has the reason why the statement must not write, if there is one.
+    Preparing(Option<&'static str>),
+    Reading,
+    Writing,
 }
 
 impl Guard {
@@ -62,25 +91,78 @@ impl Guard {
         | AuthAction::Update { table_name, .. }
         | AuthAction::Delete { table_name } = *action
             && self.mode == Mode::Command
+            && self.part_of_search(table_name).is_none()
         {
             self.touched.insert(table_name.to_owned());
         }
     }
 
+    pub(super) fn is_ordinary(&self) -> bool {
+        self.mode.is_ordinary_at(self.level)
+    }
+
+    /// Whether the running statement may use what differs between copies.
+    pub(super) fn may_vary(&self) -> bool {
+        self.phase == Phase::Reading && self.is_ordinary()
+    }
+
+    /// Call it when a statement is prepared. Returns why it must not run.
+    pub(super) fn begin(&mut self, can_write: bool) -> Option<&'static str> {
+        let next = if can_write { Phase::Writing } else { Phase::Reading };
+        let Phase::Preparing(reason) = std::mem::replace(&mut self.phase, next) else {
+            return None;
+        };
+        reason.filter(|_| can_write)
+    }
+
     /// Returns why an action is not allowed.
-    pub(super) fn denial_of(&self, action: &AuthAction<'_>) -> Option<&'static str> {
+    pub(super) fn denial_of(&mut self, action: &AuthAction<'_>) -> Option<&'static str> {
+        if self.mode == Mode::Node {
+            return None;
+        } else if self.phase == Phase::Unseen {
+            self.phase = Phase::Preparing(None);
+        }
         let is_checked = self.mode == Mode::Migration && self.is_checked;
-        denial(self.mode, action).or_else(|| of_checked_migration(action).filter(|_| is_checked))
+        let of_all_levels = denial(self.mode, action)
+            .or_else(|| of_checked_migration(action).filter(|_| is_checked));
+        let verdict = self.verdict(action);
+        if !self.is_ordinary() {
+            // Where each copy runs a command, the text of an error can be a part of its result.
+            let may_tell = self.level >= RESULTS_LEVEL || self.mode == Mode::Migration;
+            let comes_later =
+                may_tell && verdict.is_some_and(|it| !matches!(it, Verdict::Refused(_)));
+            return of_all_levels.map(|it| if comes_later { NEEDS_LEVEL } else { it });
+        }
+        match verdict {
+            None => of_all_levels,
+            Some(Verdict::Allowed) => None,
+            Some(Verdict::Refused(why)) => Some(why),
+            Some(Verdict::OnlyInReads(why)) => match &mut self.phase {
+                _ if self.mode == Mode::Migration => Some(why),
+                Phase::Preparing(reason) => {
+                    *reason = Some(why);
+                    None
+                }
+                Phase::Reading => None,
+                Phase::Unseen | Phase::Writing => Some(why),
+            },
+        }
     }
 }
 
+pub(super) fn is_reserved(name: &str) -> bool {
+    begins(name, RESERVED)
+}
+
+pub(super) const NEEDS_LEVEL: &str =
+    "this SQL needs level 10: upgrade all nodes, and release the level if you hold it";
 const TRANSACTION: &str = "BEGIN, COMMIT, ROLLBACK and SAVEPOINT are not allowed: the node runs each \
                            command, and the migrations, in one transaction";
 const PRAGMA: &str =
     "PRAGMA is not allowed. Foreign keys are on; in a migration, they are checked at its end";
 const OUTSIDE: &str = "ATTACH, ANALYZE, and temporary and virtual tables are not allowed";
 const SCHEMA: &str = "only a migration may change the schema";
-const OWN: &str = "names that begin with outrigger_ belong to the node";
+pub(super) const OWN: &str = "names that begin with outrigger_ belong to the node";
 const OF_PROGRAM: &str = "a statement of the node must not use the tables of the program";
 const ANSWERS: &str = "the answers in outrigger_keys can be secret. An admin reads them with `outrigger log --results`";
 const READ_ONLY: &str = "a query cannot write; use a command";
@@ -111,7 +193,6 @@ fn of_checked_migration(action: &AuthAction<'_>) -> Option<&'static str> {
 fn denial(mode: Mode, action: &AuthAction<'_>) -> Option<&'static str> {
     let is_migration = mode == Mode::Migration;
     match *action {
-        _ if mode == Mode::Node => None,
         AuthAction::Select | AuthAction::Recursive => None,
         AuthAction::Function { function_name } => of_function(mode, function_name),
         AuthAction::Read { table_name, column_name } => of_read(mode, table_name, column_name),

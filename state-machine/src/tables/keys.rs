@@ -29,7 +29,7 @@ pub(super) fn earlier(
     let Some((name, args, is_refused, result)) = found.optional()? else { return Ok(None) };
     // A client may write the same arguments in another order.
     let read = |json| serde_json::from_str::<Value>(json).ok();
-    let has_same_args = if sql.has_old_rules.get() {
+    let has_same_args = if sql.has_old_rules() {
         // This rounds long numbers.
         args == command.args.get() || read(&args) == read(command.args.get())
     } else {

@@ -9,18 +9,21 @@
 //! ones are checked, and a check only refuses: it never changes what a migration does.
 
 mod flaws;
+mod foreign;
+mod statements;
 #[cfg(test)]
 mod tests;
-mod tokens;
+#[cfg(test)]
+mod tool_tests;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use protocol::level;
 use rusqlite::config::DbConfig;
-use rusqlite::fallible_iterator::FallibleIterator;
-use rusqlite::{Batch, Connection, ErrorCode, OpenFlags, OptionalExtension, params};
+use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension, params};
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -29,7 +32,7 @@ use super::guard::Mode;
 use super::sql::{Failure, Sql, failure, quoted};
 use super::values::MAX_VALUE_BYTES;
 use super::writes::Migration;
-use super::{DIRECTORY, FILE, Scrutiny, Tables};
+use super::{DIRECTORY, FILE, Scrutiny, Tables, advice};
 use crate::machine::MachineError;
 
 /// For `state-machine`: its cluster has had the checks of migrations from its beginning.
@@ -43,6 +46,8 @@ const DOING: &str = "migrating the tables";
 const HAS_RUN: &str = "-- outrigger: has run ";
 /// SQLite tells equal names of columns apart as `id`, and `id:1` to `id:4`. Further numbers are random.
 const LAST_COUNTED: u64 = 4;
+/// Most warnings about the habits of other databases.
+const MAX_HABITS: usize = 10;
 
 impl Scrutiny {
     /// For a trial beside the node in this directory. If its tables tell nothing, the switch decides.
@@ -70,6 +75,8 @@ struct Pending<'a> {
     /// These run as in earlier releases, before the others.
     unchecked: &'a [Migration],
     checked: &'a [Migration],
+    /// So many of the first run with their down sections, as they did in earlier releases.
+    whole: usize,
 }
 
 /// Why migrations have not run.
@@ -137,7 +144,8 @@ impl Tables {
 /// Executes migrations that the leader has run, without their checks and without a time limit. The
 /// guard has their entry. [`MachineError::Program`] says that they fail here.
 pub(super) fn repeat(sql: &Sql, migrations: &[Migration]) -> Result<(), MachineError> {
-    Ok(Pending { sql, unchecked: migrations, checked: &[] }.apply(None)?)
+    Ok(Pending { sql, unchecked: migrations, checked: &[], whole: count_whole(sql, migrations) }
+        .apply(None)?)
 }
 
 pub(super) fn count_done(db: &Connection) -> rusqlite::Result<usize> {
@@ -146,7 +154,7 @@ pub(super) fn count_done(db: &Connection) -> rusqlite::Result<usize> {
 }
 
 /// Returns how many of the first migrations have run in some cluster, by a line [`HAS_RUN`].
-fn count_vouched(Declaration { migrations, .. }: &Declaration) -> usize {
+fn count_vouched(migrations: &[Migration]) -> usize {
     let vouched = |(place, later): (usize, &Migration)| {
         let lines = later.sql.trim_start_matches('\u{feff}').lines();
         let names = lines.filter_map(|line| line.trim().strip_prefix(HAS_RUN));
@@ -155,18 +163,34 @@ fn count_vouched(Declaration { migrations, .. }: &Declaration) -> usize {
     migrations.iter().enumerate().filter_map(vouched).max().map_or(0, |last| last + 1)
 }
 
+/// Returns how many of these new migrations run with their down sections. Each copy gets the same number.
+fn count_whole(sql: &Sql, pending: &[Migration]) -> usize {
+    if sql.is_ordinary(Mode::Migration) { count_vouched(pending) } else { pending.len() }
+}
+
+/// Returns the part of a text that runs.
+fn running(text: &str, is_whole: bool) -> Cow<'_, str> {
+    if is_whole { text.into() } else { foreign::without_down(text) }
+}
+
 fn refuse_strays(declaration: &Declaration) -> Result<(), MachineError> {
     declaration.strays().first().map_or(Ok(()), |it| Err(MachineError::Program(it.to_string())))
 }
 
 /// Returns what would be refused in a new cluster, as far as the files tell.
 pub(super) fn warnings(declaration: &Declaration) -> Vec<String> {
-    let unknown = &declaration.migrations[count_vouched(declaration)..];
-    let flaws = unknown.iter().filter_map(|Migration { name, sql }| {
-        let flaw = flaws::find(name, sql)?;
+    let all = &declaration.migrations;
+    let flaws = all[count_vouched(all)..].iter().filter_map(|Migration { name, sql }| {
+        let flaw = flaws::find(name, &running(sql, false))?;
         Some(format!("the migration {name} would be refused as a new one: {flaw}"))
     });
-    flaws.chain(declaration.strays().iter().map(Stray::to_string)).collect()
+    let habits = all.iter().flat_map(|Migration { name, sql }| {
+        let found = advice::for_migration(&running(sql, false)).into_iter();
+        found.map(move |it| format!("in the migration {name}, {it}"))
+    });
+    // An author can still change the newest.
+    let habits = habits.rev().take(MAX_HABITS);
+    flaws.chain(declaration.strays().iter().map(Stray::to_string)).chain(habits).collect()
 }
 
 fn warn_of_flaws(sql: &Sql, declaration: &Declaration) -> Result<(), MachineError> {
@@ -199,9 +223,13 @@ impl<'a> Pending<'a> {
         let done = done().map_err(failure(DOING))?;
         for (migration, (was, stored)) in declaration.migrations.iter().zip(&done) {
             let (name, text) = (&migration.name, migration.text());
-            let reason = if name != was {
+            let reason = if name != was && declaration.migrations.iter().any(|it| it.name == *was) {
                 format!(
-                    "the migration {name} has the place of {was}, which has run. A new one must be the last"
+                    "the migration {name} has the place of {was}, which has run. A new one must be the last: give it a higher number"
+                )
+            } else if name != was {
+                format!(
+                    "the migration {name} has the place of {was}, which has run, and is missing now. Put it back"
                 )
             } else if text != *stored && summary(&text) != *stored {
                 format!(
@@ -214,15 +242,17 @@ impl<'a> Pending<'a> {
         }
         let all = declaration.migrations.get(done.len()..).unwrap_or_default();
         // A trial knows better what its cluster has run.
-        let unchecked = if unchecked == 0 { count_vouched(declaration) } else { unchecked };
+        let unchecked =
+            if unchecked == 0 { count_vouched(&declaration.migrations) } else { unchecked };
         let (unchecked, checked) =
             all.split_at(unchecked.saturating_sub(done.len()).min(all.len()));
-        for Migration { name, sql } in checked {
-            if let Some(flaw) = flaws::find(name, sql) {
+        let whole = count_whole(sql, all);
+        for (place, Migration { name, sql }) in (unchecked.len()..).zip(checked) {
+            if let Some(flaw) = flaws::find(name, &running(sql, place < whole)) {
                 return Err(refusal(name, &format!("{flaw}. {}", flaw.advice())));
             }
         }
-        Ok(Self { sql, unchecked, checked })
+        Ok(Self { sql, unchecked, checked, whole })
     }
 
     fn all(&self) -> impl Iterator<Item = &'a Migration> {
@@ -242,6 +272,13 @@ impl<'a> Pending<'a> {
         let Err(stop) = self.try_at(if time_ms == 0 { now_ms } else { time_ms }) else {
             return Ok(());
         };
+        // An earlier release may have run a down section, on which later migrations rely.
+        let has_down = |it: &Migration| running(&it.sql, false) != it.sql;
+        if self.unchecked.iter().skip(self.whole).any(has_down)
+            && (Self { whole: self.unchecked.len(), ..*self }).try_out(time_ms).is_ok()
+        {
+            return Ok(());
+        }
         // The entry has another time. It can be years old, if this copy repeats the log.
         let may_be_time = time_ms == 0 && self.all().any(|it| flaws::reads_clock(&it.sql));
         match stop {
@@ -270,6 +307,9 @@ impl<'a> Pending<'a> {
         enforce(false)?;
         let outcome = self.run_all(&last.name);
         enforce(true)?;
+        // A migration that has failed can have left these.
+        drop(sql.forget_savepoints());
+        sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, false)?;
         outcome?;
         Ok(sql.note_schema()?)
     }
@@ -278,12 +318,17 @@ impl<'a> Pending<'a> {
         let sql = self.sql;
         sql.guard().has_last_rowid = false;
         let own = own_names(sql)?;
-        for migration in self.unchecked {
-            run(sql, migration, false)?;
+        if sql.is_ordinary(Mode::Migration) {
+            statements::drop_temporary(sql)?;
+            // The guard must see each statement again, because a view or a trigger can have changed.
+            sql.db.flush_prepared_statement_cache();
+        }
+        for (place, migration) in self.unchecked.iter().enumerate() {
+            run(sql, migration, false, place < self.whole)?;
         }
         let before = if self.checked.is_empty() { None } else { Some(with_random_columns(sql)?) };
-        for migration in self.checked {
-            run(sql, migration, true)?;
+        for (place, migration) in (self.unchecked.len()..).zip(self.checked) {
+            run(sql, migration, true, place < self.whole)?;
             let is_new = |name: &String| before.as_ref().is_some_and(|it| !it.contains(name));
             if let Some(name) = with_random_columns(sql)?.into_iter().find(is_new) {
                 let reason = format!(
@@ -307,7 +352,7 @@ impl<'a> Pending<'a> {
 
 fn refusal(name: &str, reason: &str) -> MachineError {
     MachineError::Program(format!(
-        "the migration {name} is refused: {reason}. If a cluster has already run it, leave it as it is, \
+        "the migration {name} is refused: {reason}. If an earlier release of Outrigger has run it, leave it as it is, \
          and write the line `{HAS_RUN}{name}` into a new migration"
     ))
 }
@@ -338,36 +383,10 @@ fn stop(name: &str, place: &str, why: Failure, has_begun: bool) -> Stop {
     }
 }
 
-/// Runs one migration, and notes it. SQLite gets single statements, because it copies all the text that it gets.
-fn run(sql: &Sql, migration: &Migration, is_checked: bool) -> Result<(), Stop> {
-    let (name, text, mut done) = (&migration.name, migration.text(), 0);
-    for statement in tokens::statements(&text) {
-        // For these two, SQLite itself reads what differs between copies. They have no subqueries.
-        let is_of_sqlite =
-            || tokens::code(statement).next().is_some_and(|it| it.is(&["ALTER", "DROP"]));
-        sql.guard().is_checked = is_checked && !is_of_sqlite();
-        let of_rows = ["INSERT", "REPLACE", "UPDATE", "DELETE", "SELECT", "WITH"];
-        sql.guard().is_of_rows = tokens::code(statement).next().is_some_and(|it| it.is(&of_rows));
-        let mut has_begun = false;
-        let has_parameter = sql.guarded(Mode::Migration, |db| {
-            let mut batch = Batch::new(db, statement);
-            while let Some(mut statement) = batch.next()? {
-                if is_checked && statement.parameter_count() > 0 && !statement.readonly() {
-                    return Ok(true);
-                }
-                has_begun = true;
-                // The first step makes all changes.
-                statement.raw_query().next()?;
-                done += 1;
-            }
-            Ok(false)
-        });
-        let place = || format!(" (its statement {})", done + 1);
-        if has_parameter.map_err(|why| stop(name, &place(), why, has_begun))? {
-            let reason = format!("a parameter would become NULL{}. Write its value", place());
-            return Err(Stop::Other(refusal(name, &reason)));
-        }
-    }
+/// Runs one migration, and notes it.
+fn run(sql: &Sql, migration: &Migration, is_checked: bool, is_whole: bool) -> Result<(), Stop> {
+    let (name, text) = (&migration.name, migration.text());
+    statements::run(sql, name, &running(&text, is_whole), is_checked)?;
     let time_ms = sql.guard().time_ms.cast_signed();
     let note = |text: &str| {
         sql.own("INSERT INTO outrigger_migrations VALUES (NULL, ?, ?, ?)")?
@@ -375,7 +394,7 @@ fn run(sql: &Sql, migration: &Migration, is_checked: bool) -> Result<(), Stop> {
     };
     match note(&text) {
         Err(error) if error.sqlite_error_code() == Some(ErrorCode::TooBig) => {
-            if sql.has_old_rules.get() {
+            if sql.has_old_rules() {
                 let (most, level) = (MAX_VALUE_BYTES >> 20, level::SOUND_TABLES);
                 return Err(Stop::Other(MachineError::Program(format!(
                     "the migration {name} has more than {most} MiB, which needs level {level}: upgrade all nodes"
@@ -429,6 +448,7 @@ fn fault_of_rows(sql: &Sql) -> rusqlite::Result<Option<String>> {
             "a row has the rowid 9223372036854775807, which is not allowed".to_owned(),
         ));
     }
+    sql.check_dates()?;
     // A column that cannot be computed for an old row would fail each snapshot.
     let computed = "SELECT it.name, c.name FROM sqlite_schema it, pragma_table_xinfo(it.name) c \
                     WHERE it.type = 'table' AND c.hidden = 2";

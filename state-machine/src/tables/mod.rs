@@ -17,6 +17,7 @@
 //! | `batch` | before results have begun: each copy runs the entries, in one transaction |
 //! | `run` | one call of the program, and what it may ask for |
 //! | `sql`, `guard`, `functions`, `secret`, `values`, `parameters` | the statements of a program, the same on all copies |
+//! | `tokens`, `advice` | reads the text of SQL; says what to write in place of the SQL of other databases |
 //! | `room` | keeps one batch of the leader from filling the disks |
 //! | `alarm` | stops a statement at its time limit |
 //! | `work`, `schedules`, `keys`, `same_json` | timers and effects, schedules, and idempotency keys, as rows |
@@ -26,10 +27,11 @@
 //! | `file`, `conversion` | the formats of the file, and the way from the first to the second, whose pages have checksums |
 //! | `watch` | looks for damage and for deleted files, in the background |
 //! | `syncs`, `checkpoints` | make the WAL of SQLite durable, and keep it short, beside the commands |
-//! | `simulation` | all of this for the tests of a program, without a cluster |
+//! | `simulation`, `test_connection` | all of this for the tests of a program, without a cluster |
 //!
 //! The node's own tables begin with `outrigger_`. `user_version` names their format.
 
+mod advice;
 mod alarm;
 mod batch;
 mod checkpoints;
@@ -56,8 +58,10 @@ mod secret;
 pub(crate) mod simulation;
 mod sql;
 mod syncs;
+mod test_connection;
 #[cfg(test)]
 mod tests;
+mod tokens;
 mod values;
 mod watch;
 mod work;
@@ -256,6 +260,7 @@ impl Tables {
     pub(crate) fn serve(&mut self, declaration: Arc<Declaration>) -> Result<(), MachineError> {
         self.undo().map_err(failure("undoing a batch"))?;
         schedules::admit(&declaration.schedules, self.scrutiny, &self.database.path)?;
+        declaration.admit_flaws(self.scrutiny == Scrutiny::All)?;
         self.is_behind = self.admit_migrations(&declaration)?;
         self.declaration = declaration;
         Ok(())
@@ -301,7 +306,7 @@ impl Tables {
 
     fn follow_level(&self) {
         let has_old_rules = self.level < level::SOUND_TABLES;
-        self.sql.has_old_rules.set(has_old_rules);
+        self.sql.level.set(self.level);
         self.database.has_old_rules.store(has_old_rules, Ordering::Relaxed);
     }
 

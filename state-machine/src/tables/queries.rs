@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
+use protocol::level;
 use protocol::machine::MAX_RESULT_BYTES;
 use protocol::machine::failure::one_line;
 use protocol::machine::tables::{
@@ -68,7 +69,12 @@ impl Reader {
             Ok(query) if query.name == WARNINGS_QUERY => {
                 let mut own = super::migrations::warnings(declaration);
                 own.extend(schedules::flaws(&declaration.schedules).map(|(_, why)| why.clone()));
-                let lines = declaration.warnings.iter().chain(&own).map(|it| one_line(it) + "\n");
+                let lines = declaration
+                    .warnings
+                    .iter()
+                    .chain(&declaration.flaws)
+                    .chain(&own)
+                    .map(|it| one_line(it) + "\n");
                 return Ok(CommandResult::Done(lines.collect::<String>().into()));
             }
             Ok(query)
@@ -131,7 +137,8 @@ impl Reader {
         let _shared = readers.read().unwrap_or_else(PoisonError::into_inner);
         let ran = loop {
             let before = *locked(schemas);
-            sql.has_old_rules.set(self.database.has_old_rules.load(Ordering::Relaxed));
+            let has_old_rules = self.database.has_old_rules.load(Ordering::Relaxed);
+            sql.level.set(if has_old_rules { level::SOUND_TABLES - 1 } else { level::KNOWN });
             sql.order("BEGIN")?;
             let seen =
                 "SELECT entry, (SELECT count(*) FROM outrigger_migrations) FROM outrigger_position";

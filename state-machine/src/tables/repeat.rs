@@ -15,7 +15,7 @@ use rusqlite::params_from_iter;
 use super::guard::Mode;
 use super::secret::Secret;
 use super::sql::{Failure, Sql, checksum_of, failure};
-use super::writes::{Statement, Writes, drawn_key};
+use super::writes::{Counters, Statement, Writes, drawn_key};
 use super::{Tables, migrations, store_position, work};
 use crate::machine::{LogId, MachineError};
 
@@ -173,6 +173,7 @@ pub(super) fn execute(
         guard.secret = Some(Secret::with(key.and_then(|key| key.try_into().ok())));
         (guard.caller, guard.has_last_rowid) = (caller.cloned(), false);
     };
+    sql.level.set(writes.level.try_into().unwrap_or(protocol::level::KNOWN));
     if !writes.migrations.is_empty() {
         prepare(writes.key_of_migrations.as_deref(), None);
         match migrations::repeat(sql, &writes.migrations) {
@@ -182,6 +183,7 @@ pub(super) fn execute(
     }
     for (number, statement) in (1..).zip(&writes.statements) {
         prepare(statement.key.as_deref(), statement.caller.as_ref());
+        sql.set_counters(Counters { last_rowid: statement.last_rowid, changes: statement.changes });
         let is_same = outcome_of(sql, statement)? == Some(statement.outcome)
             && drawn_key(&sql.guard()) == statement.key;
         // Nobody can accept a statement that has ended the transaction.

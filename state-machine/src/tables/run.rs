@@ -18,7 +18,7 @@ use super::guard::Mode;
 use super::sql::{CONSTRAINT, Failure, INVALID_VALUE, LAST_ROWID, Sql, rejected};
 use super::values;
 use super::work::{self, MAX_ARGS_BYTES, NewEffect};
-use super::writes::{Journal, MAX_RUN_BYTES};
+use super::writes::{Counters, Journal, MAX_RUN_BYTES};
 use crate::machine::Position;
 
 /// After the time of a run, a program has this long to end it.
@@ -194,6 +194,10 @@ pub(super) enum Ran {
     Broken(Broken),
 }
 
+pub(super) fn error_reply(kind: &str, detail: &str) -> Vec<u8> {
+    format!(r#""error":{}"#, json!({"kind": kind, "detail": detail})).into()
+}
+
 pub(super) fn too_slow(limit: Duration) -> String {
     format!("it has taken more than {} s", limit.as_secs())
 }
@@ -222,7 +226,12 @@ impl<'a> Answers<'a> {
             guard.caller = self.run.caller.map(str::to_owned);
             (guard.seed, guard.has_last_rowid) = (seed(self.cluster, index, time_ms, place), false);
         }
+        self.sql.set_counters(Counters::default());
         let end = rules.run(self.run, deadline + GRACE, &mut |ask| self.reply(ask));
+        let end = match (end, self.sql.forget_savepoints()) {
+            (Ok(End::Value(_)), Err(why)) => Ok(End::Failed(why.to_string())),
+            (end, _) => end,
+        };
         Ok(match (self.ended.take().transpose()?, end) {
             (_, Err(broken)) => Ran::Broken(broken),
             (None, Ok(End::Value(value))) if value.len() > MAX_RESULT_BYTES => {
@@ -235,9 +244,7 @@ impl<'a> Answers<'a> {
     }
 
     fn reply(&mut self, ask: &RawValue) -> Vec<u8> {
-        let error = |kind: &str, detail: &str| {
-            format!(r#""error":{}"#, json!({"kind": kind, "detail": detail})).into()
-        };
+        let error = error_reply;
         let refused = |kind, detail| Some(Ok(Ran::Ended(End::Refused(Refusal::new(kind, detail)))));
         if self.ended.is_none() {
             match serde_json::from_str(ask.get()).map(|ask| self.answer(&ask)) {

@@ -14,7 +14,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::run::{Said, request};
+use super::run::{Said, error_reply, request};
+use super::sql::Failure;
 use super::{Broken, Declaration, End, Fault, Reader, Reply, Rules, Run, Tables};
 use crate::machine::{CommandResult, Entry, Event, MachineError, Position};
 
@@ -36,6 +37,8 @@ enum Order {
     Advance(u64),
     /// Ends an effect.
     Finish(Box<Event>),
+    /// A statement of the [connection for tests](super::test_connection), and its values.
+    Execute(String, Vec<Box<RawValue>>),
 }
 
 struct Test<R, W> {
@@ -79,7 +82,24 @@ struct Simulation<'a> {
 
 impl Simulation<'_> {
     fn obey(&mut self, order: Order) -> Result<CommandResult, MachineError> {
+        if !self.tables.sql.db.is_autocommit() && !matches!(order, Order::Execute(..)) {
+            return Err(failed(
+                "the connection of this test has a transaction open. Commit it first",
+            ));
+        }
         match order {
+            Order::Execute(text, values) => {
+                let values: Vec<_> = values.iter().map(|it| &**it).collect();
+                let members = match self.tables.run_for_test(&text, &values, self.time_ms) {
+                    Ok(members) => members,
+                    Err(Failure::Rejected { kind, detail, .. }) => error_reply(kind, &detail),
+                    Err(Failure::TimeIsOver) => {
+                        return Err(failed("the statement was interrupted"));
+                    }
+                    Err(Failure::Machine(error)) => return Err(failed(error)),
+                };
+                Ok(CommandResult::Done([b"{", &members[..], b"}"].concat().into()))
+            }
             Order::Start(tables, time_ms) => {
                 let declaration = Declaration::read(None, &tables).map_err(failed)?;
                 self.time_ms = self.time_ms.max(time_ms).max(1);

@@ -1,5 +1,9 @@
 //! A connection to the database, for the statements of the node and those of a program.
 
+mod counters;
+mod fixed_dates;
+mod savepoints;
+
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::io::{self, Write};
@@ -7,8 +11,10 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use protocol::internal::RESULTS_LEVEL;
+use protocol::level::{self, Level};
 use rusqlite::config::DbConfig;
-use rusqlite::hooks::{AuthContext, Authorization};
+use rusqlite::hooks::{Action, AuthContext, Authorization};
 use rusqlite::limits::Limit;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{
@@ -18,14 +24,16 @@ use rusqlite::{
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
+use self::counters::SameRowid;
+use self::savepoints::Savepoints;
 use super::alarm::Alarm;
-use super::functions::Functions;
-use super::guard::{self, Guard, Mode};
-use super::parameters;
+use super::functions::{self, Functions};
+use super::guard::{self, Guard, Mode, Phase};
 use super::room::free_bytes;
 use super::secret::Secret;
 use super::values::{self, MAX_VALUE_BYTES};
-use super::writes::{Journal, Touched};
+use super::writes::{Counters, Journal, Touched};
+use super::{advice, parameters, tokens};
 use crate::machine::MachineError;
 use crate::mutex::locked;
 
@@ -36,6 +44,10 @@ pub(super) const LAST_ROWID: &str = "the rowid 9223372036854775807 is not allowe
 /// With this much free, the disk has not caused SQLite's error "full".
 const ROOM_BYTES: u64 = 16 << 20;
 const OTHER: &str = "SqlError";
+/// The answer to a statement that only does something.
+pub(super) const NO_ROWS: &[u8] = br#""rows":[],"columns":[],"changes":0"#;
+const SEARCH_DIFFERS: &str = "the index of a search does not fit its content. Check the triggers that fill it, and then \
+                              run INSERT INTO name (name) VALUES ('rebuild')";
 /// Most rows of one statement. Their JSON has at most [`MAX_VALUE_BYTES`].
 const MAX_ROWS: usize = 100_000;
 /// The library looks for a second statement by recursion.
@@ -56,17 +68,29 @@ pub(super) struct Sql {
     guard: Arc<Mutex<Guard>>,
     functions: Functions,
     interrupt: Arc<InterruptHandle>,
-    /// Whether statements follow the rules of the levels below 8, which old entries need.
-    pub(super) has_old_rules: Cell<bool>,
-    /// Whether the schema may have a deferred foreign key.
-    defers: Cell<bool>,
-    /// Whether a table has AUTOINCREMENT.
-    counts: Cell<bool>,
+    /// Whose rules the statements follow.
+    pub(super) level: Cell<Level>,
+    schema: Cell<Schema>,
+    /// Of the present run.
+    counters: Cell<Counters>,
+    savepoints: RefCell<Savepoints>,
+    same_rowid: Arc<SameRowid>,
     /// Whether the largest rowid stands in the last statement of the program, or among its values.
     names_last_rowid: Cell<bool>,
     /// Notes the writes while the leader runs an entry.
     pub(super) journal: RefCell<Option<Journal>>,
     touched: RefCell<Touched>,
+}
+
+/// What the schema has that needs the node's care.
+#[derive(Clone, Copy, Default)]
+struct Schema {
+    /// It may have a deferred foreign key.
+    defers: bool,
+    /// A table has AUTOINCREMENT.
+    counts: bool,
+    /// A trigger, a view or a default calls a function of [`counters`].
+    asks_counters: bool,
 }
 
 /// Why a statement of a program has no rows.
@@ -93,6 +117,8 @@ pub(super) struct Written {
     code: i32,
     /// Of all that it has given. `None` if the node has undone the statement.
     pub(super) checksum: Option<u64>,
+    /// As it has seen them.
+    counters: Counters,
 }
 
 /// Sums up the rows or the error code of a statement, and its number of changes. The log keeps that.
@@ -188,26 +214,40 @@ impl Sql {
                 guard.mode != Mode::Node && guard.deadline.is_some_and(|at| Instant::now() >= at)
             }),
         )?;
-        db.update_hook(Some(move |_, _: &str, _: &str, rowid| {
+        let same_rowid = Arc::<SameRowid>::default();
+        let inserts = Arc::clone(&same_rowid);
+        db.update_hook(Some(move |action, _: &str, _: &str, rowid| {
+            if action == Action::SQLITE_INSERT {
+                inserts.note_insert(rowid);
+            }
             if rowid == i64::MAX {
                 locked(&third).has_last_rowid = true;
             }
         }))?;
         let interrupt = Arc::new(db.get_interrupt_handle());
-        let [has_old_rules, defers, counts, names_last_rowid] = [false; 4].map(Cell::new);
-        let (journal, touched) = (RefCell::default(), RefCell::default());
         Ok(Self {
             db,
             guard,
             functions,
             interrupt,
-            has_old_rules,
-            defers,
-            counts,
-            names_last_rowid,
-            journal,
-            touched,
+            level: Cell::new(level::KNOWN),
+            schema: Cell::default(),
+            counters: Cell::default(),
+            savepoints: RefCell::default(),
+            same_rowid,
+            names_last_rowid: Cell::default(),
+            journal: RefCell::default(),
+            touched: RefCell::default(),
         })
+    }
+
+    /// Whether statements follow the rules of the levels below 8, which old entries need.
+    pub(super) fn has_old_rules(&self) -> bool {
+        self.level.get() < level::SOUND_TABLES
+    }
+
+    pub(super) fn is_ordinary(&self, mode: Mode) -> bool {
+        mode.is_ordinary_at(self.level.get())
     }
 
     pub(super) fn reverse_rows(&self) -> rusqlite::Result<()> {
@@ -271,10 +311,10 @@ impl Sql {
         mode: Mode,
         work: impl FnOnce(&Connection) -> rusqlite::Result<T>,
     ) -> Result<T, Failure> {
-        self.functions.fit(&self.db, mode, self.has_old_rules.get()).map_err(Failure::Machine)?;
+        self.functions.fit(&self.db, mode, self.level.get()).map_err(Failure::Machine)?;
         let deadline = {
             let mut guard = self.guard();
-            guard.mode = mode;
+            (guard.mode, guard.level, guard.phase) = (mode, self.level.get(), Phase::Unseen);
             guard.deadline.filter(|_| mode != Mode::Node)
         };
         let alarm = deadline.map(|at| Alarm::set(&self.interrupt, at));
@@ -284,7 +324,7 @@ impl Sql {
         let after = io::Error::last_os_error();
         drop(alarm);
         let mut guard = self.guard();
-        guard.mode = Mode::Node;
+        (guard.mode, guard.phase) = (Mode::Node, Phase::Unseen);
         let denial = guard.denial.take();
         // Where a command runs once, "full" can also be the limit of its growth, at which no system call fails.
         let may_lack_rowid =
@@ -310,11 +350,19 @@ impl Sql {
                 {
                     Failure::Rejected { kind: INVALID_VALUE, code: extended, detail }
                 }
+                // The pages are sound, or their checksums would have told.
+                Some((_, code @ libsqlite3_sys::SQLITE_CORRUPT_VTAB)) => {
+                    Failure::Rejected { kind: OTHER, code, detail: SEARCH_DIFFERS.to_owned() }
+                }
                 Some((code, _)) if is_of_machine(code) => Failure::Machine(error),
                 Some((ErrorCode::ConstraintViolation, code)) => {
                     Failure::Rejected { kind: CONSTRAINT, code, detail }
                 }
                 other => {
+                    let may_tell = mode == Mode::Migration || self.level.get() >= RESULTS_LEVEL;
+                    let comes_later =
+                        may_tell && !self.is_ordinary(mode) && functions::is_about_pure(&detail);
+                    let denial = denial.or(comes_later.then_some(guard::NEEDS_LEVEL));
                     let (code, detail) =
                         (other.map_or(0, |it| it.1), denial.map_or(detail, str::to_owned));
                     Failure::Rejected { kind: OTHER, code, detail }
@@ -331,7 +379,7 @@ impl Sql {
     fn lacks_rowid(&self, before: &io::Error, after: &io::Error) -> bool {
         let is_as_before = after.raw_os_error() == before.raw_os_error()
             && after.kind() != io::ErrorKind::StorageFull;
-        self.counts.get()
+        self.schema.get().counts
             && (is_as_before || after.kind() == io::ErrorKind::NotFound)
             && self.has_room()
     }
@@ -343,7 +391,7 @@ impl Sql {
     /// Whether AUTOINCREMENT has seen the largest rowid, even in a row that was not inserted.
     pub(super) fn has_counted_all(&self) -> rusqlite::Result<bool> {
         let select = "SELECT 1 FROM sqlite_sequence WHERE seq >= 9223372036854775807";
-        Ok(self.counts.get() && self.own(select)?.exists([])?)
+        Ok(self.schema.get().counts && self.own(select)?.exists([])?)
     }
 
     /// Runs one statement of a program. Returns the members `columns`, `rows` and `changes` of a JSON
@@ -363,17 +411,37 @@ impl Sql {
             })
         };
         let values = (1..).zip(values).map(convert).collect::<Result<Vec<Value>, _>>()?;
-        if text.contains('\0') || text.matches(';').count() > MAX_SEMICOLONS {
+        let is_ordinary = self.is_ordinary(mode);
+        let has_many = text.matches(';').count() > MAX_SEMICOLONS
+            && (!is_ordinary
+                || tokens::code(text).filter(|it| it.is(&[";"])).count() > MAX_SEMICOLONS);
+        if text.contains('\0') || has_many {
             return Err(rejected("send one statement at a time, and pass text as a value"));
+        } else if is_ordinary
+            && mode != Mode::Operator
+            && values.is_empty()
+            && self.savepoint(text)?
+        {
+            return Ok(NO_ROWS.into());
         }
         let mut journal = self.journal.borrow_mut();
         self.guard().secret = journal.is_some().then(Secret::default);
-        let (outcome, written) = self.execute(mode, text, &values)?;
-        let Some(Written { changes, code, checksum }) = written else { return outcome };
+        let (mut outcome, written) = self.execute(mode, text, &values)?;
+        match &mut outcome {
+            // It is no part of the checksum, because a copy knows it only where a statement asks for it.
+            Ok(json) if is_ordinary && written.is_some() => {
+                json.extend_from_slice(br#","last_rowid":"#);
+                values::write_json(json, ValueRef::Integer(self.counters.get().last_rowid))
+                    .expect("it is no text");
+            }
+            Err(Failure::Rejected { detail, .. }) if is_ordinary => advice::add(detail, text),
+            Ok(_) | Err(_) => {}
+        }
+        let Some(Written { changes, code, checksum, counters }) = written else { return outcome };
         if let Some(journal) = journal.as_mut() {
             if let Some(checksum) = checksum {
                 let touched = self.touched.borrow();
-                journal.note(text, &values, checksum, &self.guard(), touched.of(text));
+                journal.note(text, &values, (checksum, counters), &self.guard(), touched.of(text));
             }
             return outcome;
         }
@@ -394,8 +462,11 @@ impl Sql {
     ) -> Result<(Rows, Option<Written>), Failure> {
         let names_last =
             || text.contains("9223372036854775807") || values.contains(&Value::Integer(i64::MAX));
-        self.names_last_rowid.set(self.counts.get() && names_last());
-        let has_old_rules = self.has_old_rules.get();
+        self.names_last_rowid.set(self.schema.get().counts && names_last());
+        let (has_old_rules, is_ordinary) = (self.has_old_rules(), self.is_ordinary(mode));
+        let has_counters = is_ordinary && mode == Mode::Command;
+        let counters = has_counters.then(|| self.show_counters(text)).transpose();
+        let counters = counters.map_err(Failure::Machine)?.unwrap_or_default();
         let numbered =
             if has_old_rules { Cow::from(text) } else { parameters::by_number(text, values.len()) };
         let (mut can_write, mut has_savepoint, before) = (false, false, self.db.total_changes());
@@ -403,8 +474,19 @@ impl Sql {
         let outcome = self.guarded(mode, |db| {
             let mut statement = db.prepare_cached(&[mode.comment(), &numbered].concat())?;
             can_write = !statement.readonly();
-            if mode == Mode::Command && statement.is_explain() != 0 {
+            if statement.is_explain() != 0 && is_ordinary {
+                can_write = false;
+            } else if statement.is_explain() != 0 && mode == Mode::Command {
                 return Ok(Err(rejected(guard::OF_COPY)));
+            }
+            if self.guard().phase != Phase::Unseen {
+                advice::warn_of_statement(text);
+            }
+            let denial = self.guard().begin(can_write);
+            if let Some(why) = denial {
+                can_write = false;
+                statement.discard();
+                return Ok(Err(rejected(why)));
             }
             // RETURNING makes all its changes before the first row, and we may reject a row.
             if !has_old_rules && mode == Mode::Command && can_write && statement.column_count() > 0
@@ -413,7 +495,11 @@ impl Sql {
                 self.order("SAVEPOINT statement")?;
                 (self.guard().mode, has_savepoint) = (mode, true);
             }
-            rows(&mut statement, values)
+            let rows = rows(&mut statement, values)?;
+            if has_counters && can_write && rows.is_ok() {
+                self.read_counters(text);
+            }
+            Ok(rows)
         });
         let touched = std::mem::take(&mut self.guard().touched);
         if !self.touched.borrow_mut().note(text, touched) {
@@ -430,17 +516,25 @@ impl Sql {
         }
         // Otherwise SQLite may still have the number of an earlier statement.
         let has_changed = outcome.is_ok() && self.db.total_changes() != before;
-        let changes = if has_changed { self.db.changes() } else { 0 };
+        let changes = if has_counters {
+            if can_write && outcome.is_ok() { self.counters.get().changes } else { 0 }
+        } else if has_changed && !is_ordinary {
+            self.db.changes()
+        } else {
+            0
+        };
         if let Ok(json) = &mut outcome {
             write!(json, r#","changes":{changes}"#).expect("memory can be written");
         }
         let written = can_write.then(|| {
             let code = if let Err(Failure::Rejected { code, .. }) = outcome { code } else { 0 };
-            // With the rows of triggers, and those that `OR FAIL` keeps.
+            // With the rows of triggers, and those that `OR FAIL` keeps. But also with those of FTS5, which
+            // writes at other moments on each copy.
             let all_changes = self.db.total_changes().wrapping_sub(before);
+            let all_changes = if self.guard().searches.is_empty() { all_changes } else { changes };
             let checksum =
                 checksum_of(outcome.as_deref().unwrap_or(&code.to_le_bytes()), all_changes);
-            Written { changes, code, checksum: (!is_undone).then_some(checksum) }
+            Written { changes, code, checksum: (!is_undone).then_some(checksum), counters }
         });
         Ok((outcome, written))
     }
@@ -458,12 +552,26 @@ impl Sql {
 
     /// Call it when the schema has changed, and again if that is undone.
     pub(super) fn note_schema(&self) -> rusqlite::Result<()> {
-        self.counts.set(
-            self.own("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'")?.exists([])?,
-        );
-        self.defers
-            .set(self.own("SELECT 1 FROM sqlite_schema WHERE sql LIKE '%deferred%'")?.exists([])?);
-        if !self.defers.get() {
+        let texts = |select| -> rusqlite::Result<Vec<String>> {
+            self.own(select)?.query_map([], |row| row.get(0))?.collect()
+        };
+        let may_ask = texts(
+            "SELECT sql FROM sqlite_schema WHERE sql LIKE '%changes%' OR sql LIKE '%last_insert_rowid%'",
+        )?;
+        self.schema.set(Schema {
+            counts: self
+                .own("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'")?
+                .exists([])?,
+            defers: self
+                .own("SELECT 1 FROM sqlite_schema WHERE sql LIKE '%deferred%'")?
+                .exists([])?,
+            asks_counters: may_ask.iter().any(|it| tokens::calls(it, &guard::COUNTERS)),
+        });
+        let searches =
+            texts("SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0")?;
+        self.guard().searches = searches.into_iter().collect();
+        self.guard_dates()?;
+        if !self.schema.get().defers {
             return Ok(());
         }
         self.db.execute_batch(
@@ -479,7 +587,7 @@ impl Sql {
     /// Only unsafe code can read SQLite's count of them. But it looks for the children of a new parent
     /// only while that count is not 0, and this shows. The version of SQLite is fixed, and a test checks it.
     pub(super) fn has_broken_key(&self) -> rusqlite::Result<bool> {
-        if !self.defers.get() {
+        if !self.schema.get().defers {
             return Ok(false);
         }
         let mut insert = self.own("INSERT INTO temp.outrigger_parent VALUES (1)")?;

@@ -2,6 +2,7 @@
 
 mod damage_tests;
 mod migrating;
+mod ordinary;
 mod running_once;
 mod statements;
 mod wal;
@@ -154,6 +155,8 @@ fn bytes(mut stream: impl Read) -> Vec<u8> {
 #[test]
 fn bad_statement_gets_a_clear_error_and_changes_nothing() {
     let mut node = Node::new();
+    // The tests of `ordinary` have what later levels allow.
+    node.tables.level = level::SOUND_TABLES;
     let many = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1000000) SELECT i FROM n";
     for (bad, error) in [
         ("SELEC 1", "syntax error"),

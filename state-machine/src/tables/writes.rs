@@ -28,7 +28,7 @@ pub(super) struct Writes {
     pub(super) time_ms: u64,
     /// Whose rules the statements follow.
     #[prost(uint32, tag = 2)]
-    level: u32,
+    pub(super) level: u32,
     /// They come before the statements.
     #[prost(message, repeated, tag = 3)]
     pub(super) migrations: Vec<Migration>,
@@ -70,6 +70,18 @@ pub(super) struct Statement {
     /// What `entry_caller()` returns.
     #[prost(string, optional, tag = 6)]
     pub(super) caller: Option<String>,
+    /// What `last_insert_rowid()` and `changes()` return, if it may call them.
+    #[prost(sint64, tag = 7)]
+    pub(super) last_rowid: i64,
+    #[prost(uint64, tag = 8)]
+    pub(super) changes: u64,
+}
+
+/// What `last_insert_rowid()` and `changes()` return.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Counters {
+    pub(super) last_rowid: i64,
+    pub(super) changes: u64,
 }
 
 /// A value of SQL. NULL has no content.
@@ -142,12 +154,16 @@ pub(super) fn drawn_key(guard: &Guard) -> Option<Vec<u8>> {
     Some(guard.secret.as_ref()?.key?.to_vec())
 }
 
+/// A place in a journal: the statements before it, and their bytes.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Mark(usize, usize);
+
 /// The writes of the entry that is running.
 pub(super) struct Journal {
     pub(super) writes: Writes,
     tables: BTreeSet<String>,
-    /// The first statement of the present run, and the bytes before it.
-    run: (usize, usize),
+    /// Where the present run begins.
+    run: Mark,
     tables_of_run: BTreeSet<String>,
     bytes: usize,
 }
@@ -156,7 +172,7 @@ impl Journal {
     pub(super) fn new(time_ms: u64, level: Level) -> Self {
         let writes = Writes { time_ms, level: level.into(), ..Writes::default() };
         let (tables, tables_of_run) = (BTreeSet::new(), BTreeSet::new());
-        Self { writes, tables, run: (0, 0), tables_of_run, bytes: 0 }
+        Self { writes, tables, run: Mark::default(), tables_of_run, bytes: 0 }
     }
 
     /// Notes a statement of the program, which has just run under this guard.
@@ -164,14 +180,23 @@ impl Journal {
         &mut self,
         sql: &str,
         values: &[Value],
-        outcome: u64,
+        (outcome, Counters { last_rowid, changes }): (u64, Counters),
         guard: &Guard,
         tables: Option<&BTreeSet<String>>,
     ) {
         self.tables_of_run.extend(tables.into_iter().flatten().cloned());
         let values = values.iter().map(|it| ValueRef::from(it).into()).collect();
         let (key, caller) = (drawn_key(guard), guard.caller.clone());
-        self.push(Statement { sql: sql.to_owned(), values, is_own: false, outcome, key, caller });
+        self.push(Statement {
+            sql: sql.to_owned(),
+            values,
+            is_own: false,
+            outcome,
+            key,
+            caller,
+            last_rowid,
+            changes,
+        });
     }
 
     /// Notes a statement of the node.
@@ -194,14 +219,23 @@ impl Journal {
     /// Call it with the savepoint of a run.
     pub(super) fn begin_run(&mut self) {
         self.tables.append(&mut self.tables_of_run);
-        self.run = (self.writes.statements.len(), self.bytes);
+        self.run = self.mark();
+    }
+
+    pub(super) fn mark(&self) -> Mark {
+        Mark(self.writes.statements.len(), self.bytes)
+    }
+
+    /// Forgets the writes after the mark, because they are undone.
+    pub(super) fn go_back(&mut self, Mark(statements, bytes): Mark) {
+        self.writes.statements.truncate(statements);
+        self.bytes = bytes;
     }
 
     /// Forgets the writes of the present run, because the node undoes them.
     pub(super) fn undo_run(&mut self) {
-        self.writes.statements.truncate(self.run.0);
+        self.go_back(self.run);
         self.tables_of_run.clear();
-        self.bytes = self.run.1;
     }
 
     /// Of the entry so far.

@@ -178,7 +178,7 @@ impl Keeper {
                 self.note_kept(first.as_ref().ok().copied());
                 if let Ok(version) = first {
                     // These files run already, so their strays are only noted.
-                    drop(self.choice.store.check_strays(version));
+                    drop(self.choice.store.check_new(version));
                 }
                 self.offer(first);
             } else if self.choice.needed().is_some()
@@ -256,7 +256,7 @@ impl Keeper {
         if self.choice.store.is_present(version) {
             self.note_kept(Some(version));
         }
-        self.choice.store.check_strays(version).map(|()| version)
+        self.choice.store.check_new(version).map(|()| version)
     }
 
     fn note_kept(&self, version: Option<Version>) {

@@ -119,7 +119,11 @@ impl Named {
             && let Some(root) = self.roots.get(*number)
         {
             let found = Declaration::files_in(&root.join(path)).unwrap_or_default();
-            files.extend(found.iter().filter_map(|it| Some((*number, path.join(it.file_name()?)))));
+            files.extend(
+                found
+                    .iter()
+                    .filter_map(|it| Some((*number, it.strip_prefix(root).ok()?.to_owned()))),
+            );
         }
         files
     }

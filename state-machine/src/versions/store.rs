@@ -49,6 +49,8 @@ pub(crate) struct Introduction {
     pub(crate) package: Option<Package>,
     /// The directory of the migrations of a program with tables.
     pub(crate) migrations: Option<PathBuf>,
+    /// Why it must not be a new version.
+    pub(crate) flaw: Option<String>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -67,6 +69,9 @@ struct Manifest {
     /// A further file in this directory makes another version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     migrations: Option<Place>,
+    /// From the first `hello`. A version that an earlier release has kept has none, so a cluster can go back to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    flaw: Option<String>,
 }
 
 /// What is known about the package that the command of this process runs.
@@ -245,7 +250,14 @@ impl VersionStore {
         let named = kept.as_ref().and_then(|kept| self.originals(kept));
         let named = named.map_or_else(|| self.named(), |(named, _)| named);
         let strays = kept.as_ref().map(|kept| strays(kept, &named)).unwrap_or_default();
+        let listed = named.listed_files(kept.as_ref().and_then(|it| it.migrations.as_ref()));
         let mut places = kept.map(|kept| kept.files).unwrap_or_default();
+        // A new migration can have a new folder.
+        places.extend(
+            listed.into_iter().filter(|(_, path)| {
+                path.extension().is_some_and(|it| it.eq_ignore_ascii_case("sql"))
+            }),
+        );
         places.extend(strays.into_iter().map(|(place, _)| place));
         places.extend(named.places().into_iter().cloned());
         stamp(&named.roots, &places)
@@ -273,6 +285,8 @@ impl VersionStore {
         }
         let intact = self.manifest(version).filter(|_| self.is_intact(version));
         let is_new = intact.is_none();
+        let flaw =
+            intact.as_ref().map_or(&it.flaw, |it| &it.flaw).clone().filter(|_| it.flaw.is_some());
         let tails = intact
             .map_or_else(|| named.roots.iter().map(|root| tail(root)).collect(), |it| it.tails);
         let manifest = Manifest {
@@ -283,6 +297,7 @@ impl VersionStore {
             tails,
             package,
             migrations,
+            flaw,
         };
         if is_new {
             self.copy_in(version, &manifest, &manifest.named.roots)?;
@@ -292,15 +307,20 @@ impl VersionStore {
         Ok(version)
     }
 
-    /// Refuses the files of a version if something was added that only looks like a migration.
+    /// Refuses the files of a new version if it has a flaw, or if something was added that only looks like a migration.
     ///
     /// Strays belong to no version, and earlier releases have not looked for them. So those that a node finds
     /// at its first look count as a part of what the cluster runs.
-    pub(crate) fn check_strays(&self, version: Version) -> Result<(), VersionError> {
+    pub(crate) fn check_new(&self, version: Version) -> Result<(), VersionError> {
         let _writing = locked(&self.writing);
-        let Some(kept) = self.manifest(version).filter(|it| it.migrations.is_some()) else {
+        let Some(kept) = self.manifest(version) else { return Ok(()) };
+        if let Some(flaw) =
+            kept.flaw.clone().filter(|_| self.needed().is_some_and(|it| it != version))
+        {
+            return Err(VersionError::FailedCheck(flaw));
+        } else if kept.migrations.is_none() {
             return Ok(());
-        };
+        }
         let found = self.originals(&kept).map(|(named, _)| strays(&kept, &named));
         let mut found = found.into_iter().flatten().map(|(_, stray)| stray);
         let file = self.directory.join(STRAYS);

@@ -86,8 +86,9 @@ impl<L: Launcher> Instance<L> {
             let modules = modules.filter_map(|module| Some(module.as_str()?.into())).collect();
             let package = Package::from_hello(&answer.package);
             let migrations = running.tables.as_ref().and_then(|it| it.directory.clone());
+            let flaw = running.tables.as_ref().and_then(|it| it.flaws.first().cloned());
             let introduction =
-                Introduction { name: answer.name.clone(), modules, package, migrations };
+                Introduction { name: answer.name.clone(), modules, package, migrations, flaw };
             running.version = choice.started(plan, &introduction).map_err(failed)?;
         }
         let parts = answer.surroundings.as_object().into_iter().flatten();

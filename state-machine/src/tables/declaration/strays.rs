@@ -15,8 +15,8 @@ const DEPTH: usize = 2;
 /// The name of such a file or folder.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
-    "{0} looks like a migration, but does not run: only the files NUMBER_NAME.sql directly in the \
-     directory of the migrations do. Put its SQL into such a file, or move it out of that directory"
+    "{0} looks like a migration, but does not run: it has another layout than the other migrations, or it is \
+     no SQL. Write its SQL as they do, or move it out of that directory. Code of the application belongs into a timer"
 )]
 pub(crate) struct Stray(pub(crate) String);
 
@@ -25,7 +25,9 @@ impl Stray {
     pub(crate) fn all_in(directory: &Path) -> Vec<Self> {
         let (migrations, others): (Vec<_>, Vec<_>) = visible(directory).partition(|it| is_sql(it));
         let is_stray = |path: &&PathBuf| {
-            if path.is_dir() {
+            if migrations.is_empty() && in_folder(path).is_some() {
+                return false;
+            } else if path.is_dir() {
                 return has_number(path) && visible(path).next().is_some()
                     || has_migrations(path, DEPTH);
             }
@@ -48,6 +50,14 @@ fn visible(directory: &Path) -> impl Iterator<Item = PathBuf> {
     all.filter(|path| !name(path).starts_with('.') && path.exists())
 }
 
+/// Returns the file with the SQL, if this is the folder of one migration.
+pub(super) fn in_folder(folder: &Path) -> Option<PathBuf> {
+    let is_known = |file: &PathBuf| {
+        ["up.sql", "migration.sql"].iter().any(|it| name(file).eq_ignore_ascii_case(it))
+    };
+    visible(folder).filter(is_known).min()
+}
+
 fn has_migrations(folder: &Path, depth: usize) -> bool {
     visible(folder).any(|path| match (path.is_dir(), has_number(&path)) {
         (true, true) => visible(&path).any(|file| is_sql(&file)),
@@ -56,7 +66,7 @@ fn has_migrations(folder: &Path, depth: usize) -> bool {
     })
 }
 
-fn name(path: &Path) -> String {
+pub(super) fn name(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
@@ -67,7 +77,7 @@ fn has_number(path: &Path) -> bool {
     rest.starts_with(|it: char| it.is_ascii_digit())
 }
 
-fn is_sql(path: &Path) -> bool {
+pub(super) fn is_sql(path: &Path) -> bool {
     has_extension(path, &["sql"])
 }
 

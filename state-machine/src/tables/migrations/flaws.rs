@@ -1,6 +1,7 @@
 //! Finds in the name and the text of a migration what would not run as its author means it.
 
-use super::tokens::{Kind, Token, code, statements, tokens};
+use super::super::declaration::flyway;
+use super::super::tokens::{Kind, Token, calls, code, statements, tokens};
 
 /// In a comment or a file's name, other tools begin the way back with one of these words.
 const DOWN: [&str; 6] = ["down", "downs", "downgrade", "undo", "rollback", "revert"];
@@ -22,7 +23,7 @@ const BESIDE_DOWN: [&str; 13] = [
 ];
 /// The comment of the tool tern.
 const DROP_BELOW: [&str; 4] = ["create", "above", "drop", "below"];
-/// The functions that read the clock. The last three need no brackets.
+/// The functions that read the clock.
 const OF_CLOCK: [&str; 10] = [
     "date",
     "time",
@@ -58,14 +59,18 @@ pub(super) enum Flaw {
          with the clock and the chance of each machine"
     )]
     CheckOfMachine(usize),
+    #[error("its line {0} has a placeholder, which only its tool can fill")]
+    Placeholder(usize),
 }
 
 impl Flaw {
     pub(super) fn advice(&self) -> &'static str {
         match self {
             Self::DownFile => "Remove it: no migration runs backwards",
+            Self::Placeholder(_) => "Write the value in its place",
             Self::DownSection(_) => {
-                "Remove that section: no migration runs backwards. If it is meant to run, reword its comment"
+                "Remove that section, or begin it with `-- migrate:down`: from level 10 on, it is then left out. \
+                 If it is meant to run, reword its comment"
             }
             Self::Nul(_) => "Save the file as UTF-8, and write char(0) for a NUL in a text",
             Self::OpenComment(_) => "End it with */",
@@ -87,6 +92,10 @@ pub(super) fn find(name: &str, sql: &str) -> Option<Flaw> {
     } else if let Some(at) = sql.find('\0') {
         return Some(Flaw::Nul(line(at)));
     }
+    // Elsewhere, `${name}` within quotes is an ordinary text.
+    let has_placeholders = flyway(name).is_some()
+        && is_among(name.rsplit('.').next().unwrap_or_default(), &["sql"])
+        || sql.contains("+goose ENVSUB ON");
     let (mut down, mut is_between, mut end) = (None, true, 0);
     // A `;` within a trigger ends no statement.
     let end_of = |it: &str| it.as_ptr().addr() - sql.as_ptr().addr() + it.len();
@@ -106,6 +115,8 @@ pub(super) fn find(name: &str, sql: &str) -> Option<Flaw> {
             return Some(Flaw::DownSection(line(at)));
         } else if kind == Kind::Quoted && text.contains("\r\n") {
             return Some(Flaw::LineEndInText(line(at)));
+        } else if sql[at..].starts_with("${") || has_placeholders && text.contains("${") {
+            return Some(Flaw::Placeholder(line(at)));
         } else if is_between && token.is(&["ANALYZE"]) {
             return Some(Flaw::Analyze(line(at)));
         } else if is_between && token.is(&["ALTER"]) && adds_check_of_machine(&sql[at..]) {
@@ -155,15 +166,4 @@ fn adds_check_of_machine(sql: &str) -> bool {
     let after_add = code(statement).skip_while(|token| !token.is(&["ADD"])).nth(1);
     after_add.is_some_and(|token| token.is(&["CONSTRAINT", "CHECK"]))
         && (reads_clock(statement) || calls(statement, &["random", "randomblob"]))
-}
-
-/// Whether it calls one of these functions. A column can have such a name, too.
-fn calls(sql: &str, functions: &[&str]) -> bool {
-    let mut name = "";
-    code(sql).any(|token| {
-        let before = std::mem::replace(&mut name, token.text);
-        let unquoted = || before.trim_matches(['"', '`', '[', ']']);
-        token.is(&["("]) && is_among(unquoted(), functions)
-            || token.is(&OF_CLOCK[7..]) && token.is(functions)
-    })
 }

@@ -4,18 +4,23 @@ use std::fs;
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use rusqlite::Batch;
+use rusqlite::fallible_iterator::FallibleIterator;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::super::{Broken, End, Fault, Reply, Rules, Run};
+use super::super::{Broken, End, Fault, Reply, Rules, Run, tokens};
 use super::*;
 use crate::machine::{Entry, Event};
 
 /// In the year 2001.
 const ENTRY_MS: u64 = 1_000_000_000_000;
 const OLD_LEVEL: level::Level = 4;
-const FIRST: &str = "CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 'one');";
-const GOOSE: &str = "-- +goose Up\nCREATE TABLE u (a);\n\n-- +goose Down\nDROP TABLE u;";
+pub(super) const FIRST: &str =
+    "CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 'one');";
+pub(super) const GOOSE: &str = "-- +goose Up\nCREATE TABLE u (a);\n\n-- +goose Down\nDROP TABLE u;";
+/// No tool has this comment, so it may mean something else.
+const LOOSE: &str = "CREATE TABLE u (a);\n\n-- Down\nDROP TABLE u;";
 const JOIN: &str = "SELECT * FROM t a, t b, t c, t d, t e, t f";
 
 struct NoProgram;
@@ -26,13 +31,13 @@ impl Rules for NoProgram {
     }
 }
 
-struct Node {
-    tables: Tables,
+pub(super) struct Node {
+    pub(super) tables: Tables,
     directory: TempDir,
 }
 
 impl Node {
-    fn new(scrutiny: Scrutiny, level: level::Level) -> Self {
+    pub(super) fn new(scrutiny: Scrutiny, level: level::Level) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("machine").join(DIRECTORY);
         fs::create_dir_all(&path).unwrap();
@@ -42,7 +47,7 @@ impl Node {
     }
 
     /// Starts a program, and applies an entry. Returns the error, or "ok".
-    fn start(&mut self, tables: &Value) -> String {
+    pub(super) fn start(&mut self, tables: &Value) -> String {
         let declaration = match Declaration::read(None, tables) {
             Ok(declaration) => declaration,
             Err(error) => return error.to_string(),
@@ -57,17 +62,17 @@ impl Node {
         }
     }
 
-    fn migrate(&mut self, all: &[&str]) -> String {
+    pub(super) fn migrate(&mut self, all: &[&str]) -> String {
         let listed = (1..).zip(all).map(|(n, sql)| json!({"name": format!("m{n}"), "sql": sql}));
         self.start(&json!({"migrations": listed.collect::<Vec<_>>()}))
     }
 
-    fn text(&self, select: &str) -> String {
+    pub(super) fn text(&self, select: &str) -> String {
         self.tables.sql.db.query_one(select, [], |row| row.get(0)).unwrap()
     }
 }
 
-fn checked() -> Node {
+pub(super) fn checked() -> Node {
     Node::new(Scrutiny::All, level::KNOWN)
 }
 
@@ -114,7 +119,9 @@ fn flawed_migration_is_refused_by_name_unless_an_earlier_release_has_run_it() {
     let mut new = Node::new(Scrutiny::ByLevel, level::SOUND_TABLES);
     assert_eq!(new.migrate(&[FIRST]), "ok");
     for (sql, reason) in flawed() {
-        for told in [checked().migrate(&[FIRST, &sql]), new.migrate(&[FIRST, &sql])] {
+        let is_left_out = foreign::without_down(&sql) != sql;
+        let newest = (!is_left_out).then(|| checked().migrate(&[FIRST, &sql]));
+        for told in newest.into_iter().chain([new.migrate(&[FIRST, &sql])]) {
             assert!(told.contains("migration m2") && told.contains(reason), "{sql}: {told}");
         }
         let mut old = Node::new(Scrutiny::ByLevel, OLD_LEVEL);
@@ -134,7 +141,7 @@ fn old_migration_runs_as_it_did_and_causes_a_warning() {
         "a\nb0"
     );
     let warnings = warnings(&node.tables.declaration);
-    assert!(warnings.len() == 3 && warnings[0].contains("m2 would be refused"), "{warnings:?}");
+    assert!(warnings.len() == 2 && warnings[0].contains("m3 would be refused"), "{warnings:?}");
 
     node.tables.level = level::SOUND_TABLES;
     let mut then = |sql| node.migrate(&[FIRST, GOOSE, cut, "ANALYZE sqlite_schema", sql]);
@@ -145,11 +152,11 @@ fn old_migration_runs_as_it_did_and_causes_a_warning() {
 #[test]
 fn trial_checks_only_what_its_cluster_has_not_run() {
     let mut node = Node::new(Scrutiny::ByLevel, OLD_LEVEL);
-    node.migrate(&[FIRST, GOOSE]);
+    node.migrate(&[FIRST, LOOSE]);
     for level in [OLD_LEVEL, level::SOUND_TABLES] {
         let trial = || Node::new(Scrutiny::beside(node.directory.path()), level);
-        assert_eq!(trial().migrate(&[FIRST, GOOSE, "CREATE TABLE good (a)"]), "ok");
-        assert!(trial().migrate(&[FIRST, GOOSE, GOOSE]).contains("m3 is refused"));
+        assert_eq!(trial().migrate(&[FIRST, LOOSE, "CREATE TABLE good (a)"]), "ok");
+        assert!(trial().migrate(&[FIRST, LOOSE, LOOSE]).contains("m3 is refused"));
     }
 }
 
@@ -208,7 +215,7 @@ fn what_only_looks_like_a_migration_is_refused_in_a_new_cluster() {
         }
         assert_eq!(Node::new(Scrutiny::ByLevel, OLD_LEVEL).start(&tables), "ok");
     }
-    assert!(checked().start(&with(&["1_a/up.sql"]).0).contains("1_a looks like a migration"));
+    assert!(checked().start(&with(&["1_a/next.sql"]).0).contains("1_a looks like a migration"));
     let harmless = "1.sql README.md .gitkeep .2.sql.swp 1.sql.orig 2.sql~ 1_notes.md atlas.sum \
                     __init__.py meta/0_snapshot.json tests/fixture.sql";
     assert_eq!(checked().start(&with(&harmless.split(' ').collect::<Vec<_>>()).0), "ok");
@@ -277,14 +284,14 @@ proptest! {
 /// Otherwise the tests of a released program would fail for a migration that it may not edit.
 #[test]
 fn later_migration_can_say_that_a_flawed_one_has_run() {
-    let told = checked().migrate(&[FIRST, GOOSE]);
+    let told = checked().migrate(&[FIRST, LOOSE]);
     assert!(told.contains("`-- outrigger: has run m2`"), "{told}");
     let vouching = "\u{feff}-- outrigger: has run m2\r\n";
-    assert_eq!(checked().migrate(&[FIRST, GOOSE, vouching]), "ok");
-    assert!(checked().migrate(&[FIRST, GOOSE, vouching, GOOSE]).contains("m4 is refused"));
-    let trial = Node::new(Scrutiny::After(1), level::KNOWN).migrate(&[FIRST, GOOSE, vouching]);
+    assert_eq!(checked().migrate(&[FIRST, LOOSE, vouching]), "ok");
+    assert!(checked().migrate(&[FIRST, LOOSE, vouching, LOOSE]).contains("m4 is refused"));
+    let trial = Node::new(Scrutiny::After(1), level::KNOWN).migrate(&[FIRST, LOOSE, vouching]);
     assert!(trial.contains("m2 is refused"), "its cluster has run only one: {trial}");
-    let itself = format!("{GOOSE}\n{vouching}");
+    let itself = format!("{LOOSE}\n{vouching}");
     assert!(checked().migrate(&[FIRST, &itself.replace('\u{feff}', "")]).contains("m2 is refused"));
 }
 

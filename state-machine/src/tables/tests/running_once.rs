@@ -14,7 +14,7 @@ fn leader() -> Node {
 }
 
 /// It has no declaration, so it knows no migration.
-fn copy() -> Node {
+pub(super) fn copy() -> Node {
     let directory = tempfile::tempdir().unwrap();
     let mut tables = Tables::open(directory.path(), 7 << 96, Duration::ZERO).unwrap();
     tables.note_level(RESULTS_LEVEL);
@@ -36,12 +36,12 @@ fn run_with(node: &mut Node, given_up: &[Setback], commands: &[String]) -> Ran {
     run_once(&mut node.tables, terms, &entries).unwrap().0
 }
 
-fn run(node: &mut Node, commands: &[Value]) -> Ran {
+pub(super) fn run(node: &mut Node, commands: &[Value]) -> Ran {
     run_with(node, &[], &commands.iter().cloned().map(call).collect::<Vec<_>>())
 }
 
 /// Returns the entry that it cannot repeat.
-fn commit(node: &mut Node, ran: &Ran) -> Option<u64> {
+pub(super) fn commit(node: &mut Node, ran: &Ran) -> Option<u64> {
     commit_with(node, ran, false)
 }
 
@@ -62,12 +62,12 @@ fn commit_with(node: &mut Node, ran: &Ran, may_differ: bool) -> Option<u64> {
     repeat(&mut node.tables, &repetition).unwrap().differs_at
 }
 
-fn commit_on_all(nodes: [&mut Node; 2], ran: &Ran) {
+pub(super) fn commit_on_all(nodes: [&mut Node; 2], ran: &Ran) {
     let [first, second] = nodes.map(|node| (commit(node, ran), node.checksum()));
     assert_eq!((first, first.0), (second, None));
 }
 
-fn results(ran: &Ran) -> Vec<String> {
+pub(super) fn results(ran: &Ran) -> Vec<String> {
     ran.runs.iter().map(|it| text(&it.result())).collect()
 }
 

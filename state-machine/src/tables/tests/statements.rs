@@ -320,8 +320,9 @@ fn schedule_with_a_flaw_is_refused_unless_its_cluster_runs_it() {
 }
 
 #[test]
-fn index_cannot_use_a_date_also_after_a_statement_that_has_computed_one_once() {
+fn index_of_level_8_cannot_use_a_date_also_after_a_statement_that_has_computed_one_once() {
     let mut node = Node::new();
+    node.tables.level = level::SOUND_TABLES;
     node.run(json!([]));
     let migration = "UPDATE t SET v = date('now'); CREATE INDEX i ON t (date(v))";
     node.tables.serve(declaration(&[SCHEMA, migration])).unwrap();

@@ -20,7 +20,12 @@ pub(super) struct Token<'a> {
     pub(super) at: usize,
 }
 
-impl Token<'_> {
+impl<'a> Token<'a> {
+    /// Returns a name without its quotes.
+    pub(super) fn unquoted(&self) -> &'a str {
+        self.text.trim_matches(['"', '\'', '`', '[', ']'])
+    }
+
     /// Whether it is one of these keywords or signs.
     pub(super) fn is(&self, all: &[&str]) -> bool {
         all.iter().any(|it| self.text.eq_ignore_ascii_case(it))
@@ -83,4 +88,24 @@ pub(super) fn statements(sql: &str) -> impl Iterator<Item = &str> {
         }
         Some(&sql[first.at..])
     })
+}
+
+/// Whether it calls one of these functions. A column can have such a name, too.
+pub(super) fn calls(sql: &str, functions: &[&str]) -> bool {
+    let mut name = "";
+    code(sql).any(|token| {
+        let before = std::mem::replace(&mut name, token.unquoted());
+        // These need no brackets.
+        let is_bare = token.is(&["current_date", "current_time", "current_timestamp"]);
+        token.is(&["("]) && functions.iter().any(|it| before.eq_ignore_ascii_case(it))
+            || is_bare && token.is(functions)
+    })
+}
+
+/// A quick look for a word in lower case, in any case and any place.
+pub(super) fn has_word(sql: &str, word: &str) -> bool {
+    let word = word.as_bytes();
+    sql.as_bytes()
+        .windows(word.len())
+        .any(|it| it[0] | 0x20 == word[0] && it.eq_ignore_ascii_case(word))
 }

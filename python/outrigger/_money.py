@@ -1,0 +1,48 @@
+"""Warns where a `Decimal` meets the floats of SQLite, or its order of texts."""
+
+from __future__ import annotations
+
+import re
+import warnings
+from collections.abc import Callable, Sequence
+from decimal import Decimal
+from typing import Any
+
+from ._parameters import places, tokens
+
+_MAX_STATEMENTS = 10_000
+_EXACT = {"+": "decimal_add(a, b)", "-": "decimal_sub(a, b)", "*": "decimal_mul(a, b)",
+          "/": "the division in Python"}
+_seen: set[str] = set()
+
+
+class FloatWarning(UserWarning):
+    """A `Decimal` is not exact here."""
+
+
+def warn(problem: str) -> None:
+    warnings.warn(problem, FloatWarning, stacklevel=1)
+
+
+def check_values(statement: str, values: Sequence[Any], schema: Callable[[], str]) -> None:
+    """Looks at each statement once. `schema` returns the SQL of all tables."""
+    if statement in _seen or len(_seen) > _MAX_STATEMENTS:
+        return
+    _seen.add(statement)
+    words = [it for it in tokens(statement) if re.match(r'[\w"]', it[0])]
+    for place in places(statement):
+        if not isinstance(values[place.number % len(values)], Decimal):
+            continue
+        if sign := next((it for it in (place.before[1], place.after) if it in _EXACT), None):
+            warn(f"SQLite computes {sign} with floats. Write {_EXACT[sign]} in: {_short(statement)}")
+        elif {"<", ">", "between"} & {*place.before} and "collate decimal" not in statement.lower():
+            names = [it[0].strip('"') for it in words if it.end() <= place.start and it[0].lower() != "between"]
+            column = rf'[(,]\s*["`[]?{re.escape(names[-1] if names else "")}\b\W*\s(?:TEXT|VARCHAR)([^,]*)'
+            found = re.findall(column, schema(), re.IGNORECASE)
+            if found and not any(re.search(r"(?i)collate\W+decimal", it) for it in found):
+                warn(f"the column {names[-1]} is compared as text, so 9.99 > 100. "
+                     f"Declare it TEXT COLLATE decimal, for: {_short(statement)}")
+
+
+def _short(statement: str) -> str:
+    return " ".join(statement.split())[:200]

@@ -1,0 +1,94 @@
+"""Gives a statement its values by name, and a list to `IN (?)`."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+_TOKEN = re.compile(
+    r"""'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^]]*]?|--.*|/\*(?s:.*?)(?:\*/|\Z)|\?\d*|[:@$]\w+(?:::\w+)*|[\w$]+|\S""")
+_LISTS = (list, tuple, set, frozenset)
+_MAX_VALUES = 32_766
+
+
+class _Place(NamedTuple):
+    start: int
+    end: int
+    name: str | None  # `None` for `?` and for numbers.
+    number: int  # Of its value, from 0.
+    before: tuple[str, ...]  # The two tokens before it, in lower case.
+    after: str
+
+
+def tokens(statement: str) -> list[re.Match[str]]:
+    """Divides SQL as SQLite does, and leaves out the comments."""
+    return [it for it in _TOKEN.finditer(statement) if not it[0].startswith(("--", "/*"))]
+
+
+@functools.lru_cache(maxsize=1024)
+def places(statement: str) -> list[_Place]:
+    """Returns the parameters of a statement."""
+    all_tokens, found, numbers, count = tokens(statement), [], dict[str, int](), 0
+    texts = ["", "", *(it[0].lower() for it in all_tokens), ""]
+    for at, token in enumerate(all_tokens):
+        sign, name = token[0][0], token[0][1:].partition("::")[0]
+        if sign != "?" and (sign not in ":@$" or not name):
+            continue
+        number = int(name) - 1 if name.isdecimal() else numbers.setdefault(name, count) if name else count
+        count = max(count, number + 1)
+        found.append(_Place(token.start(), token.end(), None if name.isdecimal() else name or None,
+                            number, tuple(texts[at:at + 2]), texts[at + 3]))
+    return found
+
+
+def is_record(value: object) -> bool:
+    return (isinstance(value, (Mapping, msgspec.Struct)) or dataclasses.is_dataclass(value)
+            or hasattr(value, "__pydantic_fields_set__"))
+
+
+def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[Any]]:
+    """Returns a statement that takes one value for each parameter, and these values."""
+    if not any(isinstance(it, _LISTS) or is_record(it) for it in values):
+        return statement, values
+    found = places(statement)
+    is_named = len(values) == 1 and is_record(values[0]) and any(it.name for it in found)
+    if is_named:
+        own = [_named(values[0], it) for it in found]
+    elif {it.number for it in found} == set(range(len(values))):
+        own = [values[it.number] for it in found]
+    else:
+        raise TypeError(f"the statement has {len({it.number for it in found})} parameters, and has got "
+                        f"{len(values)} values: pass each value by itself, and count from 1")
+    pieces, flat, done = list[str](), list[Any](), 0
+    for place, value in zip(found, own):
+        has_brackets = place.before == ("in", "(") and place.after == ")"
+        if isinstance(value, _LISTS) and (has_brackets or place.before[1] == "in"):
+            marks = ", ".join("?" * len(value))
+            flat += value
+        else:
+            # Users of sqlite3 pass all values as one list. That must not become JSON.
+            if (isinstance(value, _LISTS) and len(values) == 1 and not is_named
+                    and not place.before[0].startswith("json")):
+                raise TypeError("pass each value by itself. For a list, write IN (?), or json(?) for JSON text")
+            marks, has_brackets = "?", True
+            flat.append(value)
+        pieces += [statement[done:place.start], marks if has_brackets else f"({marks})"]
+        done = place.end
+    if len(flat) > _MAX_VALUES:
+        raise TypeError(f"a statement takes at most {_MAX_VALUES} values. "
+                        "For a longer list, write IN (SELECT value FROM json_each(?))")
+    return "".join(pieces) + statement[done:], flat
+
+
+def _named(record: Any, place: _Place) -> Any:
+    if place.name is None:
+        raise TypeError("a statement that takes its values by name cannot have ? or a number")
+    try:
+        return record[place.name] if isinstance(record, Mapping) else getattr(record, place.name)
+    except (KeyError, AttributeError):
+        raise TypeError(f"no value has the name {place.name}") from None

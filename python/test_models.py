@@ -1,0 +1,221 @@
+"""pydantic's models and constraints, and the warnings about floats. Needs `outrigger` on the path."""
+
+import dataclasses
+import json
+import subprocess
+import sys
+from collections.abc import Callable
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+import annotated_types
+import msgspec
+import pytest
+from outrigger._types import describe
+from pydantic import BaseModel, Field, PositiveInt, SecretStr, StringConstraints, field_validator
+from typing_extensions import TypedDict
+
+from outrigger import (
+    App,
+    Effect,
+    FloatWarning,
+    InvalidArguments,
+    InvalidValue,
+    Outcome,
+    Reader,
+    Sandbox,
+    Transaction,
+)
+
+TABLES = {"1": """CREATE TABLE people (name TEXT, born TEXT, tags TEXT, home TEXT);
+                  CREATE TABLE prices (plain TEXT, exact TEXT COLLATE decimal); INSERT INTO prices VALUES ('9.99', '9.99')"""}
+
+
+class Home(BaseModel):
+    city: str = Field(min_length=1)
+
+
+class Person(BaseModel):
+    name: str = Field(alias="fullName")
+    born: datetime | None = None
+    tags: list[str] = []
+    home: Home | None = None
+
+    @field_validator("name")
+    @classmethod
+    def is_no_admin(cls, name: str) -> str:
+        if name == "admin":
+            raise ValueError("this name is taken")
+        return name
+
+
+class Account(Person):
+    password: SecretStr
+
+
+class Cat(BaseModel):
+    kind: Literal["cat"] = "cat"
+
+
+class Dog(BaseModel):
+    kind: Literal["dog"] = "dog"
+
+
+@dataclasses.dataclass
+class Line:
+    count: PositiveInt
+
+
+class Basket(TypedDict):
+    lines: list[Line]
+
+
+class Packed(msgspec.Struct):
+    count: PositiveInt
+
+
+def sandbox(*functions: Callable[..., Any]) -> Sandbox:
+    app = App("test", TABLES, times="sqlite")
+    for function in functions:
+        app.command(function)
+    return Sandbox(app)
+
+
+def test_model_is_an_argument_a_row_and_a_result() -> None:
+    def add(tx: Transaction, people: list[Person]) -> list[Person]:
+        assert tx.executemany("INSERT INTO people VALUES (:name, :born, :tags, :home)", people) == 2
+        return tx.all(Person, "SELECT * FROM people")
+
+    ann = Person(fullName="ann", born=datetime(2000, 1, 1, tzinfo=timezone.utc), home=Home(city="Oslo"))
+    ann.tags.append("changed in place")
+    with sandbox(add) as box:
+        assert [it.model_dump() for it in box.call(add, [ann, Person(fullName="bob")])] == [
+            ann.model_dump(), Person(fullName="bob").model_dump()]
+        assert box.sql("SELECT home ->> 'city', tags FROM people") == [("Oslo", '["changed in place"]'), (None, "[]")]
+
+
+@pytest.mark.parametrize(("person", "error"), [
+    ({"fullName": "admin"}, r"person.fullName: .*this name is taken"),
+    ({"fullName": "ann", "home": {"city": ""}}, r"person.home.city: .*at least 1"),
+    ({}, "required"),
+])
+def test_invalid_model_is_refused(person: Any, error: str) -> None:
+    def add(tx: Transaction, person: Person) -> None: ...
+
+    with sandbox(add) as box, pytest.raises(InvalidArguments, match=error):
+        box.call(add, person)
+
+
+def test_argument_keeps_its_secret_its_unset_fields_and_its_member_of_a_union() -> None:
+    def take(tx: Transaction, account: Account, pet: Annotated[Cat | Dog, Field(discriminator="kind")],
+             home: Home | None = None) -> list[str]:
+        return [account.password.get_secret_value(), type(pet).__name__, str(home), *sorted(account.model_fields_set)]
+
+    with sandbox(take) as box:
+        told = box.call(take, Account(fullName="ann", password="s3cret", born=None), Dog())
+    assert told == ["s3cret", "Dog", "None", "born", "name", "password"]
+
+
+def test_result_has_only_its_declared_fields_and_fits_them() -> None:
+    def get(tx: Transaction) -> Person:
+        return Account(fullName="ann", password="s3cret")
+
+    def wrong(tx: Transaction) -> Home:
+        return {"city": ""}
+
+    assert json.loads(describe(get).write_result(get(None))) == {"fullName": "ann", "born": None, "tags": [], "home": None}
+    with sandbox(wrong) as box, pytest.raises(TypeError, match="result.city"):
+        box.call(wrong)
+
+
+def test_nan_in_a_model_is_refused() -> None:
+    class Point(BaseModel):
+        x: float | None
+
+    def take(tx: Transaction, point: Point) -> None: ...
+
+    with pytest.raises(InvalidValue):
+        describe(take).read_args(b'{"point": {"x": "NaN"}}')
+    with pytest.raises(InvalidValue):
+        describe(take).write_args((Point(x=float("nan")),), {})
+
+
+def test_timers_effects_and_outcomes_take_models() -> None:
+    app = App("test", TABLES, times="sqlite")
+
+    @app.effect
+    def find(effect: Effect, person: Person) -> Home: ...
+
+    @app.outcome(find)
+    def found(tx: Transaction, outcome: Outcome[Home], person: Person) -> None:
+        tx.sql("INSERT INTO people (name, home) VALUES (?, ?)", person.name, outcome.result)
+
+    @app.command
+    def begin(tx: Transaction, person: Person, now: bool = False) -> None:
+        tx.effect(find, person) if now else tx.after(timedelta(seconds=1), begin, person, True)
+
+    with Sandbox(app) as box:
+        box.call(begin, Person(fullName="ann"))
+        box.advance(timedelta(seconds=1))
+        box.finish(box.effects[0], Home(city="Oslo"))
+        assert box.sql("SELECT name, home FROM people") == [("ann", '{"city":"Oslo"}')]
+
+
+def test_constraints_are_checked_wherever_they_stand() -> None:
+    def take(tx: Transaction, count: PositiveInt = 1, basket: Basket | None = None, limit: int = Field(5, le=9),
+             code: Annotated[str, StringConstraints(to_upper=True), msgspec.Meta(max_length=2)] = "") -> str:
+        return f"{count} {basket} {limit} {code}"
+
+    with sandbox(take) as box:
+        assert box.call(take, basket={"lines": [Line(2)]}, code="no") == "1 {'lines': [Line(count=2)]} 5 NO"
+        for wrong in ({"count": -5}, {"count": "5"}, {"basket": {"lines": [Line(0)]}}, {"limit": 10}, {"code": "abc"}):
+            with pytest.raises(InvalidArguments, match=min(wrong)):
+                box.call(take, **wrong)
+    # Below level 9, an entry must run as it did in earlier releases.
+    assert describe(take, 1, False).read_args(b'{"count": -5}')["count"] == -5
+
+
+@pytest.mark.parametrize("kind", [
+    Packed, Annotated[datetime, annotated_types.Timezone(None)], Annotated[list[Home], msgspec.Meta(max_length=2)]])
+def test_constraint_that_nothing_checks_stops_a_new_program(kind: Any) -> None:
+    def take(tx: Transaction, value: kind) -> None: ...
+
+    with pytest.raises(TypeError, match=r"take, value: .* check"):
+        sandbox(take)
+
+
+def test_description_of_the_routes_has_the_schemas_of_models() -> None:
+    app = App("test", TABLES, times="sqlite")
+
+    @app.query
+    def find(db: Reader, home: Home, like: Person | None = None) -> list[Person]: ...
+
+    schemas = app._declare()["schemas"]
+    assert schemas["find_arguments"]["required"] == ["home"]
+    assert schemas["find_arguments"]["properties"]["home"]["properties"]["city"]["minLength"] == 1
+    assert "fullName" in schemas["Person"]["properties"]
+
+
+def test_program_without_models_does_not_load_pydantic() -> None:
+    shop = Path(__file__).parents[1] / "examples/shop"
+    code = "import sys, shop; shop.app._declare(); assert not {'pydantic', 'sqlalchemy'} & {*sys.modules}"
+    subprocess.run([sys.executable, "-c", code], cwd=shop, check=True)
+
+
+@pytest.mark.parametrize(("sql", "warning"), [
+    ("SELECT count(exact - ?) FROM prices", "decimal_sub"),
+    ("SELECT count(*) FROM prices WHERE prices.plain >= ?", "plain is compared as text"),
+    ("SELECT sum(exact) FROM prices WHERE exact <> ?", "decimal_sum"),
+    ("SELECT decimal_sum(decimal_mul(exact, ?1)) FROM prices WHERE exact < ?1 OR plain = ?1", None),
+    ("SELECT count(*) FROM prices WHERE plain < ? COLLATE decimal", None),
+])
+def test_decimal_that_meets_a_float_causes_a_warning(sql: str, warning: str | None, recwarn: Any) -> None:
+    def compute(tx: Transaction) -> Decimal:
+        return tx.one(Decimal, sql, Decimal(100))
+
+    with sandbox(compute) as box:
+        box.call(compute)
+    told = [str(it.message) for it in recwarn if it.category is FloatWarning]
+    assert len(told) == bool(warning) and all(warning in it for it in told), told

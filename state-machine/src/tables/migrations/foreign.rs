@@ -1,0 +1,88 @@
+//! What other tools write around the SQL of a migration: the way back, a transaction, and settings.
+
+use std::borrow::Cow;
+
+use super::super::tokens::{Kind, Token, code, tokens};
+
+/// The node sets or checks these itself, and none changes a row.
+const OF_NODE: [&str; 17] = [
+    "foreign_keys",
+    "defer_foreign_keys",
+    "foreign_key_check",
+    "integrity_check",
+    "quick_check",
+    "auto_vacuum",
+    "busy_timeout",
+    "cache_size",
+    "encoding",
+    "journal_mode",
+    "journal_size_limit",
+    "mmap_size",
+    "optimize",
+    "page_size",
+    "synchronous",
+    "temp_store",
+    "wal_autocheckpoint",
+];
+
+/// Returns whether a comment of goose, dbmate or sql-migrate begins the up section, or else the down section.
+fn begins_up(comment: &str) -> Option<bool> {
+    let comment = comment.strip_prefix("--")?.trim_start().to_ascii_lowercase();
+    let rest =
+        ["+goose ", "+migrate ", "migrate:"].iter().find_map(|it| comment.strip_prefix(it))?;
+    rest.split_whitespace().next().filter(|it| ["up", "down"].contains(it)).map(|it| it == "up")
+}
+
+/// Returns the text with empty lines in place of its down sections.
+pub(super) fn without_down(sql: &str) -> Cow<'_, str> {
+    let begins_line = |it: &Token<'_>| {
+        let before = sql[..it.at].trim_end_matches([' ', '\t', '\u{feff}']);
+        before.is_empty() || before.ends_with('\n')
+    };
+    let marks = tokens(sql).filter(|it| it.kind == Kind::Comment && begins_line(it));
+    let marks: Vec<_> = marks.filter_map(|it| Some((it.at, begins_up(it.text)?))).collect();
+    if marks.iter().all(|(_, is_up)| *is_up) {
+        return sql.into();
+    }
+    let (mut kept, mut last) = (String::new(), (0, true));
+    for next in marks.into_iter().chain([(sql.len(), true)]) {
+        let section = &sql[last.0..next.0];
+        if last.1 {
+            kept.push_str(section);
+        } else {
+            kept.extend(section.matches('\n'));
+        }
+        last = next;
+    }
+    kept.into()
+}
+
+/// Whether a statement only repeats what the node does for all migrations.
+pub(super) fn is_wrapping(statement: &str) -> bool {
+    let mut code = code(statement).filter(|it| !it.is(&[";"]));
+    let Some(first) = code.next() else { return false };
+    if first.is(&["BEGIN", "COMMIT", "END"]) {
+        return code.all(|it| it.is(&["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "TRANSACTION"]));
+    }
+    // After a missing `;`, the next statement would be left out, too.
+    let words: Vec<_> =
+        code.take(7).filter(|it| it.kind != Kind::Sign && !it.is(&["main"])).collect();
+    first.is(&["PRAGMA"]) && matches!(&words[..], [name] | [name, _] if name.is(&OF_NODE))
+}
+
+/// Returns the name in an error of SQLite that says that it would be a text, if double quotes could enclose one.
+pub(super) fn quoted_text(error: &str) -> Option<&str> {
+    error
+        .strip_prefix("no such column: ")?
+        .strip_suffix(" - should this be a string literal in single-quotes?")
+}
+
+/// Whether a statement fills the column with this quoted name from a column of the same name. Tools write
+/// that for a new column, and SQLite then gives each row the name as its value.
+pub(super) fn copies_column(statement: &str, name: &str) -> bool {
+    let mut code = code(statement);
+    code.next().is_some_and(|it| it.is(&["INSERT"]))
+        && code.by_ref().take_while(|it| !it.is(&["SELECT"])).filter(|it| it.text == name).count()
+            > 0
+        && code.take_while(|it| !it.is(&["FROM"])).any(|it| it.text == name)
+}

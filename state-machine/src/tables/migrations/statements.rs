@@ -1,0 +1,136 @@
+//! Runs the statements of one migration. SQLite gets them one by one, because it copies all the text that it gets.
+
+use rusqlite::Batch;
+use rusqlite::config::DbConfig;
+use rusqlite::fallible_iterator::FallibleIterator;
+
+use super::super::guard::{Mode, NEEDS_LEVEL};
+use super::super::sql::{Failure, Sql, quoted, rejected};
+use super::super::writes::Counters;
+use super::super::{advice, tokens};
+use super::{Stop, foreign, refusal, stop};
+
+const OF_ROWS: [&str; 6] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "SELECT", "WITH"];
+
+struct Running<'a> {
+    sql: &'a Sql,
+    is_checked: bool,
+    done: usize,
+    /// Whether SQLite has accepted the present statement.
+    has_begun: bool,
+}
+
+pub(super) fn run(sql: &Sql, name: &str, text: &str, is_checked: bool) -> Result<(), Stop> {
+    let mut running = Running { sql, is_checked, done: 0, has_begun: false };
+    sql.set_counters(Counters::default());
+    for statement in tokens::statements(text) {
+        running.has_begun = false;
+        let outcome = if sql.is_ordinary(Mode::Migration) {
+            running.as_other_tools(statement)
+        } else if foreign::is_wrapping(statement) && !tokens::has_word(statement, "quick_check") {
+            Err(rejected(NEEDS_LEVEL))
+        } else {
+            running.plainly(statement)
+        };
+        let place = || format!(" (its statement {})", running.done + 1);
+        if outcome.map_err(|why| stop(name, &place(), why, running.has_begun))? {
+            let reason = format!("a parameter would become NULL{}. Write its value", place());
+            return Err(Stop::Other(refusal(name, &reason)));
+        }
+    }
+    sql.forget_savepoints().map_err(|why| stop(name, "", rejected(why.to_string()), false))?;
+    if sql.is_ordinary(Mode::Migration) {
+        sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, false)?;
+        drop_temporary(sql)?;
+    }
+    Ok(())
+}
+
+/// Other connections and a restarted node would not have them.
+pub(super) fn drop_temporary(sql: &Sql) -> rusqlite::Result<()> {
+    let all = "SELECT type, name FROM sqlite_temp_schema WHERE type <> 'index' AND name NOT GLOB 'sqlite_*' ORDER BY rootpage";
+    let all: Vec<(String, String)> =
+        sql.own(all)?.query_map([], |row| row.try_into())?.collect::<Result<_, _>>()?;
+    all.iter().try_for_each(|(kind, name)| {
+        sql.db.execute_batch(&format!("DROP {kind} IF EXISTS temp.{}", quoted(name)))
+    })
+}
+
+fn begins(statement: &str, words: &[&str]) -> bool {
+    tokens::code(statement).next().is_some_and(|it| it.is(words))
+}
+
+impl Running<'_> {
+    /// Like [`Self::plainly`], with all that level 10 allows.
+    fn as_other_tools(&mut self, statement: &str) -> Result<bool, Failure> {
+        let sql = self.sql;
+        if foreign::is_wrapping(statement) || sql.savepoint(statement)? {
+            self.done += 1;
+            return Ok(false);
+        }
+        sql.show_counters(statement).map_err(Failure::Machine)?;
+        // ALTER TABLE reads all of the schema again, with the texts of earlier statements.
+        let mut outcome = if begins(statement, &["ALTER"]) {
+            self.with_quoted_texts(statement)
+        } else {
+            self.plainly(statement)
+        };
+        let name = match &outcome {
+            Err(Failure::Rejected { detail, .. }) if !self.has_begun => {
+                foreign::quoted_text(detail).map(str::to_owned)
+            }
+            Ok(_) | Err(_) => None,
+        };
+        if let Some(name) = name {
+            outcome = self.with_quoted_texts(statement);
+            if outcome.is_ok() && foreign::copies_column(statement, &name) && sql.db.changes() > 0 {
+                self.done -= 1;
+                return Err(rejected(format!(
+                    "there is no column {name} to copy, so each row would get this name as its value. Leave the column out, or write a value"
+                )));
+            }
+        }
+        match &mut outcome {
+            Ok(_) if begins(statement, &OF_ROWS[..4]) => sql.read_counters(statement),
+            Err(Failure::Rejected { detail, .. }) => advice::add(detail, statement),
+            Ok(_) | Err(_) => {}
+        }
+        outcome
+    }
+
+    /// A name in double quotes is then a text if no column has it, as it is by default in SQLite.
+    fn with_quoted_texts(&mut self, statement: &str) -> Result<bool, Failure> {
+        let db = &self.sql.db;
+        let allow = |it| {
+            let set = |setting| db.set_db_config(setting, it).map_err(Failure::Machine);
+            set(DbConfig::SQLITE_DBCONFIG_DQS_DML).and(set(DbConfig::SQLITE_DBCONFIG_DQS_DDL))
+        };
+        allow(true)?;
+        let outcome = self.plainly(statement);
+        allow(false).and(outcome)
+    }
+
+    /// Returns true if a checked statement has not run, because it has a parameter.
+    fn plainly(&mut self, statement: &str) -> Result<bool, Failure> {
+        {
+            let mut guard = self.sql.guard();
+            // For these two, SQLite itself reads what differs between copies. They have no subqueries.
+            guard.is_checked = self.is_checked && !begins(statement, &["ALTER", "DROP"]);
+            guard.is_of_rows = begins(statement, &OF_ROWS);
+        }
+        self.sql.guarded(Mode::Migration, |db| {
+            let mut batch = Batch::new(db, statement);
+            while let Some(mut statement) = batch.next()? {
+                if self.is_checked && statement.parameter_count() > 0 && !statement.readonly() {
+                    return Ok(true);
+                }
+                self.has_begun = true;
+                self.sql.guard().begin(true);
+                // The first step makes all changes.
+                statement.raw_query().next()?;
+                self.done += 1;
+            }
+            Ok(false)
+        })
+    }
+}
