@@ -8,14 +8,14 @@ from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, TypedDict
 
 import annotated_types
 import msgspec
+import pydantic
 import pytest
 from outrigger._types import describe
 from pydantic import BaseModel, Field, PositiveInt, SecretStr, StringConstraints, field_validator
-from typing_extensions import TypedDict
 
 from outrigger import (
     App,
@@ -165,12 +165,14 @@ def test_timers_effects_and_outcomes_take_models() -> None:
 
 def test_constraints_are_checked_wherever_they_stand() -> None:
     def take(tx: Transaction, count: PositiveInt = 1, basket: Basket | None = None, limit: int = Field(5, le=9),
+             packed: Packed | None = None, prices: dict[str, tuple[PositiveInt, ...]] | None = None,
              code: Annotated[str, StringConstraints(to_upper=True), msgspec.Meta(max_length=2)] = "") -> str:
         return f"{count} {basket} {limit} {code}"
 
     with sandbox(take) as box:
         assert box.call(take, basket={"lines": [Line(2)]}, code="no") == "1 {'lines': [Line(count=2)]} 5 NO"
-        for wrong in ({"count": -5}, {"count": "5"}, {"basket": {"lines": [Line(0)]}}, {"limit": 10}, {"code": "abc"}):
+        for wrong in ({"count": -5}, {"count": "5"}, {"basket": {"lines": [Line(0)]}}, {"limit": 10}, {"code": "abc"},
+                      {"packed": Packed(0)}, {"prices": {"tea": (1, 0)}}):
             with pytest.raises(InvalidArguments, match=min(wrong)):
                 box.call(take, **wrong)
     # Below level 9, an entry must run as it did in earlier releases.
@@ -178,12 +180,92 @@ def test_constraints_are_checked_wherever_they_stand() -> None:
 
 
 @pytest.mark.parametrize("kind", [
-    Packed, Annotated[datetime, annotated_types.Timezone(None)], Annotated[list[Home], msgspec.Meta(max_length=2)]])
+    Annotated[datetime, annotated_types.Timezone(None)], Annotated[list[Home], msgspec.Meta(max_length=2)]])
 def test_constraint_that_nothing_checks_stops_a_new_program(kind: Any) -> None:
     def take(tx: Transaction, value: kind) -> None: ...
 
     with pytest.raises(TypeError, match=r"take, value: .* check"):
         sandbox(take)
+
+
+def arrives(kind: Any, value: Any) -> Any:
+    def take(tx: Transaction, it: kind) -> None: ...
+
+    return describe(take).read_args(describe(take).write_args((value,), {}))["it"]
+
+
+def returns(kind: Any, value: Any) -> tuple[Any, Any]:
+    """Returns the JSON of a result, and what a client reads from it."""
+    def give(tx: Transaction) -> kind: ...
+
+    text = describe(give).write_result(value)
+    return json.loads(text), describe(give).read_result(text)
+
+
+def test_dataclass_with_a_constraint_is_built_once_and_keeps_its_json() -> None:
+    """Found by review: pydantic built it again, and read its bytes as UTF-8."""
+    @dataclasses.dataclass
+    class Price:
+        euros: PositiveInt
+        note: str = None
+        count: PositiveInt = 0
+
+        def __post_init__(self) -> None:
+            self.euros *= 100
+
+    @pydantic.dataclasses.dataclass
+    class File:
+        content: bytes
+        copies: PositiveInt
+
+    assert dataclasses.astuple(arrives(Price, {"euros": 1})) == (100, None, 0)
+    assert arrives(File, {"content": "aGk=", "copies": 1}).content == b"hi"
+    with pytest.raises(msgspec.ValidationError, match="copies"):
+        arrives(File, {"content": "", "copies": 0})
+
+
+def test_argument_arrives_unchanged_or_is_an_error() -> None:
+    class User(BaseModel):
+        role: str = "user"
+        note: str | None = Field(None, exclude=True)
+
+    class Admin(User):
+        role: str = "admin"
+
+    class Guest(BaseModel):
+        role: str = "guest"
+
+    assert arrives(User, Admin()).role == "admin"
+    assert arrives(pydantic.JsonValue, {"a": [1]}) == {"a": [1]}
+    for kind, value in [(User, User(note="lost")), (User | Guest, Guest())]:
+        with pytest.raises(TypeError, match="another value"):
+            arrives(kind, value)
+
+
+def test_client_reads_aliases_and_computed_fields_and_gets_nothing_undeclared() -> None:
+    class Public(BaseModel, extra="forbid"):
+        user_id: int = Field(0, serialization_alias="userId")
+
+        @pydantic.computed_field
+        def twice(self) -> int:
+            return 2 * self.user_id
+
+    @dataclasses.dataclass
+    class Page:
+        homes: list[Home]
+
+    value = {"a": [Public(user_id=7)]}
+    assert returns(dict[str, list[Public] | None], value) == ({"a": [{"userId": 7, "twice": 14}]}, value)
+    assert returns(Page, Page([{"city": "Oslo", "password": "s3cret"}]))[0] == {"homes": [{"city": "Oslo"}]}
+
+
+def test_secret_is_stored_as_it_is() -> None:
+    def store(tx: Transaction, account: Account) -> list[str]:
+        [(password, whole)] = tx.sql("SELECT ?, ?", account.password, account)
+        return [password, tx.one(tuple[Account], "SELECT ?", whole)[0].password.get_secret_value()]
+
+    with sandbox(store) as box:
+        assert box.call(store, Account(fullName="ann", password="s3cret")) == ["s3cret"] * 2
 
 
 def test_description_of_the_routes_has_the_schemas_of_models() -> None:

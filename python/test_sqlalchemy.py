@@ -107,12 +107,32 @@ def test_command_cannot_keep_half_of_a_flush(rolls_back: bool) -> None:
 def test_savepoints_undo_their_part() -> None:
     def work(tx: Transaction) -> None:
         for name, block in [("a", tx.savepoint), ("b", tx.savepoint), ("c", lambda: session(tx).begin_nested())]:
-            with contextlib.suppress(sa.exc.IntegrityError), block():
+            with contextlib.suppress(sa.exc.IntegrityError if name == "c" else ConstraintFailed), block():
+                tx.sql("INSERT INTO item (name) VALUES (?)", f"undone before {name}")
                 session(tx).add_all([Item(name=f"undone {name}"), Item(name="tea", price=1)])
             with block():
                 session(tx).add(Item(name=name))
 
     assert run(work)[1] == ["a", "b", "c"]
+
+
+def test_session_from_a_failed_savepoint_goes_on() -> None:
+    def work(tx: Transaction) -> None:
+        with contextlib.suppress(ConstraintFailed), tx.savepoint():
+            (opened := session(tx)).add(Item(name="tea"))
+        opened.add(Item(name="a"))
+
+    assert run(work)[1] == ["a"]
+
+
+@pytest.mark.parametrize(("end", "error"), [("begin_nested", "never released"), ("rollback", "rolled back")])
+def test_session_drops_no_write_in_silence(end: str, error: str) -> None:
+    def work(tx: Transaction) -> None:
+        session(tx).get(Item, 1)
+        tx.sql("INSERT INTO item (name) VALUES ('a')")
+        getattr(session(tx), end)()
+
+    assert run(work, SqlError, error)[1] == []
 
 
 def test_query_cannot_write() -> None:
@@ -135,6 +155,9 @@ PRICE, TOTAL = Item.price, select(func.sum(Item.price))
     (select(PRICE * Decimal("0.075")).where(PRICE.between(9, Decimal("9.995"))), "0.74925"),
     (select(-PRICE).order_by(PRICE * 2 + 1), "-9.99 -20.00 -119.10"),
     (TOTAL, "149.09"),
+    (select(PRICE + Decimal("0.11") + Decimal("-10.1"), Item.id).where(PRICE * Item.id * 3 < 30), "0.00"),
+    (select(Item.name).where(func.ifnull(PRICE, 0) < 20, func.max(0, PRICE) < 20), "tea"),
+    (select(func.sum(sa.case((Item.id == 3, 0), else_=PRICE)) - 129), "0.09"),
     (TOTAL.group_by(Item.id).having(func.sum(PRICE) > 10).order_by(func.sum(PRICE)), "20.00 119.10"),
     (select(func.sum(PRICE).filter(PRICE < 100).over(order_by=PRICE)), "9.99 29.99 29.99"),
     (select(func.max(PRICE)), "119.10"),
@@ -145,6 +168,16 @@ PRICE, TOTAL = Item.price, select(func.sum(Item.price))
 ])
 def test_numeric_is_exact(statement: Any, expected: str) -> None:
     assert run(lambda tx: " ".join(map(str, session(tx).scalars(statement))))[0] == expected
+
+
+def test_stored_value_is_rounded_to_its_scale_and_a_row_is_a_result() -> None:
+    def work(tx: Transaction) -> Any:
+        session(tx).get_one(Item, 1).price *= Decimal("1.5")
+        session(tx).add(Item(name="a", price=1))
+        session(tx).execute(sa.update(Item).where(PRICE > Decimal("119.095")).values(price=Decimal("-0.005")))
+        return [tx.all(str, "SELECT price FROM item ORDER BY id"), session(tx).execute(select(Item.id, PRICE)).first()]
+
+    assert run(work)[0] == [["14.99", "-0.01", "20", "1.00"], [2, "-0.01"]]
 
 
 def test_division_of_a_numeric_causes_a_warning() -> None:
@@ -206,3 +239,32 @@ def test_alembic_writes_the_next_migration_and_keeps_what_it_does_not_know() -> 
         assert box.sql("SELECT name, price, note FROM item WHERE price < 100") == [("tea", "9.990", None)]
         kept = "SELECT count(*) FROM sqlite_schema WHERE name IN ('words', 'learn', 'lower_names', 'ix_item_price')"
         assert box.sql(kept) == [(4,)]
+
+
+def test_rebuilt_table_keeps_its_clauses_and_views_and_gets_exact_money() -> None:
+    first = """CREATE TABLE bank (id INTEGER PRIMARY KEY);
+        CREATE TABLE account (id INTEGER PRIMARY KEY AUTOINCREMENT, mail TEXT COLLATE NOCASE, old INTEGER UNIQUE,
+            balance NUMERIC(10, 2), CHECK (balance >= 0));
+        CREATE VIEW mails AS SELECT mail FROM account; INSERT INTO account VALUES (1, 'Ann', 1, 119.10 - 119)"""
+    models = sa.MetaData()
+    sa.Table("bank", models, sa.Column("id", sa.Integer, primary_key=True))
+    sa.Table("account", models, sa.Column("id", sa.Integer, primary_key=True), sa.Column("mail", sa.Text, unique=True),
+             sa.Column("old", sa.Integer, unique=True), sa.Column("balance", sa.Numeric(10, 2)),
+             sa.Column("bank", sa.ForeignKey("bank.id")), sa.Index("lower_mails", sa.text("lower(mail)")))
+    second = next_migration(App("test", {"1": first}, times="sqlite"), models)
+    assert "--" not in second and all(it in second for it in ("AUTOINCREMENT", "balance >= 0", "lower_mails")), second
+    app = App("test", {"1": first, "2": second}, times="sqlite")
+    assert (third := next_migration(app, models)) == "", second + third
+    with Sandbox(app) as box:
+        assert box.sql("SELECT balance FROM account JOIN mails USING (mail) WHERE account.mail = 'ANN'") == [("0.10",)]
+
+
+def test_new_column_gets_the_default_of_its_model_and_a_loss_is_named() -> None:
+    first = {"1": "CREATE TABLE post (id INTEGER PRIMARY KEY, old TEXT); INSERT INTO post VALUES (1, 'a'); CREATE TABLE other (a)"}
+    post = sa.Table("post", sa.MetaData(), sa.Column("id", sa.Integer, primary_key=True),
+                    sa.Column("title", sa.Text, nullable=False, default="it's :new"),
+                    sa.Column("price", sa.Numeric(10, 2), nullable=False, default=Decimal("0.00")))
+    second = next_migration(App("test", first, times="sqlite"), post.metadata)
+    assert "post.old is dropped" in second and "other has no model" in second
+    with Sandbox(App("test", {**first, "2": second}, times="sqlite")) as box:
+        assert box.sql("SELECT * FROM post") == [(1, "it's :new", "0.00")]

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Callable
-from decimal import Decimal
+from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal
 from typing import Any
 
 from sqlalchemy import cast, pool, types, util
 from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDialect, SQLiteTypeCompiler
-from sqlalchemy.sql import elements, operators, selectable
+from sqlalchemy.sql import elements, functions, operators, selectable
 
 from . import dbapi
 from ._app import App
@@ -22,10 +23,24 @@ _COMPARISONS = {operators.eq, operators.ne, operators.lt, operators.le, operator
 _ARITHMETIC: dict[Any, str] = {
     operators.add: "decimal_add", operators.sub: "decimal_sub", operators.mul: "decimal_mul"}
 _DIVISIONS = {operators.truediv, operators.floordiv, operators.mod}
+_CHOICES = ("coalesce", "ifnull", "nullif", "iif", "min", "max", "sum")
 
 
-def _is_exact(expression: Any) -> bool:
-    kind = getattr(expression, "type", None)
+def _is_exact(it: Any) -> bool:
+    """SQLAlchemy often takes the type of an expression from its first part, as in `case((free, 0), else_=price)`."""
+    parts: Any = ()
+    if isinstance(it, elements.Case):
+        parts = [it.else_, *(value for _, value in it.whens)]
+    elif isinstance(it, functions.Function) and it.name.lower() in _CHOICES:
+        parts = it.clauses
+    elif isinstance(it, (elements.Grouping, elements.Label, elements.Over)):
+        parts = [it.element]
+    elif getattr(it, "operator", None) in _ARITHMETIC and not isinstance(it.type, (types.Float, types.String)):
+        parts = it.clauses if isinstance(it, elements.ExpressionClauseList) else [it.left, it.right]
+    return _is_numeric(getattr(it, "type", None)) or any(map(_is_exact, parts))
+
+
+def _is_numeric(kind: Any) -> bool:
     while isinstance(kind, types.TypeDecorator):
         kind = kind.impl_instance
     return isinstance(kind, types.Numeric) and not isinstance(kind, types.Float)
@@ -38,8 +53,13 @@ def _as_decimal(sql: str) -> str:
     return f"(CAST({exact} AS TEXT) COLLATE decimal)"
 
 
+def _rounding(write: Any, scale: int) -> Callable[[Any], str | None]:
+    step, context = Decimal(1).scaleb(-scale), Context(MAX_PREC, ROUND_HALF_UP)
+    return lambda value: None if (text := write(value)) is None else f"{context.quantize(Decimal(text), step):f}"
+
+
 class _Numeric(types.Numeric[Any]):
-    """Nothing is rounded. A value with fewer digits than the scale is read with further zeros."""
+    """It rounds nothing, because it also binds a factor. A value with fewer digits than the scale is read with further zeros."""
 
     def bind_processor(self, dialect: Any) -> Callable[[Any], Any]:
         def write(value: Any) -> str | None:
@@ -81,6 +101,15 @@ class _TypeCompiler(SQLiteTypeCompiler):
 class _Compiler(SQLiteCompiler):
     """Each expression of the type `Numeric` is a text with the collation `decimal`."""
 
+    @util.memoized_property
+    def _bind_processors(self) -> Any:
+        """A value that is stored in a column is rounded to the scale of that column, as in PostgreSQL."""
+        found = dict(SQLiteCompiler._bind_processors.fget(self))
+        for it, name in self.bind_names.items():
+            if it._is_crud and _is_numeric(it.type) and (scale := getattr(it.type, "scale", None)) is not None:
+                found[name] = _rounding(found[name], scale)
+        return found
+
     def visit_binary(self, binary: Any, *more: Any, **kw: Any) -> str:
         operator, sides = binary.operator, (binary.left, binary.right)
         if not any(map(_is_exact, (binary, *sides))) or kw.get("override_operator"):
@@ -96,6 +125,17 @@ class _Compiler(SQLiteCompiler):
             warn("SQLite divides a Numeric as a float. Divide in Python, or multiply with a Decimal")
         sql = super().visit_binary(binary, *more, **kw)
         return _as_decimal(sql) if _is_exact(binary) else sql
+
+    def visit_expression_clauselist(self, clauselist: Any, **kw: Any) -> str:
+        """Such as `a + b + c`."""
+        if not (name := _ARITHMETIC.get(clauselist.operator)) or not _is_exact(clauselist):
+            return super().visit_expression_clauselist(clauselist, **kw)
+        parts = [self.process(it, **kw) for it in clauselist.clauses]
+        return _as_decimal(functools.reduce(lambda left, right: f"{name}({left}, {right})", parts))
+
+    def _add_to_result_map(self, keyname: Any, name: Any, objects: Any, type_: Any) -> None:
+        is_mistaken = not _is_numeric(type_) and any(map(_is_exact, objects))
+        super()._add_to_result_map(keyname, name, objects, types.Numeric() if is_mistaken else type_)
 
     def visit_neg_unary_operator(self, unary: Any, operator: Any, **kw: Any) -> str:
         sql = self.process(unary.element, **kw)

@@ -1,140 +1,23 @@
-"""Types that need pydantic. Only such a type imports it.
-
-A type with a model belongs to pydantic alone. One that only has its constraints, such as `PositiveInt`, is read
-and written by msgspec, as any other, and pydantic then checks the value.
-"""
+"""Reads and writes the types that have a model of pydantic. Only such a type imports pydantic."""
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
-import importlib.util
+import functools
+import json
 import typing
-from collections.abc import Iterator
 from typing import Any, Literal
 
 import msgspec
 
-_OF_CONSTRAINTS = ("annotated_types", "pydantic", "fastapi", "sqlmodel")
-# pydantic passes over these.
-_IGNORED = ("Timezone", "Unit")
+from ._constraints import as_msgspec
+from ._survey import Survey, fields_of, is_model
+
 _MASK = b"**********"
 REFERENCE = "#/components/schemas/{name}"
 
 
-def is_model(kind: Any) -> bool:
-    return isinstance(kind, type) and any(
-        hasattr(kind, it) for it in ("__get_pydantic_core_schema__", "__pydantic_validator__"))
-
-
-def is_field(it: Any) -> bool:
-    """Whether this is what `Field(…)` returns."""
-    return any(kind.__name__ == "FieldInfo" for kind in type(it).__mro__)
-
-
-def _is_constraint(it: Any) -> bool:
-    if is_field(it):
-        return bool(it.metadata)
-    kind = it if isinstance(it, type) else type(it)
-    return (hasattr(it, "__get_pydantic_core_schema__") or kind.__name__ != "Doc"
-            and any(base.__module__.startswith(_OF_CONSTRAINTS) for base in kind.__mro__))
-
-
-@dataclasses.dataclass
-class Survey:
-    """What a type has, at any depth."""
-
-    models: list[type] = dataclasses.field(default_factory=list)
-    constraints: list[Any] = dataclasses.field(default_factory=list)
-    of_msgspec: list[Any] = dataclasses.field(default_factory=list)
-    out_of_reach: list[Any] = dataclasses.field(default_factory=list)
-    _seen: set[tuple[type, bool]] = dataclasses.field(default_factory=set)
-
-    def add(self, kind: Any, is_in_struct: bool = False) -> Survey:
-        base = typing.get_origin(kind) or kind
-        inner = [] if base is Literal else list(typing.get_args(kind))
-        notes = getattr(kind, "__metadata__", ()) if base is typing.Annotated else ()
-        if notes:
-            inner = inner[:1]
-        elif isinstance(base, type) and (base, is_in_struct) not in self._seen:
-            self._seen.add((base, is_in_struct))
-            self.models += [base] * is_model(base)
-            is_in_struct |= issubclass(base, msgspec.Struct)
-            inner += _fields(base)
-        elif type(kind).__name__ in ("NewType", "TypeAliasType") and (kind, is_in_struct) not in self._seen:
-            self._seen.add((kind, is_in_struct))
-            inner.append(getattr(kind, "__supertype__", None) or kind.__value__)
-        for note in notes:
-            if isinstance(note, msgspec.Meta):
-                self.of_msgspec.append(note)
-            elif _is_constraint(note):
-                is_ignored = is_in_struct or type(note).__name__ in _IGNORED
-                (self.out_of_reach if is_ignored else self.constraints).append(note)
-        for it in inner:
-            self.add(it, is_in_struct)
-        return self
-
-    def flaw(self) -> str | None:
-        """Returns what nothing would check."""
-        if self.out_of_reach:
-            return (f"nothing checks {self.out_of_reach[0]!r} there. "
-                    "Write msgspec.Meta in a msgspec.Struct, or check it in the function")
-        if self.models and self.of_msgspec:
-            return f"pydantic does not check {self.of_msgspec[0]!r} beside a model. Write pydantic.Field"
-        if self.constraints and not importlib.util.find_spec("pydantic"):
-            return f"nothing checks {self.constraints[0]!r}. Install pydantic, or write msgspec.Meta"
-        return None
-
-
-def _fields(kind: type) -> list[Any]:
-    if hasattr(kind, "model_fields"):
-        return [it.rebuild_annotation() for it in kind.model_fields.values()]
-    if not (dataclasses.is_dataclass(kind) or issubclass(kind, (msgspec.Struct, tuple, dict))):
-        return []
-    try:
-        hints = typing.get_type_hints(kind, include_extras=True)
-    except NameError:  # msgspec or pydantic says more about it.
-        return []
-    defaults = [getattr(kind, name, None) for name in hints]
-    return [*hints.values(), *(typing.Annotated[Any, it] for it in defaults if is_field(it))]
-
-
-@contextlib.contextmanager
-def _as_msgspec(place: str) -> Iterator[None]:
-    """Callers know one kind of error. It has no values, because those can be secret."""
-    import pydantic
-
-    try:
-        yield
-    except pydantic.ValidationError as error:
-        found = error.errors(include_input=False)[:10]
-        raise msgspec.ValidationError("; ".join(
-            f"{'.'.join(filter(None, [place, *map(str, it['loc'])]))}: {it['msg']}".removeprefix(": ")
-            for it in found)) from None
-
-
-class Constrained:
-    """Checks a value that msgspec has read."""
-
-    def __init__(self, kind: Any, place: str) -> None:
-        import pydantic
-
-        config = pydantic.ConfigDict(revalidate_instances="always", arbitrary_types_allowed=True)
-        # A dataclass takes no settings, unless it stands within another type.
-        try:
-            self._adapter = pydantic.TypeAdapter(dict[str, kind], config=config)
-        except pydantic.PydanticUserError as error:
-            raise TypeError(f"pydantic cannot check its constraints: {str(error).splitlines()[0]}") from None
-        self._place = place
-
-    def check(self, value: Any) -> Any:
-        with _as_msgspec(""):
-            return self._adapter.validate_python({self._place: value})[self._place]
-
-
 class Modelled:
-    """Reads and writes a type that has a model."""
-
     def __init__(self, kind: Any, place: str) -> None:
         import pydantic
 
@@ -143,33 +26,60 @@ class Modelled:
         except pydantic.PydanticUserError as error:
             raise TypeError(f"{place or kind} has a pydantic model, so pydantic must know all of its type, and it knows "
                             f"no msgspec.Struct: {str(error).splitlines()[0]}") from None
-        self._place = place
+        self._kind, self._place = kind, place
+        self._is_written_otherwise = any(map(_output_names, Survey(kind).models))
 
-    def read(self, json: Any) -> Any:
-        with _as_msgspec(self._place):
-            value = self._adapter.validate_json(json if isinstance(json, str) else bytes(json), by_name=True)
+    def read(self, text: Any) -> Any:
+        with as_msgspec(self._place):
+            value = self._adapter.validate_json(text if isinstance(text, str) else bytes(text), by_name=True)
             return _with_checked_tables(value)
 
+    def read_result(self, text: Any) -> Any:
+        return self.read(json.dumps(_as_input(json.loads(text), self._kind)) if self._is_written_otherwise else text)
+
     def convert(self, value: Any) -> Any:
-        with _as_msgspec(self._place):
-            return _with_checked_tables(self._adapter.validate_python(value, by_name=True))
+        """For a row of SQL, which has only a few types."""
+        with as_msgspec(self._place):
+            return _with_checked_tables(self._adapter.validate_python(value, strict=False, by_name=True))
 
     def write_result(self, value: Any) -> bytes:
         """As in FastAPI, any object with the attributes will do, and only the declared ones are written."""
-        _load(value)
-        with _as_msgspec(self._place):
-            value = self._adapter.validate_python(value, from_attributes=True, by_name=True)
-        return bytes(self._adapter.dump_json(value, by_alias=True, warnings=False))
-
-    def write_argument(self, value: Any) -> bytes:
-        """The receiver gets the secrets, and can still tell which fields were set."""
         import pydantic_core
 
-        options = {"round_trip": True, "by_alias": False, "warnings": False, "exclude": _untouched(value)}
-        json = self._adapter.dump_json(value, **options)
-        if _MASK in json:
-            json = pydantic_core.to_json(_revealed(self._adapter.dump_python(value, **options)))
-        return bytes(json)
+        _load(value)
+        with as_msgspec(self._place):
+            value = self._adapter.validate_python(value, from_attributes=True, by_name=True)
+            try:
+                return bytes(self._adapter.dump_json(value, by_alias=True, warnings="error"))
+            except pydantic_core.PydanticSerializationError:
+                # An instance has a field of another type, which pydantic would write whole.
+                plain = self._adapter.dump_python(value, round_trip=True, by_alias=False, warnings=False)
+                value = self._adapter.validate_python(plain, from_attributes=True, by_name=True)
+                return bytes(self._adapter.dump_json(_with_checked_tables(value), by_alias=True, warnings=False))
+
+    def write_input(self, value: Any, left_out: Any = None) -> bytes:
+        """Returns JSON from which `read` makes the value again, with its secrets."""
+        import pydantic_core
+
+        _load(value)
+        options = {"round_trip": True, "by_alias": False, "warnings": False, "exclude": left_out}
+        text = self._adapter.dump_json(value, **options)
+        if _MASK in text:
+            text = pydantic_core.to_json(_revealed(self._adapter.dump_python(value, **options)))
+        return bytes(text)
+
+    def write_argument(self, value: Any) -> bytes:
+        """The receiver gets an equal value, and where possible can still tell which fields were set."""
+        for left_out in (_untouched(value), None):
+            text = self.write_input(value, left_out)
+            try:
+                if _is_same(value, self.read(text)):
+                    return text
+            except msgspec.ValidationError:  # The receiver says so.
+                return text
+        raise TypeError(
+            f"{self._place} would arrive as another value. A field with exclude=True, a serializer that loses something, "
+            "a validator that changes its own result, and a union without a Literal can cause that")
 
     def stand_in(self, schemas: dict[str, Any], mode: str) -> Any:
         """Returns a type that keeps JSON as it is, and has our schema. Adds those to which that refers."""
@@ -192,17 +102,16 @@ def _items(value: Any) -> Any:
         return enumerate(value)
     if isinstance(value, dict):
         return value.items()
-    return vars(value).items() if hasattr(value, "__pydantic_fields_set__") else ()
+    # SQLAlchemy reads a column of a table model when it is asked for.
+    names = getattr(type(value), "__pydantic_fields__", None) or (
+        [it.name for it in dataclasses.fields(value)] if dataclasses.is_dataclass(value) else ())
+    return [(name, getattr(value, name, None)) for name in names]
 
 
 def _load(value: Any) -> None:
     """pydantic would leave out the columns of a table model that SQLAlchemy has not read yet."""
-    if _is_table(value):
-        for name in type(value).model_fields:
-            getattr(value, name)
-    elif isinstance(value, (list, tuple, dict)):
-        for _, item in _items(value):
-            _load(item)
+    for _, item in _items(value):
+        _load(item)
 
 
 def _with_checked_tables(value: Any) -> Any:
@@ -210,11 +119,21 @@ def _with_checked_tables(value: Any) -> Any:
     if _is_table(value):
         return type(value).model_validate({it: getattr(value, it) for it in value.model_fields_set})
     changed = {at: new for at, item in _items(value) if (new := _with_checked_tables(item)) is not item}
-    if isinstance(value, tuple):
-        return tuple(changed.get(at, it) for at, it in enumerate(value)) if changed else value
+    if isinstance(value, tuple) and changed:
+        return getattr(value, "_make", tuple)(changed.get(at, it) for at, it in enumerate(value))
     for at, new in changed.items():
-        (value if isinstance(value, (list, dict)) else vars(value))[at] = new
+        (type(value).__setitem__ if isinstance(value, (list, dict)) else object.__setattr__)(value, at, new)
     return value
+
+
+def _is_same(sent: Any, read: Any) -> bool:
+    """A dict may become a model, a text a number, and an instance that of its declared class."""
+    if is_model(type(sent)) and not isinstance(sent, type(read)):
+        return False
+    if items := dict(_items(read)):
+        own = dict(_items(sent))
+        return all(_is_same(own[at], it) for at, it in items.items() if at in own)
+    return bool(sent == read or read is not None and type(sent) is not type(read))
 
 
 def _untouched(value: Any) -> dict[Any, Any]:
@@ -222,11 +141,9 @@ def _untouched(value: Any) -> dict[Any, Any]:
     found: dict[Any, Any] = {}
     fields = getattr(type(value), "model_fields", {})
     for at, item in _items(value):
-        field = fields.get(at)
-        if field is None and fields:
-            continue
         # A union needs the Literal to choose its member.
-        if (field and at not in value.model_fields_set and typing.get_origin(field.annotation) is not Literal
+        if ((field := fields.get(at)) and at not in value.model_fields_set
+                and typing.get_origin(field.annotation) is not Literal
                 and (item == field.default or field.default_factory in (list, dict, set) and not item)):
             found[at] = True
         elif inner := _untouched(item):
@@ -242,11 +159,46 @@ def _revealed(value: Any) -> Any:
     return value.get_secret_value() if hasattr(value, "get_secret_value") else value
 
 
-def as_builtins(value: Any) -> Any:
-    """Lets msgspec write a model where no type is declared."""
-    if not is_model(type(value)):
-        raise TypeError(f"Encoding objects of type {type(value).__name__} is unsupported")
-    import pydantic
+def _output_names(kind: Any) -> dict[str, str | None]:
+    """Returns the names that a model writes but does not read, each with its field. A computed one has none."""
+    names: dict[str, str | None] = {
+        it.alias or name: None for name, it in getattr(kind, "model_computed_fields", {}).items()}
+    for name, it in getattr(kind, "model_fields", {}).items():
+        if it.serialization_alias not in (None, name, it.validation_alias):
+            names[it.serialization_alias] = name
+    return names
 
-    _load(value)
-    return pydantic.TypeAdapter(type(value)).dump_python(value, mode="json", by_alias=True)
+
+def _as_input(value: Any, kind: Any) -> Any:
+    """Gives the JSON of a result the names that its models read."""
+    base, inner = typing.get_origin(kind) or kind, typing.get_args(kind)
+    if not isinstance(value, (dict, list)) or base is Literal:
+        return value
+    if base is typing.Annotated or not isinstance(base, type) or base.__name__ == "UnionType":
+        return functools.reduce(_as_input, inner[:1] if base is typing.Annotated else inner, value)
+    if isinstance(value, list):
+        kinds = [it for it in inner if it is not ...] or [*fields_of(base).values()] or [Any]
+        return [_as_input(it, kinds[at % len(kinds)]) for at, it in enumerate(value)]
+    names, kinds_by_name = _output_names(base), fields_of(base)
+    kinds_by_name.update({it.alias: it.annotation for it in getattr(base, "model_fields", {}).values()})
+    renamed = ((names.get(key, key), it) for key, it in value.items())
+    return {key: _as_input(it, kinds_by_name.get(key, inner[-1] if inner else Any)) for key, it in renamed if key is not None}
+
+
+@functools.lru_cache(maxsize=1024)
+def _of_class(kind: type) -> Modelled:
+    if not is_model(kind) and not hasattr(kind, "get_secret_value"):
+        raise TypeError(f"Encoding objects of type {kind.__name__} is unsupported")
+    return Modelled(kind, "")
+
+
+def as_output(value: Any) -> Any:
+    """Lets msgspec write a row of SQLAlchemy, and a model where no type is declared."""
+    if hasattr(value, "_mapping"):
+        return tuple(value)
+    return msgspec.Raw(_of_class(value.__class__).write_result(value))
+
+
+def as_stored(value: Any) -> Any:
+    """Lets msgspec write a model for SQL, from where the same value must come back."""
+    return json.loads(_of_class(value.__class__).write_input(value))

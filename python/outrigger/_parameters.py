@@ -23,6 +23,7 @@ class _Place(NamedTuple):
     number: int  # Of its value, from 0.
     before: tuple[str, ...]  # The two tokens before it, in lower case.
     after: str
+    is_item: bool  # Of `IN (…)`.
 
 
 def tokens(statement: str) -> list[re.Match[str]]:
@@ -35,14 +36,20 @@ def places(statement: str) -> list[_Place]:
     """Returns the parameters of a statement."""
     all_tokens, found, numbers, count = tokens(statement), [], dict[str, int](), 0
     texts = ["", "", *(it[0].lower() for it in all_tokens), ""]
+    brackets = [""]  # The word before each open one.
     for at, token in enumerate(all_tokens):
+        if token[0] == "(":
+            brackets.append(texts[at + 1])
+        elif token[0] == ")" and len(brackets) > 1:
+            brackets.pop()
         sign, name = token[0][0], token[0][1:].partition("::")[0]
         if sign != "?" and (sign not in ":@$" or not name):
             continue
         number = int(name) - 1 if name.isdecimal() else numbers.setdefault(name, count) if name else count
         count = max(count, number + 1)
         found.append(_Place(token.start(), token.end(), None if name.isdecimal() else name or None,
-                            number, tuple(texts[at:at + 2]), texts[at + 3]))
+                            number, tuple(texts[at:at + 2]), texts[at + 3],
+                            brackets[-1] == "in" and texts[at + 1] in ("(", ",") and texts[at + 3] in (")", ",")))
     return found
 
 
@@ -51,9 +58,13 @@ def is_record(value: object) -> bool:
             or hasattr(value, "__pydantic_fields_set__"))
 
 
+def _is_compound(value: object) -> bool:
+    return isinstance(value, _LISTS) or is_record(value)
+
+
 def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[Any]]:
     """Returns a statement that takes one value for each parameter, and these values."""
-    if not any(isinstance(it, _LISTS) or is_record(it) for it in values):
+    if not any(map(_is_compound, values)):
         return statement, values
     found = places(statement)
     is_named = len(values) == 1 and is_record(values[0]) and any(it.name for it in found)
@@ -66,8 +77,10 @@ def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[An
                         f"{len(values)} values: pass each value by itself, and count from 1")
     pieces, flat, done = list[str](), list[Any](), 0
     for place, value in zip(found, own):
-        has_brackets = place.before == ("in", "(") and place.after == ")"
-        if isinstance(value, _LISTS) and (has_brackets or place.before[1] == "in"):
+        has_brackets = place.is_item
+        if _is_compound(value) and (has_brackets or place.before[1] == "in"):
+            if is_record(value) or any(map(_is_compound, value)):
+                raise TypeError("IN needs a list of plain values, and no rows or objects")
             marks = ", ".join("?" * len(value))
             flat += value
         else:

@@ -15,7 +15,7 @@ import msgspec
 
 from ._helper import Effect, Refused
 from ._money import check_values
-from ._parameters import by_position, is_record
+from ._parameters import by_position, is_record, places
 from ._types import InvalidValue, describe
 from ._values import Values, from_sql
 
@@ -69,6 +69,8 @@ class _Session(Protocol):
     def flush(self) -> None: ...
     def savepoint(self) -> contextlib.AbstractContextManager[Any]: ...
     def refusal(self, error: Exception) -> Exception: ...
+    def finish(self) -> None: ...
+    def reset(self) -> None: ...
     def close(self) -> None: ...
 
 
@@ -77,6 +79,7 @@ class Reader:
 
     _session: _Session | None = None
     _spoiled: str | None = None  # Why the function must not end with a value.
+    _writes = 0  # How many requests have changed something.
 
     def __init__(self, ask: Callable[[dict[str, Any]], Any], time_ms: int,
                  values: Values | None = None) -> None:
@@ -140,8 +143,8 @@ class Reader:
         """Calls the function that has got this object. Its result may need the ids that a flush gives."""
         try:
             result = function()
-            if not self._spoiled:
-                self._flush()
+            if self._session and not self._spoiled:
+                self._session.finish()
             if self._spoiled:
                 raise SqlError(self._spoiled)
             return write(result)
@@ -158,6 +161,7 @@ class Reader:
         if error := answer.get("error"):
             kinds = {"ConstraintFailed": ConstraintFailed, "InvalidValue": InvalidValue}
             raise kinds.get(error["kind"], SqlError)(error["detail"])
+        self._writes += answer.get("changes", 1) > 0
         return answer
 
 
@@ -186,6 +190,8 @@ class Transaction(Reader):
         def values(row: Any) -> Any:
             if not is_record(row) and not isinstance(row, (tuple, list)):
                 raise TypeError(f"executemany needs a tuple, a dict or a model for each row, not {type(row).__name__}")
+            if is_record(row) and not any(it.name for it in places(statement)):
+                raise TypeError("a dict or a model for each row needs a statement with names, such as :name")
             return [row] if is_record(row) else row
 
         return sum(self.execute(statement, *values(it)) for it in rows)
@@ -193,18 +199,24 @@ class Transaction(Reader):
     @contextlib.contextmanager
     def savepoint(self) -> Iterator[None]:
         """An exception undoes the statements, timers and effects of the block. The command can catch it, and go on."""
-        if self._session:
-            with self._session.savepoint():
+        try:
+            with self._session.savepoint() if self._session else self._savepoint():
                 yield
-            return
+        except Exception as error:
+            if self._session and (refusal := self._session.refusal(error)) is not error:
+                raise refusal from None
+            raise
+
+    @contextlib.contextmanager
+    def _savepoint(self) -> Iterator[None]:
         self.sql("SAVEPOINT block")
         try:
             yield
             self._flush()
         except Exception:
-            if self._session:  # It was opened in the block, and has nothing else.
-                self._session.close()
-                self._session = self._spoiled = None
+            if self._session:  # It was opened in the block, so all that it has is undone.
+                self._session.reset()
+                self._spoiled = None
             with contextlib.suppress(SqlError, Refused):  # The node may have ended the whole command.
                 self.sql("ROLLBACK TO block")
                 self.sql("RELEASE block")

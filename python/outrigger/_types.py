@@ -13,11 +13,13 @@ from typing import Any
 
 import msgspec
 
+from ._constraints import Check, checker
 from ._helper import Refused
-from ._models import Constrained, Modelled, Survey, as_builtins, is_field
+from ._models import Modelled, as_output
 from ._shapes import as_declared
+from ._survey import Survey, is_field
 
-_encode = msgspec.json.Encoder(enc_hook=as_builtins).encode
+_encode = msgspec.json.Encoder(enc_hook=as_output).encode
 _read_names = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _RESULT = "return"  # No argument has this name.
 
@@ -28,14 +30,14 @@ class InvalidValue(Refused):
 
 def encode(value: Any, order: Any = None) -> bytes:
     try:
-        return msgspec.json.encode(value, enc_hook=as_builtins, order=order) if order else _encode(value)
+        return msgspec.json.encode(value, enc_hook=as_output, order=order) if order else _encode(value)
     except UnicodeEncodeError:
         raise InvalidValue("a text has half of a surrogate pair") from None
 
 
 def _contents(value: Any) -> Any:
-    if isinstance(value, msgspec.Raw):
-        return None
+    if hasattr(value, "_mapping"):
+        return tuple(value)
     return value.model_dump(warnings=False) if hasattr(value, "model_dump") else None
 
 
@@ -56,6 +58,16 @@ def encode_exactly(value: Any, order: Any = None) -> bytes:
     return json
 
 
+def _knows(kind: Any) -> bool:
+    """Whether msgspec can read this type."""
+    try:
+        msgspec.json.Decoder(kind)
+        msgspec.json.schema(kind)
+    except (TypeError, NameError, RecursionError):
+        return False
+    return True
+
+
 class Function:
     """A function of a program. Its first parameters are given by the library, not by a caller.
 
@@ -71,7 +83,7 @@ class Function:
         self.flaws: list[str] = []  # The constraints that nothing checks.
         self.schemas: dict[str, Any] = {}  # Of its models.
         self._models: dict[str, Modelled] = {}
-        self._constrained: dict[str, Constrained] = {}
+        self._constrained: dict[str, Check] = {}
         self._defaults: dict[str, Callable[[], Any]] = {}  # Of the arguments with models.
         hints = typing.get_type_hints(function, include_extras=True)
         fields = [self._field(it, hints.get(it.name, Any)) for it in parameters[given:]]
@@ -82,7 +94,7 @@ class Function:
         self._args = msgspec.json.Decoder(self.args_type)
         self._args_from_text = msgspec.json.Decoder(self.args_type, strict=False)
         self.read_result: Callable[[Any], Any] = (
-            self._result_model.read if self._result_model else msgspec.json.Decoder(self.result_type).decode)
+            self._result_model.read_result if self._result_model else msgspec.json.Decoder(self.result_type).decode)
         self._args_info, self._result_info = msgspec.inspect.multi_type_info(
             [self.args_type, self.result_type])
 
@@ -101,18 +113,15 @@ class Function:
 
     def _for_msgspec(self, name: str, kind: Any) -> Any:
         """Notes what pydantic must do for an argument or the result. Returns the type that msgspec reads."""
-        found, place = Survey().add(kind), "result" if name == _RESULT else name
-        flaw = found.flaw()
-        if found.models and (self._is_checked or not all(map(dataclasses.is_dataclass, found.models))):
-            self._models[name] = model = Modelled(kind, place)
-            kind = model.stand_in(self.schemas, "serialization" if name == _RESULT else "validation")
-        elif found.constraints and self._is_checked and not flaw:
-            try:
-                self._constrained[name] = Constrained(kind, place)
-            except TypeError as error:
-                flaw = str(error)
-        if flaw:
+        found, place = Survey(kind), "result" if name == _RESULT else name
+        if flaw := found.flaw():
             self.flaws.append(f"{self.name}, {place}: {flaw}")
+        has_models = found.models and (self._is_checked or not all(map(dataclasses.is_dataclass, found.models)))
+        if has_models or found.constraints and not flaw and not _knows(kind):
+            self._models[name] = model = Modelled(kind, place)
+            return model.stand_in(self.schemas, "serialization" if name == _RESULT else "validation")
+        if found.constraints and self._is_checked and not flaw:
+            self._constrained[name] = checker(kind)
         return kind
 
     def write_args(self, args: tuple[Any, ...], kwargs: dict[str, Any], order: Any = None,
@@ -133,7 +142,7 @@ class Function:
             check_finite(args)
         if self._constrained:  # As in pydantic, a default is not checked.
             for name in self._constrained.keys() & _read_names(json).keys():
-                args[name] = self._constrained[name].check(args[name])
+                args[name] = self._constrained[name](args[name], name)
         return args
 
     def write_result(self, result: Any, is_exact: bool = True) -> bytes:
@@ -145,7 +154,7 @@ class Function:
                 return json
             value = self.read_result(json := encode_exactly(result))
             if self._result_check:
-                self._result_check.check(value)
+                self._result_check(value, "result")
         except (TypeError, msgspec.ValidationError) as error:
             raise TypeError(f"the result of {self.name} is not of its type: {error}") from None
         if not is_exact:

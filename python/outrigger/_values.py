@@ -17,10 +17,11 @@ from typing import Any, Literal
 import msgspec
 from msgspec import inspect as info
 
-from ._models import Modelled, Survey, as_builtins, is_model
+from ._models import Modelled, as_stored
 from ._money import warn
 from ._shapes import alternatives
-from ._types import InvalidValue, encode_exactly
+from ._survey import Survey, is_model
+from ._types import InvalidValue, check_finite, encode
 
 Times = Literal["sqlite", "rfc3339"]
 _SPECIAL: dict[Any, Callable[[Any], Any]] = {"int": int, "float": float, "base64": base64.b64decode}
@@ -49,9 +50,12 @@ class Values:
             return {"base64": base64.b64encode(value).decode()}  # pyright: ignore
         if isinstance(value, datetime):
             return self._time(value)
-        plain = msgspec.to_builtins(value, enc_hook=as_builtins)
+        if hasattr(value, "get_secret_value"):
+            return self.to_sql(value.get_secret_value())
+        plain = msgspec.to_builtins(value, enc_hook=as_stored)
         if isinstance(plain, (list, tuple, dict)):
-            return encode_exactly(value).decode()
+            check_finite(value)
+            return encode(plain).decode()
         if not isinstance(plain, (int, float, str)):
             raise TypeError(f"SQL has no {type(value).__name__}: pass each value by itself, or JSON text")
         return plain
@@ -101,7 +105,7 @@ def _reader(rules: Values, kind: Any, columns: tuple[str, ...]) -> Callable[[Any
         places, arrange = [None], lambda row: row[0]
     else:
         raise TypeError(f"{kind} takes one column, and the statement has {len(columns)}")
-    model = Modelled(kind, "") if Survey().add(kind).models else None
+    model = Modelled(kind, "") if Survey(kind).models else None
     described = None if model else info.type_info(kind)
     kinds = [_type_at(described, it) if described else _type_beside_model(kind, it) for it in places]
     texts = [(at, read) for at, it in enumerate(kinds) if (read := _text_reader(rules, it, columns[at]))]
@@ -147,15 +151,17 @@ def _type_at(kind: Any, place: str | int | None) -> info.Type:
 def _type_beside_model(kind: Any, place: str | int | None) -> info.Type:
     """Like `_type_at`, for a type that msgspec cannot describe. A model counts as an object."""
     if hasattr(kind, "model_fields") and place is not None:
-        kind = next((it.annotation for name, it in kind.model_fields.items() if place in (name, it.alias)), Any)
+        kind = next((it.annotation for name, it in kind.model_fields.items() if place in (name, it.alias, it.validation_alias)), Any)
     elif place is not None:
         hints, items = typing.get_type_hints(typing.get_origin(kind) or kind), typing.get_args(kind)
         items = items or tuple(hints.values())
         kind = hints.get(place, Any) if hints and isinstance(place, str) else (
             items[place] if isinstance(place, int) and place < len(items) and ... not in items
             else items[0 if ... in items else -1])
-    if any(hasattr(it, "model_fields") or dataclasses.is_dataclass(it) for it in Survey().add(kind).models):
+    if any(hasattr(it, "model_fields") or dataclasses.is_dataclass(it) for it in Survey(kind).models):
         return info.DictType(info.StrType(), info.AnyType())
+    if any(it.__name__ == "AwareDatetime" for it in Survey(kind).models):
+        return info.DateTimeType()
     try:
         return info.AnyType() if is_model(kind) else info.type_info(kind)
     except TypeError:

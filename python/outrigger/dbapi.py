@@ -59,7 +59,7 @@ def connect(tables: Reader) -> Connection:
 
 class Connection:
     def __init__(self, tables: Reader) -> None:
-        self._tables, self._has_written = tables, False
+        self._tables, self._writes = tables, tables._writes
 
     def cursor(self) -> Cursor:
         return Cursor(self._send)
@@ -72,7 +72,7 @@ class Connection:
         raise ProgrammingError(_COMMIT)
 
     def rollback(self) -> None:
-        if self._has_written:
+        if self._tables._writes > self._writes:
             self._tables._spoil(_ROLLBACK)
 
     def close(self) -> None:
@@ -83,12 +83,10 @@ class Connection:
             if isinstance(parameters, Mapping):
                 statement, parameters = by_position(statement, [parameters] if parameters else [])
             values = [*map(self._tables._values.to_sql, parameters)]
-            answer = self._tables._request({"sql": statement, "values": values})
+            return self._tables._request({"sql": statement, "values": values})
         except (Refused, SqlError, TypeError) as error:
             kinds = {ConstraintFailed: IntegrityError, InvalidValue: DataError, TypeError: ProgrammingError}
             raise kinds.get(type(error), OperationalError)(str(error)) from None
-        self._has_written |= answer["changes"] > 0
-        return answer
 
 
 class SandboxConnection(Connection):

@@ -12,7 +12,7 @@ import contextvars
 import functools
 from typing import Any, TypeVar, overload
 
-from sqlalchemy import Engine, create_engine, exc, pool
+from sqlalchemy import Engine, create_engine, event, exc, pool
 from sqlalchemy.dialects import registry
 from sqlalchemy.orm import Session
 
@@ -69,6 +69,8 @@ class _Part:
         finally:
             _opening.reset(token)
         self.session = kind(self._connection)
+        # SQLAlchemy would send SAVEPOINT only with its own next statement, after those of `tx`.
+        event.listen(self.session, "after_transaction_create", lambda it, new: new.nested and it.connection())
         # `with session(tx) as it:` would otherwise drop what is not flushed yet.
         self.session.close = self._flush_if_active  # type: ignore[method-assign]
 
@@ -83,6 +85,11 @@ class _Part:
         if not self.session._flushing:  # An event of the session may use `tx`.
             self.session.flush()
 
+    def finish(self) -> None:
+        if self.session.in_nested_transaction():
+            raise SqlError("a savepoint of the session was never released. Write `with session.begin_nested():`")
+        self.flush()
+
     def savepoint(self) -> contextlib.AbstractContextManager[Any]:
         return self.session.begin_nested()
 
@@ -91,7 +98,10 @@ class _Part:
             return NotFound("not found")
         return error.orig if isinstance(error, exc.StatementError) and isinstance(error.orig, Refused) else error
 
-    def close(self) -> None:
+    def reset(self) -> None:
         with contextlib.suppress(exc.SQLAlchemyError):  # The node undoes what must be undone.
             Session.close(self.session)
+
+    def close(self) -> None:
+        self.reset()
         self._connection.close()

@@ -10,13 +10,20 @@ const MAX_VALUES = 32_766;
 /** @param {unknown} it @returns {it is Iterable<unknown>} */
 const isList = (it) => Array.isArray(it) || isSet(it);
 
+/** @param {unknown} it */
+const isCompound = (it) => isList(it) || isPlainObject(it);
+
 /** Returns the parameters of a statement. `number` is that of its value, from 0. @param {string} sql */
 function places(sql) {
   const tokens = [...sql.matchAll(TOKEN)].filter(([it]) => !/^(--|\/\*)/.test(it));
   const text = (/** @type {number} */ at) => tokens[at]?.[0].toLowerCase() ?? '';
   const numbers = new Map();
   let count = 0;
+  /** The word before each open one. @type {string[]} */
+  const brackets = [];
   return tokens.flatMap((token, at) => {
+    if (token[0] === '(') brackets.push(text(at - 1));
+    if (token[0] === ')') brackets.pop();
     if (!/^(\?|[:@$].)/u.test(token[0])) return [];
     const [word = ''] = token[0].slice(1).split('::');
     const name = /^\d*$/.test(word) ? null : word;
@@ -24,15 +31,9 @@ function places(sql) {
     const number = name ? numbers.get(name) : word ? Number(word) - 1 : count;
     count = Math.max(count, number + 1);
     const [start, end] = [token.index, token.index + token[0].length];
-    return {
-      start,
-      end,
-      name,
-      number,
-      first: text(at - 2),
-      last: text(at - 1),
-      next: text(at + 1),
-    };
+    const [first, last] = [text(at - 2), text(at - 1)];
+    const isItem = brackets.at(-1) === 'in' && /^[(,][),]$/.test(last + text(at + 1));
+    return { start, end, name, number, first, last, isItem };
   });
 }
 
@@ -52,7 +53,7 @@ function named(record, name) {
  * @returns {[string, unknown[]]}
  */
 function byPosition(sql, values) {
-  if (!values.some((it) => isList(it) || isPlainObject(it))) return [sql, values];
+  if (!values.some(isCompound)) return [sql, values];
   const found = places(sql);
   const isNamed = values.length === 1 && isPlainObject(values[0]) && found.some((it) => it.name);
   const numbers = new Set(found.map((it) => it.number));
@@ -62,10 +63,13 @@ function byPosition(sql, values) {
     );
   }
   let [text, done] = ['', 0];
-  const flat = found.flatMap(({ start, end, name, number, first, last, next }) => {
+  const flat = found.flatMap(({ start, end, name, number, first, last, isItem }) => {
     const value = isNamed ? named(values[0], name) : values[number];
-    const hasBrackets = first === 'in' && last === '(' && next === ')';
-    const items = isList(value) && (hasBrackets || last === 'in') ? [...value] : null;
+    const isIn = isItem || last === 'in';
+    const items = isIn && isList(value) ? [...value] : null;
+    if (isIn && (isPlainObject(value) || items?.some(isCompound))) {
+      throw new TypeError('IN needs a list of plain values, and no rows or objects');
+    }
     // Users of other drivers pass all values as one array. That must not become JSON.
     if (!items && isList(value) && values.length === 1 && !isNamed && !first.startsWith('json')) {
       throw new TypeError(
@@ -73,7 +77,7 @@ function byPosition(sql, values) {
       );
     }
     const marks = items?.map(() => '?').join(', ') ?? '?';
-    text += sql.slice(done, start) + (items && !hasBrackets ? `(${marks})` : marks);
+    text += sql.slice(done, start) + (items && !isItem ? `(${marks})` : marks);
     done = end;
     return items ?? [value];
   });
@@ -85,4 +89,4 @@ function byPosition(sql, values) {
   return [text + sql.slice(done), flat];
 }
 
-module.exports = { byPosition };
+module.exports = { byPosition, places };

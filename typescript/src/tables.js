@@ -4,6 +4,7 @@ const { createHash } = require('node:crypto');
 const { ConstraintFailed, InvalidValue, NotFound, SqlError } = require('./errors.js');
 const { Handle } = require('./handle.js');
 const { isPlainObject, stringify, typeOf } = require('./json.js');
+const { places } = require('./parameters.js');
 const { isValidator, rejectPromise, validate } = require('./validators.js');
 const { fromSql, statement, toMs } = require('./values.js');
 
@@ -121,6 +122,9 @@ class Transaction extends Reader {
         throw new TypeError(
           `executeMany needs an array or an object for each row, not ${typeOf(row)}`,
         );
+      }
+      if (!Array.isArray(row) && !places(sql).some((it) => it.name)) {
+        throw new TypeError('an object for each row needs a statement with names, such as :name');
       }
       count += this.execute(sql, ...(Array.isArray(row) ? row : [row]));
     }

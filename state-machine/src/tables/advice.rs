@@ -72,6 +72,11 @@ pub(super) fn add(detail: &mut String, statement: &str) {
     if detail.starts_with("cannot VACUUM") {
         detail.push_str(". Leave it out: new rows use the free pages again");
     }
+    if detail.contains('\u{a0}') {
+        detail.push_str(
+            ". It has a non-breaking space, as in text from a web page. Write a plain one",
+        );
+    }
     let is_unknown_function =
         detail.starts_with("no such function") || detail.starts_with("unknown function");
     if !is_unknown_function

@@ -390,7 +390,7 @@ impl Sql {
 
     /// Whether AUTOINCREMENT has seen the largest rowid, even in a row that was not inserted.
     pub(super) fn has_counted_all(&self) -> rusqlite::Result<bool> {
-        let select = "SELECT 1 FROM sqlite_sequence WHERE seq >= 9223372036854775807";
+        let select = "SELECT 1 FROM main.sqlite_sequence WHERE seq >= 9223372036854775807";
         Ok(self.schema.get().counts && self.own(select)?.exists([])?)
     }
 
@@ -470,6 +470,7 @@ impl Sql {
         let numbered =
             if has_old_rules { Cow::from(text) } else { parameters::by_number(text, values.len()) };
         let (mut can_write, mut has_savepoint, before) = (false, false, self.db.total_changes());
+        let mut changes = 0;
         // The guard sees a statement only when it is prepared. So each mode has its own in the cache.
         let outcome = self.guarded(mode, |db| {
             let mut statement = db.prepare_cached(&[mode.comment(), &numbered].concat())?;
@@ -497,7 +498,7 @@ impl Sql {
             }
             let rows = rows(&mut statement, values)?;
             if has_counters && can_write && rows.is_ok() {
-                self.read_counters(text);
+                changes = self.read_counters(text);
             }
             Ok(rows)
         });
@@ -516,13 +517,9 @@ impl Sql {
         }
         // Otherwise SQLite may still have the number of an earlier statement.
         let has_changed = outcome.is_ok() && self.db.total_changes() != before;
-        let changes = if has_counters {
-            if can_write && outcome.is_ok() { self.counters.get().changes } else { 0 }
-        } else if has_changed && !is_ordinary {
-            self.db.changes()
-        } else {
-            0
-        };
+        if has_changed && !is_ordinary {
+            changes = self.db.changes();
+        }
         if let Ok(json) = &mut outcome {
             write!(json, r#","changes":{changes}"#).expect("memory can be written");
         }
@@ -550,14 +547,20 @@ impl Sql {
         self.order("RELEASE statement")
     }
 
+    fn texts(&self, select: &'static str) -> rusqlite::Result<Vec<String>> {
+        self.own(select)?.query_map([], |row| row.get(0))?.collect()
+    }
+
+    pub(super) fn note_searches(&self) -> rusqlite::Result<()> {
+        let searches = self
+            .texts("SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0")?;
+        self.guard().searches = searches.into_iter().collect();
+        Ok(())
+    }
+
     /// Call it when the schema has changed, and again if that is undone.
     pub(super) fn note_schema(&self) -> rusqlite::Result<()> {
-        let texts = |select| -> rusqlite::Result<Vec<String>> {
-            self.own(select)?.query_map([], |row| row.get(0))?.collect()
-        };
-        let may_ask = texts(
-            "SELECT sql FROM sqlite_schema WHERE sql LIKE '%changes%' OR sql LIKE '%last_insert_rowid%'",
-        )?;
+        let may_ask = self.texts("SELECT sql FROM sqlite_schema WHERE sql LIKE '%changes%' OR sql LIKE '%last_insert_rowid%'")?;
         self.schema.set(Schema {
             counts: self
                 .own("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'")?
@@ -567,9 +570,7 @@ impl Sql {
                 .exists([])?,
             asks_counters: may_ask.iter().any(|it| tokens::calls(it, &guard::COUNTERS)),
         });
-        let searches =
-            texts("SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0")?;
-        self.guard().searches = searches.into_iter().collect();
+        self.note_searches()?;
         self.guard_dates()?;
         if !self.schema.get().defers {
             return Ok(());

@@ -51,6 +51,10 @@ pub(crate) enum LayoutError {
     Gap(String, String),
     #[error("the migration {0} is not in {JOURNAL}, so it has no place. Let Drizzle generate it")]
     NotInJournal(String),
+    #[error(
+        "no line of {0} begins with `{REVISION}`. Save the output of Alembic unchanged, with the line end LF"
+    )]
+    NoLines(String),
 }
 
 type Found<T> = Result<T, LayoutError>;
@@ -106,10 +110,11 @@ pub(super) fn read(directory: &Path) -> Found<Listing> {
     let names: BTreeSet<_> = files.iter().map(|it| name(it).to_lowercase()).collect();
     files.retain(|it| !undoes_one_of(&names, &name(it).to_lowercase()));
     let all = files.iter().map(|it| load(it, name(it))).collect::<Found<Vec<_>>>()?;
-    let has_number = |it: &Migration| {
-        number(&it.name).is_some()
-            && !it.name.trim_start_matches(char::is_numeric).starts_with(char::is_alphabetic)
-    };
+    // The id of a revision can begin with digits, too.
+    let is_id =
+        |it: &str| it.bytes().all(|it| it.is_ascii_hexdigit()) && it.parse::<u64>().is_err();
+    let has_number =
+        |it: &Migration| number(&it.name).is_some() && !it.name.get(..12).is_some_and(is_id);
     if !all.iter().all(has_number) && all.iter().all(|it| it.sql.contains(REVISION)) {
         by_parents(&all).map(plain)
     } else if let Some(first) =
@@ -255,7 +260,7 @@ fn by_parents(files: &[Migration]) -> Found<Vec<Migration>> {
                 .and_then(|it| it.split_once("->"));
             if let Some((parents, name)) = revision {
                 if let Some((_, earlier)) = waiting[first..].last_mut() {
-                    earlier.sql = std::mem::take(&mut sql);
+                    earlier.sql = without_end(&std::mem::take(&mut sql));
                 }
                 let parents =
                     parents.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
@@ -266,8 +271,8 @@ fn by_parents(files: &[Migration]) -> Found<Vec<Migration>> {
             }
             sql.push_str(line);
         }
-        waiting[first..].last_mut().ok_or_else(|| LayoutError::Number(file.name.clone()))?.1.sql =
-            sql;
+        waiting[first..].last_mut().ok_or_else(|| LayoutError::NoLines(file.name.clone()))?.1.sql =
+            without_end(&sql);
     }
     let (mut sorted, mut done) = (Vec::new(), BTreeSet::<String>::new());
     while let Some((parents, first)) = waiting.first() {
@@ -289,4 +294,10 @@ fn by_parents(files: &[Migration]) -> Found<Vec<Migration>> {
         sorted.push(migration);
     }
     Ok(sorted)
+}
+
+/// The end of a transaction moves when a revision is added, and that must not look like an edit.
+fn without_end(sql: &str) -> String {
+    let without = |sql: &str, end: &str| sql.trim_end().trim_end_matches(end).to_owned();
+    without(&without(sql, "\nBEGIN;"), "\nCOMMIT;")
 }

@@ -11,7 +11,7 @@ const OF_SCHEMA: [&str; 5] =
 const OF_FILE: [&str; 5] =
     ["table_list", "index_list", "foreign_key_check", "integrity_check", "quick_check"];
 /// They read if they have no argument.
-const SETTINGS: [&str; 21] = [
+const SETTINGS: [&str; 25] = [
     "application_id",
     "auto_vacuum",
     "busy_timeout",
@@ -25,7 +25,11 @@ const SETTINGS: [&str; 21] = [
     "freelist_count",
     "function_list",
     "legacy_alter_table",
+    "journal_mode",
+    "max_page_count",
     "module_list",
+    "pragma_list",
+    "temp_store",
     "page_count",
     "page_size",
     "read_uncommitted",
@@ -154,8 +158,9 @@ impl Guard {
     fn of_read(&self, table: &str, column: &str) -> Option<Verdict> {
         if let Some(part) = self.part_of_search(table) {
             // Its segments depend on where transactions have ended. FTS5 itself reads them only while a statement runs.
-            let varies =
-                is_among(part, &["data", "idx"]) && matches!(self.phase, Phase::Preparing(_));
+            let varies = (is_among(part, &["data", "idx"])
+                || column == "origin" && is_among(part, &["docsize"]))
+                && matches!(self.phase, Phase::Preparing(_));
             return Some(if varies { Verdict::OnlyInReads(VARIES) } else { Verdict::Allowed });
         }
         let is_temporary = begins(table, "sqlite_temp_");

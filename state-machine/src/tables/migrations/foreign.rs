@@ -77,12 +77,29 @@ pub(super) fn quoted_text(error: &str) -> Option<&str> {
         .strip_suffix(" - should this be a string literal in single-quotes?")
 }
 
-/// Whether a statement fills the column with this quoted name from a column of the same name. Tools write
-/// that for a new column, and SQLite then gives each row the name as its value.
-pub(super) fn copies_column(statement: &str, name: &str) -> bool {
-    let mut code = code(statement);
-    code.next().is_some_and(|it| it.is(&["INSERT"]))
-        && code.by_ref().take_while(|it| !it.is(&["SELECT"])).filter(|it| it.text == name).count()
-            > 0
-        && code.take_while(|it| !it.is(&["FROM"])).any(|it| it.text == name)
+/// Whether the author means the double quotes in this statement as those of texts. Otherwise they may have
+/// a misspelt name, and `DELETE FROM t WHERE "deletd" NOT NULL` would delete all rows.
+pub(super) fn means_texts(statement: &str) -> bool {
+    let all: Vec<_> = code(statement).collect();
+    let has = |words| all.iter().any(|it| it.is(words));
+    let is_value = |[first, second, token]: &[Token<'_>; 3]| {
+        !token.text.starts_with('"')
+            || second.is(&["=", ">", "|", "LIKE", "THEN", "ELSE"])
+            || first.is(&["IN"]) && second.is(&["("])
+            || first.kind == Kind::Quoted && second.is(&[","])
+    };
+    match &all[..] {
+        // A new row, and a new table, has no other columns to name.
+        [first, ..]
+            if first.is(&["INSERT", "REPLACE"]) && has(&["VALUES"]) && !has(&["UPDATE"]) =>
+        {
+            !all.array_windows()
+                .any(|[word, it]| word.is(&["SELECT", "WHERE"]) && it.text.starts_with('"'))
+        }
+        [first, second, ..] if first.is(&["CREATE"]) => {
+            !second.is(&["INDEX", "UNIQUE"]) && !has(&["SELECT"])
+        }
+        [_, second, ..] => !second.text.starts_with('"') && all.array_windows().all(is_value),
+        _ => false,
+    }
 }

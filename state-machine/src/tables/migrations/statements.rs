@@ -18,10 +18,12 @@ struct Running<'a> {
     done: usize,
     /// Whether SQLite has accepted the present statement.
     has_begun: bool,
+    /// The rows that it has changed.
+    changes: u64,
 }
 
 pub(super) fn run(sql: &Sql, name: &str, text: &str, is_checked: bool) -> Result<(), Stop> {
-    let mut running = Running { sql, is_checked, done: 0, has_begun: false };
+    let mut running = Running { sql, is_checked, done: 0, has_begun: false, changes: 0 };
     sql.set_counters(Counters::default());
     for statement in tokens::statements(text) {
         running.has_begun = false;
@@ -42,6 +44,12 @@ pub(super) fn run(sql: &Sql, name: &str, text: &str, is_checked: bool) -> Result
     if sql.is_ordinary(Mode::Migration) {
         sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, false)?;
         drop_temporary(sql)?;
+        // Nothing can drop it, and it would hide the real one until a restart.
+        if sql.own("SELECT 1 FROM sqlite_temp_schema WHERE name = 'sqlite_sequence'")?.exists([])? {
+            let why =
+                rejected("a temporary table must not have AUTOINCREMENT. Leave that word out");
+            return Err(stop(name, "", why, false));
+        }
     }
     Ok(())
 }
@@ -69,31 +77,31 @@ impl Running<'_> {
             return Ok(false);
         }
         sql.show_counters(statement).map_err(Failure::Machine)?;
-        // ALTER TABLE reads all of the schema again, with the texts of earlier statements.
         let mut outcome = if begins(statement, &["ALTER"]) {
+            // It reads all of the schema again, with the texts of earlier statements. And it can rename a search.
             self.with_quoted_texts(statement)
+                .and_then(|it| sql.note_searches().map(|()| it).map_err(Failure::Machine))
         } else {
             self.plainly(statement)
         };
-        let name = match &outcome {
-            Err(Failure::Rejected { detail, .. }) if !self.has_begun => {
-                foreign::quoted_text(detail).map(str::to_owned)
+        if let Err(Failure::Rejected { detail, .. }) = &outcome
+            && !self.has_begun
+            && let Some(name) = foreign::quoted_text(detail).map(str::to_owned)
+        {
+            let means_texts = foreign::means_texts(statement);
+            // Tools write such statements for a new column. On an empty table, they do no harm.
+            if means_texts || begins(statement, &OF_ROWS) {
+                outcome = self.with_quoted_texts(statement);
             }
-            Ok(_) | Err(_) => None,
-        };
-        if let Some(name) = name {
-            outcome = self.with_quoted_texts(statement);
-            if outcome.is_ok() && foreign::copies_column(statement, &name) && sql.db.changes() > 0 {
+            if outcome.is_ok() && !means_texts && self.changes > 0 {
                 self.done -= 1;
                 return Err(rejected(format!(
-                    "there is no column {name} to copy, so each row would get this name as its value. Leave the column out, or write a value"
+                    "there is no column {name}, so SQLite would change rows as if that were a text. Correct the name, or write a text in single quotes"
                 )));
             }
         }
-        match &mut outcome {
-            Ok(_) if begins(statement, &OF_ROWS[..4]) => sql.read_counters(statement),
-            Err(Failure::Rejected { detail, .. }) => advice::add(detail, statement),
-            Ok(_) | Err(_) => {}
+        if let Err(Failure::Rejected { detail, .. }) = &mut outcome {
+            advice::add(detail, statement);
         }
         outcome
     }
@@ -111,15 +119,15 @@ impl Running<'_> {
     }
 
     /// Returns true if a checked statement has not run, because it has a parameter.
-    fn plainly(&mut self, statement: &str) -> Result<bool, Failure> {
+    fn plainly(&mut self, text: &str) -> Result<bool, Failure> {
         {
             let mut guard = self.sql.guard();
             // For these two, SQLite itself reads what differs between copies. They have no subqueries.
-            guard.is_checked = self.is_checked && !begins(statement, &["ALTER", "DROP"]);
-            guard.is_of_rows = begins(statement, &OF_ROWS);
+            guard.is_checked = self.is_checked && !begins(text, &["ALTER", "DROP"]);
+            guard.is_of_rows = begins(text, &OF_ROWS);
         }
         self.sql.guarded(Mode::Migration, |db| {
-            let mut batch = Batch::new(db, statement);
+            let mut batch = Batch::new(db, text);
             while let Some(mut statement) = batch.next()? {
                 if self.is_checked && statement.parameter_count() > 0 && !statement.readonly() {
                     return Ok(true);
@@ -128,6 +136,7 @@ impl Running<'_> {
                 self.sql.guard().begin(true);
                 // The first step makes all changes.
                 statement.raw_query().next()?;
+                self.changes = if statement.readonly() { 0 } else { self.sql.read_counters(text) };
                 self.done += 1;
             }
             Ok(false)

@@ -73,7 +73,11 @@ fn each_layout_runs_in_the_order_of_its_tool_and_never_backwards() {
             ("meta/_journal.json", &journal),
         ],
         &[("V1__a.sql", MAKE), ("V1.9__b.sql", ADD), ("V1_10__c.sql", LAST), ("U1.9__b.sql", UNDO)],
-        &[("f1_a.sql", &first), ("9a_b.sql", &second), ("1c_c.sql", &third)],
+        &[
+            ("f1f1f1f1f1f1_a.sql", &first),
+            ("9a9a9a9a9a9a_b.sql", &second),
+            ("1c1c1c1c1c1c_c.sql", &third),
+        ],
         &[("alembic.sql", &all)],
     ];
     for files in layouts {
@@ -88,9 +92,17 @@ fn each_layout_runs_in_the_order_of_its_tool_and_never_backwards() {
 #[test]
 fn output_of_alembic_can_grow() {
     let (mut node, first) = (checked(), revision("", "f1", MAKE));
-    assert_eq!(start(&mut node, &[("alembic.sql", &first)]), "ok");
-    assert_eq!(start(&mut node, &[("alembic.sql", &(first + &revision("f1", "9a", ADD)))]), "ok");
+    for all in [first.clone(), first + &revision("f1", "9a", ADD)] {
+        assert_eq!(
+            start(&mut node, &[("alembic.sql", &format!("BEGIN;\n\n{all}COMMIT;\n"))]),
+            "ok"
+        );
+    }
     assert_eq!(node.text("SELECT v FROM t"), "ab");
+    // As earlier releases have named it.
+    let mut node = checked();
+    assert_eq!(start(&mut node, &[("001init.sql", &revision("", "f1", MAKE))]), "ok");
+    assert_eq!(node.text("SELECT name FROM outrigger_migrations"), "001init.sql");
 }
 
 #[test]
@@ -147,7 +159,8 @@ fn wrapping_temporary_tables_and_quoted_texts_run_as_in_sqlite() {
         CREATE TEMPORARY TABLE old AS SELECT * FROM t; CREATE INDEX temp.i ON old (v); CREATE TEMP VIEW w AS SELECT * FROM old;
         CREATE TABLE new (id INTEGER PRIMARY KEY, v CHECK (v <> "bad"));
         CREATE TEMP TRIGGER g AFTER INSERT ON new BEGIN UPDATE new SET v = v || '!'; END;
-        INSERT INTO new SELECT * FROM w WHERE "v" = "one"; DROP TABLE t;
+        INSERT INTO new SELECT * FROM w; INSERT INTO "new" VALUES (8, "x"); DELETE FROM new WHERE v IN ("x!", "y");
+        INSERT INTO new SELECT "id", "missing" FROM t WHERE 0; DROP TABLE t;
         PRAGMA legacy_alter_table = ON; ALTER TABLE new RENAME TO t;
         SAVEPOINT a; DELETE FROM t; ROLLBACK TO a; RELEASE a;
         PRAGMA foreign_key_check; PRAGMA foreign_keys(ON); END;"#;
@@ -156,7 +169,7 @@ fn wrapping_temporary_tables_and_quoted_texts_run_as_in_sqlite() {
     assert_eq!(node.migrate(&[FIRST, rebuild, later]), "ok");
     assert_eq!(
         node.text("SELECT group_concat(v) || (SELECT count(*) FROM sqlite_temp_schema) FROM t"),
-        "one!,two0"
+        "one!!,two0"
     );
     assert_eq!(node.text("SELECT foreign_keys || legacy_alter_table FROM pragma_foreign_keys, pragma_legacy_alter_table"), "10");
     assert!(node.tables.sql.db.prepare(r#"SELECT "typo" FROM t"#).is_err());
@@ -185,8 +198,18 @@ fn what_is_no_wrapping_is_refused() {
         ("CREATE TABLE u (at DEFAULT now())", "CURRENT_TIMESTAMP"),
         (
             r#"CREATE TABLE u (id, tag); INSERT INTO u ("id", "tag") SELECT "id", "tag" FROM t"#,
-            "no column \"tag\" to copy",
+            "no column \"tag\"",
         ),
+        (r#"DELETE FROM t WHERE "deleted" NOT NULL"#, "no column \"deleted\""),
+        (r#"UPDATE "t" SET v = "w""#, "no column \"w\""),
+        (r#"CREATE UNIQUE INDEX i ON t ("w")"#, "no such column"),
+        (r#"CREATE TABLE u AS SELECT "w" FROM t"#, "no such column"),
+        ("CREATE TEMP TABLE s (id INTEGER PRIMARY KEY AUTOINCREMENT)", "AUTOINCREMENT"),
+        (
+            "CREATE VIRTUAL TABLE s USING fts5(a); ALTER TABLE s RENAME TO r; CREATE TABLE u AS SELECT * FROM r_data",
+            "differs between",
+        ),
+        ("CREATE\u{a0}TABLE u (a)", "non-breaking"),
     ] {
         let told = checked().migrate(&[FIRST, sql]);
         assert!(told.contains("m2") && told.contains(error), "{sql}: {told}");

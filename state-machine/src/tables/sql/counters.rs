@@ -55,13 +55,20 @@ impl Sql {
         Ok(shown)
     }
 
-    /// Call it directly after a statement that can write, if that has succeeded.
-    pub(in crate::tables) fn read_counters(&self, text: &str) {
+    /// Call it directly after a statement that can write, if that has succeeded. Returns how many rows it has changed.
+    pub(in crate::tables) fn read_counters(&self, text: &str) -> u64 {
+        // `DROP TABLE IF EXISTS` can write, too, but leaves the count of some earlier statement.
+        let Some(first) = code(text)
+            .next()
+            .filter(|it| it.is(&["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"]))
+        else {
+            return 0;
+        };
         let (rowid, changes) = (self.db.last_insert_rowid(), self.db.changes());
-        let inserts = || code(text).next().is_some_and(|it| !it.is(&["UPDATE", "DELETE"]));
         let is_new = rowid != self.same_rowid.rowid.load(Relaxed)
-            || self.same_rowid.is_seen.load(Relaxed) && inserts();
+            || self.same_rowid.is_seen.load(Relaxed) && !first.is(&["UPDATE", "DELETE"]);
         let last_rowid = if is_new { rowid } else { self.counters.get().last_rowid };
         self.counters.set(Counters { last_rowid, changes });
+        changes
     }
 }

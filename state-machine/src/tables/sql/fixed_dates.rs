@@ -2,45 +2,71 @@
 //!
 //! With the text `'now'` in its column, a row would get another key each time, and could never be deleted. SQLite's
 //! own functions refuse that, but ours cannot see that an index calls them. So a temporary trigger
-//! repeats these calls for each written row, with functions that [refuse the clock](super::super::functions).
+//! computes these expressions again for each written row, with functions that [refuse the clock](super::super::functions).
 
 use super::super::functions::{FIXED, OF_DATES};
 use super::super::tokens::{Token, code};
 use super::{Sql, quoted};
 
-/// A table, and the statement that repeats its calls for one row or for all.
+/// A table, and its expressions with dates.
 struct Dated {
     table: String,
-    calls: Vec<String>,
+    expressions: Vec<String>,
 }
 
-/// Returns the calls of functions for dates, with the names of those that refuse the clock.
-fn fixed_calls(sql: &str, is_index: bool) -> Vec<String> {
-    let all: Vec<Token<'_>> = code(sql).collect();
-    let group = |open: usize| {
-        let mut depth = 0;
-        let end = all[open..].iter().position(|it| {
-            depth += i32::from(it.is(&["("])) - i32::from(it.is(&[")"]));
-            depth == 0
-        });
-        open..end.map_or(all.len() - 1, |end| open + end)
+/// Returns the parts between the commas of the brackets that open at the first token, and the tokens after these.
+fn bracketed<'a>(tokens: &'a [Token<'a>]) -> (Vec<&'a [Token<'a>]>, &'a [Token<'a>]) {
+    let (mut parts, mut depth, mut start) = (Vec::new(), 0, 1);
+    for (at, token) in tokens.iter().enumerate() {
+        depth += i32::from(token.is(&["("])) - i32::from(token.is(&[")"]));
+        if depth == 0 || depth == 1 && token.is(&[","]) {
+            parts.push(&tokens[start.min(at)..at]);
+            start = at + 1;
+        }
+        if depth == 0 {
+            break;
+        }
+    }
+    (parts, tokens.get(start..).unwrap_or_default())
+}
+
+/// Returns the text of an expression with the functions that refuse the clock, and whether it has one.
+fn fixed(sql: &str, tokens: &[Token<'_>]) -> (String, bool) {
+    let (Some(first), Some(last)) = (tokens.first(), tokens.last()) else {
+        return (String::new(), false);
     };
-    let opens = || (1..all.len()).filter(|at| all[*at].is(&["("]));
-    // In an index, the first bracket follows the name of the table.
-    let computed: Vec<_> = if is_index {
-        opens().take(1).map(|first| first..all.len()).collect()
-    } else {
-        opens().filter(|at| all[at - 1].is(&["AS"])).map(group).collect()
-    };
-    let call = |open: usize| {
-        let name = OF_DATES.iter().find(|it| it.eq_ignore_ascii_case(all[open - 1].unquoted()))?;
-        let arguments = &sql[all[open].at..=all[group(open).end].at];
-        computed
+    let (mut text, mut done) = (String::new(), first.at);
+    for [name, bracket] in tokens.array_windows() {
+        if let Some(it) = OF_DATES
             .iter()
-            .any(|it| it.contains(&(open - 1)))
-            .then(|| format!("{FIXED}{name}{arguments}"))
+            .find(|it| bracket.is(&["("]) && it.eq_ignore_ascii_case(name.unquoted()))
+        {
+            text.extend([&sql[done..name.at], FIXED, it]);
+            done = bracket.at;
+        }
+    }
+    (format!("({text}{})", &sql[done..last.at + last.text.len()]), done > first.at)
+}
+
+/// Returns the expressions with dates of an index, or of the generated columns of a table.
+fn fixed_expressions(sql: &str, is_index: bool) -> Vec<String> {
+    let all: Vec<Token<'_>> = code(sql).collect();
+    let mut opens = (1..all.len()).filter(|at| all[*at].is(&["("]));
+    let dated = |part: &[Token<'_>]| {
+        let order = part.last().is_some_and(|it| it.is(&["ASC", "DESC"]));
+        Some(fixed(sql, &part[..part.len() - usize::from(order)])).filter(|it| it.1).map(|it| it.0)
     };
-    opens().filter_map(call).collect()
+    if !is_index {
+        let generated = opens.filter(|at| all[at - 1].is(&["AS"]));
+        return generated.flat_map(|at| bracketed(&all[at..]).0).filter_map(dated).collect();
+    }
+    let (keys, rest) = opens.next().map(|at| bracketed(&all[at..])).unwrap_or_default();
+    let keys = keys.into_iter().filter_map(dated);
+    let Some((_, condition)) = rest.split_first().filter(|it| it.0.is(&["WHERE"])) else {
+        return keys.collect();
+    };
+    let when = fixed(sql, condition).0;
+    keys.map(|it| format!("CASE WHEN {when} THEN {it} END")).chain(dated(condition)).collect()
 }
 
 impl Sql {
@@ -50,35 +76,34 @@ impl Sql {
         let mut found: Vec<Dated> = Vec::new();
         for part in self.own(parts)?.query_map([], |row| <(String, String, bool)>::try_from(row))? {
             let (table, sql, is_index) = part?;
-            match (fixed_calls(&sql, is_index), found.last_mut()) {
+            match (fixed_expressions(&sql, is_index), found.last_mut()) {
                 (calls, _) if calls.is_empty() => {}
-                (calls, Some(last)) if last.table == table => last.calls.extend(calls),
-                (calls, _) => found.push(Dated { table, calls }),
+                (calls, Some(last)) if last.table == table => last.expressions.extend(calls),
+                (calls, _) => found.push(Dated { table, expressions: calls }),
             }
         }
         Ok(found)
     }
 
-    /// Returns a statement that repeats the calls for a row. `value` gives each column of that row.
-    fn repeating(&self, dated: &Dated, value: fn(&str) -> String) -> rusqlite::Result<String> {
-        let mut columns = self.own("SELECT name FROM pragma_table_xinfo(?, 'main')")?;
-        let columns = columns.query_map([&dated.table], |row| {
-            row.get(0).map(|name: String| format!("{} AS {}", value(&quoted(&name)), quoted(&name)))
-        })?;
-        let columns = columns.collect::<Result<Vec<_>, _>>()?.join(", ");
-        Ok(format!(
-            "SELECT {} FROM (SELECT {columns}) AS {}",
-            dated.calls.join(", "),
-            quoted(&dated.table)
-        ))
+    /// Returns the names of the columns that a select has for this table.
+    fn columns(&self, select: &'static str, table: &str) -> rusqlite::Result<Vec<String>> {
+        self.own(select)?
+            .query_map([table], |row| row.get(0).map(|it: String| quoted(&it)))?
+            .collect()
     }
 
     /// Creates the triggers for the present schema.
     pub(in crate::tables) fn guard_dates(&self) -> rusqlite::Result<()> {
         self.stop_guarding_dates()?;
         for (number, dated) in self.dated_tables()?.iter().enumerate() {
-            let (table, select) =
-                (quoted(&dated.table), self.repeating(dated, |it| format!("new.{it}"))?);
+            let key = "SELECT name FROM pragma_table_info(?1, 'main') WHERE pk AND (SELECT wr FROM pragma_table_list(?1) WHERE schema = 'main')";
+            let mut key = self.columns(key, &dated.table)?;
+            key.extend(key.is_empty().then(|| "_rowid_".to_owned()));
+            let is_new =
+                key.iter().map(|it| format!("{it} = new.{it}")).collect::<Vec<_>>().join(" AND ");
+            let table = quoted(&dated.table);
+            let select =
+                format!("SELECT {} FROM main.{table} WHERE {is_new}", dated.expressions.join(", "));
             for event in ["INSERT", "UPDATE"] {
                 self.db.execute_batch(&format!(
                     "CREATE TEMP TRIGGER outrigger_dates_{event}_{number} AFTER {event} ON main.{table} BEGIN {select}; END"
@@ -101,10 +126,9 @@ impl Sql {
     /// Fails if a row, or the schema itself, gives the clock to an index or a generated column.
     pub(in crate::tables) fn check_dates(&self) -> rusqlite::Result<()> {
         for dated in self.dated_tables()? {
-            let (empty, table) =
-                (self.repeating(&dated, |_| "NULL".to_owned())?, quoted(&dated.table));
-            let all =
-                format!("{empty} UNION ALL SELECT {} FROM main.{table}", dated.calls.join(", "));
+            let (table, list) = (quoted(&dated.table), dated.expressions.join(", "));
+            // The join gives an empty table one row of NULLs.
+            let all = format!("SELECT {list} FROM (SELECT 1) LEFT JOIN main.{table}");
             let mut all = self.db.prepare(&all)?;
             let mut rows = all.query([])?;
             while rows.next()?.is_some() {}

@@ -135,6 +135,7 @@ fn what_reads_may_use_what_differs_between_copies_and_what_writes_may_not() {
         "(SELECT page_count FROM pragma_page_count)",
         "(SELECT data_version FROM pragma_data_version)",
         "(SELECT count(*) FROM notes_data)",
+        "(SELECT max(origin) FROM bare_docsize)",
     ] {
         assert!(!pair.value(varying).contains("error"), "{varying}: {}", pair.value(varying));
         let query = pair.leader.query(&call(json!([format!("SELECT {varying}")])));
@@ -250,7 +251,7 @@ fn wrong_savepoint_is_an_error_and_changes_nothing() {
 fn last_rowid_and_changes_are_those_of_the_same_run() {
     let mut pair = Pair::new(
         "CREATE TABLE a (id INTEGER PRIMARY KEY AUTOINCREMENT, seen);
-         INSERT INTO t VALUES (40, 40), (41, 41); INSERT INTO a VALUES (1, last_insert_rowid() || ' ' || changes())",
+         WITH n(i) AS (VALUES (40), (41)) INSERT INTO t SELECT i, i FROM n; INSERT INTO a VALUES (1, last_insert_rowid() || ' ' || changes())",
     );
     let (both, note) = (
         "SELECT last_insert_rowid(), changes()",
@@ -314,6 +315,26 @@ fn index_and_generated_column_can_use_dates_but_never_the_clock() {
         let told = Node::new().tables.serve(declaration(&[SCHEMA, schema, more])).unwrap_err();
         assert!(told.to_string().contains(error), "{more}: {told}");
     }
+}
+
+/// Found by review: the node computed a date that SQLite would have skipped.
+#[test]
+fn date_counts_only_for_the_rows_that_reach_it() {
+    let mut pair = Pair::new(
+        "CREATE TABLE d (at, day AS (CASE WHEN at GLOB '[0-9]*' THEN date(at) END));
+         CREATE INDEX i ON d (at, date(at ->> 'at') COLLATE nocase DESC) WHERE json_valid(at) -- Of documents",
+    );
+    assert_eq!(pair.run(&["INSERT INTO d VALUES ('plain text'), ('now')"]), "[]");
+    assert!(
+        pair.run(&["INSERT INTO d VALUES (json_object('at', 'now'))"]).contains("present time")
+    );
+}
+
+/// Found by review: it had the count of the leader's last statement, so each copy differed.
+#[test]
+fn statement_on_the_schema_that_does_nothing_changes_no_rows() {
+    let undone = ["SAVEPOINT s", "INSERT INTO t (v) VALUES (1), (2)", "ROLLBACK TO s", "RELEASE s"];
+    assert_eq!(Pair::new("").run(&[&undone[..], &["DROP TABLE IF EXISTS missing"]].concat()), "[]");
 }
 
 #[test]
