@@ -301,3 +301,20 @@ def test_decimal_that_meets_a_float_causes_a_warning(sql: str, warning: str | No
         box.call(compute)
     told = [str(it.message) for it in recwarn if it.category is FloatWarning]
     assert len(told) == bool(warning) and all(warning in it for it in told), told
+
+
+def test_check_shows_the_warnings_of_the_migrations_and_of_the_commands(tmp_path: Path) -> None:
+    (tmp_path / "app.py").write_text("""if True:
+        from decimal import Decimal
+        from outrigger import App
+
+        app = App("a", {"1": "CREATE TABLE t (price NUMERIC)"}, times="sqlite")
+
+        @app.command
+        def pay(tx):
+            tx.sql("UPDATE t SET price = price - ? WHERE CAST(price AS DATE)", Decimal(1))
+
+        app.run()""")
+    (tmp_path / "commands").write_text("pay\npay")
+    told = subprocess.check_output(["outrigger", "check", "--commands=commands", "--", sys.executable, "app.py"], cwd=tmp_path, text=True)
+    assert [told.count(it) for it in ("keeps numbers as floats", "decimal_sub", "CAST to a type")] == [1, 1, 1], told

@@ -6,6 +6,7 @@ import errno
 import inspect
 import os
 import sys
+import warnings
 from collections.abc import Callable, Mapping
 from datetime import timedelta
 from io import BufferedReader
@@ -16,6 +17,7 @@ import msgspec
 from . import _helper
 from ._helper import Effect, Refused, Unavailable
 from ._models import REFERENCE
+from ._money import FloatWarning, untold
 from ._tables import (
     MILLISECOND,
     ConstraintFailed,
@@ -166,6 +168,7 @@ class App:
         """Answers Outrigger until standard input ends. From now on, `print` goes to its log."""
         if sys.stdin.isatty():
             sys.exit(f"Start this program with: outrigger dev -- python3 {sys.argv[0]}")
+        warnings.simplefilter("ignore", FloatWarning, append=True)  # The node logs them.
         reading, writing = _helper._take_over_process()
         requests, answers = os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
         while line := _next_line(requests):
@@ -224,6 +227,8 @@ class App:
                 if request.level >= _LEVEL_OF_RESULTS and _is_trouble(error):
                     end["kind"] = "machine"  # Another node may run it.
         has_ended = True
+        if untold:
+            end["warning"] = untold.pop(0)
         _send(answers, {"id": request.id, **end})
 
     def _call(self, request: Request, ask: Callable[[dict[str, Any]], Any]) -> bytes:

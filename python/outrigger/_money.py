@@ -10,10 +10,11 @@ from typing import Any
 
 from ._parameters import places, tokens
 
-_MAX_STATEMENTS = 10_000
+_MAX_STATEMENTS, _MAX_UNTOLD = 10_000, 100
 _EXACT = {"+": "decimal_add(a, b)", "-": "decimal_sub(a, b)", "*": "decimal_mul(a, b)",
           "/": "the division in Python"}
 _seen: set[str] = set()
+untold: list[str] = []  # Warnings for the node, which logs them, and shows them in `outrigger check`.
 
 
 class FloatWarning(UserWarning):
@@ -21,6 +22,8 @@ class FloatWarning(UserWarning):
 
 
 def warn(problem: str) -> None:
+    if problem not in untold and len(untold) < _MAX_UNTOLD:
+        untold.append(problem)
     warnings.warn(problem, FloatWarning, stacklevel=1)
 
 

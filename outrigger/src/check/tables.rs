@@ -3,6 +3,7 @@
 //! What is left to find is a bug that the commands meet, and SQL that writes something else if its rows come in
 //! another order. For that, a second copy repeats the writes with all unordered rows reversed.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -33,9 +34,8 @@ pub(super) fn run(
     mut leader: AnyMachine,
     commands: &[Bytes],
 ) -> Result<ExitCode> {
-    if let CommandResult::Done(lines) = leader.query(&WARNINGS_QUERY.into())? {
-        print(&as_warnings(&lines));
-    }
+    let mut told = BTreeSet::new();
+    print_warnings(&leader, &mut told)?;
     let (mut copy, log) = (subject.start(Trial::OneByOne, true)?.machine, log_of(commands));
     let named = |place| match step_at(place, commands, &[]) {
         Step::Request(it) => it,
@@ -81,6 +81,7 @@ pub(super) fn run(
         ask(&leader, query, end_ms)
             .map_err(|error| failure(&format!("the query \"{}\"", shown(query)), &error))?;
     }
+    print_warnings(&leader, &mut told)?;
     print_line(&format!("ok    no command, timer or query fails\nok    {REVERSED}"))?;
     if refusals.len() == commands.len() {
         let (first, reason) = (shown(&commands[0]), shown(&refusals[0]));
@@ -99,6 +100,18 @@ pub(super) fn run(
         refusals.len(),
         commands.len()
     ))
+}
+
+/// Prints the new ones. Some show only when a statement runs.
+fn print_warnings(leader: &AnyMachine, told: &mut BTreeSet<String>) -> Result<()> {
+    if let CommandResult::Done(all) = leader.query(&WARNINGS_QUERY.into())? {
+        for line in
+            as_warnings(&all).split_inclusive('\n').filter(|it| told.insert((*it).to_owned()))
+        {
+            print(line);
+        }
+    }
+    Ok(())
 }
 
 fn failure(request: &str, error: &anyhow::Error) -> anyhow::Error {

@@ -348,7 +348,7 @@ pub struct Answer {
     /// These three describe the agenda. Any values, for the same reason.
     pub(super) wake_at_ms: serde_json::Value,
     pub(super) effects: serde_json::Value,
-    pub(super) warning: serde_json::Value,
+    pub(crate) warning: serde_json::Value,
     /// These four are about failed work. Any values, for the same reason.
     pub(super) failed: serde_json::Value,
     pub(crate) failures: serde_json::Value,

@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+use protocol::machine::failure::one_line;
+
 use super::tokens::{Kind, Token, code, statements};
 use crate::mutex::locked;
 
@@ -111,15 +113,30 @@ fn in_expression(tokens: &[Token<'_>]) -> Option<&'static str> {
     }
 }
 
-/// Logs each kind of habit once for a process.
+/// What the runs of this process have shown. A process serves one program.
+static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+const MAX_TOLD: usize = 100;
+
+/// Logs a warning for the program's author, once.
+pub(crate) fn warn_once(warning: &str) {
+    let (warning, mut told) = (one_line(warning), locked(&TOLD));
+    if told.len() < MAX_TOLD && told.insert(warning.clone()) {
+        tracing::warn!("{warning}");
+    }
+}
+
+/// Returns what [`warn_once`] has logged.
+pub(super) fn told() -> Vec<String> {
+    locked(&TOLD).iter().cloned().collect()
+}
+
 pub(super) fn warn_of_statement(statement: &str) {
-    static TOLD: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     if !statement.contains("::") && !super::tokens::has_word(statement, "cast") {
         return;
     }
     let all: Vec<_> = code(statement).collect();
-    for habit in tails(&all).filter_map(in_expression).filter(|it| locked(&TOLD).insert(it)) {
-        tracing::warn!("in a statement of the program, {habit}");
+    for habit in tails(&all).filter_map(in_expression) {
+        warn_once(&format!("in a statement of the program, {habit}"));
     }
 }
 

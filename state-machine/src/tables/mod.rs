@@ -83,6 +83,7 @@ use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
 use rusqlite::Connection;
 
+pub(crate) use self::advice::warn_once;
 pub(crate) use self::batch::{Fault, has_time};
 pub use self::copies::KIND as SNAPSHOT_OF_TABLES;
 pub(crate) use self::declaration::{Declaration, Stray};

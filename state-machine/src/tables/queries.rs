@@ -69,6 +69,7 @@ impl Reader {
             Ok(query) if query.name == WARNINGS_QUERY => {
                 let mut own = super::migrations::warnings(declaration);
                 own.extend(schedules::flaws(&declaration.schedules).map(|(_, why)| why.clone()));
+                own.extend(super::advice::told());
                 let lines = declaration
                     .warnings
                     .iter()

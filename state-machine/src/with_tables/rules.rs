@@ -14,7 +14,7 @@ impl<L: Launcher> Rules for Instance<L> {
         let (id, mut members) = (running.new_id(), tables::request(run));
         loop {
             let limit = deadline.checked_duration_since(Instant::now()).ok_or(Broken::Hangs)?;
-            let Answer { ask, value, refused, kind, error, is_too_long, .. } =
+            let Answer { ask, value, refused, kind, error, is_too_long, warning, .. } =
                 match running.exchange_members("run", id, &members, limit) {
                     Ok(answer) => answer,
                     Err(ProgramError::Silent { .. }) => return Err(Broken::Hangs),
@@ -23,6 +23,9 @@ impl<L: Launcher> Rules for Instance<L> {
             if is_too_long {
                 // It may have been a request, and then the program waits.
                 return Err(Broken::TooLong);
+            }
+            if let Some(warning) = warning.as_str() {
+                tables::warn_once(warning);
             }
             let [refused, kind, error] = [refused, kind, error].map(|text| text.map(|it| it.0));
             if let Some(error) = error.as_ref().filter(|_| kind.as_deref() == Some(TROUBLE))
