@@ -3,15 +3,17 @@
 import asyncio
 import contextlib
 import importlib
+import sqlite3
 import subprocess
 import sys
 from collections.abc import Iterator
+from datetime import timedelta
 from decimal import Decimal
 from pathlib import Path
 
 import pytest
 
-from outrigger import AppClient, AsyncAppClient, Refused
+from outrigger import App, AppClient, AsyncAppClient, Refused, Sandbox
 
 ROOT = Path(__file__).resolve().parents[1]
 sys.path += [str(ROOT / "examples/shop"), str(ROOT / "scripts")]
@@ -90,3 +92,27 @@ def test_route_of_the_shop_can_be_repeated(endpoint: str, monkeypatch: pytest.Mo
         assert asyncio.run(web.history("dee")) == [first] == [again]
         with pytest.raises(fastapi.HTTPException, match="409"):
             asyncio.run(web.order("dee", "salt", "other"))
+
+
+def test_sandbox_begins_with_an_export_and_runs_the_newer_migrations(endpoint: str, tmp_path_factory: pytest.TempPathFactory) -> None:
+    client = AppClient(endpoint)
+    client.call(shop.restock, "exported tea", Decimal("4.10"), 2)
+    order = client.call(shop.place, "exported tea", "zoe")
+    base = tmp_path_factory.getbasetemp()
+    subprocess.run(["outrigger", "export", base / "shop.sqlite", f"--data={base / 'shop0/data'}"], check=True)
+    before = (base / "shop.sqlite").read_bytes()
+    with contextlib.closing(sqlite3.connect(base / "shop.sqlite")) as plain:
+        assert plain.execute("SELECT price FROM orders WHERE customer = 'zoe'").fetchall() == [("4.10",)]
+
+    migrations = {it.name: it.read_text() for it in sorted((ROOT / "examples/shop/migrations").iterdir())}
+    with Sandbox(shop.app, data=base / "shop.sqlite") as box:
+        assert box.query(shop.search, "zoe") == [order]
+        assert box.call(shop.place, "exported tea", "zoe").id > order.id
+        box.advance(timedelta(hours=1))  # Only the new order has a timer.
+        assert [it.state for it in box.query(shop.orders, "zoe")] == ["expired", "open"]
+    wrong = App("shop", {**migrations, "4": "ALTER TABLE orders ADD paid NOT NULL"})
+    with pytest.raises(RuntimeError, match="NOT NULL"):
+        Sandbox(wrong, data=base / "shop.sqlite")
+    with pytest.raises(RuntimeError, match="no file of `outrigger export`"):
+        Sandbox(shop.app, data=__file__)
+    assert (base / "shop.sqlite").read_bytes() == before

@@ -343,8 +343,11 @@ export interface Waiting<Checked = unknown, R = unknown> {
  * passes only in `advance`, and no effect runs. The test gets all exceptions, also those of timers.
  */
 export class Sandbox {
-  /** By default, the time begins on 1 January 2026. */
-  constructor(app: App, options?: { now?: Date });
+  /**
+   * By default, the time begins on 1 January 2026. `data` is a file of `outrigger export`: the tables
+   * begin as a copy of it, and the newer migrations run on that.
+   */
+  constructor(app: App, options?: { now?: Date; data?: string });
   readonly now: Date;
   call<A, R>(
     command: Command<A, R>,

@@ -26,6 +26,7 @@ use crate::maintenance::{self, Upgrade};
 use crate::node::{self, Node};
 use crate::past::{self, AsOf, BringBack, Unpack};
 use crate::provision::{self, NewKey};
+use crate::save::export::{self, Export};
 use crate::save::{self, Save};
 use crate::supervisor::this_executable;
 use crate::variables;
@@ -87,6 +88,11 @@ enum Verb {
     Level(Level),
     /// Write the state of a running cluster to a file, once or on a schedule; or keep an archive
     Save(Box<Save>),
+    /// Write the tables of a program to a plain SQLite file, from a cluster, a backup or an archive
+    ///
+    /// The file has the rows of one moment, and the list of migrations. It has no timers, effects and
+    /// idempotency keys, so it is no backup.
+    Export(Export),
     /// Answer get, list, query or sql as of a past moment, from an archive
     ///
     /// Example: outrigger as-of /backups/shop 10m get color. It restores that moment in a temporary
@@ -215,6 +221,7 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
         Verb::Upgrade(upgrade) => maintenance::upgrade(&upgrade),
         Verb::Level(level) => level::run(&level),
         Verb::Save(save) => save::run(*save),
+        Verb::Export(tables) => export::run(&tables),
         Verb::AsOf(question) => past::as_of(question),
         Verb::BringBack(keys) => past::bring_back(&keys),
         Verb::Unpack(moment) => past::unpack(&moment),

@@ -181,7 +181,7 @@ pub(crate) fn as_of(
     let program = program.unwrap_or_default().split_whitespace().map(str::to_owned).collect();
     let programs = Programs { executable, state_machine_flags, program, ..Programs::default() };
     programs.check()?;
-    let scratch = Scratch::start(&past.archive, past.when, programs, None)?;
+    let scratch = Scratch::start(&past.archive, Some(past.when), programs, None)?;
     eprint_line(&format!("This is {}.", scratch.moment));
     let node = [
         "--endpoints".into(),
@@ -263,7 +263,7 @@ pub(crate) fn bring_back(
         keys_only: true,
         after: Bytes::new(),
     }))?;
-    let scratch = Scratch::start(&past.archive, past.when, Programs::default(), None)?;
+    let scratch = Scratch::start(&past.archive, Some(past.when), Programs::default(), None)?;
     print_line(&format!("Copying from {}.", scratch.moment))?;
     if scratch.is_after_end && *overwrite {
         bail!(

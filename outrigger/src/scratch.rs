@@ -159,19 +159,19 @@ pub(crate) struct Scratch {
 }
 
 impl Scratch {
-    /// Returns when the state machine has the state of this moment. Without a program in `programs`, it
+    /// Returns when the state machine has the state of this moment, or of the end. Without a program in `programs`, it
     /// runs the command of the archive. The processes end with this thread.
     pub(crate) fn start(
         archive: &Path,
-        moment: Moment,
+        moment: Option<Moment>,
         mut programs: Programs,
         working_directory: Option<&Path>,
     ) -> Result<Self> {
         let archive = Archive::open(archive)?;
         let directory = sweeper::private_directory("past")?;
         let dir = std::path::absolute(directory.path())?;
-        let restored = archive.restore(Some(moment), &dir.join(RESTORED))?;
-        warn_of_end(&restored, Some(moment));
+        let restored = archive.restore(moment, &dir.join(RESTORED))?;
+        warn_of_end(&restored, moment);
         if programs.program == [NO_PROGRAM] {
             ensure!(restored.has_all_results, NeedsProgram);
             drop(fs::remove_dir_all(dir.join(RESTORED).join("machine")));
@@ -181,8 +181,8 @@ impl Scratch {
             complete(&mut programs, &restored, &dir)?;
         }
         let time_ms = match moment {
-            Moment::Time(time_ms) => time_ms.max(restored.point.time_ms),
-            Moment::Index(_) => restored.point.time_ms,
+            Some(Moment::Time(time_ms)) => time_ms.max(restored.point.time_ms),
+            Some(Moment::Index(_)) | None => restored.point.time_ms,
         };
         let node = NodeSettings {
             name: "scratch".to_owned(),
@@ -201,8 +201,8 @@ impl Scratch {
             is_for_dev: false,
             logs_to_stderr: false,
         };
-        let is_after_end = restored.is_end && matches!(moment, Moment::Time(_));
-        let moment = in_words(&restored, Some(moment));
+        let is_after_end = restored.is_end && matches!(moment, Some(Moment::Time(_)));
+        let moment = in_words(&restored, moment);
         let mut scratch = Self {
             processes: Vec::new(),
             node,
@@ -226,6 +226,10 @@ impl Scratch {
         }
         runtime()?.block_on(scratch.wait_for(&restored))?;
         Ok(scratch)
+    }
+
+    pub(crate) fn directory(&self) -> &Path {
+        &self.node.dir
     }
 
     pub(crate) fn key_file(&self) -> PathBuf {

@@ -50,6 +50,7 @@ mod command {
     mod etcd_history;
     mod etcd_port;
     mod etcdctl;
+    mod export;
     mod failed_work;
     mod keys;
     mod levels;

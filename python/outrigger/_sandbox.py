@@ -43,11 +43,12 @@ class Sandbox(Caller):
             shop.advance(timedelta(minutes=15))
 
     The test gets all exceptions of the program, also those of timers.
+    With `data`, it begins with a copy of a file of `outrigger export`, and runs the newer migrations on that.
     """
 
     caller: str | None = None  # Set it to call commands with this name.
 
-    def __init__(self, app: App, now: datetime = _START) -> None:
+    def __init__(self, app: App, now: datetime = _START, *, data: str | os.PathLike[str] | None = None) -> None:
         path = os.pathsep.join([sysconfig.get_path("scripts"), os.environ.get("PATH", "")])
         if not (command := shutil.which("outrigger", path=path)):
             raise FileNotFoundError("the command outrigger is not on the PATH")
@@ -56,6 +57,8 @@ class Sandbox(Caller):
         self._node = subprocess.Popen([command, "simulate-tables", self._directory.name],
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         try:
+            if data is not None:
+                self._order(load=os.path.abspath(data))
             self._order(start=[_declare(app), (now - EPOCH) // MILLISECOND])
         except BaseException:
             self.close()

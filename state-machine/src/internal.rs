@@ -3,4 +3,4 @@
 pub use crate::any_machine::AnyMachine;
 pub use crate::host::orders::{OrderError, obey};
 pub use crate::runs_once::RunsOnce;
-pub use crate::tables::{SNAPSHOT_OF_TABLES, describe_writes};
+pub use crate::tables::{ExportError, SNAPSHOT_OF_TABLES, describe_writes, export};

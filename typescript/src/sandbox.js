@@ -1,5 +1,6 @@
 // Tests without a cluster. The node's own code runs as a subprocess: `outrigger simulate-tables`.
 
+const { resolve } = require('node:path');
 const { execFileSync, spawn } = require('node:child_process');
 const fs = require('node:fs');
 const { tmpdir } = require('node:os');
@@ -18,14 +19,15 @@ class Sandbox {
   /** The node's report after the last order. @type {{ time_ms: number, effects: any[], failed: any[] }} */
   #last = { time_ms: 0, effects: [], failed: [] };
 
-  /** @param {unknown} app @param {{ now?: Date }} options */
+  /** @param {unknown} app @param {{ now?: Date, data?: string }} options */
   constructor(app, options = {}) {
-    checkOptions('a sandbox', options, ['now']);
+    checkOptions('a sandbox', options, ['now', 'data']);
     const timeMs = (options.now ?? new Date('2026-01-01Z')).getTime?.();
     if (!(timeMs >= 0)) throw new TypeError('now must be a Date from 1970 on');
     this.#program = programOf(app);
     this.#node = startNode();
     try {
+      if (options.data !== undefined) this.#order({ load: resolve(options.data) });
       this.#order({ start: [this.#program.declare(), timeMs] });
     } catch (error) {
       this.close();

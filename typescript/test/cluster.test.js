@@ -6,7 +6,7 @@ const fs = require('node:fs');
 const net = require('node:net');
 const { join } = require('node:path');
 const { test } = require('node:test');
-const { AppClient } = require('outrigger');
+const { App, AppClient, Sandbox } = require('outrigger');
 const counter = require('./counter.js');
 const { PORT_BASE, Project, until } = require('./project.js');
 
@@ -123,6 +123,16 @@ test('program on a cluster', async (t) => {
       assert.equal(await client.call(counter.add, { n: 0 }), counts.length);
     },
   );
+
+  await t.test('sandbox begins with an export', async (t) => {
+    await outrigger('export counter.sqlite');
+    const app = new App('counter', { migrations: { '1.sql': TABLES } });
+    const box = new Sandbox(app, { data: join(project.root, 'counter.sqlite') });
+    t.after(() => box.close());
+    assert.deepEqual(box.sql('SELECT n FROM counter'), [
+      [await client.call(counter.add, { n: 0 })],
+    ]);
+  });
 
   await t.test('copy of the old version runs beside new files, until the upgrade', async () => {
     await installImage({

@@ -90,7 +90,7 @@ pub(crate) enum Verb {
     },
     /// Read or repair the tables of a program, with one statement of SQL
     Sql {
-        /// For example: 'SELECT * FROM orders LIMIT 5'
+        /// For example: 'SELECT * FROM orders LIMIT 5'. Also .tables, .schema and '.schema orders'
         statement: String,
         /// Let it change rows, on all nodes, without the program's rules. Needs the role admin
         #[arg(long)]

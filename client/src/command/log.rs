@@ -38,6 +38,9 @@ pub(crate) struct Log {
     /// Also print what each command of a program with tables has written and answered. Needs the role admin
     #[arg(long)]
     results: bool,
+    /// Only the entries that can have changed this table, also by a trigger or a cascade. Includes --results
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
     #[command(flatten)]
     filter: Filter,
     /// Read this archive of `outrigger save --archive`, and no node
@@ -60,7 +63,7 @@ impl Log {
         {
             return Err(CliError::NoSuchEntry { index, last: leader.commit_index });
         }
-        if self.results {
+        if self.results || self.table.is_some() {
             return self
                 .print_results_of_leader(client, self.from.or(starts_at_end.then_some(end)), format)
                 .await;
@@ -121,7 +124,7 @@ impl Log {
         format: Format,
     ) -> Result<Report, CliError> {
         let from = self.from.map(Moment::Index).or(self.filter.since);
-        if self.results {
+        if self.results || self.table.is_some() {
             return self.print_results(LogSource::Archive(at, from), None, format);
         }
         let mut unprinted = None;
@@ -176,6 +179,11 @@ impl Log {
     /// Returns the entry if it cannot be printed.
     fn show(&self, line: &Line, run: Option<Value>, format: Format) -> Option<Report> {
         self.filter.selects(line).then_some(())?;
+        if let Some(table) = &self.table {
+            let mut written =
+                run.as_ref()?["writes"]["tables"].as_array()?.iter().filter_map(Value::as_str);
+            written.find(|it| it.eq_ignore_ascii_case(table))?;
+        }
         let report = run.map_or_else(|| Report::of_entry(line), |run| Report::of_run(line, run));
         io::stdout().lock().write_all(&report.text(format)).is_err().then_some(report)
     }
@@ -185,7 +193,7 @@ impl Log {
         let is_complete = match self.filter.since {
             Some(Moment::Index(since)) => since >= index,
             Some(Moment::Time(since_ms)) => since_ms > time_ms,
-            None => self.filter.is_empty(),
+            None => self.filter.is_empty() && self.table.is_none(),
         };
         if !is_complete {
             let time = utc(time_ms);

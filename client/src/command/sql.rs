@@ -20,14 +20,37 @@ struct Rows {
     changes: u64,
 }
 
+/// Returns the statement for `.tables` or `.schema`, as in the shell of SQLite. Each can have a pattern for LIKE.
+fn of_shell(command: &str) -> Result<String, CliError> {
+    let (word, pattern) = command.split_once(char::is_whitespace).unwrap_or((command, "%"));
+    let (column, kinds, end) = match word {
+        ".tables" => ("name", "type IN ('table', 'view')", "name"),
+        ".schema" => ("sql || ';'", "sql NOT NULL", "rowid"),
+        _ => {
+            return Err(CliError::Usage(format!(
+                "{word} is not known. Write .tables, .schema or a statement of SQL\n"
+            )));
+        }
+    };
+    let pattern = pattern.trim().replace('\'', "''");
+    Ok(format!(
+        "SELECT {column} FROM sqlite_schema WHERE {kinds} AND tbl_name LIKE '{pattern}' AND name NOT GLOB 'sqlite_*' \
+         AND tbl_name NOT GLOB 'outrigger_*' AND tbl_name NOT IN (SELECT name FROM pragma_table_list WHERE type = 'shadow') ORDER BY {end}"
+    ))
+}
+
 pub(super) async fn read(client: &Client, statement: &str) -> Result<Report, CliError> {
+    let command = Some(statement.trim().trim_end_matches(';')).filter(|it| it.starts_with('.'));
+    let of_shell = command.map(of_shell).transpose()?;
+    let statement = of_shell.as_deref().unwrap_or(statement);
     let args = serde_json::value::to_raw_value(&json!({ "sql": statement }));
     let query = Invocation::encode(SQL_QUERY, &args.expect("strings can be encoded"), None);
     let answer = client.query(query).await.map_err(in_words)?;
     let Ok(rows) = serde_json::from_slice::<Rows>(&answer.result) else {
         return Err(Refusal::Machine(NO_TABLES.into()).into());
     };
-    Ok(Report::new(rows.table(), json!({ "columns": rows.columns, "rows": rows.rows })))
+    let text = if of_shell.is_some() { rows.lines() } else { rows.table() };
+    Ok(Report::new(text, json!({ "columns": rows.columns, "rows": rows.rows })))
 }
 
 pub(super) async fn write(client: &Client, statement: String) -> Result<Report, CliError> {
@@ -39,6 +62,13 @@ pub(super) async fn write(client: &Client, statement: String) -> Result<Report, 
 }
 
 impl Rows {
+    /// Returns the only column with its line breaks, but without other control characters.
+    fn lines(&self) -> String {
+        let texts =
+            self.rows.iter().flatten().filter_map(Value::as_str).collect::<Vec<_>>().join("\n");
+        texts.replace(|it: char| it.is_control() && !it.is_ascii_whitespace(), "\u{fffd}")
+    }
+
     fn table(&self) -> String {
         let head = self.columns.iter().map(|name| quoting::value(name.as_bytes())).collect();
         let lines = self.rows.iter().map(|row| row.iter().map(cell).collect());

@@ -5,6 +5,7 @@
 //! the backups. It tells the nodes how each backup has ended, and they warn if that news stays away.
 
 mod archive;
+pub(crate) mod export;
 mod interruption;
 mod output;
 mod schedule;

@@ -294,7 +294,7 @@ impl Snapshot {
     /// no snapshots; so its file is read.
     pub(super) fn copy(&self, source: &Source, to: &mut File) -> io::Result<u64> {
         if let Some(node) = source.node_at(&self.endpoint) {
-            let path = newest_snapshot(node)?;
+            let path = newest_snapshot_in(&node.directory)?;
             let mut file = protocol::large_file::kept(File::open(&path)?)?;
             return check(&path).and_then(|()| io::copy(&mut file, to));
         }
@@ -316,8 +316,8 @@ impl Snapshot {
     }
 }
 
-fn newest_snapshot(node: &NodeDescription) -> io::Result<PathBuf> {
-    let directory = node.directory.join("raft/snapshots");
+pub(super) fn newest_snapshot_in(node: &Path) -> io::Result<PathBuf> {
+    let directory = node.join("raft/snapshots");
     let files = fs::read_dir(&directory)?.flatten().map(|entry| entry.path());
     let snapshots = files.filter(|path| path.extension().is_some_and(|end| end == "snapshot"));
     // File names begin with the index, in a fixed length.

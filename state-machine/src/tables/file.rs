@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use checked_pages::Pages;
-use rusqlite::FileControl;
+use rusqlite::{Connection, FileControl};
 
 use super::sql::{Sql, failure};
 use super::{Database, FILE, Tables};
@@ -33,13 +33,7 @@ pub(super) fn create_or_check(sql: &Sql, path: &Path) -> Result<Option<Arc<Pages
     let doing = "opening the tables";
     let format = sql.db.pragma_query_value(None, "user_version", |row| row.get(0));
     match (format.map_err(failure(doing))?, Pages::of(path)) {
-        (0, None) => {
-            let marks = format!(
-                "PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {UNCHECKED}"
-            );
-            let create = format!("BEGIN; {SCHEMA} {marks}; COMMIT");
-            sql.db.execute_batch(&create).map(|()| None).map_err(failure(doing))
-        }
+        (0, None) => create(&sql.db).map(|()| None).map_err(failure(doing)),
         (UNCHECKED, pages @ None) | (CHECKED, pages @ Some(_)) => Ok(pages),
         (format @ ..=CHECKED, _) => {
             let what = format!("the header of the file does not fit its format {format}");
@@ -49,6 +43,13 @@ pub(super) fn create_or_check(sql: &Sql, path: &Path) -> Result<Option<Arc<Pages
             "the tables have format {format}, and this release reads up to format {CHECKED}. Use a newer one"
         ))),
     }
+}
+
+/// Adds the node's tables to a new file, or to the copy of an export.
+pub(super) fn create(db: &Connection) -> rusqlite::Result<()> {
+    let marks =
+        format!("PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {UNCHECKED}");
+    db.execute_batch(&format!("BEGIN; {SCHEMA} {marks}; COMMIT"))
 }
 
 /// Call it before the tables are opened.

@@ -24,6 +24,7 @@
 //! | `migrations` | brings the schema to that of the program |
 //! | `queries`, `openapi` | reads, on connections of their own |
 //! | `copies`, `checksum` | snapshots, restores and comparisons |
+//! | `export` | the tables as a plain file of SQLite |
 //! | `file`, `conversion` | the formats of the file, and the way from the first to the second, whose pages have checksums |
 //! | `watch` | looks for damage and for deleted files, in the background |
 //! | `syncs`, `checkpoints` | make the WAL of SQLite durable, and keep it short, beside the commands |
@@ -40,6 +41,7 @@ mod conversion;
 mod copies;
 mod declaration;
 mod entry;
+mod export;
 mod file;
 mod functions;
 mod guard;
@@ -87,6 +89,7 @@ pub(crate) use self::advice::warn_once;
 pub(crate) use self::batch::{Fault, has_time};
 pub use self::copies::KIND as SNAPSHOT_OF_TABLES;
 pub(crate) use self::declaration::{Declaration, Stray};
+pub use self::export::{ExportError, export};
 pub use self::migrations::CHECKED_VARIABLE;
 pub(crate) use self::once::{Terms, run_once};
 pub use self::queries::WARNINGS_QUERY;

@@ -3,7 +3,8 @@
 CREATE TABLE outrigger_position (term INTEGER NOT NULL, entry INTEGER NOT NULL, time_ms INTEGER NOT NULL);
 INSERT INTO outrigger_position VALUES (0, 0, 0);
 
-CREATE TABLE outrigger_migrations (
+-- An export has it already. SQLite does not store the words IF NOT EXISTS.
+CREATE TABLE IF NOT EXISTS outrigger_migrations (
     number INTEGER PRIMARY KEY, name TEXT NOT NULL, sql TEXT NOT NULL, time_ms INTEGER NOT NULL
 );
 

@@ -5,7 +5,7 @@
 
 use std::cell::RefCell;
 use std::io::{self, BufRead, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -27,6 +27,8 @@ const MAX_WAKES: usize = 10_000;
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Order {
+    /// Begins with the file of `outrigger export`. It comes before `Start`.
+    Load(PathBuf),
     /// With the field of `hello`, and the first time.
     Start(Value, u64),
     Submit(String),
@@ -99,6 +101,14 @@ impl Simulation<'_> {
                     Err(Failure::Machine(error)) => return Err(failed(error)),
                 };
                 Ok(CommandResult::Done([b"{", &members[..], b"}"].concat().into()))
+            }
+            Order::Load(file) => {
+                let cannot =
+                    |error| failed(format!("cannot begin with {}: {error}", file.display()));
+                self.tables
+                    .begin_with_export(&file)
+                    .map(|()| CommandResult::Skipped)
+                    .map_err(cannot)
             }
             Order::Start(tables, time_ms) => {
                 let declaration = Declaration::read(None, &tables).map_err(failed)?;

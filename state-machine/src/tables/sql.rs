@@ -547,7 +547,7 @@ impl Sql {
         self.order("RELEASE statement")
     }
 
-    fn texts(&self, select: &'static str) -> rusqlite::Result<Vec<String>> {
+    pub(super) fn texts(&self, select: &'static str) -> rusqlite::Result<Vec<String>> {
         self.own(select)?.query_map([], |row| row.get(0))?.collect()
     }
 

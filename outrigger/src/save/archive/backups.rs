@@ -160,7 +160,7 @@ impl Archiver {
         let restore = |index| {
             Scratch::start(
                 &self.target.directory,
-                Moment::Index(index),
+                Some(Moment::Index(index)),
                 programs.clone(),
                 place.as_deref(),
             )

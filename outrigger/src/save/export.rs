@@ -1,0 +1,115 @@
+//! `outrigger export`: the tables of one moment, as a plain file of SQLite.
+//!
+//! Each source first gives a snapshot: a cluster takes one, a backup is one, and for an archive a scratch node takes one.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Result, anyhow, bail};
+use clap::Args;
+use protocol::client::log::Moment;
+use protocol::client::overview::size_text;
+use protocol::machine::snapshot::{SnapshotParser, label};
+use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
+use raft::archive::Archive;
+use raft::snapshots::storage::SnapshotReader;
+use raft::wal::RealDisk;
+use state_machine::internal::{ExportError, export};
+
+use super::SourceArgs;
+use super::output::{Output, is_standard_output};
+use super::source::newest_snapshot_in;
+use crate::commands::{eprint_line, print_line, runtime, usage};
+use crate::maintenance::take_snapshot;
+use crate::scratch::{NeedsProgram, Scratch, without_program};
+use crate::supervisor::Programs;
+use crate::sweeper;
+
+/// Arguments of `outrigger export`.
+#[derive(Args, Debug)]
+pub(crate) struct Export {
+    /// File to write. It must not exist. A single - writes to standard output
+    file: PathBuf,
+    /// A backup or an archive of `outrigger save` [default: the running cluster]
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["data", "endpoints", "token", "key_file"])]
+    from: Option<PathBuf>,
+    /// The moment of an archive: the index of an entry, a time ago such as 10m, or a time such as
+    /// 2026-05-04T14:30:00Z [default: its end]
+    #[arg(long, value_name = "WHEN", requires = "from")]
+    until: Option<Moment>,
+    #[command(flatten)]
+    cluster: SourceArgs,
+}
+
+pub(crate) fn run(Export { file, from, until, cluster }: &Export) -> Result<ExitCode> {
+    let failed = |error| anyhow!("cannot write {}: {error}", file.display());
+    let mut output = Output::open(file).map_err(failed)?;
+    let copy = output.new_copy().map_err(failed)?;
+    let beside = copy.path().parent().unwrap_or(".".as_ref());
+    let work = sweeper::private_directory_in(beside, "export").map_err(failed)?;
+    let body = work.path().join("body");
+    let moment = match from {
+        None => read_cluster(cluster, &body)?,
+        Some(archive) if Archive::is_at(archive) => read_archive(archive, *until, &body)?,
+        Some(other) if until.is_some() || other.is_dir() => {
+            bail!(usage(format!(
+                "{} is no archive of `outrigger save --archive`",
+                other.display()
+            )));
+        }
+        Some(backup) => read_snapshot(backup, &body)?,
+    };
+    export(&body, copy.path()).map_err(|error| anyhow!("nothing was exported: {error}"))?;
+    let size = size_text(copy.as_file().metadata().map_err(failed)?.len());
+    output.deliver(copy).map_err(failed)?;
+    if is_standard_output(file) {
+        eprint_line(&format!("Exported {moment} ({size})."));
+    } else {
+        print_line(&format!("Exported {moment} to {} ({size}).", file.display()))?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn read_cluster(cluster: &SourceArgs, body: &Path) -> Result<String> {
+    let (source, copy) = (cluster.find()?, body.with_extension("snapshot"));
+    // A snapshot of the store can take long, and would be of no use.
+    let status = runtime()?.block_on(async { source.client().status().await });
+    if status.is_ok_and(|it| it.machine_type == KV_TYPE) {
+        bail!(ExportError::NoTables);
+    }
+    source.take_snapshot(false)?.copy(&source, &mut File::create(&copy)?)?;
+    let moment = read_snapshot(&copy, body)?;
+    Ok(fs::remove_file(copy).map(|()| moment)?)
+}
+
+fn read_archive(archive: &Path, until: Option<Moment>, body: &Path) -> Result<String> {
+    let scratch = match Scratch::start(archive, until, without_program(), None) {
+        Err(error) if error.is::<NeedsProgram>() => {
+            Scratch::start(archive, until, Programs::default(), None)
+        }
+        started => started,
+    }?;
+    runtime()?.block_on(async { take_snapshot(&scratch.client()?, 0).await })?;
+    read_snapshot(&newest_snapshot_in(scratch.directory())?, body)?;
+    Ok(scratch.moment.clone())
+}
+
+/// Writes the body of a snapshot to a file. Returns its moment, in words.
+fn read_snapshot(snapshot: &Path, body: &Path) -> Result<String> {
+    let unreadable =
+        |error: &dyn std::fmt::Display| anyhow!("cannot read {}: {error}", snapshot.display());
+    let mut reader = SnapshotReader::open(&RealDisk, snapshot).map_err(|it| unreadable(&it))?;
+    let mut next = || reader.next_piece().map_err(|it| unreadable(&it));
+    let mut piece = next()?;
+    let label = piece.as_deref().and_then(label).filter(|(name, _)| name == PROGRAM_TYPE);
+    let (_, applied) = label.ok_or(ExportError::NoTables)?;
+    let (mut parser, mut body) = (SnapshotParser::new(PROGRAM_TYPE, applied), File::create(body)?);
+    while let Some(bytes) = piece {
+        body.write_all(&parser.push(&bytes).map_err(|it| unreadable(&it))?)?;
+        piece = next()?;
+    }
+    parser.finish().map_err(|it| unreadable(&it))?;
+    Ok(format!("the state after entry {}", applied.index))
+}
