@@ -14,7 +14,8 @@ def sign_up(tx: Transaction, email: str) -> None:
 
 @app.command
 def backfill(tx: Transaction, after: int = 0) -> None:
-    last = tx.first(int, "SELECT max(id) FROM (SELECT id FROM users WHERE id > ? ORDER BY id LIMIT 5000)", after)
+    last = tx.first(int, """SELECT max(id) FROM (
+        SELECT id FROM users WHERE id > ? AND domain IS NULL ORDER BY id LIMIT 5000)""", after)
     if last is not None:
         tx.sql("UPDATE users SET domain = substr(email, instr(email, '@') + 1) WHERE id > ? AND id <= ?", after, last)
         tx.after(timedelta(milliseconds=50), backfill, last)

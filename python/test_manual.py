@@ -43,6 +43,8 @@ def test_backfill_of_the_manual_goes_in_slices_and_misses_no_row() -> None:
         users.call(program["sign_up"], "ann@new.org")
         domains = "SELECT domain, count(*) FROM users GROUP BY 1 ORDER BY 1"
         assert users.sql(domains) == [(None, 7000), ("new.org", 1), ("old.org", 5000)]
-        users.advance(timedelta(seconds=1))
-        assert users.sql(domains) == [("new.org", 1), ("old.org", 12000)]
+        for _ in range(9):  # Found by its measurement: it followed the new rows for ever.
+            users.advance(timedelta(milliseconds=50))
+            users.call(program["sign_up"], "bob@new.org")
+        assert users.sql(domains) == [("new.org", 10), ("old.org", 12000)]
         assert users.sql("SELECT count(*) FROM outrigger_work") == [(0,)]

@@ -59,7 +59,7 @@ def bill_fees(tx: Transaction, month: date, after: int) -> None:
         select(Customer).where(col(Customer.id) > after).order_by(col(Customer.id)).limit(SLICE)).all()
     for it in customers:
         session(tx, Session).add(Invoice(customer_id=it.id or 0, amount=it.monthly_fee, text=f"Fee for {month:%Y-%m}"))
-    if customers:
+    if len(customers) == SLICE:
         tx.after(timedelta(milliseconds=100), bill_fees, month, customers[-1].id or 0)
 
 
