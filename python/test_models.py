@@ -14,6 +14,7 @@ import annotated_types
 import msgspec
 import pydantic
 import pytest
+from outrigger._models import as_stored
 from outrigger._types import describe
 from pydantic import BaseModel, Field, PositiveInt, SecretStr, StringConstraints, field_validator
 
@@ -266,6 +267,28 @@ def test_secret_is_stored_as_it_is() -> None:
 
     with sandbox(store) as box:
         assert box.call(store, Account(fullName="ann", password="s3cret")) == ["s3cret"] * 2
+
+
+def test_secret_with_its_own_mask_and_stars_in_a_text_are_stored_as_they_are() -> None:
+    class Card(pydantic.Secret[str]):
+        def _display(self) -> str:
+            return "****" + self.get_secret_value()[-4:]
+
+    class Wallet(BaseModel, ser_json_bytes="base64", val_json_bytes="base64"):
+        cards: list[Card] = []
+        key: pydantic.SecretBytes | None = None
+        note: str = "**********"
+        picture: bytes = b"abcd"
+
+    for wallet in (Wallet(), Wallet(cards=["4111111111111111"], key=b"abcd")):
+        assert Wallet.model_validate_json(json.dumps(as_stored(wallet))) == wallet
+
+
+def test_validator_may_change_a_plain_value() -> None:
+    class Tidy(BaseModel, str_strip_whitespace=True):
+        name: str
+
+    assert arrives(Tidy, {"name": " ann "}).name == "ann"
 
 
 def test_description_of_the_routes_has_the_schemas_of_models() -> None:

@@ -161,6 +161,7 @@ PRICE, TOTAL = Item.price, select(func.sum(Item.price))
     (TOTAL.group_by(Item.id).having(func.sum(PRICE) > 10).order_by(func.sum(PRICE)), "20.00 119.10"),
     (select(func.sum(PRICE).filter(PRICE < 100).over(order_by=PRICE)), "9.99 29.99 29.99"),
     (select(func.max(PRICE)), "119.10"),
+    (select(func.iif(PRICE, Item.name, Item.name)).order_by(PRICE), "tea cup pot"),
     (select(Item.name).where(PRICE.in_(select(PRICE).where(PRICE < 100)), PRICE.not_in([Decimal(20)])), "tea"),
     (select(Item.name).where(TOTAL.scalar_subquery() > PRICE * 8), "tea"),
     (select(Item.name).order_by(sa.case((Item.id > 0, PRICE))), "tea cup pot"),
@@ -257,6 +258,22 @@ def test_rebuilt_table_keeps_its_clauses_and_views_and_gets_exact_money() -> Non
     assert (third := next_migration(app, models)) == "", second + third
     with Sandbox(app) as box:
         assert box.sql("SELECT balance FROM account JOIN mails USING (mail) WHERE account.mail = 'ANN'") == [("0.10",)]
+
+
+def test_rebuilt_table_keeps_its_counter_its_cascade_and_the_collation_of_an_index() -> None:
+    first = """CREATE TABLE team (id INTEGER PRIMARY KEY);
+        CREATE TABLE user (id INTEGER PRIMARY KEY AUTOINCREMENT, mail TEXT, old TEXT, team INTEGER REFERENCES team (id) ON DELETE CASCADE);
+        CREATE UNIQUE INDEX mails ON user (mail COLLATE NOCASE);
+        INSERT INTO team VALUES (1); INSERT INTO user (mail, team) VALUES ('a', 1), ('b', 1); DELETE FROM user WHERE id = 2"""
+    models = sa.MetaData()
+    sa.Table("team", models, sa.Column("id", sa.Integer, primary_key=True))
+    sa.Table("user", models, sa.Column("id", sa.Integer, primary_key=True), sa.Column("mail", sa.Text),
+             sa.Column("team", sa.ForeignKey("team.id")), sa.Index("mails", "mail", unique=True))
+    second = next_migration(App("test", {"1": first}, times="sqlite"), models)
+    third = "INSERT OR IGNORE INTO user (mail) VALUES ('c'), ('A')"
+    with Sandbox(App("test", {"1": first, "2": second, "3": third}, times="sqlite")) as box:
+        assert box.sql("SELECT id, mail FROM user ORDER BY id") == [(1, "a"), (3, "c")], second
+        assert box.sql("SELECT on_delete FROM pragma_foreign_key_list('user')") == [("CASCADE",)]
 
 
 def test_new_column_gets_the_default_of_its_model_and_a_loss_is_named() -> None:

@@ -32,7 +32,7 @@ def _is_exact(it: Any) -> bool:
     if isinstance(it, elements.Case):
         parts = [it.else_, *(value for _, value in it.whens)]
     elif isinstance(it, functions.Function) and it.name.lower() in _CHOICES:
-        parts = it.clauses
+        parts = [*it.clauses][it.name.lower() == "iif":]
     elif isinstance(it, (elements.Grouping, elements.Label, elements.Over)):
         parts = [it.element]
     elif getattr(it, "operator", None) in _ARITHMETIC and not isinstance(it.type, (types.Float, types.String)):

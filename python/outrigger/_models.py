@@ -6,6 +6,7 @@ import dataclasses
 import functools
 import json
 import typing
+from collections import deque
 from typing import Any, Literal
 
 import msgspec
@@ -13,7 +14,7 @@ import msgspec
 from ._constraints import as_msgspec
 from ._survey import Survey, fields_of, is_model
 
-_MASK = b"**********"
+_MASK = "**********"
 REFERENCE = "#/components/schemas/{name}"
 
 
@@ -63,9 +64,10 @@ class Modelled:
 
         _load(value)
         options = {"round_trip": True, "by_alias": False, "warnings": False, "exclude": left_out}
-        text = self._adapter.dump_json(value, **options)
-        if _MASK in text:
-            text = pydantic_core.to_json(_revealed(self._adapter.dump_python(value, **options)))
+        text, plain = self._adapter.dump_json(value, **options), self._adapter.dump_python(value, **options)
+        if _has_secret(plain):
+            bytes_mode = getattr(value, "model_config", {}).get("val_json_bytes", "utf8")
+            text = pydantic_core.to_json(_revealed(json.loads(text), plain), bytes_mode=bytes_mode)
         return bytes(text)
 
     def write_argument(self, value: Any) -> bytes:
@@ -126,13 +128,15 @@ def _with_checked_tables(value: Any) -> Any:
     return value
 
 
-def _is_same(sent: Any, read: Any) -> bool:
+def _is_same(sent: Any, read: Any, is_validated: bool = False) -> bool:
     """A dict may become a model, a text a number, and an instance that of its declared class."""
+    if not is_validated and isinstance(sent, (str, int, float)) and read is not None:
+        return True  # A validator sees it for the first time, and may change it.
     if is_model(type(sent)) and not isinstance(sent, type(read)):
         return False
     if items := dict(_items(read)):
         own = dict(_items(sent))
-        return all(_is_same(own[at], it) for at, it in items.items() if at in own)
+        return all(_is_same(own[at], it, is_validated or is_model(type(sent))) for at, it in items.items() if at in own)
     return bool(sent == read or read is not None and type(sent) is not type(read))
 
 
@@ -151,12 +155,27 @@ def _untouched(value: Any) -> dict[Any, Any]:
     return found
 
 
-def _revealed(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _revealed(item) for key, item in value.items()}
-    if isinstance(value, (list, tuple, set, frozenset)):
-        return [*map(_revealed, value)]
-    return value.get_secret_value() if hasattr(value, "get_secret_value") else value
+def _has_secret(value: Any) -> bool:
+    if isinstance(value, (dict, list, tuple, set, frozenset, deque)):
+        return any(map(_has_secret, value.values() if isinstance(value, dict) else value))
+    return hasattr(value, "get_secret_value")
+
+
+def _revealed(written: Any, value: Any) -> Any:
+    """Returns the JSON that pydantic has written for a value, with each secret in place of its mask."""
+    if not _has_secret(value):
+        return written
+    if hasattr(value, "get_secret_value"):
+        return value.get_secret_value() if written in (_MASK, str(value)) else written
+    if isinstance(value, (set, frozenset)):  # It has no order.
+        return [it.get_secret_value() if hasattr(it, "get_secret_value") else it for it in value]
+    if not isinstance(written, dict if isinstance(value, dict) else list) or len(written) != len(value):
+        if _MASK in json.dumps(written):
+            raise TypeError("a serializer hides a secret, so its value would be lost")
+        return written
+    if isinstance(written, dict):
+        return {key: _revealed(it, value.get(key, item)) for (key, it), item in zip(written.items(), value.values())}
+    return [*map(_revealed, written, value)]
 
 
 def _output_names(kind: Any) -> dict[str, str | None]:

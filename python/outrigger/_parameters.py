@@ -12,6 +12,7 @@ import msgspec
 
 _TOKEN = re.compile(
     r"""'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^]]*]?|--.*|/\*(?s:.*?)(?:\*/|\Z)|\?\d*|[:@$]\w+(?:::\w+)*|[\w$]+|\S""")
+_COMMA = re.compile(r"\s*,")
 _LISTS = (list, tuple, set, frozenset)
 _MAX_VALUES = 32_766
 
@@ -77,12 +78,16 @@ def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[An
                         f"{len(values)} values: pass each value by itself, and count from 1")
     pieces, flat, done = list[str](), list[Any](), 0
     for place, value in zip(found, own):
-        has_brackets = place.is_item
+        has_brackets, between, done = place.is_item, statement[done:place.start], place.end
         if _is_compound(value) and (has_brackets or place.before[1] == "in"):
             if is_record(value) or any(map(_is_compound, value)):
                 raise TypeError("IN needs a list of plain values, and no rows or objects")
             marks = ", ".join("?" * len(value))
             flat += value
+            if has_brackets and not value:  # One of its commas must go, too.
+                between, gone = re.subn(r",(?=\s*\Z)", "", between)
+                if not gone and (comma := _COMMA.match(statement, done)):
+                    done = comma.end()
         else:
             # Users of sqlite3 pass all values as one list. That must not become JSON.
             if (isinstance(value, _LISTS) and len(values) == 1 and not is_named
@@ -90,8 +95,7 @@ def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[An
                 raise TypeError("pass each value by itself. For a list, write IN (?), or json(?) for JSON text")
             marks, has_brackets = "?", True
             flat.append(value)
-        pieces += [statement[done:place.start], marks if has_brackets else f"({marks})"]
-        done = place.end
+        pieces += [between, marks if has_brackets else f"({marks})"]
     if len(flat) > _MAX_VALUES:
         raise TypeError(f"a statement takes at most {_MAX_VALUES} values. "
                         "For a longer list, write IN (SELECT value FROM json_each(?))")

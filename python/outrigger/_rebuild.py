@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from ._parameters import tokens
 
 # What a rebuilt table must still have.
-_CLAUSES = ("COLLATE", "CHECK", "AUTOINCREMENT", "CONFLICT", "DEFERRABLE", "STRICT", "WITHOUT")
+_CLAUSES = ("COLLATE", "CHECK", "AUTOINCREMENT", "CONFLICT", "DEFERRABLE", "STRICT", "WITHOUT", "CASCADE")
 
 
 def name_of(constraint: Any, table: str) -> str:
@@ -48,7 +48,32 @@ def reflect(connection: sa.Connection, name: str) -> sa.Table:
     for it in table.constraints:
         if isinstance(it, (sa.ForeignKeyConstraint, sa.UniqueConstraint)) and not it.name:
             it.name = name_of(it, name)
+    # SQLAlchemy does not see them where a column has its own REFERENCES.
+    actions = """SELECT "from", "table", nullif(on_delete, 'NO ACTION'), nullif(on_update, 'NO ACTION') FROM pragma_foreign_key_list(?)"""
+    for own, parent, on_delete, on_update in connection.exec_driver_sql(actions, (name,)).all():
+        for key in table.foreign_key_constraints:
+            if key.columns.keys() == [own] and key.referred_table.name == parent:
+                key.ondelete, key.onupdate = on_delete, on_update
+                key.elements[0].ondelete, key.elements[0].onupdate = on_delete, on_update
     return table
+
+
+def ordered_indexes(connection: sa.Connection, table: str) -> dict[str, str]:
+    """Returns the statement of each index that names a collation or a direction."""
+    indexes = "SELECT name, sql FROM sqlite_schema WHERE type = 'index' AND tbl_name = ? AND sql NOT NULL"
+    return {name: sql for name, sql in connection.exec_driver_sql(indexes, (table,))
+            if {"COLLATE", "DESC"} & {it[0].upper() for it in tokens(sql)}}
+
+
+def with_counter(statements: list[str], table: str) -> list[str]:
+    """Lets a new table go on with the AUTOINCREMENT of the one that it replaces. It would use deleted ids again."""
+    for at, statement in enumerate(statements):
+        words = [it[0].strip('"') for it in tokens(statement)]
+        if words[:2] == ["CREATE", "TABLE"] and "AUTOINCREMENT" in words:
+            new, old = (it.replace("'", "''") for it in (words[2], table))
+            count = f"INSERT INTO sqlite_sequence SELECT '{new}', seq FROM sqlite_sequence WHERE name = '{old}';"
+            return [*statements[:at + 1], count, *statements[at + 1:]]
+    return statements
 
 
 def floats(connection: sa.Connection, table: sa.Table) -> list[str]:

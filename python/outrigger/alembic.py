@@ -61,8 +61,9 @@ def next_migration(app: App, metadata: MetaData) -> str:
                 is_user = kind != "index" and change.table_name.lower() in sql.lower() or kind == "view"
                 if is_user and not all(isinstance(it, (ops.CreateIndexOp, ops.DropIndexOp)) for it in change.ops):
                     run(f"DROP {kind.upper()} IF EXISTS {quote(name)}")
-            for it in _alter(operations, connection, change):
-                lines.append(f"-- Look at this: {it}")
+            first, notes = len(lines), _alter(operations, connection, change)
+            lines[first:] = _rebuild.with_counter(lines[first:], change.table_name)
+            lines += [f"-- Look at this: {it}" for it in notes]
         left = set(run("SELECT name FROM sqlite_schema").scalars())
         for kind, name, table, sql in unknown:
             if name not in left and (kind == "view" or table in left):
@@ -86,6 +87,9 @@ def _alter(operations: Operations, connection: Connection, change: ops.ModifyTab
     name, quote = change.table_name, connection.dialect.identifier_preparer.quote
     table, before = _rebuild.reflect(connection, name), _rebuild.clauses(connection, name)
     floats, notes = _rebuild.floats(connection, table), []
+    dropped = {it.index_name for it in change.ops if isinstance(it, ops.DropIndexOp)}
+    kept = {index: sql for index, sql in _rebuild.ordered_indexes(connection, name).items() if index not in dropped}
+    table.indexes -= {it for it in table.indexes if it.name in kept}
     with operations.batch_alter_table(name, copy_from=table) as batch:
         for step in change.ops:
             if isinstance(step, (ops.AddConstraintOp, ops.DropConstraintOp)) and not step.constraint_name:  # type: ignore[union-attr]
@@ -96,6 +100,8 @@ def _alter(operations: Operations, connection: Connection, change: ops.ModifyTab
             elif isinstance(step, ops.AddColumnOp) and not _add_default(step, connection):
                 notes.append(f"{name}.{step.column.name} is NOT NULL without a default, so this fails if the table has rows. Add a DEFAULT")
             batch.invoke(step)
+    for index in sorted(kept.keys() - _rebuild.ordered_indexes(connection, name).keys()):
+        connection.exec_driver_sql(kept[index])
     columns = {it["name"]: it["type"] for it in inspect(connection).get_columns(name)}
     for column in sorted({*floats} & {*columns} - {*_rebuild.floats(connection, table)}):
         it, scale = quote(column), getattr(columns[column], "scale", None)

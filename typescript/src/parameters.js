@@ -77,8 +77,14 @@ function byPosition(sql, values) {
       );
     }
     const marks = items?.map(() => '?').join(', ') ?? '?';
-    text += sql.slice(done, start) + (items && !isItem ? `(${marks})` : marks);
+    let between = sql.slice(done, start);
     done = end;
+    if (isItem && items?.length === 0) {
+      // One of its commas must go, too.
+      if (between.trimEnd().endsWith(',')) between = between.replace(/,(?=\s*$)/, '');
+      else done += /^\s*,/.exec(sql.slice(end))?.[0].length ?? 0;
+    }
+    text += between + (items && !isItem ? `(${marks})` : marks);
     return items ?? [value];
   });
   if (flat.length > MAX_VALUES) {

@@ -14,6 +14,8 @@ const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_libr
 const MORE: &str = r#"
 TABLES["migrations"].append({"name": "search", "sql": """CREATE VIRTUAL TABLE names USING fts5(name);
     CREATE TABLE prices (price TEXT COLLATE decimal UNIQUE); INSERT INTO prices VALUES ('100'), ('9.99');
+    INSERT INTO counts VALUES ('zzseed', 1); DELETE FROM counts;
+    CREATE VIRTUAL TABLE words USING fts5(a, b UNINDEXED, content = '', contentless_unindexed = 1);
     CREATE TRIGGER learn AFTER INSERT ON counts BEGIN INSERT INTO names (rowid, name) VALUES (new.rowid, new.name); END;
     CREATE TRIGGER forget AFTER DELETE ON counts BEGIN DELETE FROM names WHERE rowid = old.rowid; END"""})
 while line :="#;
@@ -47,7 +49,7 @@ fn export_has_the_rows_of_its_moment_and_nothing_deleted_or_of_the_node() {
     assert_eq!(text(&now, "SELECT name FROM names('tea')"), "tea");
     assert_eq!(text(&now, "SELECT group_concat(name) FROM outrigger_migrations"), "counts,search");
     let bytes = fs::read(&now).unwrap();
-    for gone in ["zzsecret", "zzkey", "outrigger_keys", "outrigger_position"] {
+    for gone in ["zzsecret", "zzkey", "zzseed", "outrigger_keys", "outrigger_position"] {
         assert!(!bytes.windows(gone.len()).any(|it| it == gone.as_bytes()), "{gone}");
     }
     assert_eq!((bytes[18], bytes[20], bytes[63]), (1, 0, 0), "no WAL, reserved bytes or format");
@@ -104,9 +106,9 @@ fn log_names_the_entry_that_has_changed_a_table_and_the_archive_exports_the_mome
 #[test]
 fn sql_lists_the_tables_and_the_schema_of_the_program() {
     let Some(cluster) = start() else { return };
-    assert_eq!(cluster.client(&["sql", ".tables"]), "counts\nnames\nprices\n");
+    assert_eq!(cluster.client(&["sql", ".tables"]), "counts\nnames\nprices\nwords\n");
     let prices = "CREATE TABLE prices (price TEXT COLLATE decimal UNIQUE);\n";
     assert_eq!(cluster.client(&["sql", ".schema pri%"]), prices);
-    assert_eq!(cluster.client(&["sql", ".schema"]).matches("CREATE").count(), 5);
+    assert_eq!(cluster.client(&["sql", ".schema"]).matches("CREATE").count(), 6);
     cluster.refuses(&["sql", ".dump"], "Write .tables");
 }

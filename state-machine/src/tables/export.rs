@@ -11,7 +11,7 @@ use rusqlite::Connection;
 
 use super::copies::KIND;
 use super::sql::{Sql, failure, quoted};
-use super::{Tables, file};
+use super::{Tables, file, migrations, tokens};
 use crate::machine::MachineError;
 
 const DOING: &str = "exporting the tables";
@@ -58,12 +58,14 @@ pub fn export(body: &Path, to: &Path) -> Result<(), ExportError> {
     for name in sql.texts(of_node)? {
         sql.db.execute_batch(&format!("DROP TABLE {}", quoted(&name)))?;
     }
+    migrations::forget_texts(&sql)?;
     // The index of a search keeps the words of deleted rows until it is written anew.
     let searches = "SELECT substr(name, 1, length(name) - 5) FROM pragma_table_list WHERE type = 'shadow' AND name GLOB '*_data'";
     for name in sql.texts(searches)? {
-        let has_content =
-            sql.own("SELECT 1 FROM sqlite_schema WHERE name = ? || '_content'")?.exists([&name])?;
-        let (name, order) = (quoted(&name), if has_content { "rebuild" } else { "optimize" });
+        let mut select = sql.own("SELECT sql FROM sqlite_schema WHERE name = ?")?;
+        let create: String = select.query_one([&name], |row| row.get(0))?;
+        let order = if has_own_content(&create) { "rebuild" } else { "optimize" };
+        let name = quoted(&name);
         sql.db.execute(&format!("INSERT INTO {name} ({name}) VALUES (?)"), [order])?;
     }
     // It copies only rows, so no free page comes along. The new pages have no room for checksums.
@@ -71,6 +73,12 @@ pub fn export(body: &Path, to: &Path) -> Result<(), ExportError> {
     to.as_os_str().as_encoded_bytes().iter().for_each(|byte| _ = write!(uri, "%{byte:02x}"));
     sql.db.execute("VACUUM INTO ?", [uri + "?vfs=unix&reserve=0"])?;
     Ok(Connection::open(to)?.execute_batch("PRAGMA user_version = 0; PRAGMA application_id = 0")?)
+}
+
+/// Whether the statement that has made a search lacks the option `content`.
+fn has_own_content(create: &str) -> bool {
+    let code: Vec<_> = tokens::code(create).collect();
+    !code.array_windows().any(|[option, sign]| option.is(&["content"]) && sign.is(&["="]))
 }
 
 impl Tables {

@@ -203,7 +203,22 @@ fn warn_of_flaws(sql: &Sql, declaration: &Declaration) -> Result<(), MachineErro
     Ok(())
 }
 
-/// Stands in the tables for a text that is too long for a row.
+/// Leaves only the summary of each text, because a text can have rows that were deleted since.
+pub(super) fn forget_texts(sql: &Sql) -> rusqlite::Result<()> {
+    let whole = "SELECT number FROM outrigger_migrations \
+                 WHERE length(sql) > 99 OR sql NOT GLOB '-- [0-9]* bytes with the checksum *'";
+    let whole: Vec<i64> =
+        sql.own(whole)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    for number in whole {
+        let mut select = sql.own("SELECT sql FROM outrigger_migrations WHERE number = ?")?;
+        let text: String = select.query_one([number], |row| row.get(0))?;
+        sql.own("UPDATE outrigger_migrations SET sql = ? WHERE number = ?")?
+            .execute(params![summary(&text), number])?;
+    }
+    Ok(())
+}
+
+/// Stands in the tables for a text that is too long for a row, and in an export for each text.
 fn summary(text: &str) -> String {
     format!("-- {} bytes with the checksum {:032x}", text.len(), xxh3_128(text.as_bytes()))
 }

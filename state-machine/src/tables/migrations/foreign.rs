@@ -89,16 +89,10 @@ pub(super) fn means_texts(statement: &str) -> bool {
             || first.kind == Kind::Quoted && second.is(&[","])
     };
     match &all[..] {
+        _ if has(&["SELECT"]) => false,
         // A new row, and a new table, has no other columns to name.
-        [first, ..]
-            if first.is(&["INSERT", "REPLACE"]) && has(&["VALUES"]) && !has(&["UPDATE"]) =>
-        {
-            !all.array_windows()
-                .any(|[word, it]| word.is(&["SELECT", "WHERE"]) && it.text.starts_with('"'))
-        }
-        [first, second, ..] if first.is(&["CREATE"]) => {
-            !second.is(&["INDEX", "UNIQUE"]) && !has(&["SELECT"])
-        }
+        [first, ..] if first.is(&["INSERT", "REPLACE"]) && !has(&["UPDATE"]) => true,
+        [first, second, ..] if first.is(&["CREATE"]) => !second.is(&["INDEX", "UNIQUE"]),
         [_, second, ..] => !second.text.starts_with('"') && all.array_windows().all(is_value),
         _ => false,
     }

@@ -202,6 +202,8 @@ fn what_is_no_wrapping_is_refused() {
         ),
         (r#"DELETE FROM t WHERE "deleted" NOT NULL"#, "no column \"deleted\""),
         (r#"UPDATE "t" SET v = "w""#, "no column \"w\""),
+        (r#"INSERT INTO t SELECT '5', "w" FROM t"#, "no column \"w\""),
+        (r#"INSERT INTO t (v) VALUES ((SELECT max("w") FROM t))"#, "no column \"w\""),
         (r#"CREATE UNIQUE INDEX i ON t ("w")"#, "no such column"),
         (r#"CREATE TABLE u AS SELECT "w" FROM t"#, "no such column"),
         ("CREATE TEMP TABLE s (id INTEGER PRIMARY KEY AUTOINCREMENT)", "AUTOINCREMENT"),
