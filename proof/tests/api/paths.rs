@@ -5018,4 +5018,9 @@ use state_machine::WARNINGS_QUERY as _;
 {fn f(){if let protocol::machine::calls::Description{lacks_program:it,..}=v::<&protocol::machine::calls::Description>(){let _:&Option<String>=it;}}}
 {fn f(){if let raft::archive::Restored{has_results:it,..}=v::<&raft::archive::Restored>(){let _:&bool=it;}}}
 {fn f(){let _=protocol::machine::calls::Call::Order(v());}}
+{fn f(){if let protocol::client::archive::Stretch{has_tables:it,..}=v::<&protocol::client::archive::Stretch>(){let _:&bool=it;}}}
+{fn f(){if let protocol::client::archive::Stretch{runs_once:it,..}=v::<&protocol::client::archive::Stretch>(){let _:&bool=it;}}}
+{fn f(){if let raft::archive::Collected{runs_once:it,..}=v::<&raft::archive::Collected>(){let _:&Option<bool>=it;}}}
+{fn f(){if let raft::archive::Restored{has_all_results:it,..}=v::<&raft::archive::Restored>(){let _:&bool=it;}}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::AskOnlyRepeats(v::<raft::pipeline::Reply<Option<bool>>>());}}
 }
