@@ -180,7 +180,7 @@ impl Journal {
         &mut self,
         sql: &str,
         values: &[Value],
-        (outcome, Counters { last_rowid, changes }): (u64, Counters),
+        (outcome, counters): (u64, Counters),
         guard: &Guard,
         tables: Option<&BTreeSet<String>>,
     ) {
@@ -194,8 +194,8 @@ impl Journal {
             outcome,
             key,
             caller,
-            last_rowid,
-            changes,
+            last_rowid: counters.last_rowid,
+            changes: counters.changes,
         });
     }
 
