@@ -77,6 +77,23 @@ pub(super) fn quoted_text(error: &str) -> Option<&str> {
         .strip_suffix(" - should this be a string literal in single-quotes?")
 }
 
+const BEFORE_VALUE: [&str; 6] = ["=", ">", "|", "LIKE", "THEN", "ELSE"];
+
+/// Whether a `SELECT` has double quotes where a column is more likely than a text.
+fn selects_by_name(all: &[Token<'_>]) -> bool {
+    let (mut is_in_select, mut outer) = (false, Vec::new());
+    all.array_windows().any(|[before, token]| {
+        if token.is(&["("]) {
+            outer.push(is_in_select);
+            is_in_select &= !before.is(&["IN"]);
+        } else if token.is(&[")"]) {
+            is_in_select = outer.pop().unwrap_or_default();
+        }
+        is_in_select |= token.is(&["SELECT"]);
+        is_in_select && token.text.starts_with('"') && !before.is(&BEFORE_VALUE)
+    })
+}
+
 /// Whether the author means the double quotes in this statement as those of texts. Otherwise they may have
 /// a misspelt name, and `DELETE FROM t WHERE "deletd" NOT NULL` would delete all rows.
 pub(super) fn means_texts(statement: &str) -> bool {
@@ -84,15 +101,21 @@ pub(super) fn means_texts(statement: &str) -> bool {
     let has = |words| all.iter().any(|it| it.is(words));
     let is_value = |[first, second, token]: &[Token<'_>; 3]| {
         !token.text.starts_with('"')
-            || second.is(&["=", ">", "|", "LIKE", "THEN", "ELSE"])
+            || second.is(&BEFORE_VALUE)
             || first.is(&["IN"]) && second.is(&["("])
             || first.kind == Kind::Quoted && second.is(&[","])
     };
     match &all[..] {
-        _ if has(&["SELECT"]) => false,
+        _ if selects_by_name(&all) => false,
         // A new row, and a new table, has no other columns to name.
-        [first, ..] if first.is(&["INSERT", "REPLACE"]) && !has(&["UPDATE"]) => true,
-        [first, second, ..] if first.is(&["CREATE"]) => !second.is(&["INDEX", "UNIQUE"]),
+        [first, ..]
+            if first.is(&["INSERT", "REPLACE"]) && has(&["VALUES"]) && !has(&["UPDATE"]) =>
+        {
+            true
+        }
+        [first, second, ..] if first.is(&["CREATE"]) => {
+            !second.is(&["INDEX", "UNIQUE"]) && !has(&["SELECT"])
+        }
         [_, second, ..] => !second.text.starts_with('"') && all.array_windows().all(is_value),
         _ => false,
     }

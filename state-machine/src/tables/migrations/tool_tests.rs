@@ -160,6 +160,7 @@ fn wrapping_temporary_tables_and_quoted_texts_run_as_in_sqlite() {
         CREATE TABLE new (id INTEGER PRIMARY KEY, v CHECK (v <> "bad"));
         CREATE TEMP TRIGGER g AFTER INSERT ON new BEGIN UPDATE new SET v = v || '!'; END;
         INSERT INTO new SELECT * FROM w; INSERT INTO "new" VALUES (8, "x"); DELETE FROM new WHERE v IN ("x!", "y");
+        INSERT INTO new VALUES (9, ifnull((SELECT v FROM t WHERE v = "a" OR v IN ("b", "c")), "d")); DELETE FROM new WHERE v = "d!";
         INSERT INTO new SELECT "id", "missing" FROM t WHERE 0; DROP TABLE t;
         PRAGMA legacy_alter_table = ON; ALTER TABLE new RENAME TO t;
         SAVEPOINT a; DELETE FROM t; ROLLBACK TO a; RELEASE a;
