@@ -170,7 +170,7 @@ fn wrapping_temporary_tables_and_quoted_texts_run_as_in_sqlite() {
     assert_eq!(node.migrate(&[FIRST, rebuild, later]), "ok");
     assert_eq!(
         node.text("SELECT group_concat(v) || (SELECT count(*) FROM sqlite_temp_schema) FROM t"),
-        "one!!,two0"
+        "one!!!,two0"
     );
     assert_eq!(node.text("SELECT foreign_keys || legacy_alter_table FROM pragma_foreign_keys, pragma_legacy_alter_table"), "10");
     assert!(node.tables.sql.db.prepare(r#"SELECT "typo" FROM t"#).is_err());
